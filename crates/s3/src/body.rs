@@ -12,7 +12,7 @@ use s3s::{S3Error, S3Request, checksum::ChecksumHasher, dto::StreamingBlob, s3_e
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-const SILENCE_MAX: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(300);
 /// Every keeper has the headers of all objects. S3 allows 2 KiB of a user's own.
 const HEADERS_BYTES_MAX: usize = 4 << 10;
 const KEPT_HEADERS: [&str; 6] = [
@@ -54,6 +54,7 @@ pub fn kept_headers(headers: &HeaderMap) -> Result<BTreeMap<String, String>> {
     Ok(kept)
 }
 
+/// Writes a body into a draft, and verifies its length and checksums.
 pub async fn receive<T>(
     locker: &Arc<Locker>,
     request: &S3Request<T>,
@@ -66,7 +67,7 @@ pub async fn receive<T>(
     let mut draft = Draft::new(locker);
     let mut len = 0;
     if let Some(mut body) = body {
-        while let Some(bytes) = timeout(SILENCE_MAX, body.try_next())
+        while let Some(bytes) = timeout(READ_TIMEOUT, body.try_next())
             .await
             .map_err(|_| s3_error!(RequestTimeout))?
             .map_err(broken)?

@@ -16,6 +16,7 @@ pub enum Use {
     Copy,
 }
 
+/// Fails with S3's error unless `file` meets the conditions. `None` is a missing object.
 pub fn check(headers: &HeaderMap, purpose: Use, file: Option<&File>) -> Result<()> {
     let prefix = if purpose == Use::Copy {
         "x-amz-copy-source-"

@@ -24,10 +24,12 @@ const UNSUPPORTED: [&str; 6] = [
     "x-amz-write-offset-bytes",
 ];
 
+/// The first value of a header, if it is text.
 pub fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     str::from_utf8(headers.get(name)?.as_bytes()).ok()
 }
 
+/// Checks a request, and passes it to `s3s`.
 pub async fn call(
     s3: S3Service,
     port: u16,

@@ -44,7 +44,7 @@ pub async fn serve(
     secret_key: String,
 ) {
     let port = listener.local_addr().map_or(0, |address| address.port());
-    let mut builder = S3ServiceBuilder::new(operations::Door(storage));
+    let mut builder = S3ServiceBuilder::new(operations::Operations(storage));
     builder.set_auth(KeyPair(access_key, secret_key.into()));
     builder.set_validation(Folders);
     let s3 = builder.build();

@@ -76,7 +76,7 @@ pub fn limit(asked: Option<i32>) -> Result<usize> {
         .min(KEYS_MAX))
 }
 
-/// XML cannot hold every key, so clients may ask for escapes.
+/// Escapes a key if the client has asked for that, since XML cannot hold every key.
 pub fn encoded(encoding: &Option<dto::EncodingType>, text: &str) -> String {
     match encoding {
         Some(_) => urlencoding::encode(text).replace("%2F", "/"),
@@ -84,7 +84,7 @@ pub fn encoded(encoding: &Option<dto::EncodingType>, text: &str) -> String {
     }
 }
 
-/// The first way, of which the others are made. Also returns the last name as it is, if more follow.
+/// One page, from which all three listings are made. If more follow, also its last name, unescaped.
 fn page(
     index: &Index,
     input: dto::ListObjectsInput,
@@ -137,10 +137,12 @@ fn page(
     Ok((output, last))
 }
 
+/// `ListObjects`, which pages by a marker.
 pub fn objects(index: &Index, input: dto::ListObjectsInput) -> Result<dto::ListObjectsOutput> {
     Ok(page(index, input)?.0)
 }
 
+/// `ListObjectsV2`, which pages by a continuation token.
 pub fn objects_v2(
     index: &Index,
     input: dto::ListObjectsV2Input,
@@ -190,7 +192,7 @@ pub fn objects_v2(
     })
 }
 
-/// Tools empty a bucket with this, whether it has versions or not.
+/// `ListObjectVersions`. Tools empty a bucket with it, even one without versions.
 pub fn versions(
     index: &Index,
     input: dto::ListObjectVersionsInput,

@@ -32,6 +32,7 @@ fn add(index: &Index, upload: &Upload, number: i32, part: Entry) -> Result<Vec<C
     }
 }
 
+/// `CreateMultipartUpload`.
 pub async fn begin(
     locker: Arc<Locker>,
     request: S3Request<dto::CreateMultipartUploadInput>,
@@ -59,6 +60,7 @@ pub async fn begin(
     })
 }
 
+/// `UploadPart`.
 pub async fn put(
     locker: Arc<Locker>,
     mut request: S3Request<dto::UploadPartInput>,
@@ -80,7 +82,7 @@ pub async fn put(
     })
 }
 
-/// No byte is read, so the tag of the part is no MD5.
+/// `UploadPartCopy`. It reads no byte, so the part's ETag is no MD5.
 pub async fn copy(
     locker: Arc<Locker>,
     request: S3Request<dto::UploadPartCopyInput>,
@@ -124,6 +126,7 @@ pub async fn copy(
     })
 }
 
+/// `CompleteMultipartUpload`. It joins the extents of the parts, and moves no byte.
 pub async fn complete(
     locker: Arc<Locker>,
     request: S3Request<dto::CompleteMultipartUploadInput>,

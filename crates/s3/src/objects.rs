@@ -16,6 +16,7 @@ use s3s::{
 };
 use std::{ops::Range, sync::Arc};
 
+/// The most keys in one page or one deletion, as in S3.
 pub const KEYS_MAX: usize = 1000;
 
 pub fn etag(entry: &Entry) -> Option<ETag> {
@@ -37,6 +38,7 @@ fn find(index: &Index, path: &str, headers: &HeaderMap, purpose: Use) -> Result<
     Ok(file)
 }
 
+/// The entry that a copy reads, if it meets the request's conditions.
 pub fn source(index: &Index, source: &dto::CopySource, headers: &HeaderMap) -> Result<Entry> {
     let dto::CopySource::Bucket {
         bucket,
@@ -56,6 +58,7 @@ pub fn check_target(index: &Index, path: &str, headers: &HeaderMap) -> Result<()
     conditions::check(headers, Use::Write, index.get(path, None).as_ref())
 }
 
+/// `PutObject`. It checks the conditions before the body, and again with the change.
 pub async fn put(
     locker: Arc<Locker>,
     mut request: S3Request<dto::PutObjectInput>,
@@ -77,6 +80,7 @@ pub async fn put(
     })
 }
 
+/// `CopyObject`. The copy shares the extents of its source, so no byte moves.
 pub async fn copy(
     locker: Arc<Locker>,
     request: S3Request<dto::CopyObjectInput>,
@@ -195,6 +199,7 @@ pub fn head(
     Ok(S3Response::with_headers(output, found.headers()))
 }
 
+/// `GetObject`. It streams the body from the keepers.
 pub async fn get(
     locker: Arc<Locker>,
     request: S3Request<dto::GetObjectInput>,
@@ -234,7 +239,8 @@ pub async fn get(
     Ok(S3Response::with_headers(output, found.headers()))
 }
 
-/// A folder that `storage put` has only implied stays a bucket after its last object.
+/// The changes that delete these paths. They also record a bucket that was only implied by its
+/// objects, so that it outlasts the last one.
 fn deletions(index: &Index, bucket: &str, paths: Vec<String>) -> Result<Vec<Change>> {
     let folder = path_of(bucket, "")?;
     check_bucket(index, &folder)?;
@@ -248,6 +254,7 @@ fn deletions(index: &Index, bucket: &str, paths: Vec<String>) -> Result<Vec<Chan
     Ok(changes)
 }
 
+/// `DeleteObject`. A missing key is no error.
 pub async fn delete(
     locker: Arc<Locker>,
     request: S3Request<dto::DeleteObjectInput>,
@@ -263,6 +270,7 @@ pub async fn delete(
     Ok(Default::default())
 }
 
+/// `DeleteObjects`. It deletes all keys or none.
 pub async fn delete_many(
     locker: Arc<Locker>,
     request: S3Request<dto::DeleteObjectsInput>,

@@ -5,7 +5,8 @@ use pocketmesh_storage::{Index, Locker, Storage};
 use s3s::{S3, S3Error, S3Request, S3Response, S3Result, dto};
 use std::sync::Arc;
 
-pub struct Door(pub Arc<Storage>);
+/// Implements S3 on the own locker.
+pub struct Operations(pub Arc<Storage>);
 
 impl From<Failure> for S3Error {
     fn from(failure: Failure) -> Self {
@@ -13,7 +14,7 @@ impl From<Failure> for S3Error {
     }
 }
 
-impl Door {
+impl Operations {
     fn locker(&self) -> Result<Arc<Locker>> {
         Ok(self.0.locker()?)
     }
@@ -25,7 +26,7 @@ impl Door {
 
 type Answer<T> = S3Result<S3Response<T>>;
 
-/// Operations that change the locker, that list its index, and that only need their bucket to exist.
+/// Operations that change the locker, that list its index, and that only check their bucket.
 macro_rules! operations {
     (
         changes { $($change:ident($ci:ident) -> $co:ident = $changer:path;)* }
@@ -33,7 +34,7 @@ macro_rules! operations {
         defaults { $($default:ident($di:ident) -> $do:ident;)* }
     ) => {
         #[async_trait::async_trait]
-        impl S3 for Door {
+        impl S3 for Operations {
             $(async fn $change(&self, request: S3Request<dto::$ci>) -> Answer<dto::$co> {
                 Ok(S3Response::new($changer(self.locker()?, request).await?))
             })*

@@ -6,8 +6,8 @@ pub use site::Saved;
 
 use crate::{
     Certificate, Event, Host,
-    http::{Catalogue, Refusal, Server},
-    request::Standing,
+    http::{Catalogue, HttpError, Server},
+    request::EdgeStatus,
     shelf::Shelf,
     stage::Stage,
 };
@@ -38,6 +38,7 @@ pub struct Settings {
     /// Each site has the host `NAME.DOMAIN`.
     pub domain: Option<Domain>,
     pub certificate: Option<Certificate>,
+    /// The most bytes of all accepted sites together.
     pub space: u64,
     /// The accepted sites, perhaps with a domain of their own.
     pub sites: BTreeMap<SiteName, Option<Domain>>,
@@ -48,19 +49,24 @@ pub struct Settings {
     pub is_paused: bool,
 }
 
-/// How an accepted site stands.
+/// The state of an accepted site.
 pub struct Hosted {
     pub name: SiteName,
     pub url: String,
-    /// That of the version which readers get.
+    /// The serial of the version that readers get.
     pub serial: Option<u64>,
+    /// Whether the site's roster names this edge.
     pub is_hired: bool,
     pub bytes: u64,
+    /// Why the edge does not serve the whole site, for people.
     pub obstacle: Option<String>,
+    /// Requests since the daemon's start.
     pub hits: u64,
+    /// Bytes since the daemon's start.
     pub sent: u64,
 }
 
+/// Serves the accepted sites of other peers to browsers.
 pub struct Edge {
     host: Arc<dyn Host>,
     shelf: Arc<Shelf>,
@@ -96,7 +102,7 @@ impl Edge {
         })
     }
 
-    /// Also reads the certificate again, and tries a port again that was taken.
+    /// Puts settings in force. It also reloads the certificate, and retries a port that was taken.
     pub(crate) async fn configure(self: &Arc<Self>, settings: Settings) {
         let running = &mut *self.running.lock().await;
         let old = std::mem::replace(&mut *self.settings.write(), settings.clone());
@@ -156,7 +162,8 @@ impl Edge {
             }
             return Ok(server.address);
         }
-        let started = Server::start(listen, Arc::clone(self), tls?, Some(Arc::clone(&self.host)));
+        let tls = tls.map_err(|error| error.to_string())?;
+        let started = Server::start(listen, Arc::clone(self), tls, Some(Arc::clone(&self.host)));
         Ok(server
             .insert(started.map_err(|error| format!("cannot listen on {listen}: {error}"))?)
             .address)
@@ -166,6 +173,7 @@ impl Edge {
         *self.running.lock().await = Running::default();
     }
 
+    /// Where the server listens, or a sentence on why it does not.
     pub fn port(&self) -> Result<SocketAddr, String> {
         self.port.read().clone()
     }
@@ -235,7 +243,7 @@ impl Edge {
             .max(reserved.get(&name).copied().unwrap_or(0))
     }
 
-    pub(crate) async fn standing(&self, name: SiteName, to: PeerId) -> Option<Standing> {
+    pub(crate) async fn status(&self, name: SiteName, to: PeerId) -> Option<EdgeStatus> {
         let site = self.site(name)?;
         let room = self.room(&self.reserved.lock(), name);
         let offer = Offer {
@@ -243,7 +251,7 @@ impl Edge {
             prices: self.host.quote(name, to).await,
             room,
         };
-        Some(Standing {
+        Some(EdgeStatus {
             head: site.stage.head(),
             offer,
             left: site.left(self, to),
@@ -273,23 +281,23 @@ impl Catalogue for Edge {
         }
     }
 
-    async fn stage(&self, name: SiteName, _: bool) -> Result<Arc<Stage>, Refusal> {
+    async fn stage(&self, name: SiteName, _: bool) -> Result<Arc<Stage>, HttpError> {
         self.admit(name, BlobId::default())?;
-        Ok(Arc::clone(&self.site(name).ok_or(Refusal::NoSite)?.stage))
+        Ok(Arc::clone(&self.site(name).ok_or(HttpError::NoSite)?.stage))
     }
 
-    fn admit(&self, name: SiteName, file: BlobId) -> Result<(), Refusal> {
+    fn admit(&self, name: SiteName, file: BlobId) -> Result<(), HttpError> {
         let site = self.site(name);
         let settings = self.settings.read();
         if site.is_some_and(|site| site.has_denied_publisher(&settings))
             || settings.denied_sites.contains(&name)
             || settings.denied_files.contains(&file)
         {
-            Err(Refusal::Denied)
+            Err(HttpError::Denied)
         } else if !settings.sites.contains_key(&name) || settings.listen.is_none() {
-            Err(Refusal::NoSite)
+            Err(HttpError::NoSite)
         } else if settings.is_paused {
-            Err(Refusal::Paused)
+            Err(HttpError::Paused)
         } else {
             Ok(())
         }

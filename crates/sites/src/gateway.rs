@@ -6,7 +6,7 @@ mod sources;
 
 use crate::{
     Error, Head, Result, head,
-    http::{Catalogue, Refusal, Server},
+    http::{Catalogue, HttpError, Server},
     links::{self, Links},
     publisher::Publisher,
     stage::Stage,
@@ -27,12 +27,13 @@ use std::{
 };
 
 pub const FOLDER: &str = "opened";
-/// The file with the port. That is a part of each site's origin, so it stays.
+/// The file with the port. The port is part of each site's origin, so it should not change.
 const PORT: &str = "port";
 const PORTS: Range<u16> = 9655..9755;
-/// For this long, a further page does not make it ask for a newer head.
+/// For this long, the gateway serves pages without asking for a newer head.
 const FRESH_FOR: Duration = Duration::from_secs(5);
 
+/// Serves opened sites to the owner's browser, and verifies every byte.
 pub struct Gateway {
     publisher: Arc<Publisher>,
     folder: Folder,
@@ -139,6 +140,7 @@ impl Gateway {
         format!("http://{name}.localhost:{port}/")
     }
 
+    /// Finds the newest head of a site, and serves the site until it is closed.
     pub async fn open(self: &Arc<Self>, name: SiteName) -> Result<()> {
         if self.site(name).is_none() && self.sites.lock().len() >= limits::SITES_MAX {
             return Err(Error::Invalid(format!(
@@ -202,8 +204,8 @@ impl Catalogue for Gateway {
         host.strip_suffix(".localhost")?.parse().ok()
     }
 
-    async fn stage(&self, name: SiteName, is_page: bool) -> Result<Arc<Stage>, Refusal> {
-        let site = self.site(name).ok_or(Refusal::NotOpened)?;
+    async fn stage(&self, name: SiteName, is_page: bool) -> Result<Arc<Stage>, HttpError> {
+        let site = self.site(name).ok_or(HttpError::NotOpened)?;
         // The files of a page should not wait for the edges again. A download should be new too.
         let fresh_for = if is_page { FRESH_FOR } else { 12 * FRESH_FOR };
         if let Err(error) = self.refresh(name, &site, fresh_for).await {
@@ -212,7 +214,7 @@ impl Catalogue for Gateway {
         Ok(Arc::clone(&site.stage))
     }
 
-    fn admit(&self, _: SiteName, _: BlobId) -> Result<(), Refusal> {
+    fn admit(&self, _: SiteName, _: BlobId) -> Result<(), HttpError> {
         Ok(())
     }
 

@@ -23,15 +23,19 @@ pub struct Head {
     pub publisher: PeerId,
     /// `None` removes the site.
     pub content: Option<Content>,
+    /// The number of edges that the owner wants.
     pub wanted: usize,
+    /// If this names any peers, no other becomes an edge.
     pub chosen: Vec<PeerId>,
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub require: Requirements,
     pub roster: Vec<Edge>,
 }
 
+/// The files of one version of a site.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
+    /// The blobs that list the files.
     pub trees: Vec<Output>,
     /// The space of the trees and the files, each rounded up to 4 KiB.
     pub bytes: u64,
@@ -44,6 +48,7 @@ impl Statement for Head {
 }
 
 impl Head {
+    /// Whether this head is newer than `other`.
     pub fn follows(&self, other: &Self) -> bool {
         (self.serial, self.revision) > (other.serial, other.revision)
     }

@@ -25,7 +25,7 @@ use std::sync::Arc;
 pub const EDGE: HeaderName = HeaderName::from_static("pocketmesh-edge");
 
 type Request = hyper::http::request::Parts;
-type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, Result<Frame<Bytes>, Refusal>>>>;
+type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, Result<Frame<Bytes>, HttpError>>>>;
 type Response = hyper::Response<Body>;
 
 /// The sites of one server.
@@ -35,14 +35,15 @@ pub trait Catalogue: Send + Sync + 'static {
 
     /// The site that has this host for itself.
     fn site_at(&self, host: &str) -> Option<SiteName>;
+    /// The site to answer from. `is_page` tells a page from the files that it loads.
     fn stage(
         &self,
         name: SiteName,
         is_page: bool,
-    ) -> impl Future<Output = Result<Arc<Stage>, Refusal>> + Send;
-    /// It is asked before each part, so a refusal also ends a download.
-    fn admit(&self, name: SiteName, file: BlobId) -> Result<(), Refusal>;
-    /// Verified bytes.
+    ) -> impl Future<Output = Result<Arc<Stage>, HttpError>> + Send;
+    /// Whether a file may be served. The server asks before each part, so this also ends downloads.
+    fn admit(&self, name: SiteName, file: BlobId) -> Result<(), HttpError>;
+    /// The verified bytes of one part of a file, if they are available.
     fn part(
         &self,
         name: SiteName,
@@ -51,9 +52,9 @@ pub trait Catalogue: Send + Sync + 'static {
     ) -> impl Future<Output = Option<Bytes>> + Send;
 }
 
-/// Its text is the body of the response, and never repeats the request.
+/// Why a request gets no file. The text is the response's body, and never repeats the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum HttpError {
     #[error("This is no plain path.")]
     Path,
     #[error("The path is too long.")]
@@ -78,7 +79,7 @@ pub enum Refusal {
     Unavailable,
 }
 
-impl Refusal {
+impl HttpError {
     fn response(self) -> Response {
         let response = match self {
             Self::Path => begin(StatusCode::BAD_REQUEST),
@@ -121,5 +122,5 @@ fn begin(status: StatusCode) -> Builder {
 fn finish(response: Builder, body: impl Into<Bytes>) -> Response {
     response
         .body(Either::Left(Full::new(body.into())))
-        .unwrap_or_else(|_| Refusal::Path.response())
+        .unwrap_or_else(|_| HttpError::Path.response())
 }

@@ -35,7 +35,7 @@ pub use error::{Error, Result};
 pub use head::{Content, Head};
 pub use publisher::{Draft, Own, saved_words};
 pub use service::Sites;
-pub use tls::Certificate;
+pub use tls::{Certificate, CertificateError};
 
 use pocketmesh_io::BoxStream;
 use pocketmesh_types::{
@@ -60,9 +60,11 @@ pub trait Host: Send + Sync + 'static {
     async fn locate(&self, peer: PeerId, claimed: IpAddr) -> Option<IpAddr>;
     /// This device's public addresses, as far as it knows them.
     fn public_ips(&self) -> Vec<IpAddr>;
+    /// This edge's prices for serving a site of `publisher`.
     async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices;
     /// Puts a socket under the owner's limits on traffic.
     fn pace(&self, socket: TcpStream) -> BoxStream;
+    /// Whether the disk has less free space than its owner wants.
     fn is_disk_full(&self) -> bool;
     async fn notify(&self, name: SiteName, event: Event);
 }
@@ -77,8 +79,12 @@ pub enum Event {
         publisher: PeerId,
         bytes: Option<u64>,
     },
+    /// This edge no longer has a place in its roster, or no longer accepts it.
     Released,
+    /// A peer has shown this edge a head, so a bill may be due.
     Asked(PeerId),
+    /// The state of an own site. `None` if this device need not visit its edges.
     Outlined(Option<Outline>),
+    /// A peer has volunteered as an edge of an own site.
     Offered(PeerId, Offer),
 }

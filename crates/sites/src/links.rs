@@ -2,7 +2,7 @@
 
 use crate::{
     Head, Host, head,
-    request::{Ask, FRAMING, Request, Standing},
+    request::{Ask, EdgeStatus, FRAMING, Request},
 };
 use futures::{Stream, StreamExt, future::ready, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
 /// Time for a peer to be found, dialled and heard.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_STREAMS_MAX: usize = 8;
 
 /// Why a peer has given no usable answer.
@@ -69,14 +69,14 @@ impl Links {
     }
 
     /// Sends one request, and verifies the head in the answer.
-    pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<Standing, AskError> {
+    pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<EdgeStatus, AskError> {
         let call = async {
             self.send(peer, ask)
                 .await?
-                .receive::<Option<Standing>>()
+                .receive::<Option<EdgeStatus>>()
                 .await
         };
-        match timeout(PATIENCE, call).await {
+        match timeout(ANSWER_TIMEOUT, call).await {
             Ok(Ok(Some(it))) if it.head.iter().all(|head| head::is_of(head, self.name)) => Ok(it),
             Ok(Ok(Some(_))) => Err(AskError::Forged),
             Ok(Ok(None)) => Err(AskError::NotAccepted),
@@ -89,12 +89,12 @@ impl Links {
         &self,
         peers: BTreeSet<PeerId>,
         ask: &Ask,
-    ) -> impl Stream<Item = (PeerId, Standing)> + Unpin {
+    ) -> impl Stream<Item = (PeerId, EdgeStatus)> + Unpin {
         let call = |peer| async move { Some((peer, self.ask(peer, ask.clone()).await.ok()?)) };
         FuturesUnordered::from_iter(peers.into_iter().map(call)).filter_map(ready)
     }
 
-    /// Those who might know the site, this device among them.
+    /// The peers that might know the site, including this device.
     pub async fn search(&self) -> BTreeSet<PeerId> {
         self.host
             .search(self.name)
@@ -113,7 +113,7 @@ impl Links {
 }
 
 /// The newest head in these answers.
-pub fn newest(answers: &[(PeerId, Standing)]) -> Option<Signed<Head>> {
+pub fn newest(answers: &[(PeerId, EdgeStatus)]) -> Option<Signed<Head>> {
     let heads = answers.iter().filter_map(|(_, it)| it.head.as_ref());
     heads
         .reduce(|best, it| {

@@ -37,6 +37,7 @@ pub struct Draft {
     pub require: Option<Requirements>,
 }
 
+/// The record of an own site on disk.
 #[derive(Serialize, Deserialize)]
 pub struct Saved {
     label: String,
@@ -112,6 +113,7 @@ impl Own {
     }
 }
 
+/// Publishes the own sites, and signs their heads.
 pub struct Publisher {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) shelf: Arc<Shelf>,
@@ -122,7 +124,7 @@ pub struct Publisher {
     /// Uploads that no head names yet.
     staged: Pin,
     /// Whether a site could not be read, so that nobody knows which blobs it needs.
-    pub(crate) is_unsure: bool,
+    pub(crate) has_unreadable_site: bool,
 }
 
 type Turn = tokio::sync::OwnedMutexGuard<()>;
@@ -152,18 +154,18 @@ impl Publisher {
             folder,
             sites: Mutex::default(),
             turn: Arc::default(),
-            is_unsure: false,
+            has_unreadable_site: false,
         };
         for name in publisher.folder.list()? {
             let Ok(Some(saved)) = Saved::load(&publisher.folder, name) else {
                 tracing::warn!(site = %name, "the record of an own site is damaged: publish it again");
-                publisher.is_unsure = true;
+                publisher.has_unreadable_site = true;
                 continue;
             };
             let mut versions = Vec::new();
             for content in saved.versions {
                 let version = Version::read(&publisher.shelf, content).await;
-                publisher.is_unsure |= version.is_err();
+                publisher.has_unreadable_site |= version.is_err();
                 versions.extend(version);
             }
             publisher
@@ -199,7 +201,7 @@ impl Publisher {
         self.host.notify(name, Event::Outlined(outline)).await;
     }
 
-    /// No peer sees a head before it is on the disk. This ends its work even if the caller is dropped.
+    /// Saves a site before any peer sees its head. It completes even if the caller is dropped.
     async fn save(self: &Arc<Self>, turn: Turn, own: Own) -> Result<()> {
         let this = Arc::clone(self);
         let saving = tokio::spawn(async move {
@@ -231,7 +233,7 @@ impl Publisher {
         blobs
     }
 
-    /// Makes `words` those of new sites, unless there are some. Returns those that hold.
+    /// Returns the saved words. If there are none, it saves `words` first.
     fn settle_words(&self, words: Words) -> io::Result<Words> {
         match self.folder.load(WORDS)? {
             Some(saved) => Ok(saved),
@@ -284,7 +286,7 @@ impl Publisher {
             }))
     }
 
-    /// All blobs of the draft must be here. `words` count only for the first site of this device.
+    /// Publishes a draft whose blobs are all here. Only the device's first site uses `words`.
     pub async fn publish(self: &Arc<Self>, draft: Draft, words: Words) -> Result<SiteName> {
         let turn = self.turn().await;
         let mut own = self.labelled(&draft.label, &self.settle_words(words)?)?;
@@ -369,6 +371,7 @@ impl Publisher {
         self.save(turn, own).await
     }
 
+    /// Signs a head without content, which makes the edges delete the site.
     pub async fn remove(self: &Arc<Self>, name: SiteName) -> Result<()> {
         let turn = self.turn().await;
         let mut own = self.get(name)?;
@@ -451,7 +454,7 @@ impl Publisher {
     }
 
     /// The offers of one peer, or of all that can be found.
-    pub async fn canvass(
+    pub async fn request_quotes(
         self: &Arc<Self>,
         name: SiteName,
         only: Option<PeerId>,
@@ -466,10 +469,10 @@ impl Publisher {
         let answers: Vec<_> = links.ask_all(peers, &Ask::Look).collect().await;
         self.learn(name, links::newest(&answers)).await;
         let mut offers = Vec::new();
-        for (peer, standing) in answers {
+        for (peer, status) in answers {
             offers.extend(
                 links
-                    .locate(peer, standing.offer)
+                    .locate(peer, status.offer)
                     .await
                     .map(|offer| (peer, offer)),
             );

@@ -14,17 +14,20 @@ pub const FRAMING: Framing = Framing {
     timeout: Some(Duration::from_secs(30)),
 };
 
+/// The first message of a stream, and its only request.
 #[derive(Serialize, Deserialize)]
 pub struct Request {
     pub name: SiteName,
     pub ask: Ask,
 }
 
+/// The operation that a peer requests.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
+    /// Returns an `Option<EdgeStatus>`.
     Look,
-    /// Takes this head if it is newer. The answer waits a little for its files.
+    /// Offers a newer head. The edge answers as to `Look`, after a short wait for the head's files.
     Show(Box<Signed<Head>>),
     /// Tells the publisher that the sender has accepted the site. There is no answer.
     Volunteer,
@@ -32,10 +35,10 @@ pub enum Ask {
     Blobs,
 }
 
-/// What an edge says of a site. It says `None` of one that it has not accepted.
+/// An edge's answer about a site that its owner has accepted.
 #[derive(Serialize, Deserialize)]
-pub struct Standing {
-    /// The newest head that it has carried out.
+pub struct EdgeStatus {
+    /// The newest head that the edge has put in force.
     pub head: Option<Signed<Head>>,
     pub offer: Offer,
     /// The bytes that it still has to fetch.

@@ -23,6 +23,7 @@ use tokio_util::compat::TokioAsyncReadCompatExt;
 /// `edge.space` and the free space of the disk are the real limits.
 const QUOTA_BYTES: u64 = 1 << 60;
 
+/// The sites service of a daemon, in its three roles. They share one store of blobs.
 pub struct Sites {
     pub publisher: Arc<Publisher>,
     pub edge: Arc<Edge>,
@@ -66,7 +67,7 @@ impl Sites {
         self.gateway.tidy();
         // The thread holds all pins, even if the daemon stops meanwhile.
         let this = Arc::clone(self);
-        if !self.publisher.is_unsure
+        if !self.publisher.has_unreadable_site
             && let Err(error) = blocking(move || this.store().collect()).await
         {
             tracing::warn!(%error, "failed to delete files that no site needs");
@@ -79,6 +80,7 @@ impl Sites {
         self.edge.stop().await;
     }
 
+    /// Shows an edge the head of an own site, and challenges it. `seed` selects the samples.
     pub async fn visit(&self, name: SiteName, edge: PeerId, seed: Hash) -> Verdict {
         visit::run(&self.publisher, name, edge, seed)
             .await
@@ -91,16 +93,16 @@ impl Sites {
         let mut stream = Framed::new(stream, FRAMING);
         let Request { name, ask } = stream.receive().await?;
         match ask {
-            Ask::Look => stream.send(&self.edge.standing(name, from).await).await?,
+            Ask::Look => stream.send(&self.edge.status(name, from).await).await?,
             Ask::Show(head) => {
                 if let Some(site) = self.edge.site(name) {
                     site.on_shown(from, *head).await;
                     host.notify(name, Event::Asked(from)).await;
                 }
-                stream.send(&self.edge.standing(name, from).await).await?;
+                stream.send(&self.edge.status(name, from).await).await?;
             }
             Ask::Volunteer => {
-                for (peer, offer) in self.publisher.canvass(name, Some(from)).await {
+                for (peer, offer) in self.publisher.request_quotes(name, Some(from)).await {
                     host.notify(name, Event::Offered(peer, offer)).await;
                 }
             }

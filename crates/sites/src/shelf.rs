@@ -18,11 +18,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const CACHE_BYTES: u64 = 64 << 20;
 /// The parts in memory, with those that slow readers still hold. Further ones wait.
 const MEMORY_BYTES: usize = 256 << 20;
-/// Each takes a thread.
+/// Concurrent reads from the disk. Each takes a thread.
 const DISK_READS_MAX: usize = 4;
 
 type Key = (BlobId, u64, u32);
 
+/// The blob store of all sites, with a cache of verified parts.
 pub struct Shelf {
     pub store: Store,
     cache: Cache<Key, Bytes, ByLength>,

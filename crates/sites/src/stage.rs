@@ -18,11 +18,12 @@ const READERS_MAX: usize = 4096;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Reader(pub u64);
 
+/// The head and the versions of one site that a server answers from.
 pub struct Stage {
     state: RwLock<State>,
     /// The version of each reader's last page.
     pages: Cache<Reader, Weak<Version>>,
-    /// Since the start. They move no credit.
+    /// Requests since the daemon's start. They earn no credit.
     pub hits: AtomicU64,
     pub sent: AtomicU64,
 }
@@ -31,7 +32,7 @@ pub struct Stage {
 struct State {
     head: Option<Signed<Head>>,
     version: Option<Arc<Version>>,
-    /// The one before, and when it was replaced.
+    /// The previous version, and when it was replaced.
     former: Option<(Arc<Version>, Instant)>,
 }
 
@@ -74,10 +75,12 @@ impl Stage {
             .chain(state.former.clone().map(|(former, _)| former))
     }
 
+    /// Whether a version that readers can get contains this blob.
     pub fn names(&self, blob: BlobId) -> bool {
         self.versions().any(|version| version.names(blob))
     }
 
+    /// Puts a head in force. `version` is `None` if there is nothing to serve.
     pub fn switch(&self, head: Signed<Head>, version: Option<Arc<Version>>) {
         let mut state = self.state.write();
         state.head = Some(head);

@@ -17,21 +17,37 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 pub const HTTP2: &[u8] = b"h2";
 const PEM_BYTES_MAX: u64 = 1 << 20;
 
-/// Two files in PEM.
+/// The PEM files of a certificate chain and its private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     pub chain: PathBuf,
     pub key: PathBuf,
 }
 
-fn read(path: &Path) -> Result<String, String> {
+/// Why a [`Certificate`] cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum CertificateError {
+    #[error("cannot read {}: {cause}", path.display())]
+    Unreadable { path: PathBuf, cause: io::Error },
+    #[error("{} has no certificate in PEM", .0.display())]
+    NoCertificate(PathBuf),
+    #[error("{} has no unencrypted private key in PEM", .0.display())]
+    NoKey(PathBuf),
+    #[error("the key does not fit the certificate ({0})")]
+    Mismatch(rustls::Error),
+}
+
+fn read(path: &Path) -> Result<String, CertificateError> {
     let bytes = fs::metadata(path).and_then(|about| {
         match about.is_file() && about.len() <= PEM_BYTES_MAX {
             true => fs::read(path),
             false => Err(io::Error::other("it is no file of at most 1 MiB")),
         }
     });
-    let bytes = bytes.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let bytes = bytes.map_err(|cause| CertificateError::Unreadable {
+        path: path.into(),
+        cause,
+    })?;
     let text = pocketmesh_text::clean(&bytes).unwrap_or_default();
     Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
 }
@@ -47,29 +63,24 @@ impl Certificate {
         covers().is_some()
     }
 
-    /// Reads the files. The error is for people.
-    pub fn acceptor(&self) -> Result<TlsAcceptor, String> {
+    /// Reads the files, and checks that the key fits the certificate.
+    pub fn acceptor(&self) -> Result<TlsAcceptor, CertificateError> {
         let chain: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(read(&self.chain)?.as_bytes()).collect();
         let chain = chain.ok().filter(|it| !it.is_empty());
-        let chain =
-            chain.ok_or_else(|| format!("{} has no certificate in PEM", self.chain.display()))?;
-        let key = PrivateKeyDer::from_pem_slice(read(&self.key)?.as_bytes()).map_err(|_| {
-            format!(
-                "{} has no unencrypted private key in PEM",
-                self.key.display()
-            )
-        })?;
+        let chain = chain.ok_or_else(|| CertificateError::NoCertificate(self.chain.clone()))?;
+        let key = PrivateKeyDer::from_pem_slice(read(&self.key)?.as_bytes())
+            .map_err(|_| CertificateError::NoKey(self.key.clone()))?;
         let mut config = ServerConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
             .and_then(|it| it.with_no_client_auth().with_single_cert(chain, key))
-            .map_err(|error| format!("the key does not fit the certificate ({error})"))?;
+            .map_err(CertificateError::Mismatch)?;
         config.alpn_protocols = vec![HTTP2.into(), b"http/1.1".into()];
         Ok(Arc::new(config).into())
     }
 }
 
-/// Fails where a browser would warn.
+/// Does the TLS handshake of a client. It fails where a browser would warn.
 pub async fn connect(socket: BoxStream, address: &Address) -> io::Result<BoxStream> {
     static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
         let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());

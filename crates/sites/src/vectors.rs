@@ -2,7 +2,7 @@
 
 use crate::{
     Content, Head,
-    request::{Ask, FRAMING, Request, Standing},
+    request::{Ask, EdgeStatus, FRAMING, Request},
 };
 use pocketmesh_io::Framed;
 use pocketmesh_storage::Signed;
@@ -118,7 +118,7 @@ async fn add_answers(vectors: &mut Vectors) {
         },
         room: 1 << 40,
     };
-    let serving = Standing {
+    let serving = EdgeStatus {
         head: Some(Signed::new(head(), &key())),
         offer: offer.clone(),
         left: 0,
@@ -129,7 +129,7 @@ async fn add_answers(vectors: &mut Vectors) {
         host: None,
         has_tls: false,
     };
-    let blocked = Standing {
+    let blocked = EdgeStatus {
         head: None,
         offer: Offer { address, ..offer },
         left: 8192,
@@ -137,5 +137,5 @@ async fn add_answers(vectors: &mut Vectors) {
     };
     vectors.add("answer-serving", Some(serving)).await;
     vectors.add("answer-blocked", Some(blocked)).await;
-    vectors.add("answer-not-accepted", None::<Standing>).await;
+    vectors.add("answer-not-accepted", None::<EdgeStatus>).await;
 }

@@ -16,7 +16,7 @@ const FETCHES_AT_ONCE: usize = 8;
 /// What a file system gives to the smallest file.
 const PAGE_BYTES: u64 = 4096;
 
-/// It never changes. While it exists, those of its blobs that are here stay.
+/// An immutable list of files. It pins their blobs while it exists.
 pub struct Version {
     pub content: Content,
     pub files: BTreeMap<String, Output>,
@@ -99,6 +99,7 @@ impl Version {
         }
     }
 
+    /// Whether this blob is one of its files or trees.
     pub fn names(&self, id: BlobId) -> bool {
         self.blobs.contains_key(&id)
     }
@@ -121,7 +122,7 @@ impl Version {
         all.saturating_sub(self.arriving.lock().values().map(|it| it.held()).sum())
     }
 
-    /// Fetches these of its files. What has arrived stays, however this ends.
+    /// Fetches these files. Those that have arrived stay, even if it fails or is cancelled.
     pub async fn fill(
         &self,
         shelf: &Shelf,

@@ -27,7 +27,7 @@ use std::{collections::BTreeSet, error::Error, sync::Arc, time::Duration};
 use tokio::{net::TcpStream, time::timeout};
 
 const DRAWS: u8 = 7;
-const PATIENCE: Duration = Duration::from_secs(15);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// One group of one file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ struct Challenge<'a> {
     address: &'a Address,
 }
 
-/// The error is [`Verdict::Failing`].
+/// Visits an edge. An error is the sentence for [`Verdict::Failing`].
 pub async fn run(
     publisher: &Arc<Publisher>,
     name: SiteName,
@@ -54,23 +54,23 @@ pub async fn run(
     let own = publisher.get(name).map_err(|error| error.to_string())?;
     let serial = own.head.body.serial;
     let links = &Links::new(&publisher.host, name);
-    let standing = links
+    let status = links
         .ask(edge, Ask::Show(own.head.clone().into()))
         .await
         .map_err(|error| error.to_string())?;
-    let is_in_step = standing
+    let is_in_step = status
         .head
         .as_ref()
         .is_some_and(|it| it.body.serial == serial);
-    publisher.learn(name, standing.head).await;
-    if let Some(obstacle) = standing.obstacle {
+    publisher.learn(name, status.head).await;
+    if let Some(obstacle) = status.obstacle {
         return Err(format!("it says: {obstacle:.300}"));
     }
-    if !is_in_step || standing.left > 0 {
-        return Ok(Verdict::Fetching(standing.left));
+    if !is_in_step || status.left > 0 {
+        return Ok(Verdict::Fetching(status.left));
     }
     let offer = links
-        .locate(edge, standing.offer)
+        .locate(edge, status.offer)
         .await
         .ok_or("it has no public address")?;
     let challenge = Challenge {
@@ -107,18 +107,18 @@ pub async fn run(
 /// The front page, and files by their number and by their length in turn: a small script can harm
 /// readers as much as a film.
 fn draw(version: &Version, seed: Hash) -> BTreeSet<Sample<'_>> {
-    let dice = |throw: u8, kind: u8, sides: u64| {
-        Hash::of_parts("pocketmesh edge draw 1", &[&seed.0, &[throw, kind]]).to_u64() % sides.max(1)
+    let random = |index: u8, kind: u8, bound: u64| {
+        Hash::of_parts("pocketmesh edge draw 1", &[&seed.0, &[index, kind]]).to_u64() % bound.max(1)
     };
-    let pick = |throw: u8| {
+    let pick = |index: u8| {
         let weight = |file: &Output| {
-            if throw.is_multiple_of(2) {
+            if index.is_multiple_of(2) {
                 file.len.min(1)
             } else {
                 file.len
             }
         };
-        let lot = dice(throw, 0, version.files.values().map(weight).sum());
+        let lot = random(index, 0, version.files.values().map(weight).sum());
         let mut sum = 0;
         version.files.iter().find(|(_, file)| {
             sum += weight(file);
@@ -133,15 +133,16 @@ fn draw(version: &Version, seed: Hash) -> BTreeSet<Sample<'_>> {
         .filter_map(pick)
         .chain(front)
         .zip(0..)
-        .map(|((path, &file), throw)| Sample {
+        .map(|((path, &file), index)| Sample {
             path,
             file,
-            group: dice(throw, 1, file.len.div_ceil(GROUP_BYTES)) as u32,
+            group: random(index, 1, file.len.div_ceil(GROUP_BYTES)) as u32,
         })
         .collect()
 }
 
 impl Challenge<'_> {
+    /// Reads a sample with its proof, and checks that browsers get the same bytes.
     async fn test(&self, sample: Sample<'_>) -> Result<(), Verdict> {
         let groups = sample.group..sample.group + 1;
         let signed = pocketmesh_blobs::read(
@@ -157,7 +158,7 @@ impl Challenge<'_> {
             _ if fault.is_silence() => Verdict::Failing(format!("it {fault}")),
             _ => Verdict::Altered,
         })?;
-        match timeout(PATIENCE, self.get(sample, signed.len()))
+        match timeout(ANSWER_TIMEOUT, self.get(sample, signed.len()))
             .await
             .unwrap_or(Err("no answer".into()))
         {
@@ -170,7 +171,7 @@ impl Challenge<'_> {
         }
     }
 
-    /// It looks up no name, and follows no redirect.
+    /// Reads a sample over HTTP, as a browser would. It looks up no name, and follows no redirect.
     async fn get(
         &self,
         sample: Sample<'_>,

@@ -121,7 +121,7 @@ impl Scene {
             scene.at(edge).configure(scene.settings()).await;
         }
         let publisher = &scene.at(OWNER).publisher;
-        let offers = publisher.canvass(scene.name, None).await.into_iter();
+        let offers = publisher.request_quotes(scene.name, None).await.into_iter();
         let roster = offers
             .map(|(peer, offer)| Edge {
                 peer,

@@ -34,7 +34,7 @@ use std::{
     time::Instant,
 };
 
-/// A locker for which this device acts.
+/// The client side of a locker, at its writer or its custodian.
 pub struct Tenancy {
     pub(crate) links: Links,
     pub(crate) folder: Folder,
@@ -48,9 +48,10 @@ pub struct Tenancy {
     slow: Mutex<HashMap<PeerId, Instant>>,
 }
 
+/// The papers of a locker, and its chain of commits in memory.
 pub struct State {
     pub papers: Papers,
-    /// That of the fields below. It is behind the papers only while commits are missing here.
+    /// The head that the fields below reflect. It lags behind the papers while commits are missing.
     pub head: Option<Head>,
     /// Each commit with its length, the oldest first.
     pub commits: Vec<(Hash, u64)>,
@@ -58,7 +59,7 @@ pub struct State {
     pub index: Index,
 }
 
-/// The right to change the papers.
+/// The lock that a caller must hold to change the papers.
 pub struct Turn(#[expect(dead_code, reason = "it is only held")] tokio::sync::OwnedMutexGuard<()>);
 
 /// One commit, decoded.
@@ -197,13 +198,13 @@ impl Tenancy {
     }
 
     /// Exchanges papers and commits with a keeper, in both directions.
-    pub(crate) async fn greet(&self, keeper: PeerId) -> Result<(), Fault> {
+    pub(crate) async fn synchronise(&self, keeper: PeerId) -> Result<(), Fault> {
         let show = async |papers: &Papers| {
-            let standing = self
+            let status = self
                 .links
                 .ask(keeper, Ask::Show(papers.clone().into()))
                 .await?;
-            standing.papers.ok_or(Fault::Wrong)
+            status.papers.ok_or(Fault::Wrong)
         };
         let theirs = show(&self.papers()).await?;
         self.learn(keeper, &theirs).await?;
@@ -249,17 +250,18 @@ impl Tenancy {
         bytes.ok_or_else(|| Error::Disk("a commit is gone".into()))
     }
 
+    /// Updates a keeper, and challenges and repairs it as `visit` says.
     pub async fn visit(&self, visit: Visit) -> Visited {
         visit::run(self, visit)
             .await
             .map_err(|fault| fault.to_string())
     }
 
-    /// Asks around for newer papers. Returns the peers that would keep the locker.
-    pub async fn canvass(&self) -> Vec<(PeerId, Quote)> {
+    /// Returns the quotes of the peers that would keep the locker, and adopts their newer papers.
+    pub async fn request_quotes(&self) -> Vec<(PeerId, Quote)> {
         let found = search::run(&self.links, Some(self.papers()), None).await;
-        for (peer, standing) in &found {
-            if let Some(papers) = &standing.papers
+        for (peer, status) in &found {
+            if let Some(papers) = &status.papers
                 && let Err(fault) = self.learn(*peer, papers).await
             {
                 tracing::debug!("failed to fetch newer commits from {}", fault.at(*peer));
@@ -267,7 +269,7 @@ impl Tenancy {
         }
         found
             .into_iter()
-            .map(|(peer, standing)| (peer, standing.quote))
+            .map(|(peer, status)| (peer, status.quote))
             .collect()
     }
 

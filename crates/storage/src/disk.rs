@@ -19,7 +19,7 @@ use std::{
     sync::Arc,
 };
 
-/// It holds blocks under their hashes, and small values under other names. All calls block.
+/// A folder with blocks under their hashes, and CBOR values under other names. All calls block.
 #[derive(Debug, Clone)]
 pub struct Folder(Arc<Path>);
 
@@ -52,7 +52,7 @@ impl Folder {
         atomic_file::sync_folder(&self.0)
     }
 
-    /// The names that parse, in their order.
+    /// The sorted names that parse as `T`. A missing folder has none.
     pub fn list<T: FromStr + Ord>(&self) -> io::Result<Vec<T>> {
         let mut names = Vec::new();
         for entry in unless_absent(fs::read_dir(&self.0))?.into_iter().flatten() {
@@ -70,6 +70,7 @@ impl Folder {
             .try_for_each(|name| self.remove(name))
     }
 
+    /// Removes a file if it exists. A crash may undo the removal.
     pub fn remove(&self, name: impl ToString) -> io::Result<()> {
         unless_absent(fs::remove_file(self.path(name))).map(drop)
     }
@@ -94,10 +95,12 @@ impl Folder {
         file.commit(&self.path(name))
     }
 
+    /// Replaces a value durably.
     pub fn save(&self, name: impl ToString, value: &impl Serialize) -> io::Result<()> {
         self.finish(self.begin()?, &cbor::encode(value), name)
     }
 
+    /// Reads a value. A missing file is `None`, and a damaged one [`io::ErrorKind::InvalidData`].
     pub fn load<T: Serialize + DeserializeOwned>(
         &self,
         name: impl ToString,
@@ -127,6 +130,7 @@ impl Folder {
         self.list()?.into_iter().map(measure).collect()
     }
 
+    /// Stores a block durably, and returns its name.
     pub fn put(&self, bytes: &[u8]) -> io::Result<Hash> {
         let list = block::list(bytes);
         let hash = Hash::of(&list);
@@ -149,7 +153,7 @@ impl Folder {
         self.remove(hash).map(|()| None)
     }
 
-    /// The length of a block, and those of these groups that it has, followed by its list.
+    /// Returns a block's length, and these groups followed by its list. It verifies nothing.
     pub fn read(&self, hash: Hash, groups: Range<u32>) -> io::Result<(u64, Vec<u8>)> {
         let file = File::open(self.path(hash))?;
         let len = block::len_in(file.metadata()?.len()).min(limits::COMMIT_BYTES_MAX);

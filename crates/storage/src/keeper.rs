@@ -33,7 +33,7 @@ const READS_SPARE: u64 = 256 << 20;
 /// Beyond that it gets a group in this time, which is 512 KiB a second.
 const SLOW_GROUP: Duration = Duration::from_micros(31_250);
 
-/// The lockers of others.
+/// Stores the lockers of other peers, and answers their requests.
 pub struct Keeper {
     host: Arc<dyn Host>,
     folder: Folder,
@@ -131,6 +131,7 @@ impl Keeper {
         }
     }
 
+    /// Deletes all data of a locker at once.
     pub async fn drop_locker(&self, id: LockerId) -> io::Result<()> {
         let kept = self.kept.lock().remove(&id);
         if let Some(kept) = kept {
@@ -142,6 +143,7 @@ impl Keeper {
         Ok(())
     }
 
+    /// Deletes the blocks whose retention has ended. `age` is this keeper's age in seconds.
     pub async fn sweep(&self, age: u64) {
         let all: Vec<_> = self.kept.lock().values().cloned().collect();
         for kept in all {
@@ -232,6 +234,7 @@ impl Keeper {
         }
     }
 
+    /// Makes a stranger wait until no other stranger does expensive work.
     async fn turn(&self, offer: Offer) -> Option<tokio::sync::MutexGuard<'_, ()>> {
         if offer.is_welcome {
             None

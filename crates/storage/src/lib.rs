@@ -3,6 +3,7 @@
 //! | module | subject |
 //! | --- | --- |
 //! | `format` | the bytes that must stay readable: keys, packs, shards, commits and papers |
+//! | `request` | the messages between a client and a keeper |
 //! | `keeper` | the disk of a keeper, and its answers |
 //! | `client` | what a writer and a custodian do at keepers, without the key to read |
 //! | `locker` | the files themselves: their index, and their way from this disk to the keepers |
@@ -55,6 +56,7 @@ pub trait Host: Send + Sync + 'static {
     /// This peer's key.
     fn key(&self) -> &Key;
 
+    /// Whether a stream to `peer` would open without dialling.
     fn is_connected(&self, peer: PeerId) -> bool;
 
     /// Opens a stream that [`Storage::serve`] answers, at another peer or at this one.
@@ -66,11 +68,13 @@ pub trait Host: Send + Sync + 'static {
     /// What this device offers `client` for keeping a locker.
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal>;
 
+    /// Whether `peer` is in this device's fleet.
     async fn is_member(&self, peer: PeerId) -> bool;
 
     /// Whether the disk has less free space than its owner wants.
     fn is_disk_full(&self) -> bool;
 
+    /// Passes an event to the protocol. Events keep their order.
     async fn notify(&self, event: Event);
 }
 
@@ -82,12 +86,16 @@ pub struct Offer {
     pub is_welcome: bool,
 }
 
-/// What the protocol has to know.
+/// A change that the protocol must learn of.
 #[derive(Debug)]
 pub enum Event {
+    /// This keeper now holds this much of the locker.
     Held(LockerId, Holding),
+    /// A peer has asked this keeper for its missing shards, so a bill may be due.
     Asked(LockerId, PeerId),
+    /// This keeper has deleted the locker.
     Dropped(LockerId),
+    /// The state of a locker whose writer or custodian this device is.
     Outlined(LockerId, Outline),
 }
 
@@ -97,7 +105,7 @@ pub fn now() -> UnixTime {
     UnixTime(since.as_millis() as u64)
 }
 
-/// Does work that blocks on another thread.
+/// Runs `work` on the blocking thread pool. The work continues if the caller is dropped.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,

@@ -40,12 +40,12 @@ use tokio::{
 
 /// With this much on their way to the keepers, writers wait.
 const SPOOL_BYTES_MAX: u64 = 256 << 20;
-/// They give up if the keepers still fail after this time.
-const ROOM_PATIENCE: Duration = Duration::from_secs(60);
-/// A file is read in pieces of this size, so many at once.
+/// A waiting writer gives up if the keepers still fail after this time.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(60);
+/// A file is read in pieces of this size, `READS_AHEAD` of them at once.
 const PIECE_BYTES: u32 = 1 << 20;
 const READS_AHEAD: usize = 6;
-/// More would not fit into a commit.
+/// The most extents of one file. More would not fit into a commit.
 const EXTENTS_MAX: usize = 1_400_000;
 
 /// A change is durable on this device when [`change`](Self::change) returns, and visible at once.
@@ -64,11 +64,12 @@ pub struct Locker {
     broken: OnceLock<Error>,
 }
 
-/// What is not safe at the keepers yet.
+/// The data that is on this disk, but not safe at the keepers yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backlog {
     pub bytes: u64,
-    /// The numbers of the batches. All that was stored before is safe once they begin at this end.
+    /// The numbers of the waiting batches. Everything stored so far is safe once a later range
+    /// starts at this one's end.
     pub batches: Range<u64>,
     has_closed: bool,
     /// Why the last attempt has failed.
@@ -123,6 +124,7 @@ impl Locker {
         &self.tenancy
     }
 
+    /// Whether it was restored as of an earlier time, and is read-only.
     pub fn is_frozen(&self) -> bool {
         self.is_frozen
     }
@@ -131,7 +133,7 @@ impl Locker {
         self.backlog.subscribe()
     }
 
-    /// Sends what waits without the usual pause.
+    /// Sends the backlog without the usual pause.
     pub fn hurry(&self) {
         self.hurry.notify_one();
     }
@@ -169,7 +171,7 @@ impl Locker {
         // On a full disk, what waits makes room when it has gone.
         let has_room =
             |it: &Backlog| it.bytes < SPOOL_BYTES_MAX && (it.bytes == 0 || !self.is_disk_full());
-        while timeout(ROOM_PATIENCE, backlog.wait_for(has_room))
+        while timeout(ROOM_TIMEOUT, backlog.wait_for(has_room))
             .await
             .is_err()
         {

@@ -12,7 +12,7 @@ use pocketmesh_types::{
 use serde::{Deserialize, Serialize};
 use std::{ops::Range, time::Duration};
 
-/// The groups of one read: 1 MiB.
+/// The most groups in one read: 1 MiB.
 pub const GROUPS_MAX: u32 = 64;
 /// The requests that a client has under way at one keeper.
 pub const CALLS_MAX: usize = 8;
@@ -23,23 +23,26 @@ pub const FRAMING: Framing = Framing {
     timeout: Some(Duration::from_secs(30)),
 };
 
+/// A client's message. A stream carries any number of them, each after the last answer.
 #[derive(Serialize, Deserialize)]
 pub struct Request {
     pub locker: LockerId,
     pub ask: Ask,
 }
 
+/// The operation that a client requests.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
-    /// Its papers, perhaps those of an earlier time, and its quote.
+    /// Returns the keeper's quote and papers. With `at`, it returns the papers of that time.
     Look { at: Option<UnixTime> },
-    /// Takes what is newer in these papers; the head only if it has all its commits.
+    /// Offers newer papers. The keeper adopts their head only if it has all its commits.
     Show(Box<Papers>),
-    /// The shards that it lacks. The custodian also gets a bill.
+    /// Lists the shards that the keeper lacks. The custodian also gets a bill.
     Lacks { pass: Option<Signed<Pass>> },
     /// Stores a block, if `spare` bytes of room are left afterwards.
     Put { block: Hash, len: u64, spare: u64 },
+    /// Reads groups of a block. Any peer but the writer and the custodian needs a pass.
     Read {
         block: Hash,
         groups: Range<u32>,
@@ -51,12 +54,14 @@ pub enum Ask {
     Appoint { papers: Box<Papers>, mask: Secret },
 }
 
+/// A keeper's message. Where it has `bulk`, that number of raw bytes follows.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
+    /// The keeper then closes the stream.
     Refused(Refusal),
     Done,
-    /// The block is to follow, and gets a second answer.
+    /// The keeper is ready for the block's raw bytes, and answers again when it has them.
     Send,
     /// After [`Ask::Lacks`], the bulk has the first 8 bytes of the name of each shard.
     Standing {

@@ -29,7 +29,7 @@ use tokio::task::JoinSet;
 const OWN: &str = "own";
 const CUSTODY: &str = "custody";
 const KEPT: &str = "kept";
-/// In the first two, this file is written last: a folder without it is no locker yet.
+/// In `own` and `custody`, this file is written last: a folder without it is no locker yet.
 pub const KEY: &str = "key";
 
 #[derive(Serialize, Deserialize)]
@@ -39,6 +39,8 @@ pub struct OwnKey {
     pub is_frozen: bool,
 }
 
+/// The storage service of a daemon. The daemon passes incoming streams to [`serve`](Self::serve),
+/// and carries out the protocol's decisions through the keeper and the tenancies.
 pub struct Storage {
     host: Arc<dyn Host>,
     folder: Folder,
@@ -84,10 +86,12 @@ impl Storage {
         &self.keeper
     }
 
+    /// The own locker, or why there is none.
     pub fn locker(&self) -> Result<Arc<Locker>> {
         self.locker.lock().clone()
     }
 
+    /// The client side of the own locker, or of one in custody.
     pub fn tenancy(&self, id: LockerId) -> Option<Arc<Tenancy>> {
         self.tenancies.lock().get(&id).cloned()
     }
@@ -175,7 +179,7 @@ impl Storage {
         ))
     }
 
-    /// Begins an empty locker. The words must be new: it would replace what they stand for.
+    /// Creates an empty locker. The words must be new, or it replaces their locker at the keepers.
     pub async fn init(&self, words: Words, chosen: Vec<PeerId>) -> Result<()> {
         let _setup = self.setup.lock().await;
         if self.locker().err() != Some(Error::NoLocker) {
@@ -207,7 +211,7 @@ impl Storage {
             return Err(taken());
         }
         if let Some(locker) = self.locker().ok().filter(|locker| !locker.is_frozen()) {
-            locker.tenancy().canvass().await;
+            locker.tenancy().request_quotes().await;
             return self.amend(&locker, Some(self.me()), None).await;
         }
         let found = search::run(&self.links(&keys), None, at).await.into_iter();

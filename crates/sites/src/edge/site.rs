@@ -20,16 +20,16 @@ use tokio::{
 };
 
 /// How often it asks the other edges for a newer head, and looks for files that the disk has lost.
-const ROUND: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_secs(600);
 /// The first pause after a start. It doubles, because the others may not be connected yet.
-const FIRST_ROUND: Duration = Duration::from_secs(2);
+const FIRST_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the answer to a head waits for its files.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 const PAUSED: &str = "the rules of the edge pause it";
 const DENIED: &str = "its publisher is on the deny list of the edge";
 
-/// It outlasts the site, so that no older head is ever taken again.
+/// The record of a site on disk. It outlasts the site, so that no older head is accepted again.
 #[derive(Serialize, Deserialize)]
 pub struct Saved {
     newest: Signed<Head>,
@@ -52,10 +52,10 @@ pub struct Site {
     newest: watch::Sender<Option<Signed<Head>>>,
     /// The version of the newest head, from the time at which its trees are here.
     next: Mutex<Option<Arc<Version>>>,
-    /// Why the last attempt to carry out that head has failed. Each attempt sends.
+    /// Why the last attempt to put that head in force has failed. Each attempt wakes the watchers.
     failure: watch::Sender<Option<String>>,
     retry: Notify,
-    look_around: Notify,
+    poll_now: Notify,
 }
 
 impl Site {
@@ -71,11 +71,11 @@ impl Site {
             next: Mutex::default(),
             failure: watch::Sender::default(),
             retry: Notify::new(),
-            look_around: Notify::new(),
+            poll_now: Notify::new(),
         };
         if let Some(saved) = saved {
             let read = async |head: &Head| {
-                Version::read(&edge.shelf, duty(edge, head)?.clone())
+                Version::read(&edge.shelf, content_to_serve(edge, head)?.clone())
                     .await
                     .ok()
             };
@@ -98,7 +98,8 @@ impl Site {
     }
 
     pub(super) fn is_hired(&self, edge: &Edge) -> bool {
-        self.head().is_some_and(|it| duty(edge, &it.body).is_some())
+        self.head()
+            .is_some_and(|it| content_to_serve(edge, &it.body).is_some())
     }
 
     /// Whether a denied peer has published the newest head, or the one that readers still get.
@@ -112,7 +113,7 @@ impl Site {
         publishers.any(|peer| settings.denied_publishers.contains(&peer))
     }
 
-    /// Lets go of denied files, and of a former version.
+    /// Unpins denied files, and the former version once it has expired.
     pub(super) fn review(&self, edge: &Edge, has_new_settings: bool) {
         self.stage.tidy();
         let next = self.next.lock().clone();
@@ -126,14 +127,17 @@ impl Site {
         if has_new_settings {
             // This ends a fetch, which may be forbidden now.
             self.newest.send_modify(|_| {});
-            self.look_around.notify_one();
+            self.poll_now.notify_one();
         }
     }
 
-    /// Counting takes long, so only the publisher is told.
+    /// The bytes that remain to be fetched. Counting is slow, so any peer but the publisher gets 0.
     pub(super) fn left(&self, edge: &Edge, to: PeerId) -> u64 {
         let head = self.head().filter(|it| it.body.publisher == to);
-        let Some(content) = head.as_ref().and_then(|it| duty(edge, &it.body)) else {
+        let Some(content) = head
+            .as_ref()
+            .and_then(|it| content_to_serve(edge, &it.body))
+        else {
             return 0;
         };
         let next = self.next.lock().clone().filter(|it| it.content == *content);
@@ -173,6 +177,7 @@ impl Site {
         })
     }
 
+    /// Adopts a head if it is newer, and waits briefly for its files.
     pub async fn on_shown(&self, from: PeerId, head: Signed<Head>) {
         if self.adopt(head) || self.head().is_some_and(|it| it.body.publisher == from) {
             let mut attempts = self.failure.subscribe();
@@ -182,7 +187,7 @@ impl Site {
     }
 
     pub(super) async fn run(self: Arc<Self>, edge: Arc<Edge>) {
-        tokio::join!(self.follow_heads(&edge), self.ask_around(&edge));
+        tokio::join!(self.follow_heads(&edge), self.poll_edges(&edge));
     }
 
     async fn follow_heads(&self, edge: &Edge) {
@@ -234,7 +239,7 @@ impl Site {
 
     /// Fetches what this edge lacks of a head. `None` if it is to serve nothing.
     async fn fetch(&self, edge: &Edge, head: &Head) -> Result<Option<Arc<Version>>> {
-        let Some(content) = duty(edge, head) else {
+        let Some(content) = content_to_serve(edge, head) else {
             return Ok(None);
         };
         if edge.settings.read().is_paused {
@@ -311,40 +316,41 @@ impl Site {
             .version()
             .filter(|_| is_open)
             .map(|it| it.content.bytes);
-        let event = duty(edge, head).map_or(Event::Released, |_| Event::Held {
+        let event = content_to_serve(edge, head).map_or(Event::Released, |_| Event::Held {
             publisher: head.publisher,
             bytes,
         });
         edge.host.notify(self.name, event).await;
     }
 
-    /// So an update reaches an edge that was off, even if the publisher is off by then.
-    async fn ask_around(&self, edge: &Edge) {
+    /// Asks the other edges for newer heads. So an update reaches an edge that was off, even if the
+    /// publisher is off by then.
+    async fn poll_edges(&self, edge: &Edge) {
         let links = Links::new(&edge.host, self.name);
-        let mut pause = FIRST_ROUND;
+        let mut pause = FIRST_POLL_INTERVAL;
         loop {
             let others = self.head().iter().flat_map(|it| it.body.edges()).collect();
             let answers: Vec<_> = links.ask_all(others, &Ask::Look).collect().await;
             if !links::newest(&answers).is_some_and(|head| self.adopt(head)) {
                 self.retry.notify_one();
             }
-            // Later on, the publisher's own canvass has to do.
-            if pause < ROUND && !self.is_hired(edge) && edge.port().is_ok() {
+            // It volunteers only at first. Later, the publisher's requests for quotes find it.
+            if pause < POLL_INTERVAL && !self.is_hired(edge) && edge.port().is_ok() {
                 links
                     .ask_all(links.search().await, &Ask::Volunteer)
                     .count()
                     .await;
             }
             pause = tokio::select! {
-                () = sleep(pause) => ROUND.min(2 * pause),
-                () = self.look_around.notified() => FIRST_ROUND,
+                () = sleep(pause) => POLL_INTERVAL.min(2 * pause),
+                () = self.poll_now.notified() => FIRST_POLL_INTERVAL,
             };
         }
     }
 }
 
 /// What a head asks this edge to serve.
-fn duty<'a>(edge: &Edge, head: &'a Head) -> Option<&'a Content> {
+fn content_to_serve<'a>(edge: &Edge, head: &'a Head) -> Option<&'a Content> {
     head.content
         .as_ref()
         .filter(|_| head.has_edge(edge.host.me()))

@@ -3,7 +3,7 @@
 use crate::{
     Head,
     links::Links,
-    request::{Ask, Standing},
+    request::{Ask, EdgeStatus},
     shelf::Shelf,
 };
 use futures::{StreamExt, future::ready, stream::FuturesUnordered};
@@ -16,10 +16,10 @@ use tokio::{
 };
 
 /// The time for other edges to show a newer head than the first that answers.
-const STRAGGLERS: Duration = Duration::from_millis(500);
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
 /// After this time the next edge is asked for the same part.
-const OVERDUE: Duration = Duration::from_secs(2);
-/// Each takes a stream at an edge.
+const HEDGE_AFTER: Duration = Duration::from_secs(2);
+/// Concurrent reads. Each takes a stream at an edge.
 const READS_MAX: usize = 8;
 
 pub struct Sources {
@@ -39,12 +39,13 @@ impl Sources {
         }
     }
 
+    /// The edges that have sent wrong bytes.
     pub fn liars(&self) -> Vec<PeerId> {
         self.liars.lock().iter().copied().collect()
     }
 
     /// Asks the known edges for their heads, or else the mesh. Their answers give the new order.
-    pub async fn race(&self, known: Option<&Head>) -> Vec<(PeerId, Standing)> {
+    pub async fn race(&self, known: Option<&Head>) -> Vec<(PeerId, EdgeStatus)> {
         let mut answers = self
             .ask(known.into_iter().flat_map(Head::edges).collect())
             .await;
@@ -55,13 +56,13 @@ impl Sources {
         answers
     }
 
-    async fn ask(&self, peers: BTreeSet<PeerId>) -> Vec<(PeerId, Standing)> {
+    async fn ask(&self, peers: BTreeSet<PeerId>) -> Vec<(PeerId, EdgeStatus)> {
         let mut answers = self
             .links
             .ask_all(peers, &Ask::Look)
             .filter(|(_, it)| ready(it.head.is_some()));
         let first = answers.next().await;
-        let rest: Vec<_> = answers.take_until(sleep(STRAGGLERS)).collect().await;
+        let rest: Vec<_> = answers.take_until(sleep(STRAGGLER_TIMEOUT)).collect().await;
         first.into_iter().chain(rest).collect()
     }
 
@@ -89,7 +90,7 @@ impl Sources {
         let mut reads = FuturesUnordered::new();
         loop {
             reads.extend(waiting.next().map(read));
-            let Ok(ended) = timeout(OVERDUE, reads.next()).await else {
+            let Ok(ended) = timeout(HEDGE_AFTER, reads.next()).await else {
                 continue;
             };
             match ended? {

@@ -1,6 +1,6 @@
 //! The response for one file: its coding, conditions, range and body. RFC 9110 §12.5.3, §13, §14.
 
-use super::{Body, Catalogue, Refusal, Request, Response, begin, finish, route::text};
+use super::{Body, Catalogue, HttpError, Request, Response, begin, finish, route::text};
 use crate::{stage::Stage, version::Version};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -43,7 +43,7 @@ impl<C: Catalogue> File<C> {
         request: &Request,
         path: &str,
         status: StatusCode,
-    ) -> Result<Response, Refusal> {
+    ) -> Result<Response, HttpError> {
         self.catalogue.admit(self.name, self.content.id)?;
         let mut response = begin(status).header(
             header::VARY,
@@ -121,7 +121,7 @@ impl<C: Catalogue> File<C> {
     }
 
     /// Reads the first part now, while a failure can still be a status. A later one cuts the body.
-    async fn body(self, range: Range<u64>) -> Result<Body, Refusal> {
+    async fn body(self, range: Range<u64>) -> Result<Body, HttpError> {
         let first = self.piece(range.start / PART_BYTES, range.clone()).await?;
         let further = range.start / PART_BYTES + 1..range.end.div_ceil(PART_BYTES);
         if further.is_empty() {
@@ -140,13 +140,13 @@ impl<C: Catalogue> File<C> {
     }
 
     /// The bytes of a range that are in this part.
-    async fn piece(&self, part: u64, range: Range<u64>) -> Result<Bytes, Refusal> {
+    async fn piece(&self, part: u64, range: Range<u64>) -> Result<Bytes, HttpError> {
         self.catalogue.admit(self.name, self.content.id)?;
         let bytes = self
             .catalogue
             .part(self.name, self.content, part as u32)
             .await
-            .ok_or(Refusal::Unavailable)?;
+            .ok_or(HttpError::Unavailable)?;
         let offset =
             |at: u64| at.saturating_sub(part * PART_BYTES).min(bytes.len() as u64) as usize;
         let piece = bytes.slice(offset(range.start)..offset(range.end));

@@ -1,6 +1,6 @@
 //! From the path of a request to a file of a site. No path ever reaches the file system.
 
-use super::Refusal;
+use super::HttpError;
 use crate::version::Version;
 use pocketmesh_types::{limits, tree};
 
@@ -9,7 +9,7 @@ const NOT_FOUND: &str = "404.html";
 
 pub enum Found {
     File(String),
-    /// Its links work only with a slash at the end.
+    /// A folder without its final slash. Relative links need one, so the server redirects.
     Folder,
     /// The site's own page for missing files.
     Missing(String),
@@ -20,24 +20,25 @@ pub fn encode(path: &str) -> String {
 }
 
 /// Decodes what follows the top of a site. It refuses what other servers would normalise.
-pub fn decode(raw: &str) -> Result<String, Refusal> {
+pub fn decode(raw: &str) -> Result<String, HttpError> {
     let mut path = String::with_capacity(raw.len());
     for piece in raw.split_inclusive('/') {
         let (name, slash) = piece
             .strip_suffix('/')
             .map_or((piece, ""), |name| (name, "/"));
-        let name = urlencoding::decode(name).map_err(|_| Refusal::Path)?;
+        let name = urlencoding::decode(name).map_err(|_| HttpError::Path)?;
         if name.len() > limits::NAME_BYTES_MAX || path.len() + name.len() > limits::PATH_BYTES_MAX {
-            return Err(Refusal::LongPath);
+            return Err(HttpError::LongPath);
         }
         if !tree::is_name(&name) {
-            return Err(Refusal::Path);
+            return Err(HttpError::Path);
         }
         path.extend([&name, slash]);
     }
     Ok(path)
 }
 
+/// Tries the file, a folder's index, `PATH.html`, a single-page app's index, and `404.html`.
 pub fn find(version: &Version, mut path: String, wants_html: bool) -> Option<Found> {
     if path.is_empty() || path.ends_with('/') {
         path += INDEX;

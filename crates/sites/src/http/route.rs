@@ -1,7 +1,7 @@
 //! Finds the site of a request, and keeps the sites of one server apart.
 
 use super::{
-    Catalogue, EDGE, Refusal, Request, Response, begin,
+    Catalogue, EDGE, HttpError, Request, Response, begin,
     file::File,
     finish, near,
     path::{self, Found},
@@ -62,11 +62,11 @@ impl<C: Catalogue> Router<C> {
             .or_else(|| text(request, header::HOST).split(':').next());
         let site = host.and_then(|host| self.catalogue.site_at(host));
         let answer = match request.method {
-            Method::GET | Method::HEAD if has_body => Err(Refusal::Body),
+            Method::GET | Method::HEAD if has_body => Err(HttpError::Body),
             Method::GET | Method::HEAD => self.route(request, site, reader).await,
-            _ => Err(Refusal::Method),
+            _ => Err(HttpError::Method),
         };
-        let mut response = answer.unwrap_or_else(Refusal::response);
+        let mut response = answer.unwrap_or_else(HttpError::response);
         if request.method == Method::HEAD {
             *response.body_mut() = super::Body::Left(Default::default());
         }
@@ -97,7 +97,7 @@ impl<C: Catalogue> Router<C> {
         request: &Request,
         site: Option<SiteName>,
         reader: Reader,
-    ) -> Result<Response, Refusal> {
+    ) -> Result<Response, HttpError> {
         let path = request.uri.path();
         let below = |top| named(path.strip_prefix(top)?).filter(|_| self.edge.is_some());
         if let Some((name, _)) = below(near::PAGE) {
@@ -107,9 +107,9 @@ impl<C: Catalogue> Router<C> {
             return near::ping(&*self.catalogue.stage(name, false).await?, serial);
         }
         let unknown = if self.edge.is_some() {
-            Refusal::NoSite
+            HttpError::NoSite
         } else {
-            Refusal::NotOpened
+            HttpError::NotOpened
         };
         let (name, rest) = site
             .map(|name| (name, path))
@@ -122,12 +122,12 @@ impl<C: Catalogue> Router<C> {
         let stage = self.catalogue.stage(name, is_page).await?;
         let Some(version) = stage.version_for(reader, is_page) else {
             return match stage.head().map(|it| it.body.content) {
-                Some(None) => Err(Refusal::Removed),
+                Some(None) => Err(HttpError::Removed),
                 // A former edge still knows the way to the others.
                 Some(_) if wants_html && self.edge.is_some() => {
                     Ok(redirect(request, format!("{}{name}{rest}", near::PAGE)))
                 }
-                _ => Err(Refusal::Unavailable),
+                _ => Err(HttpError::Unavailable),
             };
         };
         stage.hits.fetch_add(1, Relaxed);
@@ -136,7 +136,7 @@ impl<C: Catalogue> Router<C> {
         } else {
             path::find(&version, wanted, wants_html)
         };
-        let (status, path) = match found.ok_or(Refusal::NoFile)? {
+        let (status, path) = match found.ok_or(HttpError::NoFile)? {
             Found::Folder => return Ok(redirect(request, format!("{path}/"))),
             Found::File(path) => (StatusCode::OK, path),
             Found::Missing(path) => (StatusCode::NOT_FOUND, path),

@@ -36,16 +36,16 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 const CONNECTIONS_MAX: u64 = 4096;
-/// What one address may have while more than half of them are in use.
-const SHARE: usize = 32;
+/// The connections of one origin, while more than half of all are in use.
+const ORIGIN_CONNECTIONS_MAX: usize = 32;
 const STREAMS_MAX: u32 = 32;
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// The time for the handshake and the first request.
-const FIRST_REQUEST: Duration = Duration::from_secs(5);
-/// After that, a connection ends when it has begun no request and taken no part in such a time.
-const IDLE: Duration = Duration::from_secs(60);
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// After that, a connection ends if it neither sends a request nor reads for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Dropping it closes the port and all connections.
+/// An HTTP server. Dropping it closes the port and all connections.
 pub struct Server {
     pub address: SocketAddr,
     tls: Arc<Mutex<Option<TlsAcceptor>>>,
@@ -60,7 +60,7 @@ struct Shared<C> {
 }
 
 impl Server {
-    /// With a `host` it is an edge, whose traffic is under the owner's rules.
+    /// Binds and serves. An edge passes its `host`, which puts the traffic under the owner's rules.
     pub fn start(
         address: SocketAddr,
         catalogue: Arc<impl Catalogue>,
@@ -92,7 +92,7 @@ impl Server {
         })
     }
 
-    /// It holds for new connections.
+    /// Replaces the certificate for new connections.
     pub fn set_tls(&self, tls: Option<TlsAcceptor>) {
         *self.tls.lock() = tls;
     }
@@ -160,7 +160,11 @@ async fn accept<C: Catalogue>(listener: TcpListener, shared: Arc<Shared<C>>) {
             IpAddr::V6(ip) => shared.hasher.hash_one(&ip.segments()[..4]),
         };
         let count = counts.lock().get(&origin).copied().unwrap_or(0);
-        let bound = if count < SHARE { most } else { most / 2 };
+        let bound = if count < ORIGIN_CONNECTIONS_MAX {
+            most
+        } else {
+            most / 2
+        };
         if listener.connections() >= bound {
             continue;
         }
@@ -173,7 +177,7 @@ async fn accept<C: Catalogue>(listener: TcpListener, shared: Arc<Shared<C>>) {
         listener.spawn(async move {
             let has_moved = Arc::new(AtomicBool::new(false));
             tokio::select! {
-                _ = converse(shared, socket, origin, Arc::clone(&has_moved)) => {}
+                _ = serve_connection(shared, socket, origin, Arc::clone(&has_moved)) => {}
                 () = stalled(&has_moved) => {}
             }
             drop(counted);
@@ -182,13 +186,13 @@ async fn accept<C: Catalogue>(listener: TcpListener, shared: Arc<Shared<C>>) {
 }
 
 async fn stalled(has_moved: &AtomicBool) {
-    sleep(FIRST_REQUEST).await;
+    sleep(FIRST_REQUEST_TIMEOUT).await;
     while has_moved.swap(false, Relaxed) {
-        sleep(IDLE).await;
+        sleep(IDLE_TIMEOUT).await;
     }
 }
 
-async fn converse<C: Catalogue>(
+async fn serve_connection<C: Catalogue>(
     shared: Arc<Shared<C>>,
     mut socket: BoxStream,
     origin: u64,

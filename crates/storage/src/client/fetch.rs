@@ -18,7 +18,7 @@ use std::{
 use tokio::time::timeout;
 
 /// After this time without an answer, a further keeper is asked. The time then doubles, because
-/// the own line may be the slow one.
+/// the own connection may be the slow one.
 const HEDGE_AFTER: Duration = Duration::from_secs(5);
 /// A keeper that has failed, or was overtaken, is asked last for this long.
 const SLOW_FOR: Duration = Duration::from_secs(60);
@@ -129,7 +129,7 @@ fn sources(
     slow.retain(|_, since| since.elapsed() < SLOW_FOR);
     sources.sort_by_cached_key(|&Source { place, peer }| {
         let needs_decoding = place != wanted && pack.needed() > 1;
-        // Each pack begins with another keeper, so that all lines are used.
+        // Each pack begins with another keeper, so that reads spread over all of them.
         let lot = pack.shards[place];
         (
             !tenancy.links.host.is_connected(peer),

@@ -44,13 +44,14 @@ impl Fault {
     }
 }
 
-/// What a keeper says of a locker. The papers are checked.
-pub struct Standing {
+/// A keeper's answer about a locker, with verified papers.
+pub struct KeeperStatus {
     pub papers: Option<Papers>,
     pub quote: Quote,
     pub bulk: Vec<u8>,
 }
 
+/// The client side of the protocol, for one locker.
 pub struct Links {
     pub host: Arc<dyn Host>,
     pub locker: LockerId,
@@ -107,6 +108,7 @@ impl Links {
         }
     }
 
+    /// Sends a request whose answer is [`Answer::Done`]. `block` is empty except for [`Ask::Put`].
     pub async fn order(&self, peer: PeerId, ask: Ask, block: &[u8]) -> Result<(), Fault> {
         match self.call(peer, ask, block).await? {
             (Answer::Done, _) => Ok(()),
@@ -124,12 +126,13 @@ impl Links {
         self.order(peer, ask, shard).await
     }
 
-    pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<Standing, Fault> {
+    /// Sends a request whose answer is [`Answer::Standing`].
+    pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<KeeperStatus, Fault> {
         match self.call(peer, ask, &[]).await? {
             (Answer::Standing { papers, quote, .. }, bulk)
                 if papers.iter().all(|it| it.are_of(self.locker)) =>
             {
-                Ok(Standing {
+                Ok(KeeperStatus {
                     papers: papers.map(|papers| *papers),
                     quote,
                     bulk,
@@ -139,7 +142,7 @@ impl Links {
         }
     }
 
-    /// Reads and verifies those of these groups that a block has.
+    /// Reads and verifies groups of a block. A range beyond its end is cut short.
     pub async fn read(
         &self,
         peer: PeerId,

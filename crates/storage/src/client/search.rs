@@ -1,6 +1,6 @@
 //! Asks other peers what they have of a locker, and whether they would keep it.
 
-use super::links::{Links, Standing};
+use super::links::{KeeperStatus, Links};
 use crate::{format::papers::Papers, request::Ask};
 use futures::{StreamExt, stream::FuturesUnordered};
 use pocketmesh_types::{PeerId, UnixTime, rental};
@@ -9,15 +9,15 @@ use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 
 /// Time for a peer to be found, dialled and heard.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Asks those whom the host finds, and everybody whom any papers name. Returns the answers, the
+/// Asks the peers that the host finds, and all that any papers name. Returns the answers, the
 /// newest head first.
 pub async fn run(
     links: &Links,
     known: Option<Papers>,
     at: Option<UnixTime>,
-) -> Vec<(PeerId, Standing)> {
+) -> Vec<(PeerId, KeeperStatus)> {
     let mut named = links.host.search(links.locker).await;
     named.push(links.host.key().peer());
     named.extend(known.iter().flat_map(named_by));
@@ -29,20 +29,20 @@ pub async fn run(
             asking.push(async move {
                 (
                     peer,
-                    timeout(PATIENCE, links.ask(peer, Ask::Look { at })).await,
+                    timeout(ANSWER_TIMEOUT, links.ask(peer, Ask::Look { at })).await,
                 )
             });
         }
         match asking.next().await {
-            Some((peer, Ok(Ok(standing)))) => {
-                named.extend(standing.papers.iter().flat_map(named_by));
-                found.push((peer, standing));
+            Some((peer, Ok(Ok(status)))) => {
+                named.extend(status.papers.iter().flat_map(named_by));
+                found.push((peer, status));
             }
             Some(_) => {}
             None => break,
         }
     }
-    found.sort_by_key(|(_, standing)| Reverse(standing.papers.as_ref().map(Papers::head)));
+    found.sort_by_key(|(_, status)| Reverse(status.papers.as_ref().map(Papers::head)));
     found
 }
 

@@ -30,7 +30,7 @@ struct Shard {
     hash: Hash,
     len: u64,
     is_lacking: bool,
-    /// Whether it may never have got it.
+    /// Whether the keeper may never have received it. Lacking such a shard is no loss.
     is_new: bool,
 }
 
@@ -52,26 +52,27 @@ pub async fn run(tenancy: &Tenancy, visit: Visit) -> Result<Report, Fault> {
     Ok(report)
 }
 
+/// Updates the keeper's papers, and finds which of its shards it lacks.
 async fn survey(tenancy: &Tenancy, visit: Visit) -> Result<(Report, Vec<Shard>), Fault> {
     for _ in 0..ATTEMPTS {
         // Without room for our commits, it is still challenged and paid for what it has.
-        let is_full = match tenancy.greet(visit.keeper).await {
+        let is_full = match tenancy.synchronise(visit.keeper).await {
             Err(Fault::Refused(Refusal::NoRoom)) => true,
-            greeted => greeted.map(|()| false)?,
+            synchronised => synchronised.map(|()| false)?,
         };
         let ask = Ask::Lacks {
             pass: tenancy.links.pass.clone(),
         };
         let least = tenancy.state().head.filter(|_| !is_full);
-        let standing = tenancy.links.ask(visit.keeper, ask).await?;
-        let theirs = standing.papers.ok_or(Fault::Wrong)?;
+        let status = tenancy.links.ask(visit.keeper, ask).await?;
+        let theirs = status.papers.ok_or(Fault::Wrong)?;
         let head = theirs.head();
         let state = tenancy.state();
         state.check()?;
         if !(least..=state.head).contains(&head) || theirs.roster != state.papers.roster {
             continue;
         }
-        let lacking: HashSet<_> = standing.bulk.as_chunks().0.iter().collect();
+        let lacking: HashSet<_> = status.bulk.as_chunks().0.iter().collect();
         let places: Vec<_> = theirs
             .sets()
             .iter()
@@ -96,7 +97,7 @@ async fn survey(tenancy: &Tenancy, visit: Visit) -> Result<(Report, Vec<Shard>),
         }));
 
         let report = Report {
-            quote: standing.quote,
+            quote: status.quote,
             head,
 
             ..Report::default()
@@ -124,13 +125,13 @@ fn counted(report: Report, shards: &[Shard]) -> Report {
 
 /// Which groups of which shards a challenge reads.
 fn draw(Challenge { seed, depth }: Challenge, shards: &[Shard]) -> Vec<(usize, Range<u32>)> {
-    let dice = |at: usize, throw: usize| {
-        let text = [&shards[at].hash.0[..], &(throw as u64).to_le_bytes()].concat();
+    let random = |at: usize, index: usize| {
+        let text = [&shards[at].hash.0[..], &(index as u64).to_le_bytes()].concat();
         Hash(blake3::keyed_hash(&seed.0, &text).into()).to_u64()
     };
     let all = |at: usize| block::groups_of(&(0..shards[at].len));
-    let one = |(throw, at): (usize, usize)| {
-        let group = (dice(at, throw + 1) % u64::from(all(at).end)) as u32;
+    let one = |(index, at): (usize, usize)| {
+        let group = (random(at, index + 1) % u64::from(all(at).end)) as u32;
         (at, group..group + 1)
     };
     let mut owed: Vec<_> = (0..shards.len())
@@ -140,8 +141,8 @@ fn draw(Challenge { seed, depth }: Challenge, shards: &[Shard]) -> Vec<(usize, R
         Depth::EveryByte => owed.into_iter().map(|at| (at, all(at))).collect(),
         Depth::EveryShard => owed.into_iter().enumerate().map(one).collect(),
         Depth::Sample => {
-            // Each shard has its own lot, by its size. So new packs hardly change the draw.
-            owed.sort_by_cached_key(|&at| dice(at, 0) / shards[at].len);
+            // Each shard gets a random rank, weighted by size. New packs hardly change the draw.
+            owed.sort_by_cached_key(|&at| random(at, 0) / shards[at].len);
             owed.into_iter()
                 .cycle()
                 .take(SAMPLE_GROUPS)
@@ -152,7 +153,7 @@ fn draw(Challenge { seed, depth }: Challenge, shards: &[Shard]) -> Vec<(usize, R
     }
 }
 
-/// Whether the keeper gives all that is drawn. What it does not give is lacking from then on.
+/// Whether the keeper delivers all drawn groups. Marks the shards that fail as lacking.
 async fn test(
     tenancy: &Tenancy,
     keeper: PeerId,

@@ -5,11 +5,13 @@
 use pocketmesh_types::Hash;
 use std::ops::Range;
 
+/// The smallest piece of a block that can be read and verified.
 pub const GROUP_BYTES: u64 = 16 << 10;
 pub const HASH_BYTES: u64 = 32;
 /// What a file system gives to the smallest file.
 const PAGE_BYTES: u64 = 4096;
 
+/// The hashes of a block's groups, concatenated.
 pub fn list(bytes: &[u8]) -> Vec<u8> {
     bytes
         .chunks(GROUP_BYTES as usize)
@@ -17,6 +19,7 @@ pub fn list(bytes: &[u8]) -> Vec<u8> {
         .collect()
 }
 
+/// The name of a block.
 pub fn hash(bytes: &[u8]) -> Hash {
     Hash::of(&list(bytes))
 }

@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, io, ops::Range};
 pub struct Commit {
     v: u8,
     pub previous: Option<Hash>,
-    /// Each replaces an earlier one with its id.
+    /// New or changed packs. Each replaces an earlier one with the same id.
     pub packs: Vec<Pack>,
     salt: Hash,
     /// A list of [`Change`]s, encrypted.
@@ -29,6 +29,7 @@ pub struct Commit {
 pub struct Change {
     pub path: String,
     pub at: UnixTime,
+    /// `None` deletes the path.
     pub entry: Option<Entry>,
 }
 
@@ -112,7 +113,7 @@ impl Commit {
         }
     }
 
-    /// Takes the changes out.
+    /// Decrypts the changes and removes them from the commit, so it works only once.
     pub fn open(&mut self, content: &Secret) -> io::Result<Vec<Change>> {
         let Bytes(mut bytes) = std::mem::take(&mut self.sealed);
         content.apply(self.salt, 0, 0, &mut bytes);

@@ -91,7 +91,7 @@ impl fmt::Display for Words {
     }
 }
 
-/// All keys of a locker. A custodian gets only the last.
+/// All keys of a locker. A custodian gets only `mask`, so it can repair but not read.
 pub struct Keys {
     pub signing: Key,
     pub content: Secret,

@@ -1,4 +1,4 @@
-//! Packs and their shards.
+//! Packs and their shards: erasure coding with Reed-Solomon.
 //!
 //! An encrypted pack is cut into as many *runs* as shards are needed. The first shards are these
 //! runs, and the others their parity. Each shard is then masked, so that keepers cannot compute it
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// The coder treats each 64 bytes alone. So any whole groups can be decoded without the rest.
 const RUN_STEP: u64 = 64;
 
-/// Random, so that a device needs nobody to choose one.
+/// Identifies a pack. It is random, so choosing one needs no coordination.
 pub type PackId = u64;
 
 /// All that keepers and custodians know of a pack.
@@ -24,9 +24,10 @@ pub struct Pack {
     pub id: PackId,
     pub salt: Hash,
     pub len: u32,
+    /// The index of its set of keepers in the roster.
     pub set: usize,
     pub shards: Vec<Hash>,
-    /// That of the head which added it.
+    /// The serial of the head that added the pack.
     pub serial: u64,
     /// Since when no file needs it.
     pub dropped: Option<UnixTime>,
@@ -67,6 +68,7 @@ impl Pack {
         (pack, shards)
     }
 
+    /// The number of shards from which the pack can be decoded.
     pub fn needed(&self) -> usize {
         (self.shards.len() / EXPANSION).max(1)
     }

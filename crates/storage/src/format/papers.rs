@@ -8,7 +8,7 @@ use pocketmesh_types::{
 use pocketmesh_wire::{Key, Signer, Strict, Verifier, cbor};
 use serde::{Deserialize, Serialize};
 
-/// The name of their file.
+/// The name of the file that holds a locker's [`Papers`].
 pub const PAPERS: &str = "papers";
 
 /// Something that can be signed.
@@ -17,6 +17,7 @@ pub trait Statement: Serialize {
     const CONTEXT: &str;
 }
 
+/// A statement with its Ed25519 signature. Decoding does not verify it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signed<T> {
     pub body: T,
@@ -34,6 +35,7 @@ impl<T: Statement> Signed<T> {
         [T::CONTEXT.as_bytes(), &cbor::encode(body)].concat()
     }
 
+    /// Verifies the signature against the key of `signer`.
     pub fn is_by(&self, signer: PeerId) -> bool {
         let sig = self.sig[..].try_into();
         sig.is_ok_and(|sig| Strict.verify(&signer, &Self::bytes(&self.body), sig))

@@ -27,6 +27,7 @@ const EARLIER: &str = "earlier";
 const PACKS_FREE: u64 = 16_384;
 const BYTES_PER_PACK: u64 = 64 << 10;
 
+/// The blocks and papers of one locker on a keeper's disk.
 pub struct Shelf {
     me: PeerId,
     folder: Folder,
@@ -35,7 +36,7 @@ pub struct Shelf {
     /// The length of each block on the disk, and what they count for together.
     blocks: HashMap<Hash, u64>,
     used: u64,
-    /// The part of that which costs rent, as of the last visit.
+    /// The part of `used` that costs rent, as of the last visit.
     rented: u64,
     named: Named,
 }
@@ -143,7 +144,8 @@ impl Shelf {
             .is_some_and(|papers| papers.head() == self.named.head)
     }
 
-    /// They have no head while a commit is missing, so that the next visitor sends all.
+    /// The papers to show. While a commit is missing they have no head, so the next visitor sends
+    /// the whole chain.
     pub fn papers(&self) -> Option<Papers> {
         let mut papers = self.papers.clone()?;
         papers.head.take_if(|_| !self.is_sure());
@@ -232,7 +234,7 @@ impl Shelf {
         earlier.save(hour_of(now), papers)
     }
 
-    /// The shards of its present places that it does not have. Counts the others.
+    /// Returns the missing shards of this keeper's places, and recounts the rented bytes.
     pub fn lacking(&mut self) -> Vec<Hash> {
         let places = self
             .papers
@@ -253,6 +255,7 @@ impl Shelf {
         lacking
     }
 
+    /// `None` without valid papers.
     pub fn holding(&self) -> Option<Holding> {
         let papers = self.papers.as_ref()?;
         Some(Holding {
@@ -264,7 +267,7 @@ impl Shelf {
         })
     }
 
-    /// Whether it has a block that is offered. If so, that counts as just received.
+    /// Whether an offered block is here already. If so, its retention begins anew.
     pub fn renew(&mut self, hash: Hash) -> io::Result<bool> {
         if self.notes.unnamed.remove(&hash).is_some() {
             self.folder.save(NOTES, &self.notes)?;
@@ -323,7 +326,7 @@ impl Shelf {
         Ok(())
     }
 
-    /// Its folder is about to be deleted. It then reports nothing, and empowers nobody.
+    /// Prepares for the deletion of the folder: the shelf reports nothing and admits nobody.
     pub fn close(&mut self) {
         self.papers = None;
     }

@@ -12,7 +12,8 @@ use std::sync::Arc;
 /// Drafts share packs, in pieces of at least this size.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// It keeps its packs from being dropped. So it must live until an entry has its extents.
+/// Written bytes that no file uses yet. A draft keeps its packs from being dropped, so it must live
+/// until an entry has its extents.
 pub struct Draft {
     locker: Arc<Locker>,
     buffer: Vec<u8>,
@@ -30,7 +31,7 @@ impl Draft {
         }
     }
 
-    /// Appends bytes. It waits while too many wait for the keepers.
+    /// Appends bytes. It waits while the backlog for the keepers is too large.
     pub async fn write(mut self, bytes: &[u8]) -> Result<Self> {
         if self.buffer.is_empty() {
             self.locker.wait_for_room().await?;

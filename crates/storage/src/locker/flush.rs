@@ -24,21 +24,22 @@ use pocketmesh_types::{
 use std::{collections::BTreeMap, fs, io, pin::pin, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// A batch waits until nothing was written for this long, but at most for the second time.
+/// A batch is sent once nothing was written for this long, or when it has waited too long.
 const QUIET: Duration = Duration::from_secs(2);
 const GATHER_MAX: Duration = Duration::from_secs(30);
 /// An attempt that lasts longer than any timeout has got past what stopped the one before.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(40);
 const RETRY_MAX: Duration = Duration::from_secs(300);
-/// The others get this long after a quorum, and twice the time that it took. They catch up later.
-const STRAGGLERS: Duration = Duration::from_secs(5);
+/// After a quorum, slower keepers get this long plus twice the quorum's time. They catch up later.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(5);
 /// If a head is not safe by then, its shards are offered again: keepers may have changed.
-const SAFE_WITHIN: Duration = Duration::from_secs(60);
+const SAFE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The runs that are coded and sent at once.
 const RUNS_AT_ONCE: usize = 4;
 /// A chain begins anew when it costs this much more than twice its content.
 const CHAIN_SLACK: u64 = 4 << 20;
 
+/// Sends each batch in turn, and retries after failures. It never returns.
 pub async fn run(locker: &Arc<Locker>) {
     let mut pause = QUIET;
     loop {
@@ -91,7 +92,7 @@ async fn gather(locker: &Locker) {
 struct Takers {
     number: usize,
     set: Set,
-    /// Those that have failed in this batch are not asked again.
+    /// The keepers that have failed in this batch. They are not asked again.
     failed: Mutex<BTreeMap<PeerId, Fault>>,
 }
 
@@ -126,7 +127,7 @@ impl Takers {
                     faults.remove(&keeper);
                     done += 1;
                     if done == self.set.quorum() {
-                        deadline = Instant::now() + 2 * began.elapsed() + STRAGGLERS;
+                        deadline = Instant::now() + 2 * began.elapsed() + STRAGGLER_TIMEOUT;
                     }
                 }
                 Err(Fault::Here(error)) => return Err(error),
@@ -237,7 +238,7 @@ async fn flush(locker: &Arc<Locker>) -> Result<()> {
         failed: Mutex::default(),
     };
     // A quorum knows every safe head, and refuses any earlier writer once it has seen our deed.
-    takers.all(|_, keeper| tenancy.greet(keeper)).await?;
+    takers.all(|_, keeper| tenancy.synchronise(keeper)).await?;
     tenancy.state().check()?;
     let this = Arc::clone(locker);
     let plan = move || {
@@ -291,10 +292,10 @@ async fn flush(locker: &Arc<Locker>) -> Result<()> {
         .await
         .is_err()
     {
-        // This says why it takes so long.
+        // Asking the keepers again finds the reason for the delay.
         takers.failed.lock().clear();
-        takers.all(|_, keeper| tenancy.greet(keeper)).await?;
-        if began.elapsed() > SAFE_WITHIN || tenancy.state().head != Some(head) {
+        takers.all(|_, keeper| tenancy.synchronise(keeper)).await?;
+        if began.elapsed() > SAFE_TIMEOUT || tenancy.state().head != Some(head) {
             return Ok(());
         }
     }

@@ -99,11 +99,12 @@ fn extents(versions: &[Version]) -> &[Extent] {
 }
 
 impl Index {
+    /// The file at `path`, now or at an earlier time.
     pub fn get(&self, path: &str, at: Option<UnixTime>) -> Option<File> {
         file(path, self.paths.get(path)?, at)
     }
 
-    /// In the order of the bytes of their names.
+    /// Lists files and common prefixes, sorted by the bytes of their names.
     pub fn list<'a>(&'a self, query: Query<'a>) -> impl Iterator<Item = Listed> {
         let Query {
             prefix,
@@ -182,7 +183,7 @@ impl Index {
         files.filter_map(|(_, versions)| present(versions).map(Entry::size))
     }
 
-    /// The newest time in it.
+    /// The time of the latest change.
     pub fn changed(&self) -> Option<UnixTime> {
         self.paths
             .values()
@@ -258,7 +259,7 @@ impl Index {
         })
     }
 
-    /// What a new chain begins with.
+    /// The changes with which a new chain begins: all versions within the retention.
     pub(super) fn lasting(&self, now: UnixTime) -> Vec<Change> {
         let recent = self.recent(now);
         recent
@@ -270,7 +271,7 @@ impl Index {
             .collect()
     }
 
-    /// About the length of that in a commit.
+    /// Estimates the encoded length of [`lasting`](Self::lasting).
     pub(super) fn lasting_bytes(&self, now: UnixTime) -> usize {
         let of_entry = |entry: &Entry| {
             let headers = entry

@@ -1,4 +1,4 @@
-//! What is on this disk and not safe at the keepers yet. All calls block.
+//! The write-ahead log: data on this disk that is not safe at the keepers yet. All calls block.
 //!
 //! A *batch* is a folder with packs and a log of changes, and becomes one head. Its changes use
 //! only its own packs and earlier ones. Only the newest batch of the running daemon is written to.

@@ -16,7 +16,7 @@ use pocketmesh_types::{Hash, UnixTime, limits, rental::RETENTION};
 use pocketmesh_wire::cbor;
 use std::{collections::BTreeMap, io, sync::Arc};
 
-/// A break costs a large file at most this many bytes.
+/// The size of a part. An interrupted upload sends at most this many bytes again.
 pub const PART_BYTES: u64 = 64 << 20;
 
 /// One unfinished file.
@@ -27,7 +27,7 @@ pub struct Upload {
 }
 
 impl Upload {
-    /// The one that a file continues as long as its length and its time stay the same.
+    /// The upload of a local file. It can be resumed while the file's length and time are the same.
     pub fn of_file(path: &str, len: u64, entry: &Entry) -> Self {
         Self {
             path: path.into(),
@@ -35,7 +35,7 @@ impl Upload {
         }
     }
 
-    /// Those whose paths begin with `prefix`, and when each began.
+    /// The uploads whose paths begin with `prefix`, and when each began.
     pub fn all(index: &Index, prefix: &str) -> Vec<(Self, UnixTime)> {
         let parse = |file: File| {
             let (path, id) = file.path[2..].rsplit_once(HIDDEN)?;
@@ -66,10 +66,12 @@ impl Upload {
         index.get(&self.marker(), None).map(|file| file.entry)
     }
 
+    /// The change that starts the upload. `entry` has the metadata of the later file.
     pub fn begin(&self, index: &Index, entry: Entry) -> Change {
         index.change(self.marker(), Some(entry))
     }
 
+    /// The change that adds a part, or replaces the one with this number.
     pub fn add(&self, index: &Index, number: u32, part: Entry) -> Change {
         index.change(format!("{}{number}", self.folder()), Some(part))
     }
@@ -89,6 +91,7 @@ impl Upload {
             * PART_BYTES
     }
 
+    /// The changes that remove the upload and its parts.
     pub fn abort(&self, index: &Index) -> Vec<Change> {
         let paths = self
             .parts(index)
@@ -109,13 +112,14 @@ impl Upload {
         entry
     }
 
+    /// The changes that replace the upload with the finished file.
     pub fn complete(&self, index: &Index, entry: Entry) -> Vec<Change> {
         let mut changes = self.abort(index);
         changes.push(index.change(self.path.clone(), Some(entry)));
         changes
     }
 
-    /// Aborts those that have got no part for the time of retention.
+    /// Aborts the uploads that have received no part for the time of retention.
     pub(super) fn abort_stale(index: &Index) -> Vec<Change> {
         let is_stale = |(upload, began): &(Self, UnixTime)| {
             let last = upload.parts(index).values().map(|file| file.stored).max();

@@ -66,6 +66,10 @@ struct Clock<'a> {
 }
 
 impl<'a> Clock<'a> {
+    /// The daemon sees a change at once, but opens the file whenever it looks at any clock.
+    const READ_EACH_TIME: (&'static str, &'static str) = ("FAKETIME_NO_CACHE", "1");
+    const READ_EACH_SECOND: (&'static str, &'static str) = ("FAKETIME_CACHE_DURATION", "1");
+
     fn find(place: &'a Place) -> Option<Self> {
         let folders = fs::read_dir("/usr/lib").ok()?.flatten();
         let mut libraries = folders.map(|it| it.path().join("faketime/libfaketimeMT.so.1"));
@@ -79,12 +83,12 @@ impl<'a> Clock<'a> {
         fs::rename(next, self.place.path("clock")).expect("renamed");
     }
 
-    fn start_daemon(&self) -> Killed {
+    fn start_daemon(&self, reading: (&str, &str)) -> Killed {
         let mut command = self.place.command(&DAEMON);
         command
             .env("LD_PRELOAD", &self.library)
             .env("FAKETIME_TIMESTAMP_FILE", self.place.path("clock"))
-            .env("FAKETIME_NO_CACHE", "1")
+            .envs([reading])
             .env("DONT_FAKE_MONOTONIC", "1")
             .stderr(Stdio::null());
         Testnet::started(command)
@@ -103,7 +107,7 @@ fn outlive_checkpoints_and_a_wrong_clock(count: usize, step: usize) -> Option<Du
     place.ok(&["init"]);
     place.ok(&["config", "set", "storage.keep_fetched", "1s"]);
     clock.set("+0d");
-    let daemon = clock.start_daemon();
+    let daemon = clock.start_daemon(Clock::READ_EACH_SECOND);
     let ids: Vec<String> = (0..count)
         .map(|number| submit(&place, &format!("-- {} 100", number % 2)))
         .collect();
@@ -120,7 +124,7 @@ fn outlive_checkpoints_and_a_wrong_clock(count: usize, step: usize) -> Option<Du
 
     drop(daemon);
     clock.set("+40d");
-    let _daemon = clock.start_daemon();
+    let _daemon = clock.start_daemon(Clock::READ_EACH_TIME);
     let texts = ["0", "1"].map(|index| place.ok(&["run", &guest("textgen"), "--", index, "100"]));
     clock.set("+0d");
     let waiting = keep_busy(&place);

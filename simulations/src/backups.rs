@@ -9,7 +9,7 @@ use crate::{
     world::{Scheduled, World},
 };
 use pocketmesh_ledger as ledger;
-use pocketmesh_protocol::Record;
+use pocketmesh_protocol::{Record, services::storage};
 use pocketmesh_types::{PeerId, Statement};
 use pocketmesh_wire::Message;
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ impl World {
         if self.rng.faults.chance(0.5) {
             self.back_up(at);
         } else {
-            self.restore(at);
+            self.restore_some_backup(at);
         }
         self.schedule_random(
             2.0 * self.faults.restores_per_hour * self.nodes.len() as f64,
@@ -42,24 +42,41 @@ impl World {
         );
     }
 
-    fn back_up(&mut self, at: u32) {
+    /// Copies a peer's disk.
+    pub fn backup_of(&self, at: u32) -> Backup {
         let host = self.core.host(at);
-        let backups = &mut self.nodes[at as usize].backups;
-        backups.push(Backup {
+        Backup {
             disk: host.disk.clone(),
             credit: host.credit.clone(),
-        });
+        }
+    }
+
+    fn back_up(&mut self, at: u32) {
+        let backup = self.backup_of(at);
+        let backups = &mut self.nodes[at as usize].backups;
+        backups.push(backup);
         if backups.len() > KEPT_MAX {
             backups.remove(0);
         }
     }
 
     /// Crashes a peer, and replaces its disk. Without a backup, only its key is left.
-    fn restore(&mut self, at: u32) {
+    fn restore_some_backup(&mut self, at: u32) {
         self.crash(at);
         let backups = &self.nodes[at as usize].backups;
         let chosen = backups.get(self.rng.faults.index(backups.len().max(1)));
-        let backup = chosen.cloned().unwrap_or_default();
+        let mut backup = chosen.cloned().unwrap_or_default();
+        // In half of the cases, the old journal is still there for `pocketmesh restore`.
+        if !self.plan.services.is_empty() && self.rng.faults.chance(0.5) {
+            let records = self.core.host(at).disk.iter();
+            backup
+                .disk
+                .extend(records.filter(|record| is_carried_over(record)).cloned());
+        }
+        self.replace_disk(at, backup);
+    }
+
+    pub(crate) fn replace_disk(&mut self, at: u32, backup: Backup) {
         self.show_to_checkers(at, &backup);
         let host = self.core.host_mut(at);
         host.disk = backup.disk;
@@ -85,6 +102,14 @@ impl World {
             show(Observation::CreditStored { at, record });
         }
     }
+}
+
+/// Whether a record is about a spent privacy budget, or about data that is kept for others.
+fn is_carried_over(record: &Record) -> bool {
+    matches!(
+        record,
+        Record::Studies(_) | Record::Storage(storage::Record::Age(_) | storage::Record::Rental(..))
+    )
 }
 
 /// Whether a message shows its receiver a voucher of its own.

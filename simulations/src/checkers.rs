@@ -12,6 +12,7 @@ pub mod durable;
 pub mod exposure;
 pub mod finality;
 pub mod fleets;
+pub mod grace;
 pub mod kept;
 pub mod meters;
 pub mod paid_once;
@@ -19,6 +20,7 @@ pub mod payment;
 pub mod queues;
 pub mod reductions;
 pub mod restores;
+pub mod safe;
 pub mod seats;
 pub mod secrecy;
 pub mod service;
@@ -76,7 +78,7 @@ impl Violations {
 /// A checker compares what it observes with the ground truth, and reports violations. It must not
 /// rely on the protocol's own judgement. A new checker needs a file of this module, a line in
 /// `all`, and a planted bug in `plant.rs` that proves that it can find something.
-pub trait Checker: fmt::Debug {
+pub trait Checker: fmt::Debug + Send {
     /// The name, which is also that of its file.
     fn name(&self) -> &'static str;
 
@@ -123,6 +125,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(finality::Finality::default()),
         Box::new(fleets::Fleets::default()),
         Box::new(consent::Consent::default()),
+        Box::new(grace::Grace::default()),
         Box::new(kept::Kept::default()),
         Box::new(meters::Meters::default()),
         Box::new(paid_once::PaidOnce::default()),
@@ -130,6 +133,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(queues::Queues::default()),
         Box::new(reductions::Reductions::default()),
         Box::new(restores::Restores::default()),
+        Box::new(safe::Safe),
         Box::new(seats::Seats),
         Box::new(secrecy::Secrecy::default()),
         Box::new(service::Service::default()),
@@ -158,6 +162,16 @@ impl Checkers {
             list,
             violations: Violations::default(),
         }
+    }
+
+    /// Keeps only these checkers, which makes a run faster.
+    pub fn retain(&mut self, names: &[&str]) {
+        self.list.retain(|checker| names.contains(&checker.name()));
+    }
+
+    /// Whether this checker has found a violation.
+    pub fn has_found(&self, name: &str) -> bool {
+        self.violations.by_checker.contains_key(name)
     }
 
     /// Shows all checkers something that happened.

@@ -1,15 +1,9 @@
 //! Years in the life of a locker, in steps of a day. specs/storage.md §8.
 //!
-//! Custodian and keepers are the real [`Peer`](pocketmesh_protocol::Peer), with real payments. The
-//! engine of the other scenarios models every message's delay, and would need hours for a year.
+//! It is a [script](crate::script) that draws the fates of the keepers. With a delay for each
+//! message and a visit in each hour, its thousands of years would take days.
 
-pub mod checkers;
-pub mod device;
-pub mod mesh;
-
-use crate::rng::SimRng;
-use checkers::Plant;
-use mesh::Mesh;
+use crate::{Plant, rng::SimRng, script::LockerScript};
 use pocketmesh_types::{PeerId, rental::DAY};
 use std::collections::BTreeMap;
 
@@ -68,7 +62,7 @@ struct Fate {
 
 /// One locker under a model.
 pub struct Life {
-    pub mesh: Mesh,
+    pub script: LockerScript,
     model: Model,
     rng: SimRng,
     pub day: u32,
@@ -78,28 +72,33 @@ pub struct Life {
 
 impl Life {
     pub fn new(model: Model, seed: u64, plant: Option<Plant>) -> Self {
-        let mut mesh = Mesh::new(seed, plant);
-        let squatters = (0..model.squatters).map(|_| mesh.add_keeper()).collect();
-        let chosen = (0..model.chosen).map(|_| mesh.add_keeper()).collect();
+        let mut script = LockerScript::new(seed, plant);
+        script.world.checkers.retain(&["grace", "meters", "safe"]);
+        let squatters = (0..model.squatters)
+            .map(|_| script.add_keeper(None))
+            .collect();
+        let chosen = (0..model.chosen).map(|_| script.add_keeper(None)).collect();
         let mut life = Self {
-            mesh,
+            script,
             model,
             rng: SimRng::new(seed, "churn"),
             day: 0,
             fates: BTreeMap::new(),
             squatters,
         };
-        while life.mesh.keepers.len() < model.peers {
+        while life.script.locker().keepers.len() < model.peers {
             life.arrive();
         }
-        life.mesh.open(chosen);
-        (0..10).for_each(|_| life.mesh.write());
+        life.script.open(chosen);
+        (0..10).for_each(|_| life.script.write());
         life
     }
 
     fn arrive(&mut self) {
-        let peer = self.mesh.add_keeper();
-        self.mesh.keeper(peer).cheats = self.rng.chance(self.model.cheats);
+        let peer = self.script.add_keeper(None);
+        if self.rng.chance(self.model.cheats) {
+            self.script.corrupt(peer);
+        }
         let life = if self.rng.chance(0.2) {
             SHORT_LIFE
         } else {
@@ -117,49 +116,56 @@ impl Life {
 
     /// Lives until that day, or until the data is lost. Returns whether it is still there.
     pub fn until(&mut self, day: u32) -> bool {
-        while self.day < day && !self.mesh.is_lost() {
+        while self.day < day && !self.script.locker().is_lost() {
             self.day += 1;
             self.come_and_go();
-            self.mesh.pass(DAY);
+            self.script.skip(DAY);
             if self.rng.chance(1.0 / 60.0) {
-                self.mesh.write();
+                self.script.write();
             }
         }
-        !self.mesh.is_lost()
+        !self.script.locker().is_lost()
     }
 
     fn come_and_go(&mut self) {
         let Self {
-            mesh, rng, model, ..
+            script, rng, model, ..
         } = self;
         let day = f64::from(self.day);
         let is_shock = rng.chance(1.0 / f64::from(YEAR));
         self.fates.retain(|&peer, fate| {
             if fate.dies <= day || (is_shock && rng.chance(SHOCK)) {
-                mesh.kill(peer);
+                script.kill(peer);
                 return false;
             }
             if fate.away.end <= day {
                 let start = day + rng.exponential(f64::from(YEAR) / 2.0);
                 fate.away = start..start + rng.exponential(ABSENCE);
             }
-            let keeper = mesh.keeper(peer);
-            keeper.is_online = !fate.away.contains(&day) && rng.chance(model.online);
+            let keeper = script.keeper(peer);
+            keeper.is_away = fate.away.contains(&day) || !rng.chance(model.online);
             if keeper.cheats && rng.chance(1.0 / 60.0) {
                 keeper.damage_a_tenth();
             }
             true
         });
-        for _ in self.mesh.keepers.len()..self.model.peers {
+        for _ in self.script.locker().keepers.len()..self.model.peers {
             if self.rng.chance(1.0 / VACANCY) {
                 self.arrive();
             }
         }
     }
 
+    fn verdict(&self) -> anyhow::Result<()> {
+        let world = &self.script.world;
+        let found = &world.checkers.violations.first;
+        anyhow::ensure!(found.is_empty(), "seed {}: {found:?}", world.seed);
+        Ok(())
+    }
+
     /// Whether the squatters could destroy the data: too few places of a set are not theirs.
     pub fn is_captured(&self) -> bool {
-        let mut sets = self.mesh.outline.sets.iter();
+        let mut sets = self.script.locker().outline.sets.iter();
         sets.any(|set| {
             set.keepers()
                 .filter(|it| !self.squatters.contains(it))
@@ -184,9 +190,9 @@ pub fn tables(lockers: u64, mut print: impl FnMut(String)) -> anyhow::Result<()>
             for seed in 0..count {
                 let mut life = Life::new(model(peers), seed, None);
                 losses += f64::from(!life.until(5 * YEAR));
-                life.mesh.checkers.verdict(seed)?;
+                life.verdict()?;
                 years += f64::from(life.day) / f64::from(YEAR);
-                written += life.mesh.repaired;
+                written += life.script.locker().repaired;
             }
             let percent = 100.0 * losses / years;
             print(format!(
@@ -213,7 +219,7 @@ pub fn tables(lockers: u64, mut print: impl FnMut(String)) -> anyhow::Result<()>
                 life.until(years * YEAR);
                 *captured += u32::from(life.is_captured());
             }
-            life.mesh.checkers.verdict(seed)?;
+            life.verdict()?;
         }
         print(format!("| {chosen} | {count} | {captured:?} |"));
     }

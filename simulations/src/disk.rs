@@ -12,7 +12,7 @@ use crate::{
     world::{Scheduled, World},
 };
 use pocketmesh_ledger::{self as ledger, record::Content};
-use pocketmesh_protocol::{self as protocol, compute::Record};
+use pocketmesh_protocol::{self as protocol, compute::Record, services::storage};
 
 /// How long it takes to write a record, at least and at most.
 const WRITE: (u64, u64) = (MS, 8 * MS);
@@ -23,7 +23,10 @@ impl Disk for World {
         let rng = &mut self.rng.faults;
         let crashes = rng.chance(self.faults.crash_per_record);
         let before = crashes && rng.chance(0.5);
-        let mut done = self.core.now + rng.between(WRITE.0, WRITE.1);
+        let mut done = self.core.now;
+        if !self.is_scripted {
+            done += rng.between(WRITE.0, WRITE.1);
+        }
         if before {
             return self.crash(at);
         }
@@ -55,7 +58,7 @@ impl Disk for World {
     fn on_written(&mut self, at: u32, entry: &mut Entry) {
         match entry {
             Entry::Credit(_, record) => self.observe(&Observation::CreditStored { at, record }),
-            // These have scenarios of their own.
+            // Checkers judge services by what is served and paid.
             Entry::Record(
                 _,
                 protocol::Record::Storage(_)
@@ -137,6 +140,10 @@ impl World {
                     records.remove(place);
                 }
             }
+            Some(Plant::TabsForgotten) => {
+                let newer = records.split_off(disk.len() / 2);
+                records.extend(newer.into_iter().filter(|record| !is_tab(record)));
+            }
             Some(Plant::DrawRepeated) => {
                 records.retain(|record| !matches!(record.as_compute(), Some(Record::Drawn { .. })))
             }
@@ -165,6 +172,10 @@ impl World {
         }
         records
     }
+}
+
+fn is_tab(record: &protocol::Record) -> bool {
+    matches!(record, protocol::Record::Storage(storage::Record::Tab(..)))
 }
 
 fn is_result(entry: &Entry) -> bool {

@@ -8,8 +8,8 @@
 //! A model takes events from [`Core::next_event`] and passes them to [`happen`]. Peers are known by
 //! their index; `at` is the peer at which something happens. Times are in microseconds.
 //!
-//! A service's effects need an arm in `perform`. An effect that takes time ends in
-//! [`Core::answer`].
+//! A model [intercepts](Model::intercept) the effects of the [services](crate::services). Any other
+//! effect that takes time ends in [`Core::answer`].
 
 pub mod blobs;
 pub mod disk;
@@ -23,7 +23,7 @@ use disk::{Disk, Entry, Write};
 use host::{Boot, Host};
 use network::{Flight, Network};
 use pocketmesh_protocol::{Command, CommandId, Effect, Input, RunId, compute};
-use pocketmesh_types::{Instant, UnixTime};
+use pocketmesh_types::UnixTime;
 use pocketmesh_wire::{Message, Verified};
 use queue::Queue;
 use sandbox::Sandbox;
@@ -203,10 +203,11 @@ pub fn happen<M: Model>(model: &mut M, event: Event<M::Event>) {
 pub fn handle_input(model: &mut impl Model, at: u32, input: impl Into<Input>) {
     let now = model.core().now.min(model.clocks_stop_at());
     let host = model.core_mut().host_mut(at);
+    let clock = host.clock(now);
     let Some(peer) = &mut host.peer else {
         return;
     };
-    let effects = peer.handle(Instant(now.saturating_sub(host.started_at)), input.into());
+    let effects = peer.handle(clock, input.into());
     perform_all(model, at, effects);
 }
 
@@ -258,7 +259,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
             item, len, from, ..
         } => blobs::fetch(model, at, item, len, &from),
         Effect::Compute(effect) => perform_compute(model, at, effect),
-        // The peer expects no answer to these. A model that cares intercepts them.
+        // A model that has these services, or an owner, intercepts them.
         Effect::ReportGossip { .. }
         | Effect::Relay(_)
         | Effect::Storage(_)

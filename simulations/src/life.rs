@@ -70,6 +70,10 @@ impl World {
         };
         let mut inputs = vec![Input::WallClock(self.wall(at)), nobody_yet];
         inputs.extend(self.consent(at));
+        inputs.extend(self.service_inputs(at));
+        if self.plant == Some(Plant::ClocksRace) && self.nodes[at as usize].keep_terms.is_some() {
+            self.core.host_mut(at).clock_rate = 2;
+        }
         Boot {
             config: self.config(at),
             records: self.journal_of(at),
@@ -99,6 +103,13 @@ impl World {
                 ..settlement.driver
             };
         }
+        // In a script, the identity alone decides what a peer draws after a start.
+        let seed = if self.is_scripted {
+            name
+        } else {
+            let parts: [&[u8]; 3] = [&self.seed.to_le_bytes(), &name, &incarnation.to_le_bytes()];
+            Hash::of_parts("simulated dice", &parts).0
+        };
         Config {
             me: host.id,
             profile: profile(),
@@ -109,11 +120,7 @@ impl World {
             memory_max: MEMORY,
             task_time_max: Duration::from_secs(self.plan.provide.task_s_max),
             suspends: true,
-            seed: Hash::of_parts(
-                "simulated dice",
-                &[&self.seed.to_le_bytes(), &name, &incarnation.to_le_bytes()],
-            )
-            .0,
+            seed,
             salt_key: Hash::of_parts("simulated salt", &[&host.id.0]).0,
             settlement,
         }
@@ -184,6 +191,24 @@ impl World {
                 Scheduled::RandomCrash { phase },
             );
         }
+    }
+
+    /// Takes all slots from a random peer for a while, and schedules the next pause of this phase.
+    pub(crate) fn pause_random_peer(&mut self, phase: u32) {
+        if phase != self.phase {
+            return;
+        }
+        let at = self.rng.faults.index(self.nodes.len()) as u32;
+        let longest = Duration::from_secs(self.plan.provide.short_pause_s);
+        engine::handle_input(self, at, Input::ShortPause(longest));
+        engine::handle_input(self, at, Input::DeviceChanged { slots: 0 });
+        let slots = self.config(at).slots;
+        let span = self.rng.faults.between(0, self.faults.pause_s * SECOND);
+        self.core.answer(at, span, Input::DeviceChanged { slots });
+        self.schedule_random(
+            self.faults.pauses_per_hour * self.nodes.len() as f64,
+            Scheduled::Pause { phase },
+        );
     }
 
     /// Schedules an event after a random time, so that it happens `per_hour` times per hour on

@@ -238,7 +238,10 @@ impl World {
         let legs = 1 + u64::from(self.truth.are_relayed(from, to));
         let faults = self.faults;
         let rng = &mut self.rng.links;
-        let mut arrival = self.core.now + queued + legs * latency(&self.links, rng);
+        let mut arrival = self.core.now + queued;
+        if !self.is_scripted {
+            arrival += legs * latency(&self.links, rng);
+        }
         let mut sent = 1;
         // Each lost transmission delays the message. Too many of them break the connection.
         while rng.chance(faults.loss) {

@@ -1,6 +1,7 @@
 //! What a scenario knows about one peer, beside the engine's [`Host`](crate::engine::host::Host).
 
 use crate::backups::Backup;
+use pocketmesh_protocol::services::storage::KeepTerms;
 use pocketmesh_types::BlobId;
 use std::collections::BTreeSet;
 
@@ -25,4 +26,8 @@ pub struct Node {
     pub absences: Vec<u64>,
     /// Copies of its disk, the oldest first.
     pub backups: Vec<Backup>,
+    /// What it offers as a keeper, from its next start on.
+    pub keep_terms: Option<KeepTerms>,
+    /// If it inflates its bills: by this factor.
+    pub bill_factor: Option<u64>,
 }

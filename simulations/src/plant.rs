@@ -108,6 +108,14 @@ plants! {
         "peers believe that every neighbour knows every service";
     RunsPileUp, "runs-pile-up", found_by: "queues",
         "a cancelled execution is queued again and again";
+    ChallengesPass, "challenges-pass", found_by: "meters",
+        "every challenge of a keeper is reported as passed";
+    TabsForgotten, "tabs-forgotten", found_by: "meters",
+        "a restarted custodian forgets the newer half of the hours that it has paid";
+    AckedEarly, "acked-early", found_by: "safe",
+        "keepers acknowledge shards that they have not written";
+    ClocksRace, "clocks-race", found_by: "grace",
+        "the clocks of keepers run twice as fast";
 }
 
 impl FromStr for Plant {

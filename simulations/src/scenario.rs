@@ -3,17 +3,19 @@
 //! A run depends on nothing but its scenario and its seed.
 
 mod behaviour;
+mod phase;
 
 pub use behaviour::Behaviour;
+pub use phase::{Faults, Phase};
 
-use crate::{relays::Relaying, sealing, uplinks::Uplink};
+use crate::{relays::Relaying, sealing, services::Demand, uplinks::Uplink};
 use pocketmesh_ledger::{
     driver::Embedded,
     priority::{Rates, Unpaid},
 };
 use pocketmesh_protocol::settlement::SettlementConfig;
 use pocketmesh_types::{Auditors, Credits, Policy, Target};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 /// A scenario file.
 #[derive(Debug, Clone, Deserialize)]
@@ -28,6 +30,9 @@ pub struct Scenario {
     /// Who relays for whom.
     #[serde(default)]
     pub relaying: Vec<Relaying>,
+    /// Who has a locker, a site or a study.
+    #[serde(default)]
+    pub services: Vec<Demand>,
     /// The latency of direct messages.
     #[serde(default)]
     pub links: Links,
@@ -44,6 +49,9 @@ pub struct Scenario {
     /// After the last phase, faults end and all jobs must settle within this many seconds.
     #[serde(default = "Scenario::settle_default")]
     pub settle_s: u64,
+    /// How many seconds apart the checkers inspect the peers, at least 1. Long scenarios raise it.
+    #[serde(default)]
+    pub sample_s: u64,
     /// Checkers that do not apply.
     #[serde(default)]
     pub without: Vec<Without>,
@@ -80,6 +88,8 @@ pub struct Provide {
     pub allowance_gigafuel: u32,
     /// The longest time limit that a worker accepts from strangers, in seconds.
     pub task_s_max: u64,
+    /// How long begun tasks stay suspended during a pause, before their worker returns them.
+    pub short_pause_s: u64,
 }
 
 impl Default for Provide {
@@ -88,6 +98,7 @@ impl Default for Provide {
             unpaid: Unpaid::default(),
             allowance_gigafuel: 0,
             task_s_max: 600,
+            short_pause_s: 0,
         }
     }
 }
@@ -192,6 +203,8 @@ pub struct PeerGroup {
     pub renames: bool,
     /// The number of slots that their bids state, if that is not the true one.
     pub claims_slots: Option<u16>,
+    /// The factor by which they inflate their bills for services, if they do.
+    pub bill_factor: Option<u64>,
 }
 
 /// A processor architecture.
@@ -410,52 +423,6 @@ impl Default for Mesh {
     }
 }
 
-/// A part of the run, with its faults.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Phase {
-    pub name: String,
-    pub seconds: u64,
-    pub faults: Faults,
-}
-
-/// What goes wrong during a phase.
-#[derive(Debug, Clone, Copy, Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Faults {
-    /// The share of transmissions that are lost. A lost one is sent again. After six losses the
-    /// connection breaks, and everything on its way over it is lost.
-    pub loss: f64,
-    /// The share of messages that are lost together with their connection.
-    pub cut: f64,
-    /// The share of messages that arrive a second time, up to ten seconds later, over whatever
-    /// connection there is by then.
-    pub replay: f64,
-    /// The share of messages that are delivered out of order.
-    pub reorder: f64,
-    /// How many times per hour the mesh splits into two halves, and how long that lasts.
-    pub partitions_per_hour: f64,
-    pub partition_s: u64,
-    /// The chance of a crash at each record: half of them before the record is on disk, half after,
-    /// but before the peer is informed.
-    pub crash_per_record: f64,
-    /// How many times per hour each peer crashes at other moments.
-    pub crashes_per_hour: f64,
-    /// How many times per hour each peer is backed up, and as often restored from some backup.
-    pub restores_per_hour: f64,
-    /// The longest time that a crashed peer is down.
-    pub down_s: u64,
-    /// How many times per hour each peer's wall clock jumps, and by how much at most in either
-    /// direction.
-    pub clock_jumps_per_hour: f64,
-    pub clock_jump_s: u64,
-    /// Switches churn off.
-    pub no_churn: bool,
-    /// The share of tasks that the planted engine fault makes wrong, on the architecture that has
-    /// it.
-    pub arch_fault: f64,
-}
-
 impl Scenario {
     /// Parses and checks a scenario.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
@@ -483,6 +450,14 @@ impl Scenario {
                 has_group(group),
                 "there is no group of peers `{group}`: check [[relaying]]"
             );
+        }
+        for demand in &scenario.services {
+            for group in demand.payees.iter().chain([&demand.clients]) {
+                anyhow::ensure!(
+                    has_group(group),
+                    "there is no group of peers `{group}`: check [[services]]"
+                );
+            }
         }
         anyhow::ensure!(
             !scenario.phases.is_empty(),

@@ -1,6 +1,7 @@
 //! What the checkers, the meter and the trace observe: everything that crosses the seam between
 //! protocol and driver, and some of what happens behind it.
 
+use crate::services::storage::{Change, Locker};
 use pocketmesh_protocol::{FinalTask, Peer, Record, compute, fleet, settlement::Agreement};
 use pocketmesh_types::{JobId, PeerId, Service, TaskIndex};
 use pocketmesh_wire::Message;
@@ -82,6 +83,11 @@ pub enum Observation<'a> {
         units: u64,
         /// Whether the payee bills no more than it has served.
         is_honest: bool,
+    },
+    /// Something happens to a locker.
+    Locker {
+        locker: &'a Locker,
+        change: Change<'a>,
     },
     /// A client leaves a payee, because of its bills.
     Overbilled {

@@ -14,6 +14,7 @@ use crate::{
     relays,
     rng::SimRng,
     scenario::{Arch, Behaviour, Faults, JobGroup, Order, Scenario},
+    services::Services,
     trace::Trace,
     truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth, id_of},
     world::{Scheduled, Streams, World},
@@ -35,9 +36,22 @@ const PROGRAM_BYTES: u64 = 64 << 10;
 impl World {
     /// Builds the world of a scenario, before any event.
     pub fn new(plan: Scenario, seed: u64, plant: Option<Plant>) -> Self {
+        let mut world = Self::unplanned(plan, seed, plant);
+        world.assign_groups();
+        world.found_fleet();
+        world.connect_neighbours(seed);
+        world.plan_starts();
+        world.plan_jobs();
+        world.plan_services();
+        relays::carry(&mut world);
+        world
+    }
+
+    /// A world in which nothing is scheduled, and no peer has a group.
+    pub(crate) fn unplanned(plan: Scenario, seed: u64, plant: Option<Plant>) -> Self {
         let rng = |purpose: &str| SimRng::new(seed, purpose);
         let ids = (0..plan.peer_count()).map(|index| truth::identity_of(seed, index, 0));
-        let mut world = Self {
+        Self {
             core: Core::new(ids.map(Host::new).collect()),
             seed,
             nodes: vec![Node::default(); plan.peer_count() as usize],
@@ -67,16 +81,12 @@ impl World {
                 faults: rng("faults"),
                 jobs: rng("jobs"),
             },
+            services: Services::default(),
+            is_scripted: false,
+            ends_with: None,
             sampled: 0,
             jobs_wanted: true,
-        };
-        world.assign_groups();
-        world.found_fleet();
-        world.connect_neighbours(seed);
-        world.plan_starts();
-        world.plan_jobs();
-        relays::carry(&mut world);
-        world
+        }
     }
 
     /// Assigns peers to groups in random order, so that every part of the mesh has members of each
@@ -90,27 +100,10 @@ impl World {
             order.swap(last, self.rng.churn.index(last + 1));
         }
         let mut members = vec![0u32; self.plan.peers.len()];
-        for group in order {
-            let plan = &self.plan.peers[usize::from(group)];
-            let nth = members[usize::from(group)];
+        for (at, group) in order.into_iter().enumerate() {
+            self.nodes[at].bill_factor = self.plan.peers[usize::from(group)].bill_factor;
+            self.join_group(group, members[usize::from(group)]);
             members[usize::from(group)] += 1;
-            let prefix = nth.checked_div(plan.per_prefix).map(|block| {
-                let [_, a, b, c] = block.to_be_bytes();
-                Prefix::V6([4, group as u8, a, b, c, 0])
-            });
-            self.truth.peers.push(PeerFacts {
-                group,
-                behaviour: plan.behaviour,
-                arch: plan.arch,
-                prefix,
-                is_relayed: plan.is_relayed,
-                whitewash: plan.whitewash,
-                services: if plan.is_old {
-                    ServiceSet::default()
-                } else {
-                    ServiceSet::all()
-                },
-            });
         }
         self.wiretap.on = self
             .truth
@@ -133,6 +126,36 @@ impl World {
         );
     }
 
+    /// Notes the facts about the next peer, which is the `nth` of its group.
+    pub(crate) fn join_group(&mut self, group: u16, nth: u32) {
+        let plan = &self.plan.peers[usize::from(group)];
+        let prefix = nth.checked_div(plan.per_prefix).map(|block| {
+            let [_, a, b, c] = block.to_be_bytes();
+            Prefix::V6([4, group as u8, a, b, c, 0])
+        });
+        self.truth.peers.push(PeerFacts {
+            group,
+            behaviour: plan.behaviour,
+            arch: plan.arch,
+            prefix,
+            is_relayed: plan.is_relayed,
+            whitewash: plan.whitewash,
+            services: if plan.is_old {
+                ServiceSet::default()
+            } else {
+                ServiceSet::all()
+            },
+        });
+    }
+
+    /// From now on, two peers connect whenever one of them starts.
+    pub(crate) fn make_neighbours(&mut self, one: u32, other: u32) {
+        if !self.edges[one as usize].contains(&other) {
+            self.edges[one as usize].push(other);
+            self.edges[other as usize].push(one);
+        }
+    }
+
     fn connect_neighbours(&mut self, seed: u64) {
         let peers = self.nodes.len() as u32;
         self.edges = overlay::graph(peers, self.mesh.degree, &mut SimRng::new(seed, "graph"));
@@ -143,10 +166,7 @@ impl World {
             for &one in &hubs {
                 let others = (0..peers).filter(|&other| other != one && !hubs.contains(&other));
                 for other in others {
-                    if !self.edges[one as usize].contains(&other) {
-                        self.edges[one as usize].push(other);
-                        self.edges[other as usize].push(one);
-                    }
+                    self.make_neighbours(one, other);
                 }
             }
         }
@@ -300,6 +320,15 @@ impl World {
         self.liveness(end);
     }
 
+    /// Runs until a checker finds a violation, and returns whether it has. The other checkers are
+    /// left out, except those that say when the run is over.
+    pub fn run_until_found(&mut self, checker: &'static str) -> bool {
+        self.checkers.retain(&[checker, "reductions", "settles"]);
+        self.ends_with = Some(checker);
+        self.run();
+        self.checkers.has_found(checker)
+    }
+
     fn begin_phase(&mut self, faults: Faults) {
         self.faults = faults;
         let phase = self.phase;
@@ -323,6 +352,7 @@ impl World {
             2.0 * faults.restores_per_hour * peers,
             Scheduled::BackUpOrRestore { phase },
         );
+        self.schedule_random(faults.pauses_per_hour * peers, Scheduled::Pause { phase });
     }
 
     /// The liveness phase: faults end, all peers return, and clocks are corrected. Now every job

@@ -18,11 +18,13 @@ use crate::{
     sandbox::Task,
     scenario::{Faults, Links, Mesh, PeerGroup},
     seen::Observation,
+    services::Services,
     trace::Trace,
     truth::Truth,
 };
 use pocketmesh_protocol::{self as protocol, Effect, Input, Item, compute, settlement};
 use pocketmesh_types::{Credits, PeerId, UnixTime};
+use pocketmesh_wire::Message;
 use std::collections::BTreeMap;
 
 /// An event of a scenario, beside those of the engine.
@@ -121,6 +123,20 @@ pub enum Scheduled {
     Sample,
     /// Relays carry the traffic of one second.
     Relay,
+    /// The clients of one of the scenario's `services` use it.
+    UseServices {
+        demand: usize,
+    },
+    /// A peer's driver has carried out an effect of storage, sites or studies.
+    ServiceEffect {
+        at: u32,
+        incarnation: u32,
+        effect: Box<Effect>,
+    },
+    /// The rules of some peer's owner pause it.
+    Pause {
+        phase: u32,
+    },
 }
 
 /// One random stream for each model.
@@ -186,7 +202,12 @@ pub struct World {
     pub clique: Clique,
     /// The scenario that is run.
     pub plan: crate::scenario::Scenario,
+    pub services: Services,
     pub rng: Streams,
+    /// Whether a [script](crate::script) drives the run.
+    pub(crate) is_scripted: bool,
+    /// The checker whose first violation ends the run.
+    pub(crate) ends_with: Option<&'static str>,
     pub(crate) sampled: usize,
     pub(crate) jobs_wanted: bool,
 }
@@ -211,6 +232,17 @@ impl Model for World {
 
     fn intercept(&mut self, at: u32, mut effect: Effect) -> Option<Effect> {
         match &mut effect {
+            Effect::Storage(_) | Effect::Sites(_) | Effect::Studies(_) => {
+                self.begin_service_effect(at, effect);
+                return None;
+            }
+            Effect::Send {
+                message: Message::Bill(bill),
+                ..
+            } => {
+                let factor = self.nodes[at as usize].bill_factor.unwrap_or(1);
+                bill.0.units.end = bill.0.units.end.saturating_mul(factor);
+            }
             Effect::Reply { reply, .. } => self.meter.on_reply(reply),
             Effect::Notify(protocol::Event::Compute(event)) => {
                 self.observe(&Observation::Notified { at, event })
@@ -290,6 +322,13 @@ impl Model for World {
             Scheduled::BackUpOrRestore { phase } => self.back_up_or_restore(phase),
             Scheduled::Sample => self.sample(),
             Scheduled::Relay => relays::carry(self),
+            Scheduled::UseServices { demand } => self.use_services(demand),
+            Scheduled::ServiceEffect {
+                at,
+                incarnation,
+                effect,
+            } if self.core.is_current(at, incarnation) => self.finish_service_effect(at, *effect),
+            Scheduled::Pause { phase } => self.pause_random_peer(phase),
             _ => {}
         }
     }
@@ -309,7 +348,12 @@ impl World {
             self.meter.on_event(self.core.now, &event);
             let is_sample = matches!(event, Event::Model(Scheduled::Sample));
             engine::happen(self, event);
-            if is_sample && done(self) {
+            if is_sample
+                && (done(self)
+                    || self
+                        .ends_with
+                        .is_some_and(|name| self.checkers.has_found(name)))
+            {
                 return;
             }
         }
@@ -354,8 +398,9 @@ impl World {
                 .observe(&self.truth, self.core.now, &observation);
         }
         let up = self.up();
-        self.meter.tick(up);
-        self.core.schedule(SECOND, Scheduled::Sample);
+        let seconds = self.plan.sample_s.max(1);
+        (0..seconds).for_each(|_| self.meter.tick(up));
+        self.core.schedule(seconds * SECOND, Scheduled::Sample);
     }
 
     /// The number of peers that are up.

@@ -1,7 +1,9 @@
 //! Checks payments across restores from backups. A seat is paid at most once for each run of its
-//! task, and new work is paid. specs/settlement.md §8.
+//! task, no more units are paid than were served, and new work is paid. specs/settlement.md §8.
 //!
 //! Work is new if neither side was restored since its lease was granted.
+
+mod units;
 
 use super::{Checker, Violations};
 use crate::{
@@ -14,10 +16,11 @@ use pocketmesh_ledger::{Entry, Record, record::Opened};
 use pocketmesh_protocol::compute;
 use pocketmesh_types::{Hash, JobId, LeaseId, PeerId, TaskCharge, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::{BTreeMap, BTreeSet};
+use units::{ByService, Units};
 
 /// How long an accepted result may be unpaid. A client pays small amounts every 10 s.
-const PATIENCE: u64 = 30 * SECOND;
+const PAYMENT_TIMEOUT: u64 = 30 * SECOND;
 
 /// All vouchers that were ever signed, and the new work that is unpaid.
 #[derive(Debug, Default)]
@@ -31,6 +34,7 @@ pub struct Restores {
     new_leases: BTreeMap<LeaseId, NewLease>,
     /// Seats beside another worker's. They are accepted with its window, but paid with their own.
     beside: BTreeSet<(JobId, TaskIndex, PeerId)>,
+    units: Units,
     restores: u64,
     /// The vouchers with which a client has caught up, and a payee.
     of_clients: BTreeSet<Hash>,
@@ -43,6 +47,8 @@ pub struct Restores {
 struct Promise {
     before: Option<Hash>,
     charges: Vec<TaskCharge>,
+    /// Those of the vouchers before it are included.
+    units: ByService,
 }
 
 #[derive(Debug)]
@@ -74,9 +80,21 @@ impl Restores {
             .insert((at, index_of(&opened.voucher.payee)), root);
         if has_caught_up {
             self.of_clients.insert(root);
-        } else if let btree_map::Entry::Vacant(new) = self.vouchers.entry(root) {
-            let charges = opened.tasks().cloned().collect();
-            new.insert(Promise { before, charges });
+        } else if !self.vouchers.contains_key(&root) {
+            self.on_signed(opened, before, violations);
+        }
+    }
+
+    fn on_signed(&mut self, opened: &Opened, before: Option<Hash>, violations: &mut Violations) {
+        let earlier = before.and_then(|root| self.vouchers.get(&root));
+        let mut promise = Promise {
+            before,
+            charges: opened.tasks().cloned().collect(),
+            units: earlier.map(|it| it.units.clone()).unwrap_or_default(),
+        };
+        self.units.on_paid(opened, &mut promise.units, violations);
+        self.vouchers.insert(opened.voucher.receipts_root, promise);
+        if opened.tasks().next().is_some() {
             self.check_seats(opened, violations);
         }
     }
@@ -175,11 +193,21 @@ impl Checker for Restores {
         match *observation {
             Observation::Restored { at, .. } => {
                 self.restores += 1;
-                self.check_paid(now.saturating_sub(PATIENCE), violations);
+                self.units.on_restored(at);
+                self.check_paid(now.saturating_sub(PAYMENT_TIMEOUT), violations);
                 self.newest.retain(|&(client, _), _| client != at);
                 self.new_leases
                     .retain(|_, lease| lease.client != at && lease.payee != at);
             }
+            Observation::Served {
+                service,
+                payee,
+                client,
+                units,
+                ..
+            } => self
+                .units
+                .on_served(service, index_of(&client), index_of(&payee), units),
             // A crash may lose an audit that has agreed.
             Observation::Started { at, .. } => {
                 self.new_leases.retain(|_, lease| lease.client != at)
@@ -220,18 +248,20 @@ impl Checker for Restores {
     }
 
     fn end(&mut self, _: &Truth, violations: &mut Violations) {
-        self.check_paid(violations.now.saturating_sub(PATIENCE), violations);
+        self.check_paid(violations.now.saturating_sub(PAYMENT_TIMEOUT), violations);
     }
 
     fn figures(&self) -> Vec<(&'static str, f64)> {
         if self.restores == 0 {
             return Vec::new();
         }
-        vec![
+        let mut figures = vec![
             ("restores", self.restores as f64),
             ("clients_caught_up", self.of_clients.len() as f64),
             ("payees_caught_up", self.of_payees.len() as f64),
             ("new_seats_paid", self.new_seats_paid as f64),
-        ]
+        ];
+        figures.extend(self.units.figures());
+        figures
     }
 }

@@ -34,11 +34,11 @@ pub enum Entry {
 }
 
 impl Entry {
-    pub(crate) fn credit(id: StoreId, content: Content) -> Self {
+    pub(super) fn credit(id: StoreId, content: Content) -> Self {
         Self::Credit(id, ledger::Record::new(content))
     }
 
-    pub(crate) fn payment(id: StoreId, receipts: Vec<Receipt>, voucher: Voucher) -> Self {
+    pub(super) fn payment(id: StoreId, receipts: Vec<Receipt>, voucher: Voucher) -> Self {
         let receipts = receipts.into_iter().map(Statement::Receipt);
         let payment = Payment {
             receipts: receipts.map(|receipt| seal(&receipt)).collect(),
@@ -56,7 +56,7 @@ impl Entry {
     }
 
     /// The input that reports this entry as written.
-    pub(crate) fn report(&self) -> Input {
+    fn report(&self) -> Input {
         match *self {
             Self::Record(record, _) => Input::Stored { record },
             Self::Credit(id, ref record) => match &record.content {

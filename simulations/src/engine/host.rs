@@ -21,7 +21,9 @@ pub struct Host<T> {
     /// The credit records on its disk.
     pub credit: Vec<ledger::Record>,
     pub slots: Slots<T>,
-    pub(super) started_at: u64,
+    /// How many times as fast as the true time its clocks run. It may change only at a start.
+    pub clock_rate: u64,
+    started_at: u64,
     /// When the next scheduled deadline event is due; `u64::MAX` if there is none.
     pub(super) armed_deadline: u64,
 }
@@ -37,6 +39,7 @@ impl<T> Host<T> {
             disk: Vec::new(),
             credit: Vec::new(),
             slots: Slots::default(),
+            clock_rate: 1,
             started_at: 0,
             armed_deadline: u64::MAX,
         }
@@ -60,8 +63,14 @@ impl<T> Host<T> {
         std::mem::take(&mut self.links)
     }
 
+    /// What its monotonic clock shows.
+    pub(super) fn clock(&self, now: u64) -> Instant {
+        Instant(now.saturating_sub(self.started_at) * self.clock_rate)
+    }
+
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        Some(self.started_at + self.peer.as_ref()?.next_deadline()?.0)
+        let due = self.peer.as_ref()?.next_deadline()?;
+        Some(self.started_at + due.0.div_ceil(self.clock_rate))
     }
 }
 

@@ -66,7 +66,9 @@ impl Job {
             round = self.pools.repeat(&mut self.windows, self.error, &mut below);
         }
         assert!(
-            self.pools.waiting(&self.windows).is_empty(),
+            !members
+                .iter()
+                .any(|&id| self.pools.holds_back(&self.windows, id)),
             "its last round was clean"
         );
         let mut passed = 0;

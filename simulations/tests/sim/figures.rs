@@ -1,7 +1,8 @@
 //! The scenarios that tests run, and the figures they must reach. `just simulations` runs the long
 //! forms, which are ignored here.
 
-use crate::passes;
+use crate::{passes, scenario};
+use pocketmesh_sim::{Report, World, report::RunInfo};
 
 #[test]
 fn the_smoke_scenario_passes() {
@@ -102,6 +103,20 @@ fn most_small_jobs_need_no_auction() {
 #[test]
 fn long_tasks_finish_on_busy_devices() {
     passes("loaded", 1);
+}
+
+#[test]
+fn suspended_tasks_outlast_short_pauses() {
+    let suspending = passes("short-pauses", 1).figure("job_s_p50");
+    let mut plan = scenario("short-pauses");
+    plan.provide.short_pause_s = 0;
+    let mut world = World::new(plan, 1, None);
+    world.run();
+    let returning = Report::of(&world, RunInfo::default()).figure("job_s_p50");
+    assert!(
+        returning > 2.0 * suspending,
+        "{returning} s and {suspending} s"
+    );
 }
 
 #[test]

@@ -11,12 +11,16 @@ mod restores;
 
 use pocketmesh_sim::{Plant, Report, Scenario, World, report::RunInfo};
 
-/// Runs a scenario of this crate.
-fn run(name: &str, seed: u64, plant: Option<Plant>) -> Report {
+/// Reads a scenario of this crate.
+fn scenario(name: &str) -> Scenario {
     let path = format!("{}/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).expect("the scenario is part of this crate");
-    let scenario = Scenario::parse(&text).expect("every scenario can be read");
-    let mut world = World::new(scenario, seed, plant);
+    Scenario::parse(&text).expect("every scenario can be read")
+}
+
+/// Runs a scenario of this crate.
+fn run(name: &str, seed: u64, plant: Option<Plant>) -> Report {
+    let mut world = World::new(scenario(name), seed, plant);
     world.run();
     let command = format!(
         "cargo run --release -p pocketmesh-sim -- run simulations/{name}.toml --seed {seed}"
@@ -29,6 +33,11 @@ fn run(name: &str, seed: u64, plant: Option<Plant>) -> Report {
             ..RunInfo::default()
         },
     )
+}
+
+#[track_caller]
+fn assert_no_violation(world: &World) {
+    assert_eq!(world.checkers.violations.first, []);
 }
 
 /// Runs a scenario that must pass.

@@ -8,7 +8,10 @@ fn rates(tasks: u32, per_hour: f64) -> BTreeMap<String, f64> {
     let mut scenario = Scenario::parse(include_str!("../../merit.toml")).expect("a scenario");
     scenario.jobs[0].tasks = tasks;
     scenario.jobs[0].per_hour = per_hour;
+    // Only the earnings count here, and no checker changes them.
+    scenario.sample_s = 60;
     let mut world = World::new(scenario, 1, None);
+    world.checkers.retain(&["settles"]);
     world.run();
     let members = |group| {
         (0..)

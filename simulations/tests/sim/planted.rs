@@ -1,7 +1,10 @@
 //! A checker that never finds anything may be blind. Each planted bug must be found by its checker.
 
-use crate::{passes, run};
-use pocketmesh_sim::{Plant, checkers::Checkers};
+use crate::{assert_no_violation, passes, rentals, scenario};
+use pocketmesh_sim::{Plant, World, checkers::Checkers, churn::YEAR};
+
+/// The scenarios of which an ordinary run has only the first third.
+const LONG: [&str; 2] = ["planted-windows", "credit-crowd"];
 
 /// The scenario in which the bug shows.
 fn scenario_for(plant: Plant) -> &'static str {
@@ -12,6 +15,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "budget" => "inflating",
         "exposure" => "planted-credit",
         "reductions" => "reduction",
+        "meters" if plant == Plant::TabsForgotten => "services",
         "meters" => "relay-mixed",
         "restores" => "restores",
         "kept" => "unfetched",
@@ -22,35 +26,64 @@ fn scenario_for(plant: Plant) -> &'static str {
     }
 }
 
-#[test]
-fn every_planted_bug_is_found_by_its_checker() {
-    for &plant in Plant::ALL {
-        let found = (1..=3).any(|seed| {
-            let report = run(scenario_for(plant), seed, Some(plant));
-            report.violations_by_checker.contains_key(plant.found_by())
-        });
-        assert!(
-            found,
-            "`{}` is not found by `{}`",
-            plant.name(),
-            plant.found_by()
-        );
+fn is_found(plant: Plant, seed: u64) -> bool {
+    let checker = plant.found_by();
+    match plant {
+        // These take months to show.
+        Plant::ChallengesPass | Plant::AckedEarly | Plant::ClocksRace => {
+            rentals::live(12, YEAR / 2, seed, Some(plant))
+                .checkers
+                .has_found(checker)
+        }
+        _ => World::new(scenario(scenario_for(plant)), seed, Some(plant)).run_until_found(checker),
     }
 }
 
 #[test]
-fn the_same_scenarios_pass_without_a_bug() {
-    for seed in 1..=3 {
-        passes("planted", seed);
-        passes("reduction", seed);
-        passes("relay", seed);
-        passes("relay-mixed", seed);
-        passes("exit", seed);
+fn every_planted_bug_is_found_by_its_checker() {
+    let mut missed = Plant::ALL.to_vec();
+    missed.retain(|&plant| !(1..=3).any(|seed| is_found(plant, seed)));
+    assert_eq!(missed, []);
+}
+
+fn pass_with(seed: u64) {
+    for name in [
+        "planted",
+        "reduction",
+        "relay",
+        "relay-mixed",
+        "exit",
+        "services",
+    ] {
+        passes(name, seed);
     }
-    passes("planted-windows", 1);
+}
+
+#[test]
+#[ignore = "a long form: `just simulations`"]
+fn the_same_scenarios_pass_in_full_and_with_further_seeds() {
+    for name in LONG {
+        passes(name, 1);
+    }
+    (2..=3).for_each(pass_with);
+}
+
+#[test]
+fn the_long_scenarios_begin_without_a_violation() {
+    for name in LONG {
+        let mut plan = scenario(name);
+        plan.phases[0].seconds /= 3;
+        let mut world = World::new(plan, 1, None);
+        world.run();
+        assert_no_violation(&world);
+    }
+}
+
+/// `figures.rs` and `restores.rs` run those that are missing here.
+#[test]
+fn the_same_scenarios_pass_without_a_bug() {
+    pass_with(1);
     passes("planted-credit", 1);
-    passes("credit-crowd", 1);
-    passes("inflating", 1);
     passes("fleet-thief", 1);
     passes("fleet-native", 1);
     passes("unfetched", 1);

@@ -1,10 +1,10 @@
 //! An honest coordinator, and holders that vanish or poison.
 
-use crate::world::{RESEARCHER, World, key, model};
+use crate::hosts::{RESEARCHER, Rig, key, model};
 use pocketmesh_study::{
     coordinator::{self, Plan, Study},
     learner::{Learner, Optimizer},
-    noise::Dice,
+    noise::Csprng,
     sum::Sum,
 };
 use pocketmesh_types::{
@@ -63,28 +63,35 @@ async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) ->
 
 /// The first holders have these faults. Returns the report, and the rounds that each was paid.
 async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (StudyReport, Vec<u128>) {
-    let (world, mut streams) = World::new(terms);
-    let folder = world.folder.path().join("study");
-    let test = Some(world.part(10, &rows(10), Rho(0)).data.borrow().path.clone());
+    let (rig, mut streams) = Rig::new(terms);
+    let folder = rig.folder.path().join("study");
+    let test = Some(
+        rig.participant(10, &rows(10), Rho(0))
+            .data
+            .borrow()
+            .path
+            .clone(),
+    );
     let learner = Learner::new(
-        &world.terms(),
+        &rig.terms(),
         Optimizer::FedAvg,
         1.0,
-        &mut Dice::seeded([3; 32]),
+        &mut Csprng::from_seed([3; 32]),
     );
     Study::create(
         &folder,
         &Plan {
-            terms: world.terms.clone(),
-            invitation: world.invitation.clone(),
+            terms: rig.terms.clone(),
+            invitation: rig.invitation.clone(),
             test,
         },
         &learner,
     )
     .expect("room");
     let study = Arc::new(Study::open(folder).expect("it was just made"));
-    let mut tasks =
-        JoinSet::from_iter((0..10).map(|who| world.part(who, &rows(who), Rho::UNLIMITED).run()));
+    let mut tasks = JoinSet::from_iter(
+        (0..10).map(|who| rig.participant(who, &rows(who), Rho::UNLIMITED).run()),
+    );
     let accept = async {
         while let Some((who, stream)) = streams.recv().await {
             let (near, far) = tokio::io::duplex(1 << 20);
@@ -100,24 +107,11 @@ async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (Study
     };
     tokio::select! {
         () = accept => {}
-        () = Arc::clone(&study).run(world.host(RESEARCHER)).expect("its first run") => {}
+        () = Arc::clone(&study).run(rig.host(RESEARCHER)).expect("its first run") => {}
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let devices = world.devices.lock();
-    let standing = |of: u8, with: u8| {
-        devices[&key(of).peer()]
-            .peer
-            .settlement()
-            .accounts()
-            .standing(&key(with).peer())
-    };
-    let paid = (0..10).map(|who| {
-        assert_eq!(
-            standing(who, RESEARCHER).received,
-            standing(RESEARCHER, who).given
-        );
-        standing(who, RESEARCHER).received.0 / Credits::NANO.0 / 5
-    });
+    rig.assert_no_violation();
+    let paid = (0..10).map(|who| rig.paid_to(who).0 / Credits::NANO.0 / 5);
     (study.report(), paid.collect())
 }
 
@@ -126,11 +120,11 @@ fn bits(who: u8) -> String {
     "x\n".to_owned() + &"1\n".repeat(1 << who)
 }
 
-#[tokio::test(start_paused = true)]
-async fn with_three_of_ten_gone_in_any_phases_the_sum_is_exact_and_only_answers_are_paid() {
+/// Three holders vanish, before the messages that are `chosen`.
+async fn three_are_gone(chosen: fn([usize; 3]) -> bool) {
     for case in 0..MESSAGES.pow(3) {
         let steps = [0, 1, 2].map(|digit| case / MESSAGES.pow(digit) % MESSAGES);
-        if steps.is_sorted() {
+        if chosen(steps) {
             let faults = [
                 Fault::Closes(steps[0]),
                 Fault::FallsSilent(steps[1]),
@@ -151,6 +145,17 @@ async fn with_three_of_ten_gone_in_any_phases_the_sum_is_exact_and_only_answers_
 }
 
 #[tokio::test(start_paused = true)]
+async fn with_three_of_ten_gone_the_sum_is_exact_and_only_answers_are_paid() {
+    three_are_gone(|[a, b, c]| (a == b && b == c) || (a + 1 == b && b + 1 == c)).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "a long form: `just simulations`"]
+async fn the_sum_is_exact_with_three_gone_in_any_phases() {
+    three_are_gone(|steps| steps.is_sorted()).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn with_four_gone_there_is_no_sum() {
     for step in ANSWER..MESSAGES {
         let (report, _) = play(&json!({}), &[Fault::Closes(step); 4], bits).await;
@@ -162,14 +167,24 @@ async fn with_four_gone_there_is_no_sum() {
 }
 
 fn quadrants(who: u8) -> String {
-    let mut dice = Dice::seeded([who; 32]);
-    let points = (0..1000).map(|_| [dice.below(100), dice.below(100)]);
+    let mut rng = Csprng::from_seed([who; 32]);
+    let points = (0..1000).map(|_| [rng.below(100), rng.below(100)]);
     "x,y,class\n".to_owned()
         + &String::from_iter(points.map(|[x, y]| format!("{x},{y},{}\n", x / 50 * 2 + y / 50)))
 }
 
 #[tokio::test(start_paused = true)]
 async fn two_poisoners_of_ten_ruin_the_mean_but_not_the_robust_rule() {
+    two_poison(&[10]).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "a long form: `just simulations`"]
+async fn the_robust_rule_also_withstands_weak_and_strong_poison() {
+    two_poison(&[1, 1000]).await;
+}
+
+async fn two_poison(factors: &[i64]) {
     let accuracy = async |rule, fault| {
         let (report, paid) = play(&model(20, rule), &[fault; 2], quadrants).await;
         assert_eq!(paid, [20; 10]);
@@ -185,7 +200,7 @@ async fn two_poisoners_of_ten_ruin_the_mean_but_not_the_robust_rule() {
         clean > 0.95 && accuracy("plain", Fault::Poisons(10)).await < 0.6,
         "{clean}"
     );
-    for factor in [1, 10, 1000] {
+    for &factor in factors {
         let robust = accuracy("robust", Fault::Poisons(factor)).await;
         println!("{clean:.3} without poison, {robust:.3} with {factor} times the update");
         assert!(robust >= clean - 0.03);

@@ -1,13 +1,12 @@
 //! A holder that is killed at each of its records, and a coordinator that asks again and again.
 
-use crate::world::{DATA, RESEARCHER, Streams, World, key, model};
-use pocketmesh_protocol::{Effect, services::studies::Input};
-use pocketmesh_sim::engine::disk::Entry;
+use crate::hosts::{DATA, RESEARCHER, Rig, Streams, key, model};
+use pocketmesh_protocol::{Effect, Record, services::studies::Input};
 use pocketmesh_study::{
     Host,
     holder::Stage,
-    line::{Call, Hello, Line, SHORT},
     masks::{Advert, ByHolder},
+    message::{Call, Channel, Hello, SHORT_BYTES_MAX},
 };
 use pocketmesh_types::{
     Bytes, Instant,
@@ -20,45 +19,45 @@ use std::{io, sync::Arc};
 const ROUNDS_IN_BUDGET: u32 = 3;
 
 /// Notes the number of each round that is answered.
-async fn nag(world: &Arc<World>, mut streams: Streams, answers: &mut Vec<u32>) {
-    let terms = world.terms();
+async fn nag(rig: &Arc<Rig>, mut streams: Streams, answers: &mut Vec<u32>) {
+    let terms = rig.terms();
     for number in [0, 1, 1, 1, 6, 2, 1, 2, 2, 3, 3, 3, 4, 4, 5, 5] {
-        let mut line = Line(Box::new(streams.recv().await.expect("a stream").1));
+        let mut channel = Channel::new(Box::new(streams.recv().await.expect("a stream").1));
         let round = async {
-            line.receive::<Hello>(SHORT).await?;
-            line.send(&Call::Round {
-                number,
-                model: vec![0; 4 * terms.vector_len()].into(),
-            })
-            .await?;
-            line.receive::<Advert>(SHORT).await?;
-            line.send(&ByHolder::new()).await?;
+            channel.receive::<Hello>(SHORT_BYTES_MAX).await?;
+            channel
+                .send(&Call::Round {
+                    number,
+                    model: vec![0; 4 * terms.vector_len()].into(),
+                })
+                .await?;
+            channel.receive::<Advert>(SHORT_BYTES_MAX).await?;
+            channel.send(&ByHolder::new()).await?;
             let began = tokio::time::Instant::now();
-            line.receive::<Bytes>(SHORT).await?;
+            channel.receive::<Bytes>(SHORT_BYTES_MAX).await?;
             assert_eq!(began.elapsed(), terms.round_time());
             answers.push(number);
-            world
-                .host(RESEARCHER)
-                .pay(world.invitation.study, key(0).peer(), terms.price)
+            rig.host(RESEARCHER)
+                .pay(rig.invitation.study, key(0).peer(), terms.price)
                 .await;
-            line.send(&[0]).await
+            channel.send(&[0]).await
         };
         let _: io::Result<()> = round.await;
     }
 }
 
 /// The checker: no round is answered twice, or charged twice, or answered without its charge.
-async fn play(kill_at: i32, forgets: fn(&Entry) -> bool) -> Result<(), Vec<u32>> {
+async fn play(kill_at: i32, forgets: fn(&Record) -> bool) -> Result<(), Vec<u32>> {
     let mut terms = model(5, "plain");
     terms["epsilon"] = 2.into();
-    let (world, streams) = World::new(&terms);
-    let budget = Rho(u64::from(ROUNDS_IN_BUDGET) * world.terms().mechanism().cost.0);
-    let part = || world.part(0, "x,y,class\n1,2,0\n", budget);
-    *world.fuse.lock() = kill_at;
+    let (rig, streams) = Rig::new(&terms);
+    let budget = Rho(u64::from(ROUNDS_IN_BUDGET) * rig.terms().mechanism().cost.0);
+    let part = || rig.participant(0, "x,y,class\n1,2,0\n", budget);
+    *rig.fuse.lock() = kill_at;
     let life = async {
         tokio::select! {
             () = part().run() => panic!("it was not killed"),
-            () = world.killed.notified() => world.restart(0, forgets),
+            () = rig.killed.notified() => rig.restart(0, forgets),
         }
         let part = part();
         let status = part.status.subscribe();
@@ -68,11 +67,12 @@ async fn play(kill_at: i32, forgets: fn(&Entry) -> bool) -> Result<(), Vec<u32>>
     let mut answers = Vec::new();
     tokio::select! {
         () = life => {}
-        () = nag(&world, streams, &mut answers) => panic!("it has not ended"),
+        () = nag(&rig, streams, &mut answers) => panic!("it has not ended"),
     }
-    world.restart(0, |_| false);
-    let charged = world.budgets(0, |it| {
-        (it.spent(DATA), it.last_round(DATA, world.invitation.study))
+    rig.restart(0, |_| false);
+    rig.assert_no_violation();
+    let charged = rig.budgets(0, |it| {
+        (it.spent(DATA), it.last_round(DATA, rig.invitation.study))
     });
     let is_once = answers.is_sorted_by(|a, b| a < b) && (2..=3).contains(&answers.len());
     (is_once && charged == (budget, ROUNDS_IN_BUDGET))
@@ -90,20 +90,20 @@ async fn a_kill_at_any_record_brings_no_second_answer_and_no_second_charge() {
 #[tokio::test(start_paused = true)]
 async fn a_planted_loss_of_the_record_shows_as_a_second_answer() {
     assert_eq!(
-        play(3, |it| matches!(it, Entry::Record(..))).await,
+        play(3, |it| matches!(it, Record::Studies(_))).await,
         Err(vec![1, 1, 2, 3])
     );
 }
 
 #[test]
 fn a_cost_counts_at_once_but_allows_no_answer_before_it_is_stored() {
-    let (world, _) = World::new(&model(1, "plain"));
-    let mut devices = world.devices.lock();
-    let peer = &mut devices.values_mut().next().unwrap().peer;
+    let (rig, _) = Rig::new(&model(1, "plain"));
+    let mut world = rig.world.lock();
+    let peer = world.core.host_mut(0).peer.as_mut().unwrap();
     let spending = Spending {
         data: DATA,
         budget: Rho(3),
-        study: world.invitation.study,
+        study: rig.invitation.study,
         researcher: key(1).peer(),
         round: 1,
         cost: Rho(2),

@@ -2,10 +2,10 @@
 //!
 //! The checker: it never gets that holder's seed together with what takes its pair masks off.
 
-use crate::world::key;
+use crate::hosts::key;
 use pocketmesh_study::{
     masks::{self, Advert, Advertised, Breach, ByHolder, Group},
-    noise::Dice,
+    noise::Csprng,
     sum::Sum,
 };
 use pocketmesh_types::{Hash, StudyId};
@@ -26,14 +26,14 @@ fn update(holder: usize) -> Sum {
 
 fn advertise(
     model: impl Fn(usize) -> u8,
-    dice: &mut Dice,
+    rng: &mut Csprng,
 ) -> (Vec<Key>, Vec<Advertised>, Vec<Advert>) {
     let mut keys = Vec::from_iter((0..HOLDERS as u8).map(key));
     keys.sort_by_key(Key::peer);
     let states = Vec::from_iter(
         keys.iter()
             .enumerate()
-            .map(|(at, key)| Advertised::new(key, context(model(at)), dice)),
+            .map(|(at, key)| Advertised::new(key, context(model(at)), rng)),
     );
     let adverts = states.iter().map(|it| it.advert.clone()).collect();
     (keys, states, adverts)
@@ -50,11 +50,11 @@ type Story<'a> = &'a dyn Fn(usize) -> BTreeSet<usize>;
 
 /// Each holder gets the envelopes of its `sharers`, and hears of its `survivors`.
 fn play(sharers: Story<'_>, survivors: Story<'_>) -> Result<Loot, Breach> {
-    let mut dice = Dice::seeded([4; 32]);
-    let (keys, states, adverts) = advertise(|_| 0, &mut dice);
+    let mut rng = Csprng::from_seed([4; 32]);
+    let (keys, states, adverts) = advertise(|_| 0, &mut rng);
     let (shared, written): (Vec<_>, Vec<_>) = states
         .into_iter()
-        .map(|it| it.share(adverts.clone(), LEAST, &mut dice))
+        .map(|it| it.share(adverts.clone(), LEAST, &mut rng))
         .collect::<Result<_, _>>()?;
     let mut answers = BTreeMap::new();
     let mut signatures = ByHolder::new();
@@ -153,17 +153,17 @@ fn a_holder_cannot_be_left_with_few_others() {
 
 #[test]
 fn holders_with_different_models_send_nothing() {
-    let mut dice = Dice::seeded([5; 32]);
-    let (_, states, adverts) = advertise(|at| (at == VICTIM).into(), &mut dice);
+    let mut rng = Csprng::from_seed([5; 32]);
+    let (_, states, adverts) = advertise(|at| (at == VICTIM).into(), &mut rng);
     for state in states {
         assert_eq!(
-            state.share(adverts.clone(), LEAST, &mut dice).err(),
+            state.share(adverts.clone(), LEAST, &mut rng).err(),
             Some(Breach::Disagreement)
         );
     }
     for (copies, breach) in [(1, Breach::TooFew), (HOLDERS, Breach::Disagreement)] {
-        let victim = Advertised::new(&key(0), context(1), &mut dice);
+        let victim = Advertised::new(&key(0), context(1), &mut rng);
         let alone = vec![victim.advert.clone(); copies];
-        assert_eq!(victim.share(alone, LEAST, &mut dice).err(), Some(breach));
+        assert_eq!(victim.share(alone, LEAST, &mut rng).err(), Some(breach));
     }
 }

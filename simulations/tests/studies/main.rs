@@ -2,6 +2,6 @@
 //! specs/studies.md §7.
 
 mod dropouts;
+mod hosts;
 mod kills;
 mod liars;
-mod world;

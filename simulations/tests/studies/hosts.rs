@@ -1,29 +1,26 @@
-//! Devices with journals in memory, and streams that a scenario can tap.
+//! Joins the real holders and coordinator to the peers of a scripted world, with streams that a
+//! test can tap.
 
 use parking_lot::Mutex;
+use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::{
-    Effect, Input,
+    Record,
     services::studies::{self, Delivery},
 };
-use pocketmesh_sim::{churn::device::Device, engine::disk::Entry};
+use pocketmesh_sim::{World, node::Node, services::Kind, truth::index_of};
 use pocketmesh_study::{
-    Invitation, Pipe,
-    holder::{Data, Part, Status},
-    program::{Files, Runner, Sandbox},
+    Invitation,
+    holder::{Data, Participant, Status},
+    program::{Files, Runner, Sandbox, SandboxError},
     terms::{self, Embedding, Program, Terms},
 };
 use pocketmesh_types::{
-    DataId, Hash, Instant, PeerId, ServiceSet, StudyId,
+    Credits, DataId, Hash, PeerId, StudyId,
     study::{Denial, Rho, Spending},
 };
-use pocketmesh_wire::{Key, Message, Signer, Verified};
+use pocketmesh_wire::{Key, Signer};
 use serde_json::{Value, json};
-use std::{
-    collections::{BTreeMap, VecDeque},
-    future::pending,
-    io,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, future::pending, io, sync::Arc};
 use tempfile::TempDir;
 use tokio::{
     io::DuplexStream,
@@ -37,11 +34,14 @@ pub fn key(who: u8) -> Key {
     Key::from_seed(&[who; 32])
 }
 
-pub struct World {
+/// One study, with its researcher and ten holders.
+pub struct Rig {
     pub terms: String,
     pub invitation: Invitation,
     pub folder: TempDir,
-    pub devices: Mutex<BTreeMap<PeerId, Device>>,
+    pub world: Mutex<World>,
+    /// The simulated peer behind each real key.
+    peers: BTreeMap<PeerId, PeerId>,
     /// Counts the points before and after each record down, and kills at zero.
     pub fuse: Mutex<i32>,
     pub killed: Notify,
@@ -50,7 +50,7 @@ pub struct World {
 
 pub type Streams = mpsc::Receiver<(u8, DuplexStream)>;
 
-impl World {
+impl Rig {
     /// Ten holders count their rows, unless `changes` to the terms say otherwise.
     pub fn new(changes: &Value) -> (Arc<Self>, Streams) {
         let researcher = key(RESEARCHER).peer();
@@ -72,102 +72,103 @@ impl World {
             secret: Hash::default(),
             contacts: Vec::new(),
         };
-        let devices = (0..10)
-            .chain([RESEARCHER])
-            .map(|it| key(it).peer())
-            .map(|it| (it, Device::new(it, Default::default())));
+        let mut world = World::scripted(1, None);
+        let mut peers = BTreeMap::new();
+        for who in 0..10 {
+            let holder = Node {
+                bill_factor: Some(3),
+                ..Node::default()
+            };
+            peers.insert(key(who).peer(), world.add_peer(holder));
+        }
+        let client = world.add_peer(Node::default());
+        world.add_service(
+            Kind::Study,
+            client,
+            &Vec::from_iter(peers.values().copied()),
+        );
+        world.restart(client);
+        peers.insert(researcher, client);
         let (streams, opened) = mpsc::channel(16);
-        let world = Self {
+        let rig = Self {
             terms,
             invitation,
             folder: TempDir::new().expect("a folder"),
-            devices: Mutex::new(devices.collect()),
+            world: Mutex::new(world),
+            peers,
             fuse: 0.into(),
             killed: Notify::new(),
             streams,
         };
-        (0..10).for_each(|it| world.restart(it, |_| false));
-        (Arc::new(world), opened)
+        (Arc::new(rig), opened)
     }
 
     pub fn terms(&self) -> Terms {
         Terms::parse(&self.terms).expect("valid terms")
     }
 
-    pub fn restart(&self, who: u8, forgets: impl Fn(&Entry) -> bool) {
-        let both = [who, RESEARCHER].map(|it| key(it).peer());
-        self.devices
-            .lock()
-            .get_mut(&both[0])
-            .expect("a device")
-            .restart(Instant::default(), forgets);
-        for (to, peer) in [(both[0], both[1]), (both[1], both[0])] {
-            self.tell(
-                to,
-                Input::PeerConnected {
-                    peer,
-                    prefix: None,
-                    services: ServiceSet::all(),
-                },
-            );
-        }
+    fn peer(&self, who: u8) -> PeerId {
+        self.peers[&key(who).peer()]
     }
 
-    /// Delivers all messages that follow. Every holder bills three times what it may.
-    fn tell(&self, to: PeerId, input: impl Into<Input>) -> Option<Result<(), Denial>> {
-        let mut queue = VecDeque::from([(to, input.into())]);
-        let mut verdict = None;
-        while let Some((from, input)) = queue.pop_front() {
-            for effect in self
-                .devices
-                .lock()
-                .get_mut(&from)?
-                .handle(Instant::default(), input)
-            {
-                match effect {
-                    Effect::Studies(it) => verdict = Some(it.verdict),
-                    Effect::Send {
-                        to,
-                        message: mut content,
-                        attached,
-                    } => {
-                        if let Message::Bill(bill) = &mut content {
-                            bill.0.units.end *= 3;
-                        }
-                        let message = Verified {
-                            signer: from,
-                            id: Hash::default(),
-                            content,
-                            attached,
-                        };
-                        queue.push_back((to, Input::MessageReceived { from, message }));
-                    }
-                    _ => {}
-                }
-            }
-        }
-        verdict
+    pub fn restart(&self, who: u8, forgets: impl Fn(&Record) -> bool) {
+        let peer = self.peer(who);
+        let mut world = self.world.lock();
+        world
+            .core
+            .host_mut(index_of(&peer))
+            .disk
+            .retain(|record| !forgets(record));
+        world.restart(peer);
+    }
+
+    fn tell(&self, who: u8, input: studies::Input) {
+        self.world.lock().tell(self.peer(who), input);
+    }
+
+    fn spend(&self, who: u8, spending: Spending) -> Result<(), Denial> {
+        let researcher = index_of(&self.peer(RESEARCHER));
+        let holder = self.peer(who);
+        let mut world = self.world.lock();
+        let ticket = world.services.studies[&researcher].ticket();
+        world.tell(holder, studies::Input::Spend { ticket, spending });
+        let study = world
+            .services
+            .studies
+            .get_mut(&researcher)
+            .expect("a study");
+        study
+            .verdicts
+            .remove(&holder)
+            .expect("the disk answers at once")
     }
 
     pub fn budgets<T>(&self, who: u8, read: impl FnOnce(&studies::State) -> T) -> T {
-        read(
-            &self.devices.lock()[&key(who).peer()]
-                .peer
-                .services()
-                .studies,
-        )
+        read(&self.world.lock().peer(self.peer(who)).services().studies)
+    }
+
+    /// By the ledgers of both sides.
+    pub fn paid_to(&self, who: u8) -> Credits {
+        self.world
+            .lock()
+            .paid(self.peer(RESEARCHER), self.peer(who))
+    }
+
+    #[track_caller]
+    pub fn assert_no_violation(&self) {
+        assert_eq!(self.world.lock().checkers.violations.first, []);
     }
 
     pub fn host(self: &Arc<Self>, who: u8) -> Arc<Host> {
         Arc::new(Host {
-            world: Arc::clone(self),
+            rig: Arc::clone(self),
             who,
             key: key(who),
             turn: Arc::default(),
         })
     }
 
-    pub fn part(self: &Arc<Self>, who: u8, rows: &str, budget: Rho) -> Part {
+    pub fn participant(self: &Arc<Self>, who: u8, rows: &str, budget: Rho) -> Participant {
         let path = self.folder.path().join(format!("{who}.csv"));
         std::fs::write(&path, rows).expect("room");
         let data = Data {
@@ -176,7 +177,7 @@ impl World {
             person: None,
             budget,
         };
-        Part {
+        Participant {
             host: self.host(who),
             invitation: self.invitation.clone(),
             terms: self.terms().into(),
@@ -195,7 +196,7 @@ impl World {
 }
 
 pub struct Host {
-    world: Arc<World>,
+    rig: Arc<Rig>,
     who: u8,
     key: Key,
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -205,12 +206,12 @@ pub struct Host {
 struct NoSandbox;
 
 impl Sandbox for NoSandbox {
-    fn program(&self, _: &Program, _: Files) -> Result<Box<dyn Runner>, String> {
-        Err("no scenario has a program".into())
+    fn program(&self, _: &Program, _: Files) -> Result<Box<dyn Runner>, SandboxError> {
+        Err(SandboxError::Runtime)
     }
 
-    fn embedder(&self, _: &Embedding) -> Result<Box<dyn Runner>, String> {
-        Err("no scenario has a text".into())
+    fn embedder(&self, _: &Embedding) -> Result<Box<dyn Runner>, SandboxError> {
+        Err(SandboxError::Runtime)
     }
 }
 
@@ -220,9 +221,9 @@ impl pocketmesh_study::Host for Host {
         &self.key
     }
 
-    async fn open(&self, _: &Invitation) -> io::Result<Box<dyn Pipe>> {
+    async fn open(&self, _: &Invitation) -> io::Result<BoxStream> {
         let (near, far) = tokio::io::duplex(1 << 20);
-        self.world
+        self.rig
             .streams
             .send((self.who, far))
             .await
@@ -238,6 +239,10 @@ impl pocketmesh_study::Host for Host {
         false
     }
 
+    fn is_denied(&self, _: PeerId) -> bool {
+        false
+    }
+
     async fn take_turn(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.turn).lock_owned().await
     }
@@ -247,39 +252,34 @@ impl pocketmesh_study::Host for Host {
     }
 
     async fn last_round(&self, data: DataId, study: StudyId) -> u32 {
-        self.world
-            .budgets(self.who, |it| it.last_round(data, study))
+        self.rig.budgets(self.who, |it| it.last_round(data, study))
     }
 
     async fn may_spend(&self, spending: Spending) -> Result<(), Denial> {
-        self.world.budgets(self.who, |it| it.check(&spending))
+        self.rig.budgets(self.who, |it| it.check(&spending))
     }
 
     async fn spend(&self, spending: Spending) -> Result<(), Denial> {
-        self.world.may_kill().await;
-        let verdict = self.world.tell(
-            self.key.peer(),
-            studies::Input::Spend {
-                ticket: 0,
-                spending,
-            },
-        );
-        self.world.may_kill().await;
-        verdict.expect("the disk answers at once")
+        self.rig.may_kill().await;
+        let verdict = self.rig.spend(self.who, spending);
+        self.rig.may_kill().await;
+        verdict
     }
 
     async fn bill(&self, study: StudyId, peer: PeerId, price: u64) {
-        self.world.may_kill().await;
-        self.world.tell(
-            self.key.peer(),
+        let peer = self.rig.peers[&peer];
+        self.rig.may_kill().await;
+        self.rig.tell(
+            self.who,
             studies::Input::Delivered(Delivery { study, peer, price }),
         );
-        self.world.may_kill().await;
+        self.rig.may_kill().await;
     }
 
     async fn pay(&self, study: StudyId, peer: PeerId, price: u64) {
-        self.world.tell(
-            self.key.peer(),
+        let peer = self.rig.peers[&peer];
+        self.rig.tell(
+            self.who,
             studies::Input::Received(Delivery { study, peer, price }),
         );
     }

@@ -100,7 +100,8 @@ pub fn segments(folder: &Path, context: Hash) -> Result<Vec<Segment>, OpenError>
 }
 
 impl Segment {
-    pub(super) fn open(path: PathBuf, context: Hash) -> Result<Self, OpenError> {
+    /// Opens one segment for reading, and checks that its header belongs to `context`.
+    pub fn open(path: PathBuf, context: Hash) -> Result<Self, OpenError> {
         let read = || -> Result<(File, u64), ReplayError> {
             let mut file = File::open(&path)?;
             let first_sequence = first_sequence(|bytes| file.read(bytes), context)?;

@@ -8,12 +8,17 @@ mod any_signer;
 mod blobs;
 mod cbor;
 mod envelope;
+mod exit;
 mod frames;
 mod journal;
 mod kernels;
 mod module;
 mod peer;
+mod sites;
 mod statements;
+mod storage;
+mod streams;
+mod study;
 mod vectors;
 mod wasi;
 
@@ -25,7 +30,7 @@ pub struct Target {
     pub run: fn(&[u8]),
     /// Inputs that reach deep into the code. Mutations start from them.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// The number of mutations in `cargo test`. All targets together take ten seconds of one core.
+    /// The number of mutations in `cargo test`. Each target takes a few seconds at most.
     pub short: u32,
 }
 
@@ -42,7 +47,7 @@ macro_rules! target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 14] = [
     target!(envelope, 100_000),
     target!(statements, 100_000),
     target!(cbor, 200_000),
@@ -53,6 +58,10 @@ pub const TARGETS: [Target; 10] = [
     target!(kernels, 5_000),
     target!(journal, 20_000),
     target!(peer, 5_000),
+    target!(storage, 3_000),
+    target!(sites, 3_000),
+    target!(exit, 20_000),
+    target!(study, 5_000),
 ];
 
 impl Target {

@@ -20,6 +20,15 @@ pub fn bytes_of(vectors: &str) -> impl Iterator<Item = Vec<u8>> {
         })
 }
 
+/// The frames of the stream protocol of a service.
+pub fn frames_of(service: &str) -> Vec<Vec<u8>> {
+    let path = format!(
+        "{}/../../specs/vectors/{service}.txt",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    bytes_of(&std::fs::read_to_string(path).expect("each service has vectors")).collect()
+}
+
 /// Messages in their envelopes.
 pub const MESSAGES: &str = include_str!("../../../../specs/vectors/messages.txt");
 /// Sealed statements.

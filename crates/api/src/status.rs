@@ -46,6 +46,9 @@ pub struct Status {
     pub exit: crate::exit::ExitStatus,
     #[serde(default)]
     pub working: Vec<crate::earnings::Engagement>,
+    /// What is wrong with the services that are in use.
+    #[serde(default)]
+    pub problems: Vec<ServiceProblem>,
     /// Offers of other peers since the start.
     pub offers: Offers,
     /// Tasks executed for other peers since the start.
@@ -74,6 +77,16 @@ pub struct Status {
     /// Whether another device seems to use the identity of this one.
     #[serde(default)]
     pub identity_elsewhere: bool,
+}
+
+/// Something about a service that its owner has to look after.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceProblem {
+    /// Such as `storage` or `sites`.
+    pub service: String,
+    /// Whether the service fails. If not, this is a warning.
+    pub is_failure: bool,
+    pub finding: crate::Finding,
 }
 
 /// The resources that this device currently offers to the mesh.

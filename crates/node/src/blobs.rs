@@ -19,8 +19,9 @@ pub mod trees;
 
 pub use announcements::record_key;
 pub use holders::Holders;
+pub use streams::PROTOCOL;
 
-use crate::services::StreamHandler;
+use crate::admission::{Admitted, Gate};
 use access::AccessControl;
 use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
 use fault::ItemFault;
@@ -33,7 +34,7 @@ use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
     serve, store::PutError,
 };
-use pocketmesh_network::{Event, Handle, Stream};
+use pocketmesh_network::{Event, Handle};
 use pocketmesh_protocol::{Input, Item, measures};
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, Prefix, Tree, limits};
 use queue::{Cause, FetchQueue, FetchRequest};
@@ -105,12 +106,38 @@ impl From<PutError> for ItemFault {
     }
 }
 
-impl StreamHandler for Exchange {
-    fn protocol() -> &'static str {
-        streams::PROTOCOL
+impl Exchange {
+    /// Creates an exchange of the blobs in `store` over `network`. It sends no more than `uplink`
+    /// permits.
+    pub fn new(
+        store: Store,
+        network: Handle,
+        gate: Gate,
+        uplink: Uplink,
+    ) -> (Self, mpsc::Receiver<FetchEnded>) {
+        let (fetched, receiver) = mpsc::channel(FETCHED_MAX);
+        let announcements = Announcements::new(store.clone(), network.clone());
+        let exchange = Self {
+            store,
+            streams: Streams::new(network.clone(), gate),
+            network,
+            uplink,
+            fetched,
+            queue: Arc::default(),
+            own_fetches: Arc::new(Semaphore::new(OWN_FETCHES_MAX)),
+            prefixes: Arc::default(),
+            silent: Arc::default(),
+            access: Arc::default(),
+            slots: Slots::default(),
+            transfers: Arc::default(),
+            announcements: Arc::new(announcements),
+        };
+        (exchange, receiver)
     }
 
-    fn accept(&mut self, peer: PeerId, mut stream: Stream) {
+    /// Serves a stream in the background, or drops it if too many are open.
+    pub fn accept(&self, mut stream: Admitted) {
+        let peer = stream.peer();
         // A stale announcement can mislead only peers that ask for blobs. So this is the time to
         // withdraw it.
         self.announcements.sweep();
@@ -128,7 +155,7 @@ impl StreamHandler for Exchange {
                 &this.store,
                 &this.uplink,
                 admits,
-                streams::PATIENCE,
+                streams::STALL_TIMEOUT,
             )
             .await
             {
@@ -136,35 +163,6 @@ impl StreamHandler for Exchange {
             }
             drop(slot);
         });
-    }
-}
-
-impl Exchange {
-    /// Creates an exchange of the blobs in `store` over `network`. It sends no more than `uplink`
-    /// permits.
-    pub fn new(
-        store: Store,
-        network: Handle,
-        uplink: Uplink,
-    ) -> (Self, mpsc::Receiver<FetchEnded>) {
-        let (fetched, receiver) = mpsc::channel(FETCHED_MAX);
-        let announcements = Announcements::new(store.clone(), network.clone());
-        let exchange = Self {
-            store,
-            streams: Streams::new(network.clone()),
-            network,
-            uplink,
-            fetched,
-            queue: Arc::default(),
-            own_fetches: Arc::new(Semaphore::new(OWN_FETCHES_MAX)),
-            prefixes: Arc::default(),
-            silent: Arc::default(),
-            access: Arc::default(),
-            slots: Slots::default(),
-            transfers: Arc::default(),
-            announcements: Arc::new(announcements),
-        };
-        (exchange, receiver)
     }
 
     /// Returns the bytes sent to each peer since the daemon started, hashes included.
@@ -542,7 +540,7 @@ impl Exchange {
             );
         }
         let options = Options {
-            patience: streams::PATIENCE,
+            patience: streams::STALL_TIMEOUT,
             ..Options::default()
         };
         let id = wanted.id;

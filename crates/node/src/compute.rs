@@ -1,9 +1,11 @@
 //! Batch computing in the daemon: the inputs, executions, results and proofs of tasks.
 
 pub mod checks;
+pub mod followed;
 pub mod input_names;
 pub mod input_paths;
 pub mod job_blobs;
+pub mod job_notes;
 pub mod last_words;
 pub mod local;
 pub mod models;
@@ -22,8 +24,8 @@ pub mod split;
 
 use crate::{
     blobs::{Exchange, access::bytes_announced},
+    compute::job_notes::{JobNotes, NotesTable, describe},
     home::Config,
-    views::job_notes::{JobNotes, NotesTable, describe},
 };
 use outputs::Outputs;
 use parts::{InputReader, InputsRead};

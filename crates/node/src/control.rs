@@ -2,15 +2,13 @@
 
 mod blobs;
 mod budget;
-mod chain;
 mod config;
-pub mod custody;
 mod damage;
 mod documents;
 mod files;
 mod fleet;
-pub mod followed;
 mod follower;
+mod handover;
 mod jobs;
 mod live;
 pub mod loopback;
@@ -22,7 +20,6 @@ mod outputs;
 mod peers;
 mod programs;
 mod provisional;
-mod proxy;
 mod quote;
 mod receipts;
 mod records;
@@ -31,55 +28,43 @@ mod results;
 mod rules;
 mod run;
 mod server;
-mod sites;
 mod sources;
 mod status;
 mod steering;
-mod storage;
-mod stored;
-mod studies;
 mod submit;
 mod tasks;
 mod why;
 
-pub use live::LIVE_STREAMS_MAX;
-pub use server::{ControlServer, ask};
+pub use server::ControlServer;
 pub use submit::DEFAULT_CEILING;
 
-use crate::services::custody::Desk;
+use crate::{answers::PIECE_BYTES, services::Services};
 use futures::{StreamExt, stream};
-use pocketmesh_api::{Answer, Api, Chunk, Chunks, Failure};
-use server::PIECE_BYTES;
+use pocketmesh_api::{Api, Chunk, Chunks};
 use std::io::{self, Read};
 use std::sync::Arc;
 
-/// Gives every request its handler. A service adds one line here.
-pub fn api(server: ControlServer, desk: &Desk) -> Api {
+/// Gives every request its handler.
+pub fn api(server: ControlServer, services: &Services) -> Api {
     let server = &Arc::new(server);
     let mut api = Api::default();
     blobs::register(&mut api, server);
-    chain::register(&mut api, server);
     config::register(&mut api, server);
     fleet::register(&mut api, server);
     jobs::register(&mut api, server);
     models::register(&mut api, server);
     native::register(&mut api, server);
     peers::register(&mut api, server);
-    proxy::register(&mut api, server);
     records::register(&mut api, server);
     results::register(&mut api, server);
     rules::register(&mut api, server);
     run::register(&mut api, server);
-    sites::register(&mut api, server);
     status::register(&mut api, server);
     steering::register(&mut api, server);
-    storage::register(&mut api, server);
-    studies::register(&mut api, server);
-    stored::register(&mut api, server);
     tasks::register(&mut api, server);
     why::register(&mut api, server);
     // Last, because their handlers call those above.
-    custody::register(&mut api, server, desk);
+    services.register(&mut api, server.clone());
     pocketmesh_openai::register(&mut api, Arc::new(documents::Folder(Arc::clone(server))));
     api
 }
@@ -108,10 +93,4 @@ fn pieces(open: Open) -> Chunks {
         })
     });
     pieces.boxed()
-}
-
-/// Does work that blocks on another thread.
-async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Answer<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(Failure::internal)
 }

@@ -17,14 +17,15 @@ mod rig;
 mod tests;
 pub(crate) mod warnings;
 
+pub use crate::statements::{open_sealed, open_unchecked};
 use crate::{
-    disk::{journal::Entry, upgrade::version_1::translating},
     home::{Home, KeyError},
+    journal::{Entry, version_1::translating},
 };
+use pocketmesh_types::{Credits, PeerId, Unit, UnixTime, Usage};
+
 use pocketmesh_ledger::Record;
 use pocketmesh_store::journal::{self, BoxError, OpenError};
-use pocketmesh_types::{PeerId, Signed, Unit, UnixTime, Usage};
-use pocketmesh_wire::{Strict, Verifier, statement};
 use std::fs;
 
 /// Why the accounts of a data folder cannot be read.
@@ -36,23 +37,11 @@ pub enum ReadError {
     Journal(#[from] OpenError),
 }
 
-/// Opens a sealed statement, and checks its signature.
-pub fn open_sealed(sealed: &[u8]) -> Result<Signed, String> {
-    statement::open(sealed, &Strict).map_err(|error| error.to_string())
-}
-
-/// Opens a sealed statement whose signature was checked before.
-pub fn open_unchecked(sealed: &[u8]) -> Result<Signed, String> {
-    statement::open(sealed, &Unchecked).map_err(|error| error.to_string())
-}
-
-/// Accepts every signature.
-struct Unchecked;
-
-impl Verifier for Unchecked {
-    fn verify(&self, _: &PeerId, _: &[u8], _: &[u8; 64]) -> bool {
-        true
-    }
+/// The accounts guarantee that no sum over all of them overflows.
+pub(crate) fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
+    amounts.fold(Credits::default(), |sum, amount| {
+        Credits(sum.0.saturating_add(amount.0))
+    })
 }
 
 /// The units of a receipt, if its service counts bytes.
@@ -95,7 +84,7 @@ fn scan_last(
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(0);
     }
-    let context = crate::disk::journal::context(home.first_network(), &owner(home)?);
+    let context = crate::home::journal_context(home.first_network(), &owner(home)?);
     let mut segments = journal::segments(home.dir(), context)?;
     segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {

@@ -13,14 +13,10 @@ use crate::{
 };
 use pocketmesh_api::{self as api, SetMode};
 use pocketmesh_device::{Readings, Reason, Rules, Saved, State, Verdict, sensors};
+use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_network::{self as network, Participation, Traffic};
-use pocketmesh_store::atomic_file::{self, Access};
-use pocketmesh_types::Instant;
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use pocketmesh_types::{Instant, mode::Mode};
+use std::{io, time::Duration};
 use tokio::task::JoinHandle;
 
 /// How old readings may be while the device works for others, and while it does not. A reading may
@@ -35,12 +31,14 @@ pub const LINGER: Duration = Duration::from_secs(6);
 const REST_SECONDS: u64 = 2 * crate::disk::space::CHECK_EVERY.as_secs();
 /// The rate for the very last bytes, which would otherwise take forever. *Guess*.
 const REST_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
+const DAMAGE_REMEDY: &str =
+    "choose the mode again with `pocketmesh provide auto` or `provide never`";
 
 /// The owner's rules, with their sensors and their file.
 pub struct Device {
     state: State,
     clock: Clock,
-    file: PathBuf,
+    file: StateFile<Saved>,
     /// The reading that is under way, with its rules. A stuck sensor must not block the loop.
     reading: Option<JoinHandle<(Rules, Readings)>>,
     /// The network's total when it was last counted.
@@ -56,11 +54,12 @@ pub async fn inspect_rules(home: &Home) -> api::Rules {
 impl Device {
     /// Loads the saved state and reads the sensors, so that the rules hold for the first byte.
     pub async fn open(home: &Home) -> Self {
-        let file = home.device_state();
-        let mut state = State::new(load(&file).unwrap_or_else(|error| {
-            tracing::warn!(%error, "failed to read the mode and today's traffic: both are reset");
-            Saved::default()
-        }));
+        let on_damage = OnDamage::Restrict {
+            value: paused,
+            remedy: DAMAGE_REMEDY,
+        };
+        let file = StateFile::new(home.device_state(), on_damage);
+        let mut state = State::new(file.load().unwrap_or_else(|_| paused()));
         let rules = &home.config().rules;
         let readings = sensors::read(rules.clone(), Readings::default()).await;
         state.on_readings(Instant::default(), rules, readings);
@@ -124,7 +123,7 @@ impl Device {
 
     /// Saves today's traffic. A failure is no reason to stop the daemon.
     pub fn save_count(&self) {
-        if let Err(error) = self.save() {
+        if let Err(error) = self.file.save(&self.state.saved()) {
             tracing::warn!(%error, "failed to save today's traffic");
         }
     }
@@ -135,12 +134,17 @@ impl Device {
             .duration_ms
             .map(|ms| wall() + Duration::from_millis(ms));
         self.state.set_mode(change.mode, until);
-        self.save()
+        self.file.overwrite(&self.state.saved())
     }
 
-    fn save(&self) -> io::Result<()> {
-        let bytes = serde_json::to_vec(&self.state.saved())?;
-        atomic_file::replace(&self.file, &bytes, Access::Owner)
+    /// Says that the saved mode is lost, until the owner has chosen one again.
+    pub fn damage(&self) -> Option<api::Finding> {
+        let path = self.file.check().err()?.path;
+        let text = format!(
+            "{} is damaged, so this device starts paused",
+            path.display()
+        );
+        Some(api::Finding::new("mode_damaged", text, DAMAGE_REMEDY))
     }
 
     /// Keeps the device connected for [`LINGER`], whatever the rules say.
@@ -213,9 +217,9 @@ impl Device {
     }
 }
 
-fn load(file: &Path) -> io::Result<Saved> {
-    match fs::read(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Saved::default()),
-        bytes => Ok(serde_json::from_slice(&bytes?)?),
-    }
+/// The state that replaces a damaged one, which may have said `provide never`.
+fn paused() -> Saved {
+    let mut state = State::new(Saved::default());
+    state.set_mode(Mode::Never, None);
+    state.saved()
 }

@@ -1,7 +1,7 @@
 //! What the daemon keeps on disk: the journal, how it is read back, and the room that it needs.
 
 pub mod housekeeping;
-pub mod journal;
+pub mod network;
 pub mod peers;
 pub mod recover;
 pub mod retention;
@@ -12,10 +12,10 @@ pub mod upgrade;
 use crate::{
     clock::wall,
     compute::results::Results,
-    home::{Home, Storage},
+    home::{Home, Storage, layout::Entry},
+    journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
 };
 use housekeeping::Housekeeper;
-use journal::{Appender, HighWaterMark, Stored, condense::Forgotten};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::record::Content;
 use pocketmesh_network::Handle;
@@ -74,7 +74,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    pub fn new(files: Files, store: Store, space: DiskMonitor) -> Self {
+    pub fn new(files: Files, store: Store, space: DiskMonitor, entries: &'static [Entry]) -> Self {
         Self {
             journal: files.journal,
             high_water_mark: files.high_water_mark,
@@ -83,7 +83,7 @@ impl Disk {
             index: files.index,
             store,
             space,
-            housekeeper: Housekeeper::default(),
+            housekeeper: Housekeeper::new(entries),
         }
     }
 

@@ -7,7 +7,7 @@ mod gossip;
 mod mesh;
 mod requests;
 
-pub use assemble::{Opened, assemble};
+pub use assemble::{Handles, Opened, assemble};
 pub use requests::Request;
 
 use crate::{
@@ -16,8 +16,9 @@ use crate::{
     compute::{Compute, Prepared, runner::Finished, runs::next_finished},
     credit::payments::Payments,
     device::Enforcer,
-    disk::{Disk, Written, journal::Stored},
+    disk::{Disk, Written},
     home::Home,
+    journal::Stored,
     measures::Measuring,
     services::{self, Services},
     views::{detail, event_log, owner_log::OwnerLog, why::Observer},
@@ -51,6 +52,7 @@ pub struct EventSources {
     prepared: mpsc::Receiver<Prepared>,
     fetched: mpsc::Receiver<FetchEnded>,
     requests: mpsc::Receiver<Request>,
+    services: mpsc::Receiver<services::Request>,
 }
 
 /// Joins the protocol with the parts of the daemon that carry out its effects.
@@ -140,6 +142,10 @@ impl Driver {
                     let effects = self.on_request(request);
                     self.perform(effects).await;
                 }
+                Some(request) = sources.services.recv() => {
+                    let effects = self.on_service(request);
+                    self.perform(effects).await;
+                }
                 () = sleep_until(deadline) => self.tell(Input::DeadlineReached).await,
                 () = tokio::time::sleep_until(next_check) => {
                     checked = self.clock.now();
@@ -162,7 +168,7 @@ impl Driver {
         self.disk.save_mark();
         self.disk.save_ages();
         self.rules.save_count();
-        self.services.save();
+        self.services.running.relay.save();
         self.measuring.save(&self.peer);
     }
 
@@ -220,11 +226,11 @@ impl Driver {
                     self.observer.on_effect(&self.peer, &effect);
                     self.compute.perform(effect, &self.peer, self.home.config());
                 }
-                Effect::Relay(effect) => self.services.relay.perform(effect),
-                Effect::Storage(effect) => self.services.storage.perform(effect),
-                Effect::Sites(effect) => self.services.sites.perform(effect),
-                Effect::Exit(effect) => self.services.exits.perform(effect, &self.peer),
-                Effect::Studies(effect) => self.services.studies.host.perform(effect),
+                Effect::Relay(effect) => self.services.running.relay.perform(effect),
+                Effect::Storage(effect) => self.services.running.storage.perform(effect),
+                Effect::Sites(effect) => self.services.running.sites.perform(effect),
+                Effect::Exit(effect) => self.services.running.exit.perform(effect, &self.peer),
+                Effect::Studies(effect) => self.services.running.studies.perform(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,
@@ -287,8 +293,7 @@ impl Driver {
     }
 
     async fn on_network(&mut self, event: Event) {
-        let inputs = self.services.on_network(&event, self.home.config());
-        for input in inputs {
+        if let Some(input) = self.services.on_network(&event, self.home.config()) {
             self.tell(input).await;
         }
         match event {

@@ -5,23 +5,20 @@
 //! them.
 
 pub mod address;
-pub mod backup;
+mod binding;
 mod config;
 mod create;
 mod edit;
-mod exits;
 mod export;
 mod folder;
 mod key;
+pub mod layout;
 mod manual;
 mod network;
 mod profile;
-mod rentals;
-mod sites;
-
-pub use sites::Edge as EdgeSettings;
 mod socket;
 
+pub(crate) use binding::{is_foreign_journal, journal_context};
 pub use config::{
     Config, ConfigError, DEFAULT_NETWORK, Provide, Sandbox, SandboxBackend, SandboxExecutor,
     Storage,
@@ -30,16 +27,16 @@ pub use create::{InitError, InitOptions};
 pub use edit::EditError;
 pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
 pub use key::{KeyError, Seed};
-pub use network::open_in_network;
+pub(crate) use network::change_network;
 pub use pocketmesh_protocol::admission::List;
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};
 pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
 
-use crate::disk::journal;
 use folder::{CONFIG, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
-use pocketmesh_store::{FolderLock, atomic_file};
+use pocketmesh_io::atomic_file;
+use pocketmesh_store::FolderLock;
 use pocketmesh_types::text::quoted;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -90,7 +87,7 @@ impl Home {
     }
 
     fn new(dir: PathBuf, config: Config) -> Self {
-        let cache = dir.join("cache");
+        let cache = layout::CACHE.path(&dir);
         Self {
             first_network: config.network.clone(),
             dir,
@@ -180,14 +177,14 @@ impl Home {
 
     /// The file with the mode of `pocketmesh provide`, and today's traffic.
     pub(crate) fn device_state(&self) -> PathBuf {
-        self.dir.join("device.json")
+        layout::DEVICE.path(&self.dir)
     }
 
     /// Reads the identity. Any 32 bytes are a key, so only the journal shows that one has changed.
     pub fn seed(&self) -> Result<Seed, KeyError> {
         let path = self.dir.join(KEY);
         let seed = Seed::read(&path)?;
-        if journal::is_foreign(&self.dir, &self.first_network, &seed.peer()) {
+        if is_foreign_journal(&self.dir, &self.first_network, &seed.peer()) {
             return Err(KeyError::Unmatched(path));
         }
         Ok(seed)
@@ -211,47 +208,47 @@ impl Home {
 
     /// The folder with the fraud proofs of the data folder `dir`.
     pub fn proofs_of(dir: &Path) -> PathBuf {
-        dir.join("proofs")
+        layout::PROOFS.path(dir)
     }
 
     /// The journal, which holds everything that must not be lost.
     pub fn journal(&self) -> PathBuf {
-        self.dir.join("journal")
+        layout::JOURNAL.path(&self.dir)
     }
 
     /// The index, which can be rebuilt.
     pub fn index(&self) -> PathBuf {
-        self.dir.join("index")
+        layout::INDEX.path(&self.dir)
     }
 
     /// The results of jobs.
     pub fn results(&self) -> PathBuf {
-        self.dir.join("results")
+        layout::RESULTS.path(&self.dir)
     }
 
     /// The files and batches of the OpenAI-compatible API.
     pub fn documents(&self) -> PathBuf {
-        self.dir.join("batches")
+        layout::BATCHES.path(&self.dir)
     }
 
     /// The list of named models.
     pub(crate) fn models(&self) -> PathBuf {
-        self.dir.join("models.json")
+        layout::MODELS.path(&self.dir)
     }
 
     /// What the daemon has logged lately.
     pub fn log(&self) -> PathBuf {
-        self.dir.join("daemon.log")
+        layout::LOG.path(&self.dir)
     }
 
     /// The folder with long claims that may still be refuted. Short ones are in the index.
     pub fn claims(&self) -> PathBuf {
-        self.dir.join("claims")
+        layout::CLAIMS.path(&self.dir)
     }
 
     /// Programs, inputs and outputs.
     pub fn blobs(&self) -> PathBuf {
-        self.dir.join("blobs")
+        layout::BLOBS.path(&self.dir)
     }
 
     /// Compiled programs.
@@ -320,6 +317,7 @@ mod tests {
             home.dir(),
             InitOptions {
                 network: Some("other".into()),
+                ..InitOptions::default()
             },
         );
         assert!(matches!(again, Err(InitError::Already(_))));
@@ -397,6 +395,7 @@ mod tests {
             &dir,
             InitOptions {
                 network: Some("../x".into()),
+                ..InitOptions::default()
             },
         );
         assert!(matches!(bad, Err(InitError::Config(_))));
@@ -425,6 +424,7 @@ mod tests {
             fs::write(root.path().join(CONFIG), text).expect("written");
             let options = InitOptions {
                 network: Some("main".into()),
+                ..InitOptions::default()
             };
             let refused = Home::init(root.path(), options);
             assert!(matches!(refused, Err(InitError::Unusable(_))), "{text}");

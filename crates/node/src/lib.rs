@@ -7,20 +7,31 @@
 //! [`chain`] plugs into a running daemon. The other public modules need none: they read a data
 //! folder, or run a single task.
 //!
-//! | folder | subject |
+//! A module imports only those below it in this table. `crates/tidy` reads it, and checks that.
+//!
+//! | module | subject |
 //! | --- | --- |
+//! | `run` | the start and the end of a daemon |
+//! | `control` | the server of the control API |
 //! | `driver` | the event loop, which alone changes the protocol's state |
-//! | `compute` | inputs, executions, results and proofs of tasks |
-//! | `services` | what else is offered to peers, and the handlers of streams |
-//! | `blobs` | fetching and serving blobs |
-//! | `credit` | payments, their history and their audit |
-//! | `disk` | the journal, recovery, free space, deletions and upgrades |
+//! | `folder` | the whole data folder: its check, its backup and its restore |
+//! | `services` | what else the daemon does with peers, with a folder for each service |
+//! | `views` | what the owner is shown of jobs and credit |
 //! | `device` | the owner's rules, and changes of the settings |
 //! | `measures` | the places of peers, and the time that this device gives |
-//! | `home` | the data folder, its key and its configuration |
-//! | `control` | the server of the control API |
-//! | `views` | what the owner is shown |
+//! | `disk` | recovery, free space, deletions and upgrades |
+//! | `credit` | payments, their history and their audit |
+//! | `journal` | the entries and checkpoints of the journal |
+//! | `compute` | inputs, executions, results and proofs of tasks |
+//! | `blobs` | fetching and serving blobs |
+//! | `admission` | the gate that keeps denied peers from all streams |
+//! | `home` | the key, the configuration and the layout of a data folder |
+//! | `answers` | building blocks for the handlers of requests |
+//! | `statements` | opens sealed receipts and vouchers |
+//! | `clock` | the two clocks |
 
+mod admission;
+mod answers;
 mod blobs;
 mod clock;
 mod compute;
@@ -29,19 +40,22 @@ pub mod credit;
 mod device;
 mod disk;
 mod driver;
+pub mod folder;
 pub mod home;
+mod journal;
 mod measures;
 mod run;
 mod services;
+mod statements;
 mod views;
 
 pub use compute::{local, proofs, sandbox, split::SEGMENT_BYTES};
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::inspect_rules;
-pub use disk::journal::{ReadError, read as read_journal};
-pub use disk::{set_aside::lost_journals, space, upgrade};
+pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrade};
 pub use driver::LoopError;
 pub use home::Home;
+pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::open as open_address_file;
 pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_exit as exit;
@@ -52,5 +66,5 @@ pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::{chain, exit::consent as exit_consent, studies::folder as study_folder};
+pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
 pub use views::{reasons, wallet};

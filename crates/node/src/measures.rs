@@ -3,20 +3,21 @@
 
 pub mod atlas;
 
-use crate::{clock::wall, home::Home};
+use crate::{
+    clock::wall,
+    home::{Home, layout},
+};
 use atlas::Atlas;
 use pocketmesh_exit::log::day_of;
+use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_protocol::{
     Peer,
     measures::{Input, Saved},
 };
-use pocketmesh_store::atomic_file::{self, Access};
 use pocketmesh_types::Fuel;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
-    fs,
-    path::PathBuf,
     time::{Duration, Instant},
 };
 
@@ -39,7 +40,7 @@ struct File {
 
 pub struct Measuring {
     pub atlas: Atlas,
-    path: PathBuf,
+    file: StateFile<File>,
     saved: Instant,
     /// By the day since 1970.
     computed: BTreeMap<u64, Computed>,
@@ -49,7 +50,7 @@ impl Measuring {
     pub fn new(home: &Home) -> Self {
         Self {
             atlas: Atlas::default(),
-            path: home.dir().join("measures.json"),
+            file: StateFile::new(layout::MEASURES.path(home.dir()), OnDamage::Reset),
             saved: Instant::now(),
             computed: BTreeMap::new(),
         }
@@ -57,8 +58,7 @@ impl Measuring {
 
     /// Without a valid file, all begins anew.
     pub fn restore(&mut self) -> Input {
-        let file: File =
-            serde_json::from_slice(&fs::read(&self.path).unwrap_or_default()).unwrap_or_default();
+        let file = self.file.load().unwrap_or_default();
         self.computed = file.computed;
         Input::Restored(file.others)
     }
@@ -88,8 +88,7 @@ impl Measuring {
             others: peer.measures().saved(),
             computed: self.computed.clone(),
         };
-        let bytes = serde_json::to_vec(&file).expect("its keys are numbers and ids");
-        if let Err(error) = atomic_file::replace(&self.path, &bytes, Access::Owner) {
+        if let Err(error) = self.file.save(&file) {
             tracing::debug!(%error, "failed to save what was measured");
         }
     }

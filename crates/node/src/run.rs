@@ -11,13 +11,13 @@ use crate::{
         runner::{QUEUE_LEN, not_stored},
         sandbox,
     },
-    control::loopback,
+    control::{ControlServer, loopback},
     credit,
     device::Device,
     disk::{peers, recover::recover, space::DiskMonitor, upgrade},
     driver::{Opened, assemble},
     home::Home,
-    services::{self, Protocols, chain},
+    services::{self, chain},
 };
 use futures::FutureExt;
 use pocketmesh_api::Listener;
@@ -40,7 +40,7 @@ use std::{
 const INDEX_CACHE_BYTES: u64 = 16 << 20;
 
 /// How long a start waits for another daemon to release the data folder, and how often it checks.
-const LOCK_PATIENCE: Duration = Duration::from_secs(2);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCK_POLL: Duration = Duration::from_millis(50);
 
 /// Takes the executor of a daemon and a reader of its blobs, and returns the executor that runs the
@@ -109,6 +109,7 @@ pub async fn run(
     let models = Models::open(&home, store.clone());
     let executor = start_executor(&home, &store)?;
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
+    withdraw_if_journal_lost(&home).map_err(|error| RunError::Results(home.dir().into(), error))?;
     let mut recovered = recover(&home, &lock, index, config, &store)?;
     match recovered.unwritten.take() {
         Some(error) if is_disk_full(&error) => space.require_restart(),
@@ -118,8 +119,7 @@ pub async fn run(
 
     let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
-    let protocols = Protocols::new(options.chain.clone());
-    network_config.streams = protocols.names();
+    network_config.streams = services::protocols(options.chain.is_some());
     network_config.rules = device.network_rules(home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
@@ -134,28 +134,26 @@ pub async fn run(
         None => Arc::clone(&executor),
     };
     let index = Arc::clone(&recovered.files.index);
-    let (mut driver, mut sources, server) = assemble(Opened {
+    let (mut driver, mut sources, handles) = assemble(Opened {
         home,
         space,
         device,
         key,
         network: network.clone(),
         network_events,
-        protocols,
         store,
-        models,
         executor,
         task_executor,
         recovered,
         dedicated: options.dedicated,
         chain: options.chain,
     });
-    server.start_chain();
+    let server = ControlServer::new(&driver, handles, models);
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();
     let served = tokio::spawn(pocketmesh_api::serve(
         listener,
         port,
-        crate::control::api(server, driver.custody()),
+        crate::control::api(server, driver.services()),
         serving_ends.map(drop),
     ));
     on_ready(&ready);
@@ -176,15 +174,23 @@ pub async fn run(
 /// Locks a data folder, and creates it if there is none. A daemon that was just killed or stopped
 /// needs a moment to release it.
 pub async fn lock_folder(dir: &Path) -> Result<FolderLock, LockError> {
-    let patience = tokio::time::Instant::now() + LOCK_PATIENCE;
+    let deadline = tokio::time::Instant::now() + LOCK_TIMEOUT;
     loop {
         match FolderLock::acquire(dir) {
-            Err(LockError::InUse { .. }) if tokio::time::Instant::now() < patience => {
+            Err(LockError::InUse { .. }) if tokio::time::Instant::now() < deadline => {
                 tokio::time::sleep(LOCK_POLL).await;
             }
             result => return result,
         }
     }
+}
+
+/// This comes before a new journal is created, after which nothing shows the loss.
+fn withdraw_if_journal_lost(home: &Home) -> std::io::Result<()> {
+    if home.journal().try_exists()? {
+        return Ok(());
+    }
+    services::on_journal_lost(home.dir())
 }
 
 /// Reads programs and files from the store.

@@ -1,210 +1,222 @@
-//! What the daemon offers to other peers beside batch computing.
+//! What the daemon does with other peers beside batch computing.
 //!
-//! A service is a module that owns its IO and reads its own settings. The event loop knows only
-//! [`Services`]. A new service is one line in each list of this file that concerns it.
+//! A service is a folder with an `impl` of [`Service`], and a line in `list.rs`. The files in each
+//! folder have the same names:
+//!
+//! | file | contents |
+//! | --- | --- |
+//! | `entries.rs` | what the service keeps in the data folder |
+//! | `settings.rs` | its tables in `config.toml`; `home` reads them, so they import nothing of this crate |
+//! | `host.rs` | what the service's crate needs of the daemon |
+//! | `handlers.rs` | the owner's requests |
+//! | `views.rs` | what the owner is shown, and the service's health |
 
 pub mod chain;
+mod context;
+mod contract;
 pub mod custody;
 mod directory;
+mod event_loop;
 pub mod exit;
+mod inbox;
+mod list;
 pub mod relay;
 pub mod sites;
-mod slots;
 pub mod storage;
 pub mod studies;
 
+pub use context::Shared;
+pub use event_loop::{EventLoop, Request, View};
+pub use list::ServiceKind;
+
 use crate::{
-    blobs::Exchange,
-    driver::Request,
-    home::{Config, Home},
+    admission::Gate,
+    blobs::{self, Exchange},
+    home::{Config, layout::Entry},
 };
-use chain::{Inbox, Plugin};
-use parking_lot::Mutex;
+use chain::Plugin;
+use context::Context;
+use contract::{Activity, Declaration, Health, Rules, Service, StreamLimits};
+use futures::{FutureExt, future::BoxFuture};
+use inbox::Inbox;
+use list::Running;
+use pocketmesh_api::{Answer, Api, status::ServiceProblem};
 use pocketmesh_device::Reason;
-use pocketmesh_network::{Event, Handle, Stream};
+use pocketmesh_network::{Event, Stream};
 use pocketmesh_protocol::{Input, Peer};
-use pocketmesh_types::{PeerId, Service, ServiceSet};
-use pocketmesh_wire::Key;
-use relay::Relay;
+use pocketmesh_types::{PeerId, Service as Metered, ServiceSet};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    io,
+    path::Path,
     sync::Arc,
 };
-use tokio::sync::mpsc;
 
-/// Takes the streams that other peers open for one protocol.
-pub trait StreamHandler: Send + Sync + 'static {
-    /// The protocol's name and version, such as `blobs/2`.
-    fn protocol() -> &'static str
-    where
-        Self: Sized;
-
-    /// This runs in the event loop, so it must not block. Dropping the stream refuses it.
-    fn accept(&mut self, peer: PeerId, stream: Stream);
+/// All that the services keep in the data folder.
+pub fn entries() -> impl Iterator<Item = &'static Entry> {
+    ServiceKind::ALL.into_iter().flat_map(ServiceKind::entries)
 }
 
-/// Makes the handler of a protocol from the service that it belongs to.
-type MakeHandler = Box<dyn FnOnce(&Services) -> Box<dyn StreamHandler> + Send>;
-
-/// The protocols of a daemon's streams.
-///
-/// The network announces their names from its first connection on, but a handler may need the
-/// network. So handlers register before it starts, and [`Services::new`] makes them afterwards.
-pub struct Protocols(BTreeMap<&'static str, MakeHandler>);
-
-impl Protocols {
-    pub fn new(chain: Option<Arc<dyn Plugin>>) -> Self {
-        let mut protocols = Self(BTreeMap::new());
-        protocols.register(|services| services.blobs.clone());
-        protocols.register(|services| services.storage.inbox());
-        protocols.register(|services| services.sites.inbox());
-        protocols.register(|services| services.exits.inbox());
-        protocols.register(|services| services.studies.inbox());
-        protocols.register(|services| custody::Inbox::new(services.custody.clone()));
-        if let Some(plugin) = chain {
-            protocols.register(|_| Inbox::new(plugin));
+/// The names that the network accepts and announces. A name without streams only tells others that
+/// this peer knows such a meter.
+pub fn protocols(has_chain: bool) -> Vec<&'static str> {
+    let mut names = BTreeSet::from([blobs::PROTOCOL]);
+    names.extend(Metered::ALL.iter().map(|metered| metered.name()));
+    for kind in ServiceKind::ALL {
+        if has_chain || kind != ServiceKind::Chain {
+            names.insert(kind.declaration().protocol);
         }
-        protocols
     }
-
-    fn register<H: StreamHandler>(&mut self, make: impl FnOnce(&Services) -> H + Send + 'static) {
-        let make: MakeHandler = Box::new(|services| Box::new(make(services)));
-        let earlier = self.0.insert(H::protocol(), make);
-        assert!(earlier.is_none(), "a protocol has one handler");
-    }
-
-    /// The names that the network accepts and announces. That of a service without streams only tells
-    /// others that this peer knows the service.
-    pub fn names(&self) -> Vec<&'static str> {
-        let services = Service::ALL.iter().map(|service| service.name());
-        let names: BTreeSet<_> = self.0.keys().copied().chain(services).collect();
-        names.into_iter().collect()
-    }
+    names.into_iter().collect()
 }
 
 /// The services of a peer that accepts these protocols.
 pub fn announced(protocols: &[&str]) -> ServiceSet {
-    let services = Service::ALL.iter().copied();
+    let services = Metered::ALL.iter().copied();
     services
         .filter(|service| protocols.contains(&service.name()))
         .collect()
 }
 
-/// All services of a daemon.
+/// Withdraws the consents whose limits were in a journal that is lost. `dir` is the data folder.
+pub fn on_journal_lost(dir: &Path) -> io::Result<()> {
+    studies::leave_all(studies::entries::FOLDER.path(dir))
+}
+
+/// All services of a daemon, and the exchange of blobs, whose streams pass the same gate.
 pub struct Services {
     pub blobs: Exchange,
-    pub relay: Relay,
-    pub storage: storage::Storage,
-    pub sites: sites::Sites,
-    pub exits: exit::Exits,
-    pub studies: studies::Studies,
-    pub custody: custody::Desk,
-    handlers: BTreeMap<&'static str, Box<dyn StreamHandler>>,
+    pub running: Running,
+    gate: Gate,
+    inboxes: BTreeMap<ServiceKind, Inbox>,
 }
 
 impl Services {
-    pub fn new(
-        protocols: Protocols,
-        live_home: &Arc<Mutex<Home>>,
-        network: &Handle,
-        blobs: &Exchange,
-        key: &Arc<Key>,
-        requests: &mpsc::Sender<Request>,
-    ) -> Self {
-        let home = &live_home.lock().clone();
-        let study_host = studies::Host::new(
-            Arc::clone(live_home),
-            network.clone(),
-            Arc::clone(key),
-            requests.clone(),
-        );
-        let mut services = Self {
-            blobs: blobs.clone(),
-            relay: Relay::new(network.clone(), home),
-            storage: storage::Storage::new(
-                home,
-                network.clone(),
-                Arc::clone(key),
-                requests.clone(),
-            ),
-            sites: sites::Sites::new(home, network.clone(), requests.clone()),
-            exits: exit::Exits::new(home, network.clone(), requests.clone()),
-            studies: studies::Studies::new(home.dir(), study_host),
-            custody: custody::Desk::default(),
-            handlers: BTreeMap::new(),
+    /// Starts all services. They give nothing before the first call of [`enforce`](Self::enforce).
+    pub fn new(shared: Shared, blobs: Exchange, plugin: Option<Arc<dyn Plugin>>) -> Self {
+        // A service may dial before the protocol has heard of the list.
+        shared
+            .gate
+            .set_denied(&shared.home.lock().config().deny.requesters);
+        let mut inboxes = BTreeMap::new();
+        let mut context = |kind: ServiceKind| {
+            let mut shared = shared.clone();
+            if kind == ServiceKind::Chain {
+                // Its streams carry vouchers, and a denial cancels no debt in either direction.
+                shared.gate = Gate::default();
+            }
+            let declaration = kind.declaration();
+            let context = Context::new(declaration, shared);
+            inboxes.insert(
+                kind,
+                Inbox::new(Arc::clone(&context.directory), declaration.streams),
+            );
+            context
         };
-        for (protocol, make) in protocols.0 {
-            let handler = make(&services);
-            services.handlers.insert(protocol, handler);
+        let running = Running {
+            storage: storage::Storage::new(context(ServiceKind::Storage)),
+            sites: sites::Sites::new(context(ServiceKind::Sites)),
+            exit: exit::Exits::new(context(ServiceKind::Exit)),
+            studies: studies::Studies::new(context(ServiceKind::Studies)),
+            relay: relay::Relay::new(context(ServiceKind::Relay)),
+            custody: custody::Custody::new(context(ServiceKind::Custody)),
+            chain: chain::Chain::new(context(ServiceKind::Chain), plugin),
+        };
+        Self {
+            blobs,
+            running,
+            gate: shared.gate,
+            inboxes,
         }
-        services
     }
 
-    /// Passes a stream to the handler of its protocol.
+    /// Adds the handlers of all services to those of the core, which custody lends to the fleet.
+    pub fn register(&self, api: &mut Api, jobs: Arc<dyn custody::Jobs>) {
+        self.running.custody.lend(api.local(), jobs);
+        for kind in ServiceKind::ALL {
+            self.running.get(kind).register(api);
+        }
+    }
+
+    /// Passes an incoming stream on, or drops it.
     pub fn accept(&mut self, protocol: &str, peer: PeerId, stream: Stream) {
-        if let Some(handler) = self.handlers.get_mut(protocol) {
-            handler.accept(peer, stream);
+        let mut inboxes = self.inboxes.iter_mut();
+        if let Some((&kind, inbox)) =
+            inboxes.find(|(kind, _)| kind.declaration().protocol == protocol)
+        {
+            inbox.accept(self.running.get(kind), peer, stream);
+        } else if protocol == blobs::PROTOCOL
+            && let Ok(stream) = self.gate.admit(peer, stream)
+        {
+            self.blobs.accept(stream);
         }
     }
 
     /// Returns what the protocol has to know before it hears of this event.
-    pub fn on_network(&mut self, event: &Event, config: &Config) -> Vec<Input> {
-        let mut inputs = Vec::new();
+    pub fn on_network(&mut self, event: &Event, config: &Config) -> Option<Input> {
         self.blobs.on_network(event);
-        self.storage.on_network(event);
-        self.sites.host.directory.on_network(event);
-        self.exits.host.directory.on_network(event);
-        self.studies.host.directory.on_network(event);
-        inputs.extend(self.relay.on_network(event, config));
-        inputs
+        for inbox in self.inboxes.values() {
+            inbox.on_network(event);
+        }
+        self.running.relay.on_network(event, config)
     }
 
     /// Passes the owner's settings and rules on. Returns what is news to the protocol.
     pub fn enforce(&mut self, peer: &Peer, config: &Config, pause: Option<Reason>) -> Vec<Input> {
-        // The rules on processor time and memory let these go on: they take little, or the owner has
-        // agreed to each study.
+        self.gate.set_denied(peer.denied());
+        // The rules on processor time and memory let services go on: they take little, or the owner
+        // has agreed to each use.
         let is_paused = pause.is_some_and(|reason| reason <= Reason::Hours);
-        self.exits.enforce(config, is_paused);
-        self.studies.enforce(is_paused);
-        let mut inputs = Vec::new();
-        inputs.extend(
-            self.storage
-                .enforce(peer, config, is_paused)
-                .map(Input::Storage),
-        );
-        inputs.extend(
-            self.sites
-                .enforce(peer, config, is_paused)
-                .map(Input::Sites),
-        );
-        inputs
-    }
-
-    /// The peers with open streams, which the protocol does not know.
-    pub fn partners(&self) -> Vec<PeerId> {
-        let clients = self.exits.exit.active().into_keys();
-        clients
-            .chain(self.exits.host.held())
-            .chain(self.studies.partners())
+        let rules = Rules {
+            config,
+            peer,
+            is_paused,
+        };
+        let kinds = ServiceKind::ALL.into_iter();
+        kinds
+            .filter_map(|kind| self.running.get_mut(kind).enforce(rules))
             .collect()
     }
 
-    /// Returns what the services have counted. The loop asks at regular times.
+    /// What all services together are doing.
+    pub fn activity(&self) -> Activity {
+        let mut all = Activity::default();
+        for kind in ServiceKind::ALL {
+            let one = self.running.get(kind).activity();
+            all.partners.extend(one.partners);
+            all.engagements.extend(one.engagements);
+            all.needs_network |= one.needs_network;
+            all.needs_seclusion |= one.needs_seclusion;
+        }
+        all
+    }
+
+    /// What is wrong with any service. The future asks the event loop, so it must run outside it.
+    pub fn problems(&self) -> BoxFuture<'static, Answer<Vec<ServiceProblem>>> {
+        let checks = ServiceKind::ALL.map(|kind| (kind, self.running.get(kind).health()));
+        let gather = async move {
+            let mut problems = Vec::new();
+            for (kind, health) in checks {
+                let Health { failures, warnings } = health.await?;
+                for (findings, is_failure) in [(failures, true), (warnings, false)] {
+                    problems.extend(findings.into_iter().map(|finding| ServiceProblem {
+                        service: kind.name().into(),
+                        is_failure,
+                        finding,
+                    }));
+                }
+            }
+            Ok(problems)
+        };
+        gather.boxed()
+    }
+
+    /// Returns what was counted outside the protocol. The loop asks at regular times.
     pub fn report(&mut self, config: &Config) -> Vec<Input> {
         let mut inputs = Vec::new();
         inputs.extend(self.blobs.report());
-        inputs.push(self.relay.report(config));
+        inputs.push(self.running.relay.report(config));
         inputs
-    }
-
-    /// Puts the owner's settings in force. The loop calls this after each report.
-    pub async fn configure(&mut self, config: &Config) {
-        self.relay.configure(config).await;
-    }
-
-    /// Saves what is only counted in memory, before the daemon stops.
-    pub fn save(&mut self) {
-        self.relay.save();
     }
 }
 
@@ -212,19 +224,8 @@ impl Services {
 mod tests {
     use super::*;
 
-    struct Refuser;
-
-    impl StreamHandler for Refuser {
-        fn protocol() -> &'static str {
-            "refuse/1"
-        }
-
-        fn accept(&mut self, _: PeerId, _: Stream) {}
-    }
-
     #[test]
-    fn only_services_and_protocols_with_a_handler_are_announced() {
-        let mut protocols = Protocols::new(None);
+    fn the_released_protocols_are_announced_and_the_chain_only_with_its_plugin() {
         let mut names = vec![
             "blobs/2",
             "custody",
@@ -235,9 +236,14 @@ mod tests {
             "storage",
             "study",
         ];
-        assert_eq!(protocols.names(), names);
-        protocols.register(|_| Refuser);
-        names.insert(4, "refuse/1");
-        assert_eq!(protocols.names(), names);
+        assert_eq!(protocols(false), names);
+        names.insert(1, "chain/1");
+        assert_eq!(protocols(true), names);
+    }
+
+    #[test]
+    fn no_two_services_share_a_protocol() {
+        let protocols = ServiceKind::ALL.map(|kind| kind.declaration().protocol);
+        assert_eq!(BTreeSet::from(protocols).len(), protocols.len());
     }
 }

@@ -9,16 +9,23 @@ mod rules;
 mod sandbox;
 mod seals;
 
-use super::provide::sentence;
-use super::status::{DOUBLE, wrong_clock};
+use super::{
+    provide::sentence,
+    status::{DOUBLE, services, wrong_clock},
+};
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::{output, quantity};
 use finding::{Finding, Verdict};
-use pocketmesh_api::{ClientError, Status, status::GET_STATUS};
-use pocketmesh_node::home::OpenError;
-use pocketmesh_node::{Home, lost_journals, reasons};
+use pocketmesh_api::{
+    ClientError, Status,
+    status::{GET_STATUS, ServiceProblem},
+};
+use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, reasons};
 use serde::Serialize;
+
+/// The subject of findings about the contents of the data folder.
+const DATA: &str = "data";
 
 /// The findings, as JSON.
 #[derive(Serialize)]
@@ -43,6 +50,7 @@ pub async fn run(context: &Context) -> Outcome {
     findings.extend(machine::sharing(&provide));
     findings.extend(sandbox::check(sandbox, &provide).await);
     findings.extend(rules::check(context, home.as_ref().ok()).await);
+    findings.extend(damaged_files(context));
     findings.extend(daemon(context).await);
     let healthy = findings
         .iter()
@@ -77,7 +85,15 @@ fn conclusion(findings: &[Finding]) -> String {
             .filter(move |finding| finding.verdict == verdict)
     };
     if let Some(failure) = with(Verdict::Fails).next() {
-        return format!("this device cannot work: see \"{}\"", failure.what);
+        let is_service = ServiceKind::ALL
+            .map(ServiceKind::name)
+            .contains(&failure.what);
+        let verdict = match failure.what {
+            DATA => "a file is damaged",
+            _ if is_service => "a service fails",
+            _ => "this device cannot work",
+        };
+        return format!("{verdict}: see \"{}\"", failure.what);
     }
     if with(Verdict::Lacks).any(|finding| finding.what == rules::WHAT) {
         return format!("sharing is paused: see \"{}\"", rules::WHAT);
@@ -107,7 +123,7 @@ fn folder(context: &Context, home: &Result<Home, OpenError>) -> Finding {
 }
 
 async fn daemon(context: &Context) -> Vec<Finding> {
-    let status = match context.client().call(GET_STATUS, ()).await {
+    let status = match fresh_status(context).await {
         Ok(status) => status,
         Err(ClientError::NoDaemon(_)) => {
             let remedy = format!("`{} daemon` starts it", context.program);
@@ -135,12 +151,42 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let findings = [running].into_iter().chain(alone).chain(clock);
     let findings = findings.chain(double).chain(reach::check(&status));
     let findings = findings.chain(status.damage.iter().map(damage));
+    let findings = findings.chain(status.problems.iter().map(problem));
     findings.chain(earning(&status)).collect()
+}
+
+/// The status after the services have asked their peers. A daemon that is stuck is asked only once.
+async fn fresh_status(context: &Context) -> Result<Status, ClientError> {
+    context.client().call(GET_STATUS, ()).await?;
+    services::refresh(context).await;
+    context.client().call(GET_STATUS, ()).await
+}
+
+fn problem(problem: &ServiceProblem) -> Finding {
+    let mut names = ServiceKind::ALL.into_iter().map(ServiceKind::name);
+    // A newer daemon may have further services.
+    let what = names
+        .find(|name| *name == problem.service)
+        .unwrap_or("service");
+    let verdict = if problem.is_failure {
+        Finding::fails
+    } else {
+        Finding::lacks
+    };
+    verdict(what, &problem.finding.text).remedy(&problem.finding.remedy)
+}
+
+/// Checks every declared entry of the data folder. This needs no daemon.
+fn damaged_files(context: &Context) -> Vec<Finding> {
+    let damage = pocketmesh_node::folder::check(&context.dir).into_iter();
+    damage
+        .map(|damage| Finding::fails(DATA, damage.to_string()).remedy(damage.remedy))
+        .collect()
 }
 
 /// Something in the data folder is damaged, lost or set aside.
 fn damage(found: &pocketmesh_api::Finding) -> Finding {
-    Finding::lacks("data", &found.text).remedy(&found.remedy)
+    Finding::lacks(DATA, &found.text).remedy(&found.remedy)
 }
 
 /// Why this device earns what it does. The check of the rules has reported a pause already.

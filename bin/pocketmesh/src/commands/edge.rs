@@ -13,7 +13,7 @@ use crate::{
     terminal::one_line,
 };
 use pocketmesh_api::site::{EdgeStatus, GET_EDGE, HostedSite};
-use pocketmesh_node::home::EdgeSettings;
+use pocketmesh_node::EdgeSettings;
 use pocketmesh_types::{
     BlobId,
     site::{Domain, EdgePrices},

@@ -2,15 +2,13 @@
 
 mod chain;
 pub mod reach;
+pub mod services;
 
 use super::provide::ignored_settings;
-use super::{keep, storage};
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity};
-use pocketmesh_api::keeping::GET_KEEPING;
-use pocketmesh_api::site::GET_EDGE;
 use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};
 use pocketmesh_node::{home::Size, reasons};
 use std::time::Duration;
@@ -21,23 +19,14 @@ pub async fn show(context: &Context) -> Outcome {
     if context.json {
         output::json(&status)?;
     } else {
-        output::page(text(context, &status) + &service_lines(context).await)?;
+        output::page(
+            text(context, &status) + &services::lines(context).await + &warnings(&status) + "\n",
+        )?;
+        if let Some(warning) = crate::unsealed::warning(context) {
+            output::note(format!("warning: {warning}"));
+        }
     }
     Ok(Exit::Complete)
-}
-
-/// Empty for a device that uses none of these services, and for an older daemon.
-async fn service_lines(context: &Context) -> String {
-    let keeping = context.client().call(GET_KEEPING, ()).await.ok();
-    let keeping = keeping.filter(|it| it.space > 0 || it.used > 0);
-    let own = storage::status::own(context).await.ok();
-    let files = own.map(|it| format!("files      {}\n", storage::status::line(&it)));
-    let kept = keeping.map(|it| format!("keeping    {}\n", keep::line(&it)));
-    let edge = context.client().call(GET_EDGE, ()).await.ok();
-    let edge = edge
-        .filter(|it| it.is_on)
-        .map(|it| format!("edge       {}\n", super::edge::line(&it)));
-    [files, kept, edge].into_iter().flatten().collect()
 }
 
 fn text(context: &Context, status: &Status) -> String {
@@ -61,7 +50,7 @@ fn text(context: &Context, status: &Status) -> String {
          offers     {} heard, {} bid on, {} won{}\n\
          work       {} tasks executed, {} accepted, {} voided\n{}\
          jobs       {} active, {} finished\n\
-         storage    {} of {} used, {} of it kept for jobs{}{}\n",
+         storage    {} of {} used, {} of it kept for jobs{}",
         status.peer,
         one_line(&status.network),
         one_line(&status.version),
@@ -94,7 +83,6 @@ fn text(context: &Context, status: &Status) -> String {
         Size(storage.quota),
         Size(storage.needed),
         largest(&storage.jobs),
-        warnings(status),
     )
 }
 
@@ -164,6 +152,7 @@ fn warnings(status: &Status) -> String {
         .into_iter()
         .flatten()
         .chain(damage)
+        .chain(services::problems(status))
         .map(|line| format!("\n{}", one_line(&line)))
         .collect()
 }

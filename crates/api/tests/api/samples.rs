@@ -183,6 +183,7 @@ pub fn status() -> Status {
         payments_stopped: None,
         disk_full: None,
         clock_ahead_ms: None,
+        problems: Vec::new(),
         identity_elsewhere: false,
         native: Default::default(),
         exit: Default::default(),

@@ -1,7 +1,7 @@
 //! Malformed lists of files, fetched from a hostile peer over a real connection into a real store.
 
-use super::{Exchange, Holders, ItemFault};
-use crate::services::StreamHandler;
+use super::{Exchange, Holders, ItemFault, PROTOCOL};
+use crate::admission::Gate;
 use pocketmesh_blobs::{Store, Uplink};
 use pocketmesh_network::{Config, Event, Handle, start};
 use pocketmesh_types::tree::{File, Tree};
@@ -24,14 +24,19 @@ async fn peer(seed: u8) -> Peer {
     let store = Store::open(home.path().join("blobs"), 1 << 30).expect("a store");
     let mut config = Config::new([seed; 32], "test");
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
-    config.streams = vec![Exchange::protocol()];
+    config.streams = vec![PROTOCOL];
     let (handle, mut events) = start(config).await.expect("started");
-    let (exchange, _) = Exchange::new(store.clone(), handle.clone(), Uplink::default());
-    let mut serving = exchange.clone();
+    let (exchange, _) = Exchange::new(
+        store.clone(),
+        handle.clone(),
+        Gate::default(),
+        Uplink::default(),
+    );
+    let serving = exchange.clone();
     tokio::spawn(async move {
         while let Some(event) = events.recv().await {
             if let Event::Stream { peer, stream, .. } = event {
-                serving.accept(peer, stream);
+                serving.accept(Gate::default().admit(peer, stream).expect("admitted"));
             }
         }
     });

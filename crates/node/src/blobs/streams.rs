@@ -1,16 +1,18 @@
 //! Streams to providers, a few of which stay open between fetches.
 
+use crate::admission::{Admitted, Gate};
 use futures::io::AsyncWriteExt;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Liveness};
-use pocketmesh_network::{Handle, Stream};
+use pocketmesh_io::Pool;
+use pocketmesh_network::Handle;
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 /// The bulk protocol's name and version.
 pub const PROTOCOL: &str = "blobs/2";
 /// The time within which a peer has to deliver 64 KiB.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Idle streams kept for each peer. Opening a new one costs a round trip and 100 µs.
 const IDLE_STREAMS_MAX: usize = 4;
 
@@ -18,39 +20,36 @@ const IDLE_STREAMS_MAX: usize = 4;
 #[derive(Clone)]
 pub struct Streams {
     network: Handle,
-    idle: Arc<Mutex<BTreeMap<PeerId, Vec<Stream>>>>,
+    gate: Gate,
+    idle: Arc<Pool<PeerId, Admitted>>,
     liveness: Arc<Mutex<BTreeMap<PeerId, Liveness>>>,
 }
 
 impl Streams {
     /// Creates streams over `network`.
-    pub fn new(network: Handle) -> Self {
+    pub fn new(network: Handle, gate: Gate) -> Self {
         Self {
             network,
-            idle: Arc::default(),
+            gate,
+            idle: Arc::new(Pool::new(IDLE_STREAMS_MAX, None)),
             liveness: Arc::default(),
         }
     }
 
     /// Drops the streams of a peer that has disconnected.
     pub fn forget(&self, peer: &PeerId) {
-        self.idle.lock().remove(peer);
+        self.idle.forget(peer);
         self.liveness.lock().remove(peer);
     }
 }
 
 impl Connect for Streams {
-    type Stream = Stream;
+    type Stream = Admitted;
 
-    async fn open(&self, peer: PeerId, fresh: bool) -> io::Result<Stream> {
-        let idle = self.idle.lock().get_mut(&peer).and_then(Vec::pop);
-        match idle {
+    async fn open(&self, peer: PeerId, fresh: bool) -> io::Result<Admitted> {
+        match self.idle.take(&peer) {
             Some(stream) if !fresh => Ok(stream),
-            _ => self
-                .network
-                .open(peer, PROTOCOL)
-                .await
-                .map_err(io::Error::other),
+            _ => self.gate.open(&self.network, peer, PROTOCOL).await,
         }
     }
 
@@ -58,13 +57,9 @@ impl Connect for Streams {
         self.liveness.lock().entry(peer).or_default().clone()
     }
 
-    fn keep(&self, peer: PeerId, mut stream: Stream) {
-        let mut idle = self.idle.lock();
-        let streams = idle.entry(peer).or_default();
-        if streams.len() < IDLE_STREAMS_MAX {
-            streams.push(stream);
-        } else {
-            tokio::spawn(async move { stream.close().await });
+    fn keep(&self, peer: PeerId, stream: Admitted) {
+        if let Some(mut surplus) = self.idle.put(peer, stream) {
+            tokio::spawn(async move { surplus.close().await });
         }
     }
 }

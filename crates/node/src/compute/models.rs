@@ -1,16 +1,17 @@
 //! The owner's named models: a list in the data folder, whose blobs are pinned. specs/models.md §1.
 
-use crate::{clock::wall, disk::set_aside, home::Home};
+use super::pins;
+use crate::{clock::wall, home::Home};
 use parking_lot::Mutex;
 use pocketmesh_api::{AddModel, Answer, Code, Failure, Model, Refusal};
 use pocketmesh_blobs::Store;
-use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_types::Hash;
-use std::{fs, io, path::PathBuf};
+use std::path::PathBuf;
 
 /// The list of models. Its file is the only state, so every method blocks on the disk.
 pub struct Models {
-    file: PathBuf,
+    file: StateFile<Vec<Model>>,
     store: Store,
     /// Held from reading the list to writing it.
     editing: Mutex<()>,
@@ -20,7 +21,7 @@ impl Models {
     /// Pins the blobs of all models. A damaged list does not keep the daemon from its other work.
     pub fn open(home: &Home, store: Store) -> Self {
         let models = Self {
-            file: home.models(),
+            file: list_file(home.models()),
             store,
             editing: Mutex::default(),
         };
@@ -32,7 +33,7 @@ impl Models {
             }
             Err(failure) => {
                 tracing::warn!("{failure}");
-                set_aside::hold_all_blobs(&models.store);
+                pins::hold_all_blobs(&models.store);
             }
         }
         models
@@ -57,14 +58,7 @@ impl Models {
     }
 
     fn read(&self) -> Answer<Vec<Model>> {
-        match fs::read(&self.file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-            Ok(list) => Ok(list),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(Failure::internal(format!(
-                "cannot read {}: {error}; remove it, and add your models again",
-                self.file.display()
-            ))),
-        }
+        self.file.load().map_err(Failure::internal)
     }
 
     /// Adds a model, or renews the description of one that has this name and blob.
@@ -104,7 +98,7 @@ impl Models {
         list.push(model.clone());
         list.sort_by(|a, b| a.name.cmp(&b.name));
         let synced = self.store.sync(blob).map_err(Failure::internal);
-        let saved = synced.and_then(|()| self.save(&list));
+        let saved = synced.and_then(|()| self.save(list));
         if saved.is_err() && is_new {
             self.store.unpin_all(owner(&model.name));
         }
@@ -125,7 +119,7 @@ impl Models {
         {
             model.is_default = model.name == chosen.name;
         }
-        self.save(&list).map(|()| chosen)
+        self.save(list).map(|()| chosen)
     }
 
     /// Removes a model. Its blob stays until its space is needed.
@@ -134,15 +128,19 @@ impl Models {
         let mut list = self.read()?;
         let place = list.iter().position(|model| model.name == name);
         list.remove(place.ok_or_else(|| Model::missing(name, None))?);
-        self.save(&list)?;
+        self.save(list)?;
         self.store.unpin_all(owner(name));
         Ok(())
     }
 
-    fn save(&self, list: &[Model]) -> Answer<()> {
-        let bytes = serde_json::to_vec_pretty(list).map_err(Failure::internal)?;
-        atomic_file::replace(&self.file, &bytes, Access::Owner).map_err(Failure::internal)
+    fn save(&self, list: Vec<Model>) -> Answer<()> {
+        self.file.save(&list).map_err(Failure::internal)
     }
+}
+
+fn list_file(path: PathBuf) -> StateFile<Vec<Model>> {
+    let remedy = "remove it, and add your models again";
+    StateFile::new(path, OnDamage::Refuse { remedy })
 }
 
 /// Each name pins its blob by itself, because two names may have the same one.
@@ -161,7 +159,7 @@ mod tests {
         let store = Store::open(folder.path(), 1 << 20).expect("a store");
         let blob = store.put(b"weights").expect("stored");
         let models = Models {
-            file: folder.path().join("absent/models.json"),
+            file: list_file(folder.path().join("absent/models.json")),
             store,
             editing: Mutex::default(),
         };

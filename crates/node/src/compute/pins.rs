@@ -83,10 +83,18 @@ pub fn release(store: &Store, jobs: &Jobs, job: &JobId) {
     }
 }
 
+/// Pins all blobs until the daemon stops, because a file that says who needs them is damaged.
+pub fn hold_all_blobs(store: &Store) {
+    let owner = Hash::of(b"pocketmesh blobs whose owners are unknown");
+    for blob in store.list() {
+        store.pin(blob.id, owner);
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::credit::open_sealed;
+    use crate::statements::open_sealed;
     use pocketmesh_protocol::{
         Config, End, FanIn, Inputs, Peer, ReduceError, ReduceSpec, compute::Record,
         settlement::SettlementConfig,

@@ -12,11 +12,9 @@ use crate::blobs::trees;
 use loss::Losses;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::GetError};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_protocol::FinalTask;
-use pocketmesh_store::{
-    atomic_file::{self, Access},
-    batches::Batches,
-};
+use pocketmesh_store::batches::Batches;
 use pocketmesh_types::{BlobId, JobId, Outcome, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
 use reader::Reader;

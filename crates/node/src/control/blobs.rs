@@ -1,8 +1,11 @@
 //! The requests for blobs: the owner stores, reads, keeps and fetches them.
 
-use super::{ControlServer, damage, models, on_disk, pieces, server::put_failure};
-use crate::compute::pins;
-use futures::{FutureExt, StreamExt, stream};
+use super::{ControlServer, damage, models, pieces};
+use crate::{
+    answers::{on_disk, put_into},
+    compute::pins,
+};
+use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
 use pocketmesh_api::held::{
     COLLECT_BLOBS, DESCRIBE_BLOB, FETCH_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB,
@@ -36,44 +39,6 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 async fn put(server: &ControlServer, bytes: Chunks) -> Answer<pocketmesh_api::Blob> {
     server.require_room().await?;
     put_into(&server.store, bytes).await
-}
-
-pub(super) async fn put_into(
-    store: &pocketmesh_blobs::Store,
-    mut bytes: Chunks,
-) -> Answer<pocketmesh_api::Blob> {
-    let mut writer = store
-        .writer(limits::SHARED_FILE_BYTES_MAX)
-        .map_err(|error| put_failure(&error))?;
-    let mut next = bytes.next().await;
-    while let Some(chunk) = next {
-        let chunk = chunk.map_err(|error| {
-            Failure::new(Code::Invalid, format!("the upload ended early: {error}"))
-        })?;
-        let writing = tokio::task::spawn_blocking(move || {
-            writer.write(&chunk)?;
-            writer.sync_ahead()?;
-            Ok(writer)
-        });
-        // The next chunk is read while this one is written.
-        (writer, next) = tokio::try_join!(
-            async {
-                let written = writing.await.map_err(Failure::internal)?;
-                written.map_err(|error| put_failure(&error))
-            },
-            bytes.next().map(Ok),
-        )?;
-    }
-    let finished = tokio::task::spawn_blocking(move || {
-        let len = writer.len();
-        writer
-            .finish(Durability::Durable)
-            .map(|id| pocketmesh_api::Blob { id, len })
-    });
-    finished
-        .await
-        .map_err(Failure::internal)?
-        .map_err(|error| put_failure(&error))
 }
 
 pub(super) async fn get(server: &ControlServer, id: BlobId) -> Answer<Chunks> {

@@ -1,9 +1,9 @@
 //! What is damaged, lost or set aside in the data folder, as requests meet it.
 //! specs/housekeeping.md §7.
 
-use super::on_disk;
-use super::server::{ControlServer, stopping};
+use super::server::ControlServer;
 use crate::{
+    answers::{on_disk, stopping},
     clock::wall,
     compute::{
         outputs::Outputs,
@@ -128,6 +128,11 @@ pub(super) async fn remove_set_aside(server: &ControlServer, id: JobId) -> Answe
 /// Everything that the owner has to look after. `unknown` are the jobs that are set aside.
 pub(super) async fn findings(server: &ControlServer, unknown: &[JobId]) -> Answer<Vec<Finding>> {
     let mut findings = Vec::from_iter(server.with_driver(of_journal).await?);
+    findings.extend(
+        server
+            .with_driver(|driver| driver.rules().device().damage())
+            .await?,
+    );
     let dir = server.home().dir().to_owned();
     findings.extend(on_disk(move || set_aside::lost_journals(&dir)).await?);
     findings.extend(set_aside::of_results(&server.results, unknown));

@@ -2,13 +2,14 @@
 
 use super::ControlServer;
 use crate::{
+    answers,
     disk::retention::{self, Why},
     home::Home,
 };
 use futures::future::BoxFuture;
 use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_openai::Documents;
-use pocketmesh_store::atomic_file::{self, Access};
 use std::{fs, io, path::PathBuf, sync::Arc};
 
 /// Room for the outputs of ten full batches of vectors. *Guess*.
@@ -96,7 +97,7 @@ fn contents(home: &Home) -> io::Result<Contents> {
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Answer<T> {
-    let done = super::on_disk(work).await?;
+    let done = answers::on_disk(work).await?;
     done.map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => missing(),
         _ => Failure::internal(error),

@@ -4,8 +4,8 @@
 //! The files' bytes are blobs, which this module never reads. A list says which blob belongs to
 //! which path.
 
-use super::server::put_failure;
 use crate::{
+    answers::{on_disk, put_failure},
     blobs::trees,
     compute::{checks, results::FilteredResults},
 };
@@ -57,7 +57,7 @@ impl InputFiles {
     /// The same for files that join those in an earlier `list`, or take their places.
     pub async fn over(store: &Store, list: Output, mut files: Vec<InputFile>) -> Answer<Self> {
         let reader = store.clone();
-        let earlier = super::on_disk(move || trees::read(&reader, list)).await?;
+        let earlier = on_disk(move || trees::read(&reader, list)).await?;
         let replaced = BTreeSet::from_iter(files.iter().map(|file| file.path.clone()));
         for File { path, content } in earlier.map_err(Failure::internal)?.files() {
             if !replaced.contains(path) {

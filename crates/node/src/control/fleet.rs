@@ -1,7 +1,10 @@
 //! The owner's view of the fleet. specs/fleet.md.
 
-use super::server::{ControlServer, stopping};
-use crate::driver::{Driver, Request};
+use super::server::ControlServer;
+use crate::{
+    answers::stopping,
+    driver::{Driver, Request},
+};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Fleet, FleetChange, FleetCode, FleetMember, InviteDevice,

@@ -4,9 +4,9 @@
 //! relies on that, and does not hash what it has received.
 
 use super::pieces;
-use crate::{
-    compute::results::{self, ResultFilter, Results},
-    control::followed::Prefix,
+use crate::compute::{
+    followed::Prefix,
+    results::{self, ResultFilter, Results},
 };
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use parking_lot::Mutex;

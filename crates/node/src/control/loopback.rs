@@ -1,20 +1,20 @@
 //! Opens the API's HTTP port, and writes its address and its tokens to the data folder.
 //! specs/api.md §7.
 
-use crate::home::Home;
+use crate::home::{Home, layout};
 use pocketmesh_api::{Loopback, Secret, Tokens};
-use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_io::atomic_file::{self, Access};
 use std::{fs, io};
 
 /// The name of the file with the port's address.
-pub const URL: &str = "api.url";
+pub const URL: &str = layout::API_URL.name;
 /// The name of the file with the token that allows every request.
-pub const API_TOKEN: &str = "api.token";
+pub const API_TOKEN: &str = layout::API_TOKEN.name;
 /// The name of the file with the token for OpenAI's clients.
-pub const MODELS_TOKEN: &str = "models.token";
+pub const MODELS_TOKEN: &str = layout::MODELS_TOKEN.name;
 /// The name of the file with the port that those clients were told.
-pub const TOLD_PORT: &str = "models.port";
-const METRICS_TOKEN: &str = "metrics.token";
+pub const TOLD_PORT: &str = layout::MODELS_PORT.name;
+const METRICS_TOKEN: &str = layout::METRICS_TOKEN.name;
 
 /// Opens the port, unless the owner has switched it off. A failure does not stop the daemon, or
 /// else any user of the machine could do so by taking the port.

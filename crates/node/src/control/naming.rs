@@ -1,7 +1,10 @@
 //! Gives a job that uses `{input.name}` or `{input.path}` what its workers need for them.
 
-use super::{ControlServer, files::InputFiles, on_disk, server::put_failure, submit::PreparedJob};
-use crate::compute::{input_names::InputParts, input_paths};
+use super::{ControlServer, files::InputFiles, submit::PreparedJob};
+use crate::{
+    answers::{on_disk, put_failure},
+    compute::{input_names::InputParts, input_paths},
+};
 use pocketmesh_api::{Answer, Code, Failure, Input, InputFile, Refusal};
 use pocketmesh_types::placeholder::{fill_names, has_names};
 

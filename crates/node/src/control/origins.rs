@@ -1,7 +1,10 @@
 //! Remembers where the owner has the program and the files of a job, for `job rerun`.
 
-use super::{ControlServer, on_disk, server::put_failure};
-use crate::driver::Driver;
+use super::ControlServer;
+use crate::{
+    answers::{on_disk, put_failure},
+    driver::Driver,
+};
 use pocketmesh_api::{Answer, Failure, Origin};
 use pocketmesh_types::{JobId, Output};
 

@@ -1,12 +1,15 @@
 //! The standard output of each task by itself, in one stream for any number of tasks.
 
-use super::{ControlServer, on_disk, pieces};
-use crate::compute::{
-    input_names::InputParts,
-    input_paths::InputPaths,
-    results::{chain, stdout_of},
+use super::{ControlServer, pieces};
+use crate::{
+    answers::on_disk,
+    compute::{
+        input_names::InputParts,
+        input_paths::InputPaths,
+        results::{chain, stdout_of},
+    },
+    driver::Driver,
 };
-use crate::driver::Driver;
 use pocketmesh_api::{Answer, Chunks, Code, Failure, ResultScope, result::OutputHead};
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::FinalTask;

@@ -1,6 +1,7 @@
 //! The requests for the connected peers, and for the bootstrap list.
 
-use super::server::{ControlServer, stopping};
+use super::server::ControlServer;
+use crate::answers::stopping;
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{Answer, Api, Bootstrap, Code, Connect, Connected, Failure, Peer};
 use pocketmesh_network::{Multiaddr, PeerInfo};

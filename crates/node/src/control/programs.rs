@@ -1,10 +1,15 @@
 //! Checks and compiles the programs of a job. A tool asks for both before it sends the job's input,
 //! so that a program that cannot run is refused at once.
 
-use super::server::{ControlServer, put_failure, stopping};
-use super::{files::InputFiles, on_disk};
-use crate::compute::sandbox::{is_large, oldest_profile};
-use crate::{blobs::builtins, compute::checks::program_refusal};
+use super::{files::InputFiles, server::ControlServer};
+use crate::{
+    answers::{on_disk, put_failure, stopping},
+    blobs::builtins,
+    compute::{
+        checks::program_refusal,
+        sandbox::{is_large, oldest_profile},
+    },
+};
 use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{Answer, Builtin, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
 use pocketmesh_sandbox::{self as sandbox, LoadError};

@@ -2,9 +2,10 @@
 
 use super::{
     live, pieces,
-    server::{ControlServer, ask, stopping},
+    server::{ControlServer, ask},
 };
 use crate::{
+    answers::stopping,
     compute::results::{FilteredResults, ResultFilter, stdout_of},
     driver::Driver,
 };

@@ -1,7 +1,10 @@
 //! Returns the receipts of a job, gathered from the journal.
 
-use super::server::{ControlServer, in_pieces};
-use crate::credit::receipts::{self, GatherError};
+use super::server::ControlServer;
+use crate::{
+    answers::in_pieces,
+    credit::receipts::{self, GatherError},
+};
 use pocketmesh_api::{Answer, Chunks, Code, Failure};
 use pocketmesh_types::{JobId, PeerId};
 use std::time::Duration;

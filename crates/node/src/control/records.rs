@@ -1,9 +1,13 @@
 //! The requests for what this peer has on record about others: balances, payments and frauds.
 
-use super::server::{ControlServer, in_pieces};
-use crate::credit::recent;
-use crate::views::{reputation, wallet};
-use crate::{clock::wall, measures::DAYS};
+use super::server::ControlServer;
+use crate::{
+    answers::in_pieces,
+    clock::wall,
+    credit::recent,
+    measures::DAYS,
+    views::{reputation, wallet},
+};
 use pocketmesh_api::earnings::{Earnings, GET_EARNINGS};
 use pocketmesh_api::records::{GET_PROOF, LIST_PROOFS, SUM_PAYMENTS};
 use pocketmesh_api::{
@@ -46,7 +50,9 @@ async fn earnings(server: &ControlServer, (): ()) -> Answer<Earnings> {
     let first_day = day_of(wall()).saturating_sub(DAYS - 1);
     let receipts = from_disk(move || crate::credit::earnings::read(&home, first_day)).await?;
     server
-        .with_driver(move |driver| crate::views::earnings::earnings(driver, receipts, first_day))
+        .with_driver(move |driver| {
+            crate::views::earnings::earnings(driver.earning_facts(), receipts, first_day)
+        })
         .await
 }
 

@@ -1,17 +1,11 @@
 //! Requests that concern the owner's rules. specs/device.md.
 
-use super::{ControlServer, server::stopping};
-use crate::{device::LINGER, driver::Request};
+use super::ControlServer;
+use crate::{answers::stopping, driver::Request};
 use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
 use pocketmesh_api::{Answer, Api, Rules, SetMode};
-use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::oneshot,
-    time::{sleep, timeout},
-};
-
-/// How often a request that waits for the first peer looks for it.
-const PEER_POLL: Duration = Duration::from_millis(100);
+use std::sync::Arc;
+use tokio::sync::oneshot;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(CHECK_RULES, server, rules);
@@ -35,30 +29,8 @@ impl ControlServer {
         replied.await.map_err(|_| stopping())?
     }
 
-    /// The owner needs other peers. If the rules keep this device offline, connects it for a while.
+    /// See [`EventLoop::go_online`](crate::services::EventLoop::go_online).
     pub(super) async fn go_online(&self) -> Answer<()> {
-        if !self
-            .with_driver(|driver| driver.rules().device().verdict().is_offline)
-            .await?
-        {
-            return Ok(());
-        }
-        self.requests
-            .send(Request::GoOnline)
-            .await
-            .map_err(|_| stopping())?;
-        let connected = async {
-            while self
-                .network
-                .peers()
-                .await
-                .is_ok_and(|peers| peers.is_empty())
-            {
-                sleep(PEER_POLL).await;
-            }
-        };
-        // If no peer connects, the request itself fails and says why.
-        let _ = timeout(LINGER / 2, connected).await;
-        Ok(())
+        self.event_loop.go_online().await
     }
 }

@@ -1,35 +1,29 @@
 //! The server of the control API, and its access to the event loop.
 
+use super::live::LIVE_STREAMS_MAX;
 use crate::{
+    answers::stopping,
     blobs::Exchange,
     compute::{
+        followed::Prefix,
         models::Models,
         proofs::ProofStore,
         results::{FilteredResults, ResultFilter, Results},
     },
-    control::followed::Prefix,
-    driver::{Driver, Request},
+    driver::{Driver, Handles, Request},
     home::Home,
-    services::{
-        chain::{Daemon, Plugin},
-        sites, storage,
-    },
+    services::EventLoop,
     views::detail,
 };
-use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_api::{Answer, Chunk, Chunks, Code, Failure, JobSummary, ResultScope};
-use pocketmesh_blobs::{Store, store::PutError};
+use pocketmesh_api::{Answer, Code, Failure, JobSummary, ResultScope};
+use pocketmesh_blobs::Store;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Command, Reply};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_types::JobId;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-
-/// The size of the pieces in which a blob crosses the socket. With shorter ones, a busy daemon
-/// spends so long changing threads that the output falls behind its job.
-pub const PIECE_BYTES: usize = 1 << 20;
 
 /// Answers the control API.
 ///
@@ -41,6 +35,8 @@ pub struct ControlServer {
     pub home: Arc<Mutex<Home>>,
     /// The channel to the event loop.
     pub requests: mpsc::Sender<Request>,
+    /// The same for what services ask too.
+    pub event_loop: EventLoop,
     pub network: Handle,
     pub store: Store,
     pub models: Arc<Models>,
@@ -50,24 +46,33 @@ pub struct ControlServer {
     pub proof_store: ProofStore,
     /// Checks the programs of submitted jobs.
     pub executor: Arc<dyn Executor>,
-    /// `None` in a daemon that knows no chain.
-    pub chain: Option<Arc<dyn Plugin>>,
     /// Counts the ends of jobs, and the ends of their tasks.
     pub ends: watch::Receiver<u64>,
     /// Each stream of a running job's output holds a permit.
     pub live_streams: Arc<Semaphore>,
     /// What such a stream has hashed last. A report checks whether it is of its job.
     pub followed: Arc<Mutex<Prefix>>,
-    pub storage: Arc<storage::Host>,
-    pub sites: Arc<sites::Host>,
-}
-
-/// The failure of a request that comes while the daemon stops.
-pub fn stopping() -> Failure {
-    Failure::new(Code::Busy, "the daemon is stopping")
 }
 
 impl ControlServer {
+    pub fn new(driver: &Driver, handles: Handles, models: Models) -> Self {
+        Self {
+            home: handles.home,
+            requests: handles.requests,
+            event_loop: handles.event_loop,
+            network: driver.network().clone(),
+            store: handles.store,
+            models: Arc::new(models),
+            exchange: driver.services().blobs.clone(),
+            results: driver.compute().results().clone(),
+            proof_store: handles.proof_store,
+            executor: handles.executor,
+            ends: driver.compute().ends(),
+            live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
+            followed: Arc::default(),
+        }
+    }
+
     /// Calls a function in the event loop, between two inputs, and returns its answer. The function
     /// can only read the driver.
     pub(super) async fn with_driver<T: Send + 'static>(
@@ -86,27 +91,9 @@ impl ControlServer {
         replied.await.map_err(|_| stopping())
     }
 
-    /// Connects the plugin for a chain, if there is one, with the event loop.
-    pub fn start_chain(&self) {
-        if let Some(chain) = &self.chain {
-            chain.start(Daemon {
-                requests: self.requests.clone(),
-                network: self.network.clone(),
-            });
-        }
-    }
-
     /// Fails if the disk is full.
     pub(super) async fn require_room(&self) -> Answer<()> {
-        let shortage = self
-            .with_driver(|driver| driver.disk().space().shortage())
-            .await?;
-        shortage.map_or(Ok(()), |reason| {
-            Err(Failure::new(
-                Code::Quota,
-                format!("nothing can be stored: {reason}"),
-            ))
-        })
+        self.event_loop.require_room().await
     }
 
     pub(super) async fn summary(&self, id: JobId) -> Answer<JobSummary> {
@@ -179,24 +166,4 @@ pub async fn ask<T: Send + 'static>(
     });
     requests.send(Request::Question(question)).await.ok()?;
     receiver.await.ok()
-}
-
-/// Turns a failure of the blob store into one of the request.
-pub fn put_failure(error: &PutError) -> Failure {
-    let code = match error {
-        PutError::TooLong { .. } => Code::TooLarge,
-        PutError::QuotaExceeded { .. } => Code::Quota,
-        _ => Code::Internal,
-    };
-    Failure::new(code, error.to_string())
-}
-
-/// Streams bytes that are in memory.
-pub fn in_pieces(bytes: Vec<u8>) -> Chunks {
-    let bytes = Chunk::from(bytes);
-    let pieces = (0..bytes.len()).step_by(PIECE_BYTES);
-    let pieces: Vec<_> = pieces
-        .map(|at| Ok(bytes.slice(at..bytes.len().min(at + PIECE_BYTES))))
-        .collect();
-    stream::iter(pieces).boxed()
 }

@@ -1,6 +1,7 @@
 //! Fetches the blobs that a submitted job names and that this peer does not have.
 
-use super::server::{ControlServer, put_failure, stopping};
+use super::server::ControlServer;
+use crate::answers::{put_failure, stopping};
 use pocketmesh_api::{Answer, Refusal, Source};
 use pocketmesh_blobs::{Durability, FetchError, Wanted};
 use pocketmesh_types::{BlobId, PeerId, limits};

@@ -1,17 +1,16 @@
 //! The requests that describe the whole daemon, and stop it.
 
-use super::server::{ControlServer, stopping};
-use super::{damage, jobs};
+use super::{damage, jobs, server::ControlServer};
 use crate::{
+    answers::stopping,
     driver::{Driver, Request},
-    views::{detail, why::earning},
+    views::{detail, earnings, why::earning},
 };
-use pocketmesh_api::chain::ChainStatus;
-use pocketmesh_api::exit::ExitStatus;
-use pocketmesh_api::status::{GET_STATUS, STOP_DAEMON};
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
     Work,
+    earnings::Engagement,
+    status::{GET_STATUS, STOP_DAEMON},
 };
 use pocketmesh_network::Multiaddr;
 use pocketmesh_types::text::count;
@@ -27,16 +26,15 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn status(server: &ControlServer, (): ()) -> Answer<Status> {
     let network = server.home().config().network.clone();
-    let chain = server.chain.as_ref().and_then(|chain| chain.status());
-    let status = server
-        .with_driver(move |driver| status_of(driver, network, chain))
-        .await?;
+    let look = move |driver: &Driver| (status_of(driver, network), driver.services().problems());
+    let (status, problems) = server.with_driver(look).await?;
     let storage = storage(server).await?;
     let set_aside = damage::all_set_aside(server).await?;
     Ok(Status {
         storage,
         damage: damage::findings(server, &set_aside).await?,
         set_aside,
+        problems: problems.await?,
         ..status
     })
 }
@@ -73,9 +71,8 @@ async fn storage(server: &ControlServer) -> Answer<Storage> {
     })
 }
 
-fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> Status {
+fn status_of(driver: &Driver, network: String) -> Status {
     let provide = &driver.config().provide;
-    let offers = driver.peer().bidding();
     let work = driver.peer().execution();
     // The tasks of a paused device are suspended, and keep no core busy.
     let running = match driver.peer().capacity().slots() {
@@ -116,19 +113,14 @@ fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> St
             reason: provide_reason(driver, &rules),
         },
         rules,
-        chain,
+        chain: driver.services().running.chain.status(),
         why: earning::causes(
             driver.peer(),
             &driver.observer().auctions,
             provide,
             driver.rules().device(),
         ),
-        offers: Offers {
-            heard: offers.heard,
-            bid: offers.bid,
-            won: offers.won,
-            not_bid: driver.peer().not_bid().clone(),
-        },
+        offers: offers_of(driver),
         work: Work {
             executed: work.executed,
             accepted: work.accepted,
@@ -146,19 +138,27 @@ fn status_of(driver: &Driver, network: String, chain: Option<ChainStatus>) -> St
         disk_full,
         clock_ahead_ms: driver.peer().clock_ahead_ms(),
         native: super::native::status_of(driver),
-        exit: exit_of(driver),
-        working: crate::views::earnings::engagements(driver),
+        exit: driver.services().running.exit.status(),
+        working: engagements(driver),
+        problems: Vec::new(),
         identity_elsewhere: driver.peer().has_double(),
     }
 }
 
-fn exit_of(driver: &Driver) -> ExitStatus {
-    let consent = driver.exits().exit.policy().consent;
-    ExitStatus {
-        is_on: consent.is_on,
-        friends: Vec::from_iter(consent.friends),
-        domains: Vec::from_iter(consent.domains),
-        exposed: consent.exposed,
+/// For whom this device works just now, in jobs and in services.
+fn engagements(driver: &Driver) -> Vec<Engagement> {
+    let mut all = earnings::engagements(driver.earning_facts());
+    all.extend(driver.services().activity().engagements);
+    all
+}
+
+fn offers_of(driver: &Driver) -> Offers {
+    let offers = driver.peer().bidding();
+    Offers {
+        heard: offers.heard,
+        bid: offers.bid,
+        won: offers.won,
+        not_bid: driver.peer().not_bid().clone(),
     }
 }
 

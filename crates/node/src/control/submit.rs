@@ -2,12 +2,10 @@
 //! writes it to disk.
 
 use super::{
-    budget,
-    files::InputFiles,
-    naming, native, origins, programs, quote,
-    server::{ControlServer, put_failure},
+    budget, files::InputFiles, naming, native, origins, programs, quote, server::ControlServer,
 };
 use crate::{
+    answers::put_failure,
     clock::wall,
     compute::{
         job_blobs, pins,

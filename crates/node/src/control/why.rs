@@ -1,7 +1,8 @@
 //! The requests that show what happens in the mesh, and why. specs/reasons.md.
 
-use super::{ControlServer, fleet, server::stopping, tasks};
+use super::{ControlServer, fleet, tasks};
 use crate::{
+    answers::stopping,
     clock::wall,
     compute::results::ResultFilter,
     driver::{Driver, Request},
@@ -160,6 +161,9 @@ fn finding_of(
     peer: &PeerId,
     reply: Option<ProbeReply>,
 ) -> Finding {
+    if driver.peer().denied().contains(peer) {
+        return Neighbour::Denied.finding();
+    }
     if job.is_excluded(peer) || driver.peer().reputation().is_distrusted(peer) {
         return requester::of_fate(Fate::Ranked(Standing::Distrusted), needs);
     }

@@ -2,11 +2,8 @@
 
 use super::{ReadError, open_sealed, owner};
 use crate::{
-    disk::{
-        journal::{Entry, checkpoint::Content, condense::recompute},
-        upgrade::version_1::translating,
-    },
     home::Home,
+    journal::{Entry, checkpoint::Content, condense::recompute, version_1::translating},
 };
 use pocketmesh_ledger::{
     Audit, Record,
@@ -70,7 +67,7 @@ pub fn audit(home: &Home) -> Result<Report, AuditError> {
     if matches!(fs::exists(home.journal()), Ok(false)) {
         return Ok(report);
     }
-    let context = crate::disk::journal::context(home.first_network(), &peer);
+    let context = crate::home::journal_context(home.first_network(), &peer);
     let mut segments = journal::segments(home.dir(), context).map_err(ReadError::from)?;
     report.begins = segments.first().map_or(0, |first| first.first_sequence);
     let mut before = None;

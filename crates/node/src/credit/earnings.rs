@@ -1,7 +1,7 @@
 //! Sums up the receipts that this device has got, by day and by service.
 
 use super::{ReadError, open_unchecked, owner, scan};
-use crate::{Home, views::wallet::sum};
+use crate::{credit::sum, home::Home};
 use pocketmesh_exit::log::day_of;
 use pocketmesh_ledger::Entry;
 use pocketmesh_types::{Charge, Credits, Service, UnitPrice};

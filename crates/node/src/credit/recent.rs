@@ -2,7 +2,7 @@
 //! age of the journal.
 
 use super::{CreditRecord, ReadError, open_unchecked, owner, scan_last};
-use crate::{home::Home, views::wallet::sum};
+use crate::{credit::sum, home::Home};
 use pocketmesh_api::{Balance, PaymentSum, RecentPayments};
 use pocketmesh_ledger::{Accounts, Entry, record::Opened};
 use pocketmesh_store::journal::BoxError;

@@ -2,11 +2,11 @@
 
 use super::open_sealed;
 use crate::{
-    disk::journal::{
+    home::{Home, InitOptions},
+    journal::{
         Appender, Stored,
         condense::{Condenser, Forgotten},
     },
-    home::{Home, InitOptions},
 };
 use pocketmesh_ledger::{
     Accounts, Record,
@@ -204,7 +204,7 @@ impl Books {
     }
 
     pub fn context(&self) -> Hash {
-        crate::disk::journal::context(self.home.first_network(), &self.me())
+        crate::home::journal_context(self.home.first_network(), &self.me())
     }
 
     fn append(

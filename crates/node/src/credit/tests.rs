@@ -6,7 +6,7 @@ use super::{
     recent, retention_notice,
     rig::{Books, job, other, spoil},
 };
-use crate::disk::journal::{
+use crate::journal::{
     Entry,
     condense::{Condenser, condense},
 };

@@ -5,30 +5,26 @@ mod results;
 
 use crate::{
     compute::{
-        Kept, job_blobs, pins,
+        Kept, job_blobs,
+        job_notes::NotesTable,
+        pins,
         proofs::{Claims, ProofStore, claims},
         results::Results,
     },
-    disk::{
-        Files,
-        journal::{
-            Appender, Entry, HighWaterMark,
-            checkpoint::Content,
-            condense::{Condenser, Forgotten},
-        },
-        retention::Ages,
-        set_aside,
-        upgrade::version_1::translating,
+    disk::{Files, retention::Ages, set_aside},
+    home::{Home, KeyError},
+    journal::{
+        Appender, Entry, HighWaterMark,
+        checkpoint::Content,
+        condense::{Condenser, Forgotten},
+        version_1::translating,
     },
-    home::Home,
-    run::error::RunError,
-    views::job_notes::NotesTable,
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::journal::{HeaderError, ReadError};
 use pocketmesh_protocol::{self as protocol, Config, Peer, compute::Record};
 use pocketmesh_store::{
-    FolderLock, Index, Journal,
+    FolderLock, Index, Journal, index,
     journal::{self, BoxError},
 };
 use pocketmesh_types::{Bytes, JobId, RangeSet};
@@ -71,6 +67,17 @@ struct Replay<'a> {
 const OLD_COPY_ADVICE: &str =
     "if there is no newer one, remove the folder `index`: payments then continue from this one";
 
+/// Why the state of a data folder cannot be recovered.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoverError {
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error(transparent)]
+    Journal(#[from] pocketmesh_store::journal::OpenError),
+    #[error("failed to use the index: {0}")]
+    Index(#[from] index::UseError),
+}
+
 /// Reads the journal.
 ///
 /// The daemon also starts with a damaged journal. It then knows no jobs, accepts none, works for
@@ -81,7 +88,7 @@ pub fn recover(
     index: Index,
     config: Config,
     store: &Store,
-) -> Result<Recovered, RunError> {
+) -> Result<Recovered, RecoverError> {
     let results = Results::new(home.results());
     let mut claims = Claims::open(index.tree(claims::TREE)?, home.claims());
     let ages = Ages::open(index.tree(Ages::TREE)?);
@@ -115,7 +122,7 @@ pub fn recover(
         Err(error) if is_damage(&error) => {
             peer = Peer::new(config);
             job_notes = NotesTable::default();
-            set_aside::hold_all_blobs(store);
+            pins::hold_all_blobs(store);
             damage = Some(error.to_string());
             (Appender::broken(), None, HighWaterMark::disabled(marks))
         }
@@ -199,7 +206,7 @@ impl<'a> Replay<'a> {
         forgotten: Forgotten,
     ) -> Result<journal::Opened, journal::OpenError> {
         let me = self.peer.settlement().accounts().me();
-        let context = crate::disk::journal::context(home.first_network(), &me);
+        let context = crate::home::journal_context(home.first_network(), &me);
         let path = home.journal();
         let inspected = if path.exists() {
             // A replay writes results again. One that stopped at damage would leave fewer than it

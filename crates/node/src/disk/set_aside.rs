@@ -6,12 +6,12 @@
 use crate::{
     compute::{pins, results::Results},
     home::Home,
-    study_folder::StudyFolder,
 };
 use pocketmesh_api::Finding;
 use pocketmesh_blobs::Store;
-use pocketmesh_store::{atomic_file, journal};
-use pocketmesh_types::{Hash, JobId, text::count};
+use pocketmesh_io::atomic_file;
+use pocketmesh_store::journal;
+use pocketmesh_types::{JobId, text::count};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -26,12 +26,6 @@ pub(crate) fn notice_lost_journal(home: &Home, store: &Store) -> io::Result<()> 
     if home.journal().try_exists()? {
         return Ok(());
     }
-    // What they have spent is no longer known.
-    let studies = StudyFolder::of(home.dir());
-    studies
-        .consents()
-        .into_keys()
-        .try_for_each(|it| studies.leave(it))?;
     let segments = journal::archive(home.dir())?;
     if segments.is_empty() && store.usage().blobs == 0 && !home.results().exists() {
         return Ok(());
@@ -96,14 +90,6 @@ pub(crate) fn of_results(results: &Results, unknown: &[JobId]) -> Option<Finding
         id = first.short()
     );
     Some(Finding::new("results_set_aside", text, &remedy))
-}
-
-/// Pins all blobs until the daemon stops, because a file that says who needs them is damaged.
-pub(crate) fn hold_all_blobs(store: &Store) {
-    let owner = Hash::of(b"pocketmesh blobs whose owners are unknown");
-    for blob in store.list() {
-        store.pin(blob.id, owner);
-    }
 }
 
 fn warn(finding: &Finding) {

@@ -1,20 +1,21 @@
 //! Builds the event loop, with everything that is connected to it.
 
-use super::{Commands, Driver, EventSources, Mesh};
+use super::{Commands, Driver, EventSources, Mesh, Request};
 use crate::{
+    admission::Gate,
     blobs::Exchange,
     clock::Clock,
     compute::{
-        Compute, models::Models, native::NativeRuns, provisional::PieceSender, runner::TaskRunner,
-        runs::Runs,
+        Compute, native::NativeRuns, proofs::ProofStore, provisional::PieceSender,
+        runner::TaskRunner, runs::Runs,
     },
-    control::{ControlServer, LIVE_STREAMS_MAX},
     credit::payments::Payments,
     device::{Device, Enforcer, settings::Settings},
     disk::{Disk, recover::Recovered, space::DiskMonitor},
+    folder,
     home::{Home, Size},
     measures::Measuring,
-    services::{Protocols, Services, chain::Plugin},
+    services::{EventLoop, Services, Shared, chain::Plugin},
     views::{owner_log::OwnerLog, why::Observer},
 };
 use parking_lot::Mutex;
@@ -23,7 +24,7 @@ use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
 use pocketmesh_wire::Key;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 
 /// Requests of the control API that wait for the loop.
 const REQUESTS_MAX: usize = 256;
@@ -36,10 +37,7 @@ pub struct Opened {
     pub key: Key,
     pub network: Handle,
     pub network_events: Events,
-    /// Those that the network was started with.
-    pub protocols: Protocols,
     pub store: Store,
-    pub models: Models,
     /// Checks programs.
     pub executor: Arc<dyn Executor>,
     /// Runs the protocol's tasks. It may be the same.
@@ -50,19 +48,30 @@ pub struct Opened {
     pub chain: Option<Arc<dyn Plugin>>,
 }
 
-/// Connects the parts of a daemon: the event loop, its sources, and the server of the control API.
-pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
+/// What the control API shares with the event loop.
+pub struct Handles {
+    pub home: Arc<Mutex<Home>>,
+    pub requests: mpsc::Sender<Request>,
+    pub event_loop: EventLoop,
+    pub store: Store,
+    pub proof_store: ProofStore,
+    pub executor: Arc<dyn Executor>,
+}
+
+/// Connects the parts of a daemon.
+pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let Opened {
         home,
         network,
         store,
         executor,
         recovered,
-        protocols,
         ..
     } = opened;
     let key = Arc::new(opened.key);
-    let (exchange, fetched) = Exchange::new(store.clone(), network.clone(), uplink(&home));
+    let gate = Gate::default();
+    let (exchange, fetched) =
+        Exchange::new(store.clone(), network.clone(), gate.clone(), uplink(&home));
     exchange.announcements.add_kept();
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
@@ -79,33 +88,31 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
     let proof_store = recovered.jobs.proof_store.clone();
     let (compute, prepared) = Compute::new(store.clone(), exchange.clone(), runs, recovered.jobs);
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
-    let live_home = Arc::new(Mutex::new(home.clone()));
-    let services = Services::new(protocols, &live_home, &network, &exchange, &key, &requests);
-    let server = ControlServer {
-        home: live_home,
+    let (event_loop, service_receiver) = EventLoop::new(network.clone());
+    let handles = Handles {
+        home: Arc::new(Mutex::new(home.clone())),
         requests,
-        network: network.clone(),
+        event_loop: event_loop.clone(),
         store: store.clone(),
-        models: Arc::new(opened.models),
-        exchange: exchange.clone(),
-        results: compute.results().clone(),
         proof_store,
         executor: Arc::clone(&executor),
-        chain: opened.chain,
-        ends: compute.ends(),
-        live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
-        followed: Arc::default(),
-        storage: Arc::clone(&services.storage.host),
-        sites: Arc::clone(&services.sites.host),
     };
-    let settings = Settings::new(Arc::clone(&server.home));
+    let shared = Shared {
+        home: Arc::clone(&handles.home),
+        network: network.clone(),
+        gate,
+        key: Arc::clone(&key),
+        event_loop,
+    };
+    let services = Services::new(shared, exchange.clone(), opened.chain);
+    let settings = Settings::new(Arc::clone(&handles.home));
     let driver = Driver {
         measuring: Measuring::new(&home),
         home,
         clock: Clock::start(),
         peer: recovered.peer,
         mesh: Mesh::new(network.clone(), Arc::clone(&key)),
-        disk: Disk::new(recovered.files, store, opened.space),
+        disk: Disk::new(recovered.files, store, opened.space, folder::entries()),
         payments: Payments::new(key),
         compute,
         services,
@@ -124,8 +131,9 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, ControlServer) {
         prepared,
         fetched,
         requests: request_receiver,
+        services: service_receiver,
     };
-    (driver, sources, server)
+    (driver, sources, handles)
 }
 
 fn uplink(home: &Home) -> Uplink {

@@ -53,11 +53,13 @@ impl Driver {
     /// Passes the current verdict on. The caller has to carry out the returned effects.
     pub(super) fn enforce_rules(&mut self) -> Vec<Effect> {
         let config = self.home.config();
-        if !self.services.exits.host.held().is_empty() {
+        let activity = self.services.activity();
+        if activity.needs_network {
             self.rules.stay_online();
         }
-        let is_secluded = self.services.studies.host.is_secluded();
-        let mut changes = self.rules.enforce(&self.peer, config, is_secluded);
+        let mut changes = self
+            .rules
+            .enforce(&self.peer, config, activity.needs_seclusion);
         let pause = self.rules.device().verdict().pause;
         changes.extend(self.services.enforce(&self.peer, config, pause));
         self.owner_log.on_pause(self.rules.device().report().paused);
@@ -185,10 +187,14 @@ impl Driver {
             .note_partners(
                 &self.peer,
                 self.home.config().frugal,
-                self.services.partners(),
+                self.services.activity().partners,
             )
             .await;
-        self.services.configure(self.home.config()).await;
+        self.services
+            .running
+            .relay
+            .configure(self.home.config())
+            .await;
         let mesh = self.mesh.report().await;
         self.tell(mesh).await;
     }

@@ -1,4 +1,4 @@
-//! What the control API may ask of the event loop.
+//! What the control API and the services may ask of the event loop.
 //!
 //! A question only reads the driver. Each change that a request can make is a variant of
 //! [`Request`] of its own.
@@ -11,17 +11,12 @@ use crate::{
     device::{Enforcer, RulesReply},
     disk::Disk,
     home::Config,
-    measures::Measuring,
-    services::{custody::Desk, exit::Exits, studies::Studies},
-    views::{detail::JobFacts, why::Observer},
+    services::{self, Services, View},
+    views::{detail::JobFacts, earnings, why::Observer},
 };
 use pocketmesh_api::SetMode;
-use pocketmesh_ledger::driver::Backing;
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::{
-    Command, CommandId, Effect, Input, Peer, Reply, measures,
-    services::{exit, sites, storage, studies},
-};
+use pocketmesh_protocol::{Command, CommandId, Effect, Input, Peer, Reply};
 use pocketmesh_types::{Instant, JobId, PeerId};
 use pocketmesh_wire::{
     Key,
@@ -54,20 +49,6 @@ pub enum Request {
         needs: Option<Needs>,
         reply: oneshot::Sender<ProbeReply>,
     },
-    /// Connects a device that its rules keep offline, for a few seconds.
-    GoOnline,
-    /// Reports what a chain says.
-    Backings(BTreeMap<PeerId, Backing>),
-    /// Reports what has happened in storage.
-    Storage(Box<storage::Input>),
-    /// The same for sites.
-    Sites(Box<sites::Input>),
-    /// Reports bytes through an exit.
-    Exit(exit::Input),
-    /// Spends a privacy budget, or reports a delivered round.
-    Studies(studies::Input),
-    /// Reports a transfer from another peer.
-    Measured(measures::Input),
     /// Stops the daemon.
     Stop,
 }
@@ -130,23 +111,35 @@ impl Driver {
                 effects
             }
             Request::Probe { peer, needs, reply } => {
+                // A denied peer does not learn which program a job has.
+                let needs = needs.filter(|_| !self.peer.denied().contains(&peer));
                 let probe = self.observer.probes.open(peer, needs, reply);
                 self.send(peer, &probe.into(), Vec::new());
                 Vec::new()
             }
-            Request::GoOnline => {
-                self.rules.stay_online();
-                self.enforce_rules()
-            }
-            Request::Backings(backings) => self.handle(Input::Backings(backings)),
-            Request::Storage(input) => self.handle(Input::Storage(*input)),
-            Request::Sites(input) => self.handle(Input::Sites(*input)),
-            Request::Exit(input) => self.handle(input.into()),
-            Request::Studies(input) => self.handle(input.into()),
-            Request::Measured(input) => self.handle(input.into()),
             Request::Stop => {
                 self.stopping = true;
                 Vec::new()
+            }
+        }
+    }
+
+    /// The same for a request of a service.
+    pub(super) fn on_service(&mut self, request: services::Request) -> Vec<Effect> {
+        match request {
+            services::Request::Question(ask) => {
+                ask(View {
+                    peer: &self.peer,
+                    config: self.config(),
+                    space: self.disk.space(),
+                    is_offline: self.rules.device().verdict().is_offline,
+                });
+                Vec::new()
+            }
+            services::Request::Input(input) => self.handle(*input),
+            services::Request::Wake => {
+                self.rules.stay_online();
+                self.enforce_rules()
             }
         }
     }
@@ -186,20 +179,18 @@ impl Driver {
         &self.rules
     }
 
-    pub fn custody(&self) -> &Desk {
-        &self.services.custody
+    pub fn services(&self) -> &Services {
+        &self.services
     }
 
-    pub fn exits(&self) -> &Exits {
-        &self.services.exits
-    }
-
-    pub fn studies(&self) -> &Studies {
-        &self.services.studies
-    }
-
-    pub fn measuring(&self) -> &Measuring {
-        &self.measuring
+    pub fn earning_facts(&self) -> earnings::Facts<'_> {
+        earnings::Facts {
+            peer: &self.peer,
+            config: self.config(),
+            measuring: &self.measuring,
+            observer: &self.observer,
+            device: self.rules.device(),
+        }
     }
 
     pub fn observer(&self) -> &Observer {

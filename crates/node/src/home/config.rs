@@ -1,11 +1,15 @@
 //! `config.toml`: the owner's settings and their defaults. The commented file in a new data folder
 //! is also the manual.
 
-use super::address::{self, AddressError};
-use super::exits::{Exit, Measure};
-use super::rentals::{Keep, Rent};
-use super::sites::{Edge, Site};
-use super::{Size, Span};
+use super::{
+    Size, Span,
+    address::{self, AddressError},
+};
+use crate::services::{
+    exit::settings::Exit,
+    sites::settings::{Edge, Site},
+    storage::settings::{Keep, Rent},
+};
 use pocketmesh_device::Rules;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_network::check_network_name;
@@ -16,10 +20,7 @@ use pocketmesh_protocol::{
 use pocketmesh_text::{Limit, expand_home, lookalike};
 use pocketmesh_types::{PeerId, PerGib, Price, limits, text::excerpt};
 use serde::Deserialize;
-use std::num::NonZeroUsize;
-use std::sync::LazyLock;
-use std::thread;
-use std::time::Duration;
+use std::{num::NonZeroUsize, path::PathBuf, sync::LazyLock, thread, time::Duration};
 use toml_edit::{DocumentMut, Item, Value};
 
 /// The commented default configuration.
@@ -97,6 +98,13 @@ pub struct Config {
     pub sandbox: Sandbox,
     #[serde(default)]
     pub api: Api,
+}
+
+/// The files from which the places of peers are read.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Measure {
+    pub address_files: Vec<PathBuf>,
 }
 
 /// The control API over HTTP, with the dashboard and the metrics.

@@ -2,7 +2,8 @@
 
 use super::{Config, Home, OpenError, Profile, address, config, manual};
 use pocketmesh_api::Setting;
-use pocketmesh_store::{atomic_file, journal::BoxError};
+use pocketmesh_io::atomic_file;
+use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::text::excerpt;
 use std::{io, path::PathBuf};
 use toml_edit::Document;

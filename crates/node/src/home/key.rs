@@ -3,7 +3,7 @@
 //! use.
 
 use pocketmesh_blobs::store::read_up_to;
-use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::{Key, Signer};
 use std::fs::File;

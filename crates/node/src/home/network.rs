@@ -5,22 +5,15 @@
 
 use super::folder::{FIRST_NETWORK, Folder, NETWORK};
 use super::{EditError, Home, config};
-use crate::disk::{
-    journal::{self, Entry},
-    peers,
-    upgrade::version_1::translating,
-};
-use pocketmesh_ledger::record::Content;
-use pocketmesh_store::atomic_file::{self, Access};
-use pocketmesh_store::journal::{BoxError, scan};
-use pocketmesh_store::{FolderLock, Index};
+use pocketmesh_io::atomic_file::{self, Access};
+use pocketmesh_store::{FolderLock, journal::BoxError};
 
-/// Only the short list of known peers is read from the index.
-const INDEX_CACHE_BYTES: u64 = 1 << 20;
-
-/// Opens the locked data folder for the network `wanted`, and moves it there if necessary. A
-/// second call completes one that was interrupted.
-pub fn open_in_network(lock: &FolderLock, wanted: &str) -> Result<Home, EditError> {
+/// `has_met_peers` is asked only if the folder is in another network than `wanted`.
+pub(crate) fn change_network(
+    lock: &FolderLock,
+    wanted: &str,
+    has_met_peers: fn(&Home, &FolderLock) -> Result<bool, BoxError>,
+) -> Result<Home, EditError> {
     config::check_network(wanted).map_err(|error| EditError::Value(error.to_string()))?;
     let folder = Folder(lock.path());
     let mut home = Home::read(lock.path().into())?;
@@ -46,34 +39,4 @@ fn write_name(home: &Home, file: &str, network: &str) -> Result<(), EditError> {
     let path = home.dir.join(file);
     atomic_file::replace(&path, network.as_bytes(), Access::Owner)
         .map_err(|error| EditError::Io(path, error))
-}
-
-/// A backup has no index, so the journal counts too.
-fn has_met_peers(home: &Home, lock: &FolderLock) -> Result<bool, BoxError> {
-    Ok(knows_peers(home, lock)? || has_accounts(home)?)
-}
-
-fn knows_peers(home: &Home, lock: &FolderLock) -> Result<bool, BoxError> {
-    if !home.index().exists() {
-        return Ok(false);
-    }
-    let (index, _) = Index::open(lock, INDEX_CACHE_BYTES)?;
-    Ok(!peers::load(&index.tree(peers::TREE)?).is_empty())
-}
-
-fn has_accounts(home: &Home) -> Result<bool, BoxError> {
-    if !home.journal().exists() {
-        return Ok(false);
-    }
-    let mut names_a_peer = false;
-    let look = translating(|_, payload| {
-        if let Entry::Credit { record, .. } = Entry::decode(payload)? {
-            // A job that ran only here leaves these two as well.
-            names_a_peer |= !matches!(record.content, Content::Closed(_) | Content::Spent { .. });
-        }
-        Ok(())
-    });
-    let context = journal::context(&home.first_network, &home.seed()?.peer());
-    scan(&home.dir, context, look)?;
-    Ok(names_a_peer)
 }

@@ -6,7 +6,7 @@
 //! from the daemon's.
 
 use pocketmesh_api::SOCKET_PATH_BYTES_MAX;
-use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_types::Hash;
 use std::fs::{self, DirBuilder};
 use std::io;

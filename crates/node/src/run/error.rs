@@ -2,6 +2,7 @@
 
 use crate::{
     compute::sandbox,
+    disk::recover::RecoverError,
     driver::LoopError,
     home::{KeyError, PlaceError},
 };
@@ -42,4 +43,14 @@ pub enum RunError {
     Entropy(getrandom::Error),
     #[error(transparent)]
     Loop(#[from] LoopError),
+}
+
+impl From<RecoverError> for RunError {
+    fn from(error: RecoverError) -> Self {
+        match error {
+            RecoverError::Key(error) => error.into(),
+            RecoverError::Journal(error) => error.into(),
+            RecoverError::Index(error) => error.into(),
+        }
+    }
 }

@@ -3,13 +3,18 @@
 //! This crate knows nothing about any chain. So the heavy libraries for one stay out of the default
 //! build, and turning them on recompiles only the command line.
 
-use super::StreamHandler;
-use crate::control::ask;
-use crate::driver::{Driver, Request};
-use futures::{AsyncReadExt, AsyncWriteExt};
-use pocketmesh_api::{Answer, chain::ChainStatus};
+pub(crate) mod entries;
+mod handlers;
+
+use super::{Activity, Context, Declaration, Health, Request, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, services::View};
+use futures::{
+    AsyncReadExt, AsyncWriteExt, FutureExt,
+    future::{self, BoxFuture},
+};
+use pocketmesh_api::{Answer, Api, Finding, chain::ChainStatus};
 use pocketmesh_ledger::driver::{Backing, Dealings};
-use pocketmesh_network::{Handle, Stream};
+use pocketmesh_protocol::Input;
 use pocketmesh_types::PeerId;
 use serde_json::Value;
 use std::{
@@ -17,7 +22,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
+use tokio::time::timeout;
 
 /// The name of the streams. Each carries one message, in one direction.
 const PROTOCOL: &str = "chain/1";
@@ -25,9 +30,11 @@ const PROTOCOL: &str = "chain/1";
 const MESSAGE_BYTES_MAX: u64 = 2 << 10;
 /// The time for sending or receiving one.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(5);
-/// The most messages that are being received, from all peers and from one.
-const RECEIVING_MAX: usize = 256;
-const RECEIVING_PER_PEER_MAX: usize = 16;
+/// The most messages that are being received. One that is dropped is sent again if it matters.
+const RECEIVING_MAX: StreamLimits = StreamLimits {
+    per_peer: 16,
+    total: 256,
+};
 
 /// Settles a daemon's debts on a chain.
 pub trait Plugin: Send + Sync {
@@ -44,81 +51,115 @@ pub trait Plugin: Send + Sync {
 }
 
 /// The daemon, as its plugin sees it. Each call returns `None` once the daemon has stopped.
-pub struct Daemon {
-    pub(crate) requests: mpsc::Sender<Request>,
-    pub(crate) network: Handle,
-}
+pub struct Daemon(Context);
 
 impl Daemon {
     /// The peers that are connected.
     pub async fn connected(&self) -> Option<BTreeSet<PeerId>> {
-        ask(&self.requests, |driver| {
-            driver.peer().peers().copied().collect()
-        })
-        .await
+        self.0
+            .event_loop
+            .ask(|view| view.peer.peers().copied().collect())
+            .await
+            .ok()
     }
 
     /// The accounts with these peers. They include only payments that are on disk.
     pub async fn dealings(&self, peers: Vec<PeerId>) -> Option<BTreeMap<PeerId, Dealings>> {
-        let question = move |driver: &Driver| {
-            let accounts = driver.peer().settlement().accounts();
+        let question = move |view: View<'_>| {
+            let accounts = view.peer.settlement().accounts();
             peers
                 .into_iter()
                 .map(|peer| (peer, accounts.dealings(&peer)))
                 .collect()
         };
-        ask(&self.requests, question).await
+        self.0.event_loop.ask(question).await.ok()
     }
 
     /// Tells the protocol what the chain says.
     pub async fn report(&self, backings: BTreeMap<PeerId, Backing>) -> Option<()> {
-        self.requests.send(Request::Backings(backings)).await.ok()
+        let request = Request::Input(Box::new(Input::Backings(backings)));
+        self.0.event_loop.send(request).await.ok()
     }
 
     /// Sends a message in the background. Nobody learns whether it arrives.
     pub fn send(&self, to: PeerId, bytes: Vec<u8>) {
-        let network = self.network.clone();
+        let directory = Arc::clone(&self.0.directory);
         tokio::spawn(timeout(MESSAGE_WITHIN, async move {
-            let mut stream = network.open(to, PROTOCOL).await.ok()?;
+            let mut stream = directory.open_connected(to).await.ok()?;
             stream.write_all(&bytes).await.ok()?;
             stream.close().await.ok()
         }));
     }
 }
 
-/// Reads messages from streams, and passes them to the plugin.
-pub(crate) struct Inbox {
-    plugin: Arc<dyn Plugin>,
-    receiving: Vec<(PeerId, JoinHandle<()>)>,
+/// The plugin as a service. It does nothing in a daemon that has none.
+#[derive(Clone)]
+pub(crate) struct Chain {
+    plugin: Option<Arc<dyn Plugin>>,
 }
 
-impl Inbox {
-    pub(crate) fn new(plugin: Arc<dyn Plugin>) -> Self {
-        let receiving = Vec::new();
-        Self { plugin, receiving }
-    }
-}
-
-impl StreamHandler for Inbox {
-    fn protocol() -> &'static str {
-        PROTOCOL
-    }
-
-    /// Drops the stream if too many are open. Whatever matters is sent again.
-    fn accept(&mut self, from: PeerId, stream: Stream) {
-        self.receiving.retain(|(_, task)| !task.is_finished());
-        let of_peer = self.receiving.iter().filter(|(peer, _)| *peer == from);
-        if of_peer.count() == RECEIVING_PER_PEER_MAX || self.receiving.len() == RECEIVING_MAX {
-            return;
+impl Chain {
+    pub(super) fn new(context: Context, plugin: Option<Arc<dyn Plugin>>) -> Self {
+        if let Some(plugin) = &plugin {
+            plugin.start(Daemon(context));
         }
-        let plugin = Arc::clone(&self.plugin);
-        let task = tokio::spawn(async move {
+        Self { plugin }
+    }
+
+    /// `None` if this peer has joined no chain.
+    pub(crate) fn status(&self) -> Option<ChainStatus> {
+        self.plugin.as_ref()?.status()
+    }
+}
+
+impl Service for Chain {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "chain",
+            entries: entries::ALL,
+            protocol: PROTOCOL,
+            streams: RECEIVING_MAX,
+        }
+    }
+
+    fn register(&self, api: &mut Api) {
+        handlers::register(api, &Arc::new(self.clone()));
+    }
+
+    fn enforce(&mut self, _: Rules<'_>) -> Option<Input> {
+        // Debts are settled whatever the device gives.
+        None
+    }
+
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
+        let plugin = self.plugin.clone();
+        let from = stream.peer();
+        Box::pin(async move {
             let mut stream = stream.take(MESSAGE_BYTES_MAX);
             let mut bytes = Vec::new();
-            if let Ok(Ok(_)) = timeout(MESSAGE_WITHIN, stream.read_to_end(&mut bytes)).await {
+            if let Some(plugin) = plugin
+                && let Ok(Ok(_)) = timeout(MESSAGE_WITHIN, stream.read_to_end(&mut bytes)).await
+            {
                 plugin.on_message(from, bytes);
             }
-        });
-        self.receiving.push((from, task));
+        })
+    }
+
+    fn activity(&self) -> Activity {
+        // The protocol knows the peers of this service.
+        Activity::default()
+    }
+
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        let mut health = Health::default();
+        if let Some(problem) = self.status().and_then(|status| status.problem) {
+            let text = format!("settlement is held up: {problem}");
+            health.warnings.push(Finding::new(
+                "settlement_held",
+                text,
+                "keep the daemon running: it tries again",
+            ));
+        }
+        future::ok(health).boxed()
     }
 }

@@ -1,10 +1,13 @@
 //! Finds and dials the peers of one service, and lets them find this one.
 
-use crate::blobs::{record_key, search::search};
+use crate::{
+    admission::{Admitted, Denied, Gate},
+    blobs::{record_key, search::search},
+};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_network::{Event, Handle, OpenError, Stream, Window};
-use pocketmesh_types::{BlobId, Hash, Nat, PeerId, Service, rental::HOUR};
+use pocketmesh_network::{Event, Handle, Stream, Window};
+use pocketmesh_types::{BlobId, Hash, Nat, PeerId, rental::HOUR};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -22,15 +25,16 @@ const CONNECT: Window = Window::new(Duration::from_secs(20), 16);
 /// The first search misses a peer that has only just started. Later ones are further apart.
 const REDIAL_FIRST: Duration = Duration::from_secs(1);
 const REDIAL_LAST: Duration = Duration::from_secs(10);
-const REOPEN_AFTER: Duration = Duration::from_millis(10);
 /// Time for a lookup, a circuit, and a punched hole.
 const SEARCH: Window = Window::new(Duration::from_secs(5), 24);
 /// The buffer of a stream from this peer to itself.
 pub const LOOPBACK_BYTES: usize = 256 << 10;
 
+/// The peers of one service. It finds, dials and admits no peer that the owner has denied.
 pub struct Directory {
-    service: Service,
+    protocol: &'static str,
     network: Handle,
+    gate: Gate,
     /// The connected peers that know the service.
     connected: watch::Sender<BTreeSet<PeerId>>,
     dials: Mutex<BTreeMap<PeerId, Dial>>,
@@ -49,10 +53,11 @@ fn topic(key: &[u8; 32]) -> BlobId {
 }
 
 impl Directory {
-    pub fn new(service: Service, network: Handle) -> Self {
+    pub fn new(protocol: &'static str, network: Handle, gate: Gate) -> Self {
         Self {
-            service,
+            protocol,
             network,
+            gate,
             connected: watch::Sender::default(),
             dials: Mutex::default(),
             announced: Mutex::default(),
@@ -63,7 +68,7 @@ impl Directory {
         match event {
             Event::Connected {
                 peer, protocols, ..
-            } if protocols.contains(&self.service.name()) => {
+            } if protocols.contains(&self.protocol) => {
                 self.dials.lock().remove(peer);
                 self.connected.send_if_modified(|peers| peers.insert(*peer));
             }
@@ -75,7 +80,7 @@ impl Directory {
     }
 
     pub fn is_connected(&self, peer: PeerId) -> bool {
-        self.connected.borrow().contains(&peer)
+        self.connected.borrow().contains(&peer) && !self.is_denied(peer)
     }
 
     /// Announces this peer under `key`, and under its own.
@@ -93,7 +98,7 @@ impl Directory {
     }
 
     /// Tries to connect to a peer, unless it is connected.
-    pub async fn reach(&self, peer: PeerId) {
+    async fn reach(&self, peer: PeerId) {
         let mut connected = self.connected.subscribe();
         if connected.borrow().contains(&peer) {
             return;
@@ -130,16 +135,35 @@ impl Directory {
         }
     }
 
-    /// Opens a stream of the service's name.
-    pub async fn open(&self, peer: PeerId) -> io::Result<Stream> {
+    /// Dials a peer if necessary, and opens a stream. For a denied peer, it fails at once.
+    pub async fn open(&self, peer: PeerId) -> io::Result<Admitted> {
+        self.gate.check(peer)?;
         self.reach(peer).await;
-        loop {
-            match self.network.open(peer, self.service.name()).await {
-                // The streams before this one open or time out.
-                Err(OpenError::Busy) => sleep(REOPEN_AFTER).await,
-                opened => return opened.map_err(io::Error::other),
-            }
-        }
+        self.open_connected(peer).await
+    }
+
+    /// Like [`open`](Self::open), for a peer whose addresses are known.
+    pub async fn open_at(&self, peer: PeerId, contacts: Vec<Vec<u8>>) -> io::Result<Admitted> {
+        self.gate.check(peer)?;
+        self.network
+            .reach(peer, contacts)
+            .await
+            .map_err(io::Error::other)?;
+        self.open(peer).await
+    }
+
+    /// Opens a stream without dialling.
+    pub async fn open_connected(&self, peer: PeerId) -> io::Result<Admitted> {
+        self.gate.open(&self.network, peer, self.protocol).await
+    }
+
+    /// Takes a stream that the peer has opened.
+    pub(super) fn admit(&self, peer: PeerId, stream: Stream) -> Result<Admitted, Denied> {
+        self.gate.admit(peer, stream)
+    }
+
+    pub fn is_denied(&self, peer: PeerId) -> bool {
+        self.gate.check(peer).is_err()
     }
 
     /// The peers that have announced `key`, and all neighbours.
@@ -163,6 +187,7 @@ impl Directory {
                 .await;
         }
         peers.extend(self.connected.borrow().iter());
+        peers.retain(|&peer| !self.is_denied(peer));
         peers
     }
 }

@@ -1,23 +1,21 @@
 //! Exits: carries counts between `pocketmesh-exit`, which moves the bytes, and the protocol, which
 //! bills and pays them. specs/exits.md.
 
-pub mod consent;
+pub mod entries;
+mod handlers;
 mod host;
+pub mod settings;
 
-pub use host::Host;
-
-use super::{StreamHandler, slots::Slots};
-use crate::{
-    clock::wall,
-    driver::Request,
-    home::{Config, Home},
-};
-use pocketmesh_exit::{Exit, Policy, log};
-use pocketmesh_network::{Handle, Stream};
+use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::on_disk, clock::wall};
+use futures::{FutureExt, future::BoxFuture};
+use host::Host;
+use pocketmesh_api::{Answer, Api, Finding, earnings::Engagement, exit::ExitStatus};
+use pocketmesh_exit::{Consent, Exit, Policy, log};
 use pocketmesh_protocol::{Peer, services::exit::Effect};
-use pocketmesh_types::{PeerId, Service};
+use pocketmesh_types::{Service as Metered, text::count};
 use std::{path::PathBuf, sync::Arc};
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// The connections of a client, and a few more to be told that they are too many.
@@ -27,25 +25,23 @@ pub const PUBLIC_EXITS: &[u8; 32] = b"pocketmesh exits with a domain 1";
 
 /// This device as an exit, and as the client of exits.
 pub struct Exits {
-    pub host: Arc<Host>,
-    pub exit: Arc<Exit>,
-    dir: PathBuf,
+    host: Arc<Host>,
+    exit: Arc<Exit>,
+    folder: PathBuf,
     /// The day on which the log was last pruned.
     pruned: u64,
     tasks: JoinSet<()>,
 }
 
 impl Exits {
-    pub fn new(home: &Home, network: Handle, requests: mpsc::Sender<Request>) -> Self {
-        let host = Arc::new(Host::new(network, requests));
+    pub fn new(context: Context) -> Self {
+        let folder = context.path(entries::FOLDER);
+        let host = Arc::new(Host::new(context));
         Self {
-            exit: Arc::new(Exit::new(
-                host.clone(),
-                home.dir().join(pocketmesh_exit::FOLDER),
-            )),
+            exit: Arc::new(Exit::new(host.clone(), folder.clone())),
             tasks: JoinSet::from_iter([Arc::clone(&host).report()]),
             host,
-            dir: home.dir().into(),
+            folder,
             pruned: 0,
         }
     }
@@ -54,55 +50,99 @@ impl Exits {
         self.exit.on_paid(&host::client(peer, client), bytes);
     }
 
-    pub fn enforce(&mut self, config: &Config, is_paused: bool) {
+    /// The consent that is in force.
+    pub fn status(&self) -> ExitStatus {
+        let consent = self.exit.policy().consent;
+        ExitStatus {
+            is_on: consent.is_on,
+            friends: Vec::from_iter(consent.friends),
+            domains: Vec::from_iter(consent.domains),
+            exposed: consent.exposed,
+        }
+    }
+}
+
+impl Service for Exits {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "exit",
+            entries: entries::ALL,
+            protocol: Metered::Exit.name(),
+            streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+        }
+    }
+
+    fn register(&self, api: &mut Api) {
+        handlers::register(api, &self.host);
+    }
+
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<pocketmesh_protocol::Input> {
         let today = log::day_of(wall());
         if std::mem::replace(&mut self.pruned, today) != today
-            && let Err(error) = log::prune(&self.dir.join(pocketmesh_exit::FOLDER), today)
+            && let Err(error) = log::prune(&self.folder, today)
         {
             tracing::warn!(%error, "failed to delete an old log of the exit");
         }
-        let consent = consent::read(&self.dir);
+        let consent = Consent::read(&self.folder);
         let is_sought = consent.is_on || !consent.exposed.is_empty();
         let is_public = consent.is_on && !consent.domains.is_empty();
-        let settings = &config.exit;
+        let settings = &rules.config.exit;
         let policy = Policy {
             consent,
             price: settings.price,
             per_friend: settings.per_friend.0,
             per_stranger: settings.per_stranger.0,
-            is_paused,
+            refuse: settings.refuse.clone(),
+            is_paused: rules.is_paused,
         };
         if self.exit.enforce(policy) {
             while self.tasks.try_join_next().is_some() {}
             self.tasks
                 .spawn(Arc::clone(&self.host).announce(is_sought, is_public));
         }
+        None
     }
 
-    pub fn inbox(&self) -> Inbox {
-        Inbox {
-            exit: Arc::clone(&self.exit),
-            slots: Slots::new(STREAMS_PER_PEER_MAX),
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
+        let exit = Arc::clone(&self.exit);
+        Box::pin(async move {
+            // The client learns of a failure when the stream ends.
+            let _ = exit.serve(stream.peer(), Box::new(stream.compat())).await;
+        })
+    }
+
+    fn activity(&self) -> Activity {
+        let clients = self.exit.active();
+        let exits = self.host.held();
+        let engagements = clients.iter().map(|(&client, active)| Engagement {
+            client,
+            what: format!(
+                "{} through this device",
+                count(active.connections as u64, "connection")
+            ),
+            since: active.since,
+        });
+        Activity {
+            engagements: engagements.collect(),
+            needs_network: !exits.is_empty(),
+            partners: clients.into_keys().chain(exits).collect(),
+            needs_seclusion: false,
         }
     }
-}
 
-/// Takes the streams of clients.
-pub struct Inbox {
-    exit: Arc<Exit>,
-    slots: Slots,
-}
-
-impl StreamHandler for Inbox {
-    fn protocol() -> &'static str {
-        Service::Exit.name()
-    }
-
-    fn accept(&mut self, peer: PeerId, stream: Stream) {
-        let exit = Arc::clone(&self.exit);
-        // The client learns of a failure when the stream ends.
-        self.slots.spawn(peer, async move {
-            drop(exit.serve(peer, Box::new(stream.compat())).await)
-        });
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        let folder = self.folder.clone();
+        let check = move || {
+            let mut health = Health::default();
+            if Consent::check(&folder).is_err() {
+                health.warnings.push(Finding::new(
+                    "consent_void",
+                    "the exit is off, because your consent to it is damaged or a copy",
+                    "give it again with `pocketmesh exit enable`",
+                ));
+            }
+            health
+        };
+        on_disk(check).boxed()
     }
 }

@@ -2,23 +2,30 @@
 //! This module carries values between the two, and keeps the counts of the day on disk.
 //! specs/nat.md §4.
 
-use crate::{
-    clock::wall,
-    home::{Config, Home},
+pub mod entries;
+
+use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, clock::wall, home::Config};
+use futures::{
+    FutureExt,
+    future::{self, BoxFuture},
 };
+use pocketmesh_api::{Answer, Api, Finding};
+use pocketmesh_io::{OnDamage, StateFile, atomic_file};
 use pocketmesh_network::{Event, Handle, RelayDay, RelayLimits};
 use pocketmesh_protocol::{
     Input,
     services::relay::{self, Effect},
 };
-use pocketmesh_store::atomic_file::{self, Access};
-use std::{fs, io, path::PathBuf};
+use pocketmesh_types::{Service as Metered, rental::DAY};
+use std::time::Instant;
 
 /// What a relay carries for a peer in a day without payment: enough to keep a transfer going while
 /// payments are under way.
 const FREE_BYTES: u64 = 16 << 20;
 /// The counts are saved after this many bytes, so a kill forgets no more of them. Guess.
 const SAVE_BYTES: u64 = 32 << 20;
+const DAMAGE_REMEDY: &str = "wait a day, or remove it, so that today's limits begin again";
 
 /// The limits of this device as a relay. `None` if it is none.
 pub fn limits(config: &Config) -> Option<RelayLimits> {
@@ -32,26 +39,33 @@ pub fn limits(config: &Config) -> Option<RelayLimits> {
 /// This device as a relay, and as the client of relays.
 pub struct Relay {
     network: Handle,
-    file: PathBuf,
+    file: StateFile<Option<RelayDay>>,
+    /// Set while today's counts are unknown. The limits may be used up, so nothing is relayed.
+    damaged_since: Option<Instant>,
     /// Bytes that were relayed since the counts were last saved.
     unsaved: u64,
 }
 
 impl Relay {
     /// Goes on with the counts of the day.
-    pub fn new(network: Handle, home: &Home) -> Self {
-        let file = home.dir().join("relay.json");
-        let read = fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-        match read {
-            Ok::<RelayDay, _>(day) => network.relayed().resume(day, wall()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => {
-                tracing::warn!(%error, "failed to read what was relayed today: it is reset")
+    pub fn new(context: Context) -> Self {
+        let on_damage = OnDamage::Refuse {
+            remedy: DAMAGE_REMEDY,
+        };
+        let file = StateFile::new(context.path(entries::COUNTS), on_damage);
+        let mut damaged_since = None;
+        match file.load() {
+            Ok(Some(day)) => context.network.relayed().resume(day, wall()),
+            Ok(None) => {}
+            Err(damage) => {
+                tracing::warn!("nothing is relayed: {damage}");
+                damaged_since = Some(Instant::now());
             }
         }
         Self {
-            network,
+            network: context.network,
             file,
+            damaged_since,
             unsaved: 0,
         }
     }
@@ -86,9 +100,19 @@ impl Relay {
         relay::Input::Counted { readings, per_gib }.into()
     }
 
-    pub async fn configure(&self, config: &Config) {
+    /// Puts the limits in force. The loop calls this after each report.
+    pub async fn configure(&mut self, config: &Config) {
+        if let Some(since) = self.damaged_since {
+            // After a day, the lost counts would have expired.
+            let has_expired =
+                since.elapsed() >= DAY && atomic_file::remove(self.file.path()).is_ok();
+            if has_expired || !self.file.path().exists() {
+                self.damaged_since = None;
+            }
+        }
+        let limits = limits(config).filter(|_| self.damaged_since.is_none());
         // This fails only when the network has stopped, which the loop notices by itself.
-        let _ = self.network.set_relay(limits(config)).await;
+        let _ = self.network.set_relay(limits).await;
     }
 
     /// Saves the counts of the day. A failure is no reason to stop relaying.
@@ -97,9 +121,53 @@ impl Relay {
         let Some(day) = self.network.relayed().day(wall()) else {
             return;
         };
-        let bytes = serde_json::to_vec(&day).expect("JSON can hold numbers and lists");
-        if let Err(error) = atomic_file::replace(&self.file, &bytes, Access::Owner) {
+        if let Err(error) = self.file.save(&Some(day)) {
             tracing::warn!(%error, "failed to save what was relayed today");
         }
+    }
+}
+
+impl Service for Relay {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "relay",
+            entries: entries::ALL,
+            protocol: Metered::Relay.name(),
+            streams: StreamLimits::per_peer(0),
+        }
+    }
+
+    fn register(&self, _: &mut Api) {
+        // The status of the daemon has its figures.
+    }
+
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<Input> {
+        // The network pauses relaying by its own rules.
+        self.network.set_denied(rules.peer.denied().clone());
+        None
+    }
+
+    fn accept(&self, _: Admitted) -> BoxFuture<'static, ()> {
+        // libp2p carries the circuits, so the inbox passes no stream on.
+        future::ready(()).boxed()
+    }
+
+    fn activity(&self) -> Activity {
+        // The protocol knows the peers of this service.
+        Activity::default()
+    }
+
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        let mut health = Health::default();
+        if self.damaged_since.is_some() {
+            let text = format!(
+                "nothing is relayed, because {} is damaged",
+                self.file.path().display()
+            );
+            health
+                .failures
+                .push(Finding::new("relay_damaged", text, DAMAGE_REMEDY));
+        }
+        future::ok(health).boxed()
     }
 }

@@ -1,39 +1,38 @@
 //! Sites: carries values between the protocol, which decides, and `pocketmesh-sites`, which moves
 //! the bytes. specs/sites.md.
 
+pub mod entries;
+mod handlers;
 mod host;
+pub mod settings;
+mod views;
 
-pub use host::Host;
-
-use super::{StreamHandler, slots::Slots};
-use crate::{
-    driver::Request,
-    home::{Config, Home},
-};
-use pocketmesh_network::{Handle, Stream};
-use pocketmesh_protocol::{
-    Peer,
-    services::sites::{Effect, Input, Terms},
-};
-use pocketmesh_types::{PeerId, Service, site::Verdict};
+use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
+use crate::admission::Admitted;
+use futures::{FutureExt, future::BoxFuture};
+use host::Host;
+use pocketmesh_api::{Answer, Api};
+use pocketmesh_protocol::services::sites::{Effect, Input, Terms};
+use pocketmesh_types::{Service as Metered, site::Verdict};
 use std::sync::{Arc, atomic::Ordering::Relaxed};
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::task::JoinSet;
+use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// A fetch, a challenge and a reader each take up to 8 for a site.
 const STREAMS_PER_PEER_MAX: usize = 48;
 
 /// This device as a publisher, as an edge and as a reader.
 pub struct Sites {
-    pub host: Arc<Host>,
+    host: Arc<Host>,
     /// What the protocol was told last.
     terms: Option<Terms>,
     tasks: JoinSet<()>,
 }
 
 impl Sites {
-    pub fn new(home: &Home, network: Handle, requests: mpsc::Sender<Request>) -> Self {
+    pub fn new(context: Context) -> Self {
         Self {
-            host: Host::new(home.dir().join(pocketmesh_sites::FOLDER), network, requests),
+            host: Host::new(context),
             terms: None,
             tasks: JoinSet::new(),
         }
@@ -46,11 +45,30 @@ impl Sites {
         }
         self.tasks.spawn(perform(Arc::clone(&self.host), effect));
     }
+}
 
-    /// Passes the owner's settings on. Returns the terms, if they have changed.
-    pub fn enforce(&mut self, peer: &Peer, config: &Config, is_paused: bool) -> Option<Input> {
+impl Service for Sites {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "sites",
+            entries: entries::ALL,
+            protocol: Metered::Edge.name(),
+            streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+        }
+    }
+
+    fn register(&self, api: &mut Api) {
+        handlers::register(api, &self.host);
+    }
+
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<pocketmesh_protocol::Input> {
+        let Rules {
+            config,
+            peer,
+            is_paused,
+        } = rules;
         self.host.enforce(
-            config.edge.settings(is_paused),
+            config.edge.settings(is_paused, peer.denied()),
             peer.capacity().is_disk_full(),
         );
         let terms = config.site.terms(&config.edge);
@@ -59,14 +77,28 @@ impl Sites {
         if old.is_none() {
             self.tasks.spawn(Arc::clone(&self.host).run());
         }
-        (old != Some(terms)).then_some(Input::Terms(terms))
+        (old != Some(terms)).then_some(pocketmesh_protocol::Input::Sites(Input::Terms(terms)))
     }
 
-    pub fn inbox(&self) -> Inbox {
-        Inbox {
-            host: Arc::clone(&self.host),
-            slots: Slots::new(STREAMS_PER_PEER_MAX),
-        }
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
+        let host = Arc::clone(&self.host);
+        Box::pin(async move {
+            if host.is_used()
+                && let Ok(sites) = host.sites().await
+            {
+                // The other side learns of a failure when the stream ends.
+                let _ = sites.serve(stream.peer(), Box::new(stream.compat())).await;
+            }
+        })
+    }
+
+    fn activity(&self) -> Activity {
+        // The protocol knows the peers of this service.
+        Activity::default()
+    }
+
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        views::health(Arc::clone(&self.host)).boxed()
     }
 }
 
@@ -81,10 +113,10 @@ async fn perform(host: Arc<Host>, effect: Effect) {
         return;
     };
     match effect {
-        Effect::Canvass(name) => {
-            host.tell(Input::Canvassed(
+        Effect::RequestQuotes(name) => {
+            host.tell(Input::Quotes(
                 name,
-                sites.publisher.canvass(name, None).await,
+                sites.publisher.request_quotes(name, None).await,
             ))
             .await
         }
@@ -102,29 +134,5 @@ async fn perform(host: Arc<Host>, effect: Effect) {
             }
             host.tell(Input::Visited(name, edge, verdict)).await;
         }
-    }
-}
-
-/// Takes the streams of publishers, edges and readers.
-pub struct Inbox {
-    host: Arc<Host>,
-    slots: Slots,
-}
-
-impl StreamHandler for Inbox {
-    fn protocol() -> &'static str {
-        Service::Edge.name()
-    }
-
-    fn accept(&mut self, peer: PeerId, stream: Stream) {
-        let host = Arc::clone(&self.host);
-        self.slots.spawn(peer, async move {
-            if host.is_used()
-                && let Ok(sites) = host.sites().await
-            {
-                // The other side learns of a failure when the stream ends.
-                let _ = sites.serve(peer, Box::new(stream)).await;
-            }
-        });
     }
 }

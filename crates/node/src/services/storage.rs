@@ -1,33 +1,35 @@
 //! Storage: carries values between the protocol, which decides, and `pocketmesh-storage`, which
 //! moves the bytes. specs/storage.md.
 
+pub mod entries;
+mod files;
+mod handlers;
 mod host;
-pub mod s3;
+mod s3;
+pub mod settings;
+mod views;
 
-pub use host::Host;
-
-use super::{StreamHandler, slots::Slots};
-use crate::{
-    driver::Request,
-    home::{Config, Home},
-};
-use pocketmesh_network::{Event, Handle, Stream};
+use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
+use crate::admission::Admitted;
+use futures::{FutureExt, future::BoxFuture};
+use host::Host;
+use pocketmesh_api::{Answer, Api};
 use pocketmesh_protocol::{
     Peer,
     services::storage::{Effect, Input, KeepTerms, RentTerms},
 };
 use pocketmesh_storage::{Error, Result};
-use pocketmesh_types::{PeerId, Service, limits::SHARD_BYTES_MAX, rental::Candidate};
-use pocketmesh_wire::Key;
+use pocketmesh_types::{Service as Metered, limits::SHARD_BYTES_MAX, rental::Candidate};
 use std::sync::Arc;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::task::JoinSet;
+use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// A peer may act for a few lockers, each with its own calls.
 const STREAMS_PER_PEER_MAX: usize = 32;
 
 /// This device as a keeper, and as the client of keepers.
 pub struct Storage {
-    pub host: Arc<Host>,
+    host: Arc<Host>,
     /// What the protocol was told last.
     terms: Option<(KeepTerms, RentTerms)>,
     tasks: JoinSet<()>,
@@ -35,18 +37,8 @@ pub struct Storage {
 
 impl Storage {
     /// Begins to read the folder. Nothing else waits for that.
-    pub fn new(
-        home: &Home,
-        network: Handle,
-        key: Arc<Key>,
-        requests: mpsc::Sender<Request>,
-    ) -> Self {
-        let host = Host::new(
-            home.dir().join(pocketmesh_storage::FOLDER),
-            network,
-            key,
-            requests,
-        );
+    pub fn new(context: Context) -> Self {
+        let host = Host::new(context);
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&host).start());
         Self {
@@ -65,15 +57,32 @@ impl Storage {
             }
         });
     }
+}
 
-    pub fn on_network(&self, event: &Event) {
-        self.host.directory.on_network(event);
+impl Service for Storage {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "storage",
+            entries: entries::ALL,
+            protocol: Metered::Storage.name(),
+            streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+        }
     }
 
-    /// Returns the terms, if the owner's settings or rules have changed them.
-    pub fn enforce(&mut self, peer: &Peer, config: &Config, is_paused: bool) -> Option<Input> {
+    fn register(&self, api: &mut Api) {
+        handlers::register(api, &self.host);
+        files::register(api, &self.host);
+    }
+
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<pocketmesh_protocol::Input> {
+        let Rules {
+            config,
+            peer,
+            is_paused,
+        } = rules;
         self.host.set_disk_full(peer.capacity().is_disk_full());
-        let (keep, rent) = (config.keep.terms(is_paused), config.rent.terms());
+        let keep = config.keep.terms(is_paused);
+        let rent = config.rent.terms();
         if self
             .host
             .set_room(has_room(peer, &keep) && !config.provide.private)
@@ -93,14 +102,30 @@ impl Storage {
             self.tasks.spawn(async move { host.announce_self().await });
         }
         self.terms = Some((keep.clone(), rent));
-        Some(Input::Terms(keep, rent))
+        Some(pocketmesh_protocol::Input::Storage(Input::Terms(
+            keep, rent,
+        )))
     }
 
-    pub fn inbox(&self) -> Inbox {
-        Inbox {
-            host: Arc::clone(&self.host),
-            slots: Slots::new(STREAMS_PER_PEER_MAX),
-        }
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
+        let host = Arc::clone(&self.host);
+        Box::pin(async move {
+            if let Ok(storage) = host.storage().await {
+                // Every stream ends with an error: that of the request which does not come.
+                let _ = storage
+                    .serve(stream.peer(), Box::new(stream.compat()))
+                    .await;
+            }
+        })
+    }
+
+    fn activity(&self) -> Activity {
+        // The protocol knows the peers of this service.
+        Activity::default()
+    }
+
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        views::health(Arc::clone(&self.host)).boxed()
     }
 }
 
@@ -128,15 +153,15 @@ async fn perform(host: &Host, effect: Effect) -> Result<()> {
             storage.keeper().drop_locker(locker).await?;
         }
         Effect::Sweep { age } => storage.keeper().sweep(age).await,
-        Effect::Canvass(locker) => {
-            let quotes = tenancy(locker)?.canvass().await;
+        Effect::RequestQuotes(locker) => {
+            let quotes = tenancy(locker)?.request_quotes().await;
             let relayed = host.relayed_peers().await;
             let candidate = |(peer, quote)| Candidate {
                 peer,
                 quote,
                 is_relayed: relayed.contains(&peer),
             };
-            host.tell(Input::Canvassed(
+            host.tell(Input::Quotes(
                 locker,
                 quotes.into_iter().map(candidate).collect(),
             ))
@@ -147,7 +172,7 @@ async fn perform(host: &Host, effect: Effect) -> Result<()> {
             let visited = tenancy(locker)?.visit(visit).await;
             if visited
                 .as_ref()
-                .is_ok_and(|it| it.has_passed == Some(false) || it.lost > 0)
+                .is_ok_and(|report| report.has_passed == Some(false) || report.lost > 0)
             {
                 tracing::warn!(keeper = %visit.keeper, "a keeper has lost data, and is not paid for it");
                 host.note_loss(visit.keeper);
@@ -155,32 +180,14 @@ async fn perform(host: &Host, effect: Effect) -> Result<()> {
             host.tell(Input::Visited(locker, visit, visited)).await;
         }
         Effect::Safe(id, head) => {
-            if let Some(locker) = storage.locker().ok().filter(|it| it.tenancy().id() == id) {
+            if let Some(locker) = storage
+                .locker()
+                .ok()
+                .filter(|locker| locker.tenancy().id() == id)
+            {
                 locker.on_safe(head);
             }
         }
     }
     Ok(())
-}
-
-/// Takes the streams of clients.
-pub struct Inbox {
-    host: Arc<Host>,
-    slots: Slots,
-}
-
-impl StreamHandler for Inbox {
-    fn protocol() -> &'static str {
-        Service::Storage.name()
-    }
-
-    fn accept(&mut self, peer: PeerId, stream: Stream) {
-        let host = Arc::clone(&self.host);
-        self.slots.spawn(peer, async move {
-            if let Ok(storage) = host.storage().await {
-                // Every stream ends with an error: that of the request which does not come.
-                let _ = storage.serve(peer, Box::new(stream)).await;
-            }
-        });
-    }
 }

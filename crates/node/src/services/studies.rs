@@ -1,171 +1,144 @@
-//! Studies: keeps a holder's part running for each consent, and takes the streams of holders.
-//! specs/studies.md.
+//! Studies: this device as a holder of private data, and as a researcher. specs/studies.md.
 
-pub mod folder;
+pub mod entries;
+mod handlers;
 mod host;
+mod joined;
 mod own;
+mod views;
 
-pub use host::Host;
-
-use super::{StreamHandler, slots::Slots};
-use folder::{Consent, StudyFolder};
+use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::on_disk};
+use futures::{FutureExt, future::BoxFuture};
+use host::Host;
+use joined::Joined;
 use own::Own;
-use pocketmesh_network::Stream;
-use pocketmesh_study::{
-    coordinator,
-    holder::{Data, Part, Stage, Status},
-};
-use pocketmesh_types::{PeerId, Service, StudyId};
+use parking_lot::Mutex;
+use pocketmesh_api::{Answer, Api};
+use pocketmesh_protocol::{Input, services::studies::Effect};
+use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
+use pocketmesh_types::Service as Metered;
 use std::{
-    collections::BTreeMap,
-    path::Path,
+    io,
+    path::PathBuf,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
-use tokio::{
-    sync::watch,
-    task::{JoinSet, spawn_blocking},
-};
+use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// Those that wait for a round do not count: a study keeps one for each holder.
 const STREAMS_PER_PEER_MAX: usize = 4;
 
+/// This device in both roles.
 pub struct Studies {
-    pub host: Arc<Host>,
-    pub own: Arc<Own>,
-    pub parts: BTreeMap<StudyId, Running>,
-    folder: StudyFolder,
+    state: Arc<State>,
     _first_scan: JoinSet<()>,
 }
 
-/// Dropping it ends the part.
-pub struct Running {
-    pub consent: Consent,
-    pub status: watch::Receiver<Status>,
-    data: watch::Sender<Data>,
-    _task: JoinSet<()>,
+/// What the service shares with its handlers.
+struct State {
+    host: Arc<Host>,
+    folder: StudyFolder,
+    own: Own,
+    joined: Mutex<Joined>,
 }
 
-impl Running {
-    /// A new start would cost the round that is under way, so a new budget alone brings none.
-    fn goes_on_with(&self, data: &Data) -> bool {
-        let old = self.data.send_replace(data.clone());
-        let is_spent = self.status.borrow().stage == Stage::Spent;
-        (&old.path, &old.person) == (&data.path, &data.person)
-            && !(is_spent && old.budget != data.budget)
-    }
+/// Withdraws every consent in the folder of the studies, because it is no longer known what they
+/// have spent.
+pub(super) fn leave_all(folder: PathBuf) -> io::Result<()> {
+    StudyFolder::at(folder).leave_all(|_| true).map(drop)
 }
 
 impl Studies {
-    pub fn new(dir: &Path, host: Host) -> Self {
-        let host = Arc::new(host);
-        let folder = StudyFolder::of(dir);
-        let own = Arc::new(Own::new(Arc::clone(&host), folder.own()));
-        Self {
+    pub fn new(context: Context) -> Self {
+        let folder = StudyFolder::at(context.path(entries::FOLDER));
+        let host = Arc::new(Host::new(context));
+        let state = Arc::new(State {
+            own: Own::new(Arc::clone(&host), folder.own()),
+            joined: Mutex::default(),
             host,
-            own: Arc::clone(&own),
-            parts: BTreeMap::new(),
             folder,
-            _first_scan: JoinSet::from_iter([async move { own.scan_once().await }]),
-        }
-    }
-
-    /// Data that the register does not have, for whatever reason, is in no study.
-    pub fn enforce(&mut self, is_paused: bool) {
-        self.host.is_paused.store(is_paused, Relaxed);
-        let mut before = std::mem::take(&mut self.parts);
-        let mut register = None;
-        for (study, consent) in self.folder.consents() {
-            if let Some(data) = register
-                .get_or_insert_with(|| self.folder.register().unwrap_or_default())
-                .data(consent.data)
-            {
-                let same = before
-                    .remove(&study)
-                    .filter(|it| it.consent == consent && it.goes_on_with(&data));
-                self.parts
-                    .insert(study, same.unwrap_or_else(|| self.start(consent, data)));
-            }
-        }
-    }
-
-    fn start(&self, consent: Consent, data: Data) -> Running {
-        let (sender, status) = watch::channel(Status::default());
-        let folder = self.folder.clone();
-        let host = Arc::clone(&self.host);
-        let invitation = consent.invitation.clone();
-        let (data, own_data) = watch::channel(data);
-        let run = async move {
-            match spawn_blocking(move || folder.terms(invitation.study))
-                .await
-                .unwrap_or_else(|error| Err(error.to_string()))
-            {
-                Ok(terms) => {
-                    Part {
-                        host,
-                        invitation,
-                        terms: terms.into(),
-                        data: own_data,
-                        status: sender,
-                    }
-                    .run()
-                    .await
-                }
-                Err(why) => sender.send_modify(|it| {
-                    *it = Status {
-                        stage: Stage::Over,
-                        trouble: Some(why),
-                    }
-                }),
-            }
-        };
-        Running {
-            consent,
-            status,
-            data,
-            _task: JoinSet::from_iter([run]),
-        }
-    }
-
-    /// The peers whose connections have to stay open.
-    pub fn partners(&self) -> Vec<PeerId> {
-        let active = self.parts.values().filter(|it| {
-            matches!(
-                it.status.borrow().stage,
-                Stage::Waiting | Stage::Answering(_)
-            )
         });
-        active
-            .map(|it| it.consent.invitation.researcher)
-            .chain(self.own.all().iter().flat_map(|it| it.holders()))
-            .collect()
+        Self {
+            state: Arc::clone(&state),
+            _first_scan: JoinSet::from_iter([async move { state.own.scan_once().await }]),
+        }
     }
 
-    pub fn inbox(&self) -> Inbox {
-        Inbox {
-            own: Arc::clone(&self.own),
-            slots: Slots::new(STREAMS_PER_PEER_MAX),
-        }
+    pub fn perform(&self, effect: Effect) {
+        self.state.host.perform(effect);
     }
 }
 
-pub struct Inbox {
-    own: Arc<Own>,
-    slots: Slots,
-}
-
-impl StreamHandler for Inbox {
-    fn protocol() -> &'static str {
-        Service::Study.name()
+impl Service for Studies {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "studies",
+            entries: entries::ALL,
+            protocol: Metered::Study.name(),
+            streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
+        }
     }
 
-    fn accept(&mut self, peer: PeerId, stream: Stream) {
-        let own = Arc::clone(&self.own);
-        self.slots.spawn(peer, async move {
-            own.scan_once().await;
-            let find = |id| own.all().into_iter().find(|it| it.invitation.study == id);
-            // The holder comes again.
-            drop(coordinator::serve(find, peer, Box::new(stream.compat())).await);
-        });
+    fn register(&self, api: &mut Api) {
+        handlers::register(api, &self.state);
+    }
+
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<Input> {
+        let State {
+            host,
+            folder,
+            joined,
+            ..
+        } = &*self.state;
+        host.is_paused.store(rules.is_paused, Relaxed);
+        joined.lock().follow(folder, host);
+        None
+    }
+
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
+        let state = Arc::clone(&self.state);
+        Box::pin(async move {
+            state.own.scan_once().await;
+            let find = |id| {
+                state
+                    .own
+                    .all()
+                    .into_iter()
+                    .find(|study| study.invitation.study == id)
+            };
+            // After a failure, the holder comes again.
+            let _ = coordinator::serve(find, stream.peer(), Box::new(stream.compat())).await;
+        })
+    }
+
+    fn activity(&self) -> Activity {
+        let mut partners = Vec::new();
+        for study in self.state.own.all() {
+            partners.extend(study.holders());
+        }
+        for joined in self.state.joined.lock().all() {
+            if matches!(joined.status.stage, Stage::Waiting | Stage::Answering(_)) {
+                partners.push(joined.consent.invitation.researcher);
+            }
+        }
+        Activity {
+            partners,
+            needs_seclusion: self.state.host.is_secluded(),
+            ..Activity::default()
+        }
+    }
+
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        let state = Arc::clone(&self.state);
+        on_disk(move || views::health(&state)).boxed()
+    }
+}
+
+impl Drop for Studies {
+    /// A request that is still being answered must not keep the studies running.
+    fn drop(&mut self) {
+        *self.state.joined.lock() = Joined::default();
+        self.state.own.stop();
     }
 }

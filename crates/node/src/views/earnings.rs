@@ -1,30 +1,47 @@
 //! Puts earnings into terms that mean something: time and bytes given, and what the credit buys.
 
-use super::{reasons::NOTHING, wallet::sum, why::earning};
+use super::{
+    reasons::NOTHING,
+    why::{Observer, earning},
+};
 use crate::{
     clock::wall,
-    credit::earnings::{GIGAFUEL, Receipts},
-    driver::Driver,
+    credit::{
+        earnings::{GIGAFUEL, Receipts},
+        sum,
+    },
+    device::Device,
+    home::Config,
+    measures::Measuring,
 };
 use pocketmesh_api::{
     Finding,
     earnings::{Earned, Earnings, Engagement, Purchase, Quantity},
 };
-use pocketmesh_types::{
-    Credits, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY, text::count,
-};
+use pocketmesh_protocol::Peer;
+use pocketmesh_types::{Credits, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY};
 
 const GIB: f64 = (1 << 30) as f64;
 
+/// The parts of the daemon that know what it earns.
+#[derive(Clone, Copy)]
+pub struct Facts<'a> {
+    pub peer: &'a Peer,
+    pub config: &'a Config,
+    pub measuring: &'a Measuring,
+    pub observer: &'a Observer,
+    pub device: &'a Device,
+}
+
 /// `receipts` were read before the accounts are, so they are never more.
-pub fn earnings(driver: &Driver, mut receipts: Receipts, first_day: u64) -> Earnings {
-    let settlement = driver.peer().settlement();
+pub fn earnings(facts: Facts<'_>, mut receipts: Receipts, first_day: u64) -> Earnings {
+    let settlement = facts.peer.settlement();
     let accounts = settlement.accounts();
     let peers = || accounts.books().peers();
     let total = sum(peers().map(|peer| accounts.standing(peer).received));
     let credit = sum(peers().map(|peer| accounts.standing(peer).owes_us));
 
-    let computed = driver.measuring().computed();
+    let computed = facts.measuring.computed();
     for (&day, _) in computed.range(first_day..) {
         receipts.days.entry((day, None)).or_default();
     }
@@ -47,8 +64,8 @@ pub fn earnings(driver: &Driver, mut receipts: Receipts, first_day: u64) -> Earn
         total,
         credit,
         covered: sum(peers().map(|peer| settlement.covered(peer))),
-        buys: buys(driver, &receipts, credit),
-        advice: advice(driver),
+        buys: buys(facts, &receipts, credit),
+        advice: advice(facts),
     }
 }
 
@@ -73,9 +90,9 @@ fn quantity(service: Option<Service>, units: f64) -> Quantity {
     }
 }
 
-fn buys(driver: &Driver, receipts: &Receipts, credit: Credits) -> Vec<Purchase> {
-    let config = driver.config();
-    let computed = driver.measuring().computed().values();
+fn buys(facts: Facts<'_>, receipts: &Receipts, credit: Credits) -> Vec<Purchase> {
+    let config = facts.config;
+    let computed = facts.measuring.computed().values();
     let seconds_per_fuel = computed.clone().map(|it| it.seconds).sum::<f64>()
         / computed.map(|it| it.fuel).sum::<f64>();
     let asked = [
@@ -108,13 +125,13 @@ fn buys(driver: &Driver, receipts: &Receipts, credit: Credits) -> Vec<Purchase> 
 
 /// What stops all work, or else has cost the most offers. It never suggests an exit or an edge:
 /// nobody should take those on for credit.
-fn advice(driver: &Driver) -> Finding {
-    let config = driver.config();
+fn advice(facts: Facts<'_>) -> Finding {
+    let config = facts.config;
     let causes = earning::causes(
-        driver.peer(),
-        &driver.observer().auctions,
+        facts.peer,
+        &facts.observer.auctions,
         &config.provide,
-        driver.rules().device(),
+        facts.device,
     );
     let has_more_cores = std::thread::available_parallelism()
         .is_ok_and(|all| all.get() > config.provide.cores() as usize);
@@ -141,37 +158,21 @@ fn advice(driver: &Driver) -> Finding {
     })
 }
 
-/// For whom this device computes or is an exit just now.
-pub fn engagements(driver: &Driver) -> Vec<Engagement> {
-    let leases = driver
-        .peer()
-        .taken_leases()
-        .map(|(lease, taken)| Engagement {
-            client: taken.terms().requester(),
-            what: format!(
-                "job {}, {}",
-                taken.terms().job_id().short(),
-                taken.terms().job().name
-            ),
-            since: driver
-                .observer()
-                .taken
-                .get(lease)
-                .copied()
-                .unwrap_or_else(wall),
-        });
-    let exits = driver
-        .exits()
-        .exit
-        .active()
-        .into_iter()
-        .map(|(client, it)| Engagement {
-            client,
-            what: format!(
-                "{} through this device",
-                count(it.connections as u64, "connection")
-            ),
-            since: it.since,
-        });
-    leases.chain(exits).collect()
+/// For whom this device computes just now.
+pub fn engagements(facts: Facts<'_>) -> Vec<Engagement> {
+    let leases = facts.peer.taken_leases().map(|(lease, taken)| Engagement {
+        client: taken.terms().requester(),
+        what: format!(
+            "job {}, {}",
+            taken.terms().job_id().short(),
+            taken.terms().job().name
+        ),
+        since: facts
+            .observer
+            .taken
+            .get(lease)
+            .copied()
+            .unwrap_or_else(wall),
+    });
+    leases.collect()
 }

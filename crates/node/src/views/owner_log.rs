@@ -3,7 +3,7 @@
 //! The command line selects these lines by the name of this module. `status` and `job list` say
 //! more.
 
-use crate::views::job_notes::describe;
+use crate::compute::job_notes::describe;
 use pocketmesh_api::Finding;
 use pocketmesh_protocol::{Peer, compute::Event};
 use pocketmesh_types::{PeerId, text::count};

@@ -2,7 +2,8 @@
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
-use super::{job_notes::JobNotes, wallet::levels_of};
+use super::wallet::levels_of;
+use crate::compute::job_notes::JobNotes;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
     Peer,

@@ -6,13 +6,13 @@
 use crate::{
     blobs::trees,
     compute::{
+        followed::Prefix,
         input_names::InputParts,
+        job_notes::JobNotes,
         last_words::take_reason,
         pins,
         results::{FilteredResults, ResultFilter, stderr_end, stdout_of},
     },
-    control::followed::Prefix,
-    views::job_notes::JobNotes,
 };
 use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskResult, TaskState};
 use pocketmesh_blobs::Store;

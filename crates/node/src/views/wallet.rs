@@ -1,6 +1,6 @@
 //! Describes balances, and the cost of jobs, for the control API.
 
-use crate::credit::warnings::Warnings;
+use crate::credit::{sum, warnings::Warnings};
 use pocketmesh_api::{Account, Estimate, ServiceTurnover, Spending, Wallet};
 use pocketmesh_ledger::{Accounts, accounts::Standing};
 use pocketmesh_protocol::{
@@ -85,13 +85,6 @@ fn row(peer: &PeerId, standing: &Standing) -> Account {
         reserved_by_us: standing.reserved_by_us,
         reserved_for_it: standing.reserved_for_it,
     }
-}
-
-/// The accounts guarantee that no sum over all of them overflows.
-pub(crate) fn sum(amounts: impl Iterator<Item = Credits>) -> Credits {
-    amounts.fold(Credits::default(), |sum, amount| {
-        Credits(sum.0.saturating_add(amount.0))
-    })
 }
 
 /// The cost of a job so far, and its expected total.

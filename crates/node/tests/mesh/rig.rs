@@ -97,7 +97,11 @@ pub async fn start_hidden(relay: String) -> Daemon {
 pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> Daemon {
     let dir = folder.path().join("peer");
     let network = Some("test".into());
-    let home = Home::open(&dir).or_else(|_| Home::init(&dir, InitOptions { network }));
+    let options = InitOptions {
+        network,
+        ..InitOptions::default()
+    };
+    let home = Home::open(&dir).or_else(|_| Home::init(&dir, options));
     let home = in_process(&home.expect("a data folder"));
     let me = home.seed().expect("a key").peer();
     let patience = tokio::time::Instant::now() + LIMIT;

@@ -583,6 +583,12 @@ Secret: TypeAlias = Hash
 Service: TypeAlias = Literal["relay", "storage", "edge", "site-rent", "exit", "study"]
 
 
+class ServiceProblem(TypedDict):
+    finding: Finding
+    is_failure: bool
+    service: str
+
+
 class SetMode(TypedDict):
     duration_ms: NotRequired[int | None]
     mode: Mode
@@ -1443,6 +1449,7 @@ class Status(TypedDict):
     payments_stopped: str | None
     peer: PeerId
     peers: int
+    problems: list[ServiceProblem]
     provide: Provide
     reach: Reach
     rules: Rules

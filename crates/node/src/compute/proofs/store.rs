@@ -3,7 +3,7 @@
 use super::evidence::{Parts, Proof};
 use pocketmesh_api::ProofFile;
 use pocketmesh_blobs::Store;
-use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_types::{JobId, PeerId, TaskIndex, UnixTime};
 use std::{
     cmp::Reverse,

@@ -1,10 +1,13 @@
 //! Passes the successful results of an old job to a new one, in batches. specs/jobs.md §10.
 
-use crate::compute::results::{ResultFilter, has_outputs, pin_outputs};
-use crate::control::{
-    ControlServer, on_disk,
-    steering::steer,
-    submit::{self, PreparedJob},
+use crate::{
+    answers::on_disk,
+    compute::results::{ResultFilter, has_outputs, pin_outputs},
+    control::{
+        ControlServer,
+        steering::steer,
+        submit::{self, PreparedJob},
+    },
 };
 use pocketmesh_api::{Answer, Code, Failure, Submitted};
 use pocketmesh_protocol::{FinalTask, compute::Command};

@@ -1,7 +1,7 @@
 //! Checks a file of receipts in the order of specs/ledger.md §8. It needs nothing but the file.
 
 use super::file::{FILE_BYTES_MAX, File, Payment, VERSION};
-use crate::credit::{bytes_of, open_sealed};
+use crate::{credit::bytes_of, statements::open_sealed};
 use pocketmesh_ledger::{
     record::{self, Opened, Unreadable},
     seats::{Seats, Taken},
@@ -281,7 +281,7 @@ impl Check {
 
 /// Whether an acknowledgement belongs to this sealed voucher.
 pub(super) fn is_ack_of(ack: &PaymentAck, voucher: &Bytes) -> bool {
-    crate::credit::open_unchecked(voucher).is_ok_and(|signed| match signed.statement {
+    crate::statements::open_unchecked(voucher).is_ok_and(|signed| match signed.statement {
         Statement::Voucher(voucher) => {
             let acknowledged = (ack.voucher, ack.client, ack.payee, ack.lane, ack.cumulative);
             acknowledged

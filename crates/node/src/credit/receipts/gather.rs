@@ -9,8 +9,9 @@ use super::{
 };
 use crate::{
     compute::results::Results,
-    credit::{ReadError, open_unchecked, owner, scan},
+    credit::{ReadError, owner, scan},
     home::Home,
+    statements::open_unchecked,
 };
 use pocketmesh_ledger::{
     accounts::Opening,

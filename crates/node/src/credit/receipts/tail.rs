@@ -1,7 +1,7 @@
 //! Our latest payments, in memory. So the receipts of a job that has just ended need no scan of the
 //! journal.
 
-use crate::credit::open_unchecked;
+use crate::statements::open_unchecked;
 use pocketmesh_ledger::{Accounts, record::Payment};
 use pocketmesh_types::{Bytes, JobId, Signed, Statement, merkle::Frontier};
 use std::collections::VecDeque;

@@ -1,12 +1,12 @@
 //! What exits and proxies need of the daemon.
 
 use super::PUBLIC_EXITS;
-use crate::{control::ask, driver::Request, services::directory::Directory};
+use crate::services::Context;
 use parking_lot::Mutex;
-use pocketmesh_exit::{Client, Pipe};
-use pocketmesh_network::Handle;
+use pocketmesh_exit::Client;
+use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::{Peer, measures, services::exit::Input};
-use pocketmesh_types::{PeerId, PerGib, Service};
+use pocketmesh_types::{PeerId, PerGib};
 use std::{
     collections::BTreeMap,
     io,
@@ -16,7 +16,7 @@ use std::{
 };
 use tokio::{
     net::TcpStream,
-    sync::{Notify, mpsc},
+    sync::Notify,
     time::{sleep, timeout},
 };
 use tokio_util::compat::FuturesAsyncReadCompatExt;
@@ -26,10 +26,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(2);
 const REPORT_BYTES: u64 = 16 << 20;
 const REPORT_GAP: Duration = Duration::from_millis(100);
 
+/// Shared by the exit, the proxies and their handler.
 pub struct Host {
-    network: Handle,
-    pub directory: Directory,
-    requests: mpsc::Sender<Request>,
+    pub context: Context,
     /// The bytes that the protocol does not know yet.
     counts: Mutex<BTreeMap<Tab, u64>>,
     has_any: Notify,
@@ -43,21 +42,21 @@ enum Tab {
     Read(PeerId, PerGib),
 }
 
+/// What the protocol knows of a peer that asks for a connection.
 pub fn client(ours: &Peer, peer: PeerId) -> Client {
     Client {
         peer,
         prefix: ours.prefix_of(&peer),
         is_member: ours.is_member(&peer),
         is_admitted: ours.admits_client(&peer),
+        is_denied: ours.denied().contains(&peer),
     }
 }
 
 impl Host {
-    pub(super) fn new(network: Handle, requests: mpsc::Sender<Request>) -> Self {
+    pub(super) fn new(context: Context) -> Self {
         Self {
-            directory: Directory::new(Service::Exit, network.clone()),
-            network,
-            requests,
+            context,
             counts: Mutex::default(),
             has_any: Notify::new(),
             has_many: Notify::new(),
@@ -74,20 +73,20 @@ impl Host {
 
     pub fn held(&self) -> Vec<PeerId> {
         let mut in_use = self.in_use.lock();
-        in_use.retain(|it| it.strong_count() > 0);
+        in_use.retain(|exit| exit.strong_count() > 0);
         in_use
             .iter()
-            .filter_map(|it| Some(*it.upgrade()?))
+            .filter_map(|exit| Some(*exit.upgrade()?))
             .collect()
     }
 
     pub(super) async fn announce(self: Arc<Self>, is_sought: bool, is_public: bool) {
         if is_public {
-            return self.directory.announce(PUBLIC_EXITS).await;
+            return self.context.directory.announce(PUBLIC_EXITS).await;
         }
-        self.directory.withdraw(PUBLIC_EXITS).await;
+        self.context.directory.withdraw(PUBLIC_EXITS).await;
         if is_sought {
-            self.directory.announce(&self.network.peer_id().0).await;
+            self.context.directory.announce(&self.context.me().0).await;
         }
     }
 
@@ -115,8 +114,7 @@ impl Host {
                     },
                     Tab::Read(exit, price) => Input::Read { exit, bytes, price },
                 };
-                // This fails only while the daemon stops.
-                let _ = self.requests.send(Request::Exit(input)).await;
+                self.context.event_loop.tell(input.into()).await;
             }
             sleep(REPORT_GAP).await;
         }
@@ -125,12 +123,16 @@ impl Host {
 
 #[async_trait::async_trait]
 impl pocketmesh_exit::Host for Host {
-    async fn open(&self, exit: PeerId) -> io::Result<Box<dyn Pipe>> {
-        Ok(Box::new(self.directory.open(exit).await?.compat()))
+    async fn open(&self, exit: PeerId) -> io::Result<BoxStream> {
+        Ok(Box::new(self.context.directory.open(exit).await?.compat()))
     }
 
     async fn client(&self, peer: PeerId) -> Option<Client> {
-        ask(&self.requests, move |driver| client(driver.peer(), peer)).await
+        self.context
+            .event_loop
+            .ask(move |view| client(view.peer, peer))
+            .await
+            .ok()
     }
 
     async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
@@ -138,11 +140,11 @@ impl pocketmesh_exit::Host for Host {
     }
 
     fn own_ips(&self) -> Vec<IpAddr> {
-        self.network.own_ips()
+        self.context.network.own_ips()
     }
 
-    fn pace(&self, socket: TcpStream) -> Box<dyn Pipe> {
-        Box::new(self.network.pace(socket))
+    fn pace(&self, socket: TcpStream) -> BoxStream {
+        Box::new(self.context.network.pace(socket))
     }
 
     fn on_sent(&self, client: PeerId, bytes: u64, price: PerGib) {
@@ -154,13 +156,7 @@ impl pocketmesh_exit::Host for Host {
     }
 
     async fn on_transfer(&self, from: PeerId, bytes: u64, took: Duration) {
-        let _ = self
-            .requests
-            .send(Request::Measured(measures::Input::Transferred {
-                from,
-                bytes,
-                took,
-            }))
-            .await;
+        let input = measures::Input::Transferred { from, bytes, took };
+        self.context.event_loop.tell(input.into()).await;
     }
 }

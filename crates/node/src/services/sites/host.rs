@@ -1,22 +1,18 @@
 //! What sites need of the daemon: peers, streams, settings, and the event loop.
 
-use crate::{
-    control::ask,
-    driver::Request,
-    services::directory::{Directory, LOOPBACK_BYTES},
-};
-use pocketmesh_network::{Handle, direct_ip, is_public};
+use super::entries;
+use crate::services::{Context, directory::LOOPBACK_BYTES};
+use pocketmesh_io::BoxStream;
+use pocketmesh_network::{direct_ip, is_public};
 use pocketmesh_protocol::services::sites::{Holding, Input};
-use pocketmesh_sites::{Event, Settings, Sites, Socket};
-use pocketmesh_storage::Pipe;
+use pocketmesh_sites::{Event, Settings, Sites};
 use pocketmesh_types::{
-    PeerId, Service,
+    PeerId,
     site::{EdgePrices, SiteName},
 };
 use std::{
     io,
     net::{IpAddr, Ipv4Addr},
-    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
@@ -25,44 +21,40 @@ use std::{
 };
 use tokio::{
     net::TcpStream,
-    sync::{SetOnce, mpsc, watch},
+    sync::{SetOnce, watch},
     time::timeout,
 };
-use tokio_util::compat::TokioAsyncReadCompatExt;
+use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 const CHORES_EVERY: Duration = Duration::from_secs(60);
 
+/// The folder of the sites cannot be read. The inner message names the file and the remedy.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{0}, and restart the daemon")]
+pub struct OpenError(Arc<dyn std::error::Error + Send + Sync>);
+
+/// Shared by the tasks and the handlers of sites.
 pub struct Host {
-    folder: PathBuf,
-    network: Handle,
-    pub directory: Directory,
-    requests: mpsc::Sender<Request>,
+    pub context: Context,
     /// Until this is set, the service has no folder and no memory.
     used: SetOnce<()>,
-    sites: SetOnce<Result<Arc<Sites>, String>>,
+    sites: SetOnce<Result<Arc<Sites>, OpenError>>,
     settings: watch::Sender<Settings>,
     in_force: watch::Sender<Settings>,
     /// The rosters that are decided, and not signed yet.
-    pub enrolments: AtomicUsize,
+    pub enrolments: Arc<AtomicUsize>,
     is_disk_full: AtomicBool,
 }
 
 impl Host {
-    pub(super) fn new(
-        folder: PathBuf,
-        network: Handle,
-        requests: mpsc::Sender<Request>,
-    ) -> Arc<Self> {
+    pub(super) fn new(context: Context) -> Arc<Self> {
         Arc::new(Self {
-            used: SetOnce::new_with(folder.exists().then_some(())),
-            folder,
-            directory: Directory::new(Service::Edge, network.clone()),
-            network,
-            requests,
+            used: SetOnce::new_with(context.path(entries::FOLDER).exists().then_some(())),
+            context,
             sites: SetOnce::new(),
             settings: watch::Sender::default(),
             in_force: watch::Sender::default(),
-            enrolments: 0.into(),
+            enrolments: Arc::default(),
             is_disk_full: false.into(),
         })
     }
@@ -81,8 +73,13 @@ impl Host {
         self.used.wait().await;
         let mut changes = self.settings.subscribe();
         let mut settings = changes.borrow_and_update().clone();
-        let opened = Sites::open(self.clone(), self.folder.clone(), settings.clone()).await;
-        let opened = opened.map_err(|error| format!("{error}, and restart the daemon"));
+        let opened = Sites::open(
+            self.clone(),
+            self.context.path(entries::FOLDER),
+            settings.clone(),
+        )
+        .await;
+        let opened = opened.map_err(|error| OpenError(Arc::new(error)));
         // Nothing else sets it.
         let _ = self.sites.set(opened.clone());
         let Ok(sites) = opened.inspect_err(|error| tracing::warn!("no sites: {error}")) else {
@@ -107,18 +104,18 @@ impl Host {
     }
 
     /// Starts the service if necessary, and waits until its folder is read.
-    pub async fn sites(&self) -> Result<Arc<Sites>, String> {
+    pub async fn sites(&self) -> Result<Arc<Sites>, OpenError> {
         let _ = self.used.set(());
         self.sites.wait().await.clone()
     }
 
     /// The same, when the newest settings are in force too.
-    pub async fn configured(&self) -> Result<Arc<Sites>, String> {
+    pub async fn configured(&self) -> Result<Arc<Sites>, OpenError> {
         let sites = self.sites().await?;
         drop(
             self.in_force
                 .subscribe()
-                .wait_for(|it| *it == *self.settings.borrow())
+                .wait_for(|in_force| *in_force == *self.settings.borrow())
                 .await,
         );
         Ok(sites)
@@ -128,31 +125,37 @@ impl Host {
         self.settings.borrow().is_paused
     }
 
+    /// `None` if the service is not in use, and while its folder is being read.
+    pub fn opened(&self) -> Option<Result<Arc<Sites>, OpenError>> {
+        self.sites.get().cloned()
+    }
+
+    /// Reports to the protocol.
     pub async fn tell(&self, input: Input) {
-        // This fails only while the daemon stops.
-        let _ = self.requests.send(Request::Sites(Box::new(input))).await;
+        let input = pocketmesh_protocol::Input::Sites(input);
+        self.context.event_loop.tell(input).await;
     }
 }
 
 #[async_trait::async_trait]
 impl pocketmesh_sites::Host for Host {
     fn me(&self) -> PeerId {
-        self.network.peer_id()
+        self.context.me()
     }
 
-    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>> {
+    async fn open(&self, peer: PeerId) -> io::Result<BoxStream> {
         // A publisher may be an edge too.
         if peer == self.me() {
             let sites = self.sites().await.map_err(io::Error::other)?;
             let (ours, theirs) = tokio::io::duplex(LOOPBACK_BYTES);
-            tokio::spawn(async move { sites.serve(peer, Box::new(theirs.compat())).await });
-            return Ok(Box::new(ours.compat()));
+            tokio::spawn(async move { sites.serve(peer, Box::new(theirs)).await });
+            return Ok(Box::new(ours));
         }
-        Ok(Box::new(self.directory.open(peer).await?))
+        Ok(Box::new(self.context.directory.open(peer).await?.compat()))
     }
 
     async fn search(&self, name: SiteName) -> Vec<PeerId> {
-        self.directory.search(&name.0).await
+        self.context.directory.search(&name.0).await
     }
 
     async fn locate(&self, peer: PeerId, claimed: IpAddr) -> Option<IpAddr> {
@@ -165,18 +168,19 @@ impl pocketmesh_sites::Host for Host {
         }
         direct_ip(
             &self
+                .context
                 .network
                 .peers()
                 .await
                 .ok()?
                 .iter()
-                .find(|it| it.peer == peer)?
+                .find(|neighbour| neighbour.peer == peer)?
                 .address,
         )
     }
 
     fn public_ips(&self) -> Vec<IpAddr> {
-        let addresses = self.network.reachability().addresses;
+        let addresses = self.context.network.reachability().addresses;
         addresses
             .iter()
             .filter_map(direct_ip)
@@ -185,19 +189,20 @@ impl pocketmesh_sites::Host for Host {
     }
 
     async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices {
-        match ask(&self.requests, move |driver| {
-            driver.peer().quote_site(name, publisher)
-        })
-        .await
+        match self
+            .context
+            .event_loop
+            .ask(move |view| view.peer.quote_site(name, publisher))
+            .await
         {
-            Some(prices) => prices,
+            Ok(prices) => prices,
             // The daemon is stopping, and any price would bind it.
-            None => std::future::pending().await,
+            Err(_) => std::future::pending().await,
         }
     }
 
-    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> {
-        Box::new(self.network.pace(socket))
+    fn pace(&self, socket: TcpStream) -> BoxStream {
+        Box::new(self.context.network.pace(socket))
     }
 
     fn is_disk_full(&self) -> bool {
@@ -207,12 +212,12 @@ impl pocketmesh_sites::Host for Host {
     async fn notify(&self, name: SiteName, event: Event) {
         match event {
             Event::Accepted(true) | Event::Outlined(Some(_)) => {
-                self.directory.announce(&name.0).await
+                self.context.directory.announce(&name.0).await
             }
             Event::Accepted(false) | Event::Outlined(None)
                 if !self.settings.borrow().sites.contains_key(&name) =>
             {
-                self.directory.withdraw(&name.0).await;
+                self.context.directory.withdraw(&name.0).await;
             }
             _ => {}
         }

@@ -1,44 +1,33 @@
 //! What storage needs of the daemon: peers, streams, and the event loop.
 
-use super::s3::Door;
-use crate::{
-    control::ask,
-    driver::{Driver, Request},
-    services::directory::{Directory, LOOPBACK_BYTES},
-};
+use super::{entries, s3};
+use crate::services::{Context, View, directory::LOOPBACK_BYTES};
 use futures::future::join_all;
 use parking_lot::Mutex;
-use pocketmesh_network::Handle;
+use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::services::storage::Input;
-use pocketmesh_storage::{Event, Offer, Pipe, Result, Storage};
-use pocketmesh_types::{LockerId, PeerId, Service, rental::Refusal};
+use pocketmesh_storage::{Event, Offer, Result, Storage};
+use pocketmesh_types::{LockerId, PeerId, rental::Refusal};
 use pocketmesh_wire::Key;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
-use tokio::{
-    sync::{SetOnce, mpsc},
-    time::Instant,
-};
-use tokio_util::compat::TokioAsyncReadCompatExt;
+use tokio::{sync::SetOnce, time::Instant};
+use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// Keepers announce themselves under this key while they have room.
 const FREE_SPACE: &[u8; 32] = b"pocketmesh keepers with room 1  ";
 
+/// Shared by the tasks and the handlers of storage.
 pub struct Host {
-    folder: PathBuf,
-    network: Handle,
-    key: Arc<Key>,
-    requests: mpsc::Sender<Request>,
+    pub context: Context,
     storage: SetOnce<Result<Arc<Storage>>>,
-    pub door: Door,
-    pub directory: Directory,
+    pub s3: s3::Server,
     /// When each keeper was last found to have lost data.
     losses: Mutex<BTreeMap<PeerId, Instant>>,
     is_disk_full: AtomicBool,
@@ -46,19 +35,10 @@ pub struct Host {
 }
 
 impl Host {
-    pub(super) fn new(
-        folder: PathBuf,
-        network: Handle,
-        key: Arc<Key>,
-        requests: mpsc::Sender<Request>,
-    ) -> Arc<Self> {
+    pub(super) fn new(context: Context) -> Arc<Self> {
         Arc::new(Self {
-            directory: Directory::new(Service::Storage, network.clone()),
-            door: Door::new(folder.join("s3.json")),
-            folder,
-            network,
-            key,
-            requests,
+            s3: s3::Server::new(context.path(entries::S3)),
+            context,
             storage: SetOnce::new(),
             losses: Mutex::default(),
             is_disk_full: false.into(),
@@ -68,13 +48,13 @@ impl Host {
 
     pub(super) async fn start(self: Arc<Self>) {
         // Clients that come meanwhile wait in the queue of the port.
-        let port = self.door.bind_saved();
-        let opened = Storage::open(self.clone(), self.folder.clone())
+        let port = self.s3.bind_saved();
+        let opened = Storage::open(self.clone(), self.context.path(entries::FOLDER))
             .await
             .map(Arc::new);
         match (&opened, port) {
             (Err(error), _) => tracing::warn!(%error, "failed to open the storage"),
-            (Ok(storage), Some(port)) => self.door.serve(storage, port),
+            (Ok(storage), Some(port)) => self.s3.serve(storage, port),
             (Ok(_), None) => {}
         }
         // Nothing else sets it.
@@ -82,7 +62,7 @@ impl Host {
     }
 
     pub(super) fn stop(&self) {
-        self.door.stop();
+        self.s3.stop();
         if let Some(Ok(storage)) = self.storage.get() {
             storage.stop();
         }
@@ -93,9 +73,15 @@ impl Host {
         self.storage.wait().await.clone()
     }
 
+    /// `None` while the folder is being read.
+    pub fn opened(&self) -> Option<Result<Arc<Storage>>> {
+        self.storage.get().cloned()
+    }
+
+    /// Reports to the protocol.
     pub async fn tell(&self, input: Input) {
-        // This fails only while the daemon stops.
-        let _ = self.requests.send(Request::Storage(Box::new(input))).await;
+        let input = pocketmesh_protocol::Input::Storage(input);
+        self.context.event_loop.tell(input).await;
     }
 
     pub(super) fn set_disk_full(&self, is_full: bool) {
@@ -117,13 +103,20 @@ impl Host {
     }
 
     pub(super) async fn relayed_peers(&self) -> BTreeSet<PeerId> {
-        let peers = self.network.peers().await.unwrap_or_default().into_iter();
-        let relayed = peers.filter(|it| {
-            it.address
+        let peers = self
+            .context
+            .network
+            .peers()
+            .await
+            .unwrap_or_default()
+            .into_iter();
+        let relayed = peers.filter(|neighbour| {
+            neighbour
+                .address
                 .protocol_stack()
                 .any(|name| name == "p2p-circuit")
         });
-        relayed.map(|it| it.peer).collect()
+        relayed.map(|neighbour| neighbour.peer).collect()
     }
 
     /// Returns whether that is a change.
@@ -133,63 +126,69 @@ impl Host {
 
     pub(super) async fn announce_room(&self) {
         if self.has_room.load(Relaxed) {
-            self.directory.announce(FREE_SPACE).await;
+            self.context.directory.announce(FREE_SPACE).await;
         } else {
-            self.directory.withdraw(FREE_SPACE).await;
+            self.context.directory.withdraw(FREE_SPACE).await;
         }
     }
 
     pub(super) async fn announce_self(&self) {
-        self.directory.announce(&self.network.peer_id().0).await;
+        self.context.directory.announce(&self.context.me().0).await;
     }
 }
 
 #[async_trait::async_trait]
 impl pocketmesh_storage::Host for Host {
     fn key(&self) -> &Key {
-        &self.key
+        &self.context.key
     }
 
     fn is_connected(&self, peer: PeerId) -> bool {
-        peer == self.network.peer_id() || self.directory.is_connected(peer)
+        peer == self.context.me() || self.context.directory.is_connected(peer)
     }
 
-    async fn open(&self, peer: PeerId) -> io::Result<Box<dyn Pipe>> {
+    async fn open(&self, peer: PeerId) -> io::Result<BoxStream> {
         // A custodian may be a keeper too.
-        if peer == self.network.peer_id() {
+        if peer == self.context.me() {
             let storage = self.storage().await.map_err(io::Error::other)?;
             let (ours, theirs) = tokio::io::duplex(LOOPBACK_BYTES);
-            tokio::spawn(async move { storage.serve(peer, Box::new(theirs.compat())).await });
-            return Ok(Box::new(ours.compat()));
+            tokio::spawn(async move { storage.serve(peer, Box::new(theirs)).await });
+            return Ok(Box::new(ours));
         }
-        Ok(Box::new(self.directory.open(peer).await?))
+        Ok(Box::new(self.context.directory.open(peer).await?.compat()))
     }
 
     async fn search(&self, locker: LockerId) -> Vec<PeerId> {
         let keys = [locker.as_bytes(), FREE_SPACE];
-        join_all(keys.map(|key| self.directory.search(key)))
+        join_all(keys.map(|key| self.context.directory.search(key)))
             .await
             .concat()
     }
 
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal> {
-        let offer = move |driver: &Driver| {
-            let keeper = driver.peer().services().storage.keeper();
+        let offer = move |view: View<'_>| {
+            let keeper = view.peer.services().storage.keeper();
             Ok(Offer {
-                quote: driver.peer().quote_rental(locker, client)?,
+                quote: view.peer.quote_rental(locker, client)?,
                 is_welcome: keeper
                     .rentals()
                     .get(&locker)
-                    .is_some_and(|it| keeper.is_welcome(it)),
+                    .is_some_and(|rental| keeper.is_welcome(rental)),
             })
         };
-        ask(&self.requests, offer)
+        self.context
+            .event_loop
+            .ask(offer)
             .await
             .unwrap_or(Err(Refusal::Paused))
     }
 
     async fn is_member(&self, peer: PeerId) -> bool {
-        ask(&self.requests, move |driver| driver.peer().is_member(&peer)).await == Some(true)
+        self.context
+            .event_loop
+            .ask(move |view| view.peer.is_member(&peer))
+            .await
+            == Ok(true)
     }
 
     fn is_disk_full(&self) -> bool {
@@ -199,11 +198,11 @@ impl pocketmesh_storage::Host for Host {
     async fn notify(&self, event: Event) {
         let input = match event {
             Event::Held(locker, holding) => {
-                self.directory.announce(locker.as_bytes()).await;
+                self.context.directory.announce(locker.as_bytes()).await;
                 Input::Held(locker, holding)
             }
             Event::Dropped(locker) => {
-                self.directory.withdraw(locker.as_bytes()).await;
+                self.context.directory.withdraw(locker.as_bytes()).await;
                 Input::Dropped(locker)
             }
             Event::Asked(locker, from) => Input::Asked(locker, from),

@@ -1,23 +1,26 @@
 //! The port and the keys of S3, which stay the same across restarts. specs/s3.md.
 
 use parking_lot::Mutex;
-use pocketmesh_api::storage::S3Settings;
+use pocketmesh_api::{Finding, storage::S3Settings};
+use pocketmesh_io::{OnDamage, StateFile, atomic_file, files::unless_absent};
 use pocketmesh_storage::Storage;
-use pocketmesh_store::atomic_file::{self, Access};
 use serde::{Deserialize, Serialize};
-use std::{fs, io, net::Ipv4Addr, ops::Range, path::PathBuf, sync::Arc};
+use std::{io, net::Ipv4Addr, ops::Range, path::PathBuf, sync::Arc};
 use tokio::{net::TcpListener, task::JoinSet};
 
 /// Below the ports that the system hands out, so that none is taken by chance at the next start.
 const PORTS: Range<u16> = 9555..9655;
 
-pub struct Door {
-    file: PathBuf,
+/// Serves the own storage to S3 clients on this machine.
+pub struct Server {
+    file: StateFile<Option<Saved>>,
+    /// Why the port of an earlier run is not served.
+    failure: Mutex<Option<Finding>>,
     serving: Mutex<Option<(Saved, JoinSet<()>)>>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Saved {
+pub(super) struct Saved {
     port: u16,
     access_key: String,
     secret_key: String,
@@ -48,22 +51,35 @@ impl Port {
     }
 }
 
-impl Door {
+impl Server {
     pub fn new(file: PathBuf) -> Self {
         Self {
-            file,
+            file: StateFile::new(
+                file,
+                OnDamage::Refuse {
+                    remedy: "its keys are lost",
+                },
+            ),
+            failure: Mutex::default(),
             serving: Mutex::default(),
         }
     }
 
-    fn saved(&self) -> Option<Saved> {
-        serde_json::from_slice(&fs::read(&self.file).ok()?).ok()
+    /// Why S3 is not served, although the owner has turned it on.
+    pub fn failure(&self) -> Option<Finding> {
+        self.failure.lock().clone()
     }
 
     /// The port of an earlier run. A failure does not stop the daemon.
     pub fn bind_saved(&self) -> Option<Port> {
-        let warn = |error: &_| tracing::warn!("no S3: {error}; see `pocketmesh storage s3`");
-        Port::bind(self.saved()?).inspect_err(warn).ok()
+        let saved = self.file.load().map_err(io::Error::from).transpose()?;
+        let note = |error: &io::Error| {
+            tracing::warn!("no S3: {error}; see `pocketmesh storage s3`");
+            let text = format!("S3 is not served: {error}");
+            *self.failure.lock() =
+                Some(Finding::new("s3_down", text, "run `pocketmesh storage s3`"));
+        };
+        saved.and_then(Port::bind).inspect_err(note).ok()
     }
 
     pub fn serve(&self, storage: &Arc<Storage>, port: Port) {
@@ -77,7 +93,8 @@ impl Door {
             Some(now) if port.is_none_or(|port| port == now.0.port) => now,
             other => {
                 let port = self.bind(port)?;
-                atomic_file::replace(&self.file, &serde_json::to_vec(&port.0)?, Access::Owner)?;
+                self.file.overwrite(&Some(port.0.clone()))?;
+                self.failure.lock().take();
                 other.insert(port.serve(storage))
             }
         };
@@ -94,7 +111,8 @@ impl Door {
     }
 
     fn bind(&self, port: Option<u16>) -> io::Result<Port> {
-        if let Some(saved) = self.saved() {
+        // The owner is about to see the keys, so damaged ones are replaced.
+        if let Ok(Some(saved)) = self.file.load() {
             return Port::bind(Saved {
                 port: port.unwrap_or(saved.port),
                 ..saved
@@ -125,12 +143,10 @@ impl Door {
         self.serving.lock().take();
     }
 
+    /// Stops serving, also after a restart, and forgets the keys.
     pub fn close(&self) -> io::Result<()> {
         self.stop();
-        if self.file.exists() {
-            fs::remove_file(&self.file)
-        } else {
-            Ok(())
-        }
+        self.failure.lock().take();
+        unless_absent(atomic_file::remove(self.file.path())).map(drop)
     }
 }

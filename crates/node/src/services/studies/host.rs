@@ -1,15 +1,12 @@
 //! What holders and coordinators need of the daemon.
 
-use crate::{
-    control::ask, driver::Request, home::Home, local::PrivateSandbox,
-    services::directory::Directory,
-};
+use crate::services::Context;
 use parking_lot::Mutex;
-use pocketmesh_network::Handle;
+use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::services::studies::{Delivery, Effect, Input, State};
-use pocketmesh_study::{Invitation, Pipe, program::Sandbox};
+use pocketmesh_study::{Invitation, program::Sandbox};
 use pocketmesh_types::{
-    DataId, PeerId, Service, StudyId,
+    DataId, PeerId, StudyId,
     study::{Denial, Spending},
 };
 use pocketmesh_wire::Key;
@@ -22,16 +19,13 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
-use tokio::sync::{OwnedMutexGuard, mpsc, oneshot};
+use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
+/// Shared by the participants and the coordinators of all studies.
 pub struct Host {
-    pub network: Handle,
-    pub directory: Directory,
+    pub context: Context,
     pub(super) is_paused: AtomicBool,
-    key: Arc<Key>,
-    home: Arc<Mutex<Home>>,
-    requests: mpsc::Sender<Request>,
     tickets: AtomicU64,
     spending: Mutex<BTreeMap<u64, oneshot::Sender<Result<(), Denial>>>>,
     /// One round at a time: another's program could make this one's late.
@@ -40,19 +34,10 @@ pub struct Host {
 }
 
 impl Host {
-    pub fn new(
-        home: Arc<Mutex<Home>>,
-        network: Handle,
-        key: Arc<Key>,
-        requests: mpsc::Sender<Request>,
-    ) -> Self {
+    pub fn new(context: Context) -> Self {
         Self {
-            directory: Directory::new(Service::Study, network.clone()),
-            network,
             is_paused: true.into(),
-            key,
-            home,
-            requests,
+            context,
             tickets: 0.into(),
             spending: Mutex::default(),
             turn: Arc::default(),
@@ -71,22 +56,19 @@ impl Host {
         Arc::strong_count(&self.seclusion) > 1
     }
 
-    async fn send(&self, request: Request) {
-        // This fails only while the daemon stops.
-        let _ = self.requests.send(request).await;
+    async fn tell(&self, input: Input) {
+        self.context.event_loop.tell(input.into()).await;
     }
 
     async fn budgets<T: Send + 'static>(
         &self,
         read: impl FnOnce(&State) -> T + Send + 'static,
     ) -> T {
-        or_never(
-            ask(&self.requests, move |driver| {
-                read(&driver.peer().services().studies)
-            })
-            .await,
-        )
-        .await
+        let answer = self
+            .context
+            .event_loop
+            .ask(move |view| read(&view.peer.services().studies));
+        or_never(answer.await.ok()).await
     }
 }
 
@@ -101,22 +83,29 @@ async fn or_never<T>(answer: Option<T>) -> T {
 #[async_trait::async_trait]
 impl pocketmesh_study::Host for Host {
     fn key(&self) -> &Key {
-        &self.key
+        &self.context.key
     }
 
-    async fn open(&self, invitation: &Invitation) -> io::Result<Box<dyn Pipe>> {
-        let contacts = invitation.contacts.iter().map(|it| it.to_vec()).collect();
-        self.network
-            .reach(invitation.researcher, contacts)
-            .await
-            .map_err(io::Error::other)?;
-        Ok(Box::new(
-            self.directory.open(invitation.researcher).await?.compat(),
-        ))
+    async fn open(&self, invitation: &Invitation) -> io::Result<BoxStream> {
+        let contacts = invitation
+            .contacts
+            .iter()
+            .map(|contact| contact.to_vec())
+            .collect();
+        let stream = self
+            .context
+            .directory
+            .open_at(invitation.researcher, contacts)
+            .await?;
+        Ok(Box::new(stream.compat()))
+    }
+
+    fn is_denied(&self, peer: PeerId) -> bool {
+        self.context.directory.is_denied(peer)
     }
 
     fn sandbox(&self) -> Arc<dyn Sandbox> {
-        Arc::new(PrivateSandbox::of(&self.home.lock()))
+        Arc::new(self.context.private_sandbox())
     }
 
     fn is_paused(&self) -> bool {
@@ -129,44 +118,35 @@ impl pocketmesh_study::Host for Host {
 
     async fn seclude(&self) -> Arc<()> {
         let seclusion = Arc::clone(&self.seclusion);
-        // That request enforces the rules, and the question waits behind it.
-        self.send(Request::GoOnline).await;
-        self.budgets(|_| ()).await;
+        // The loop stops all tasks when it sees the seclusion.
+        or_never(self.context.event_loop.wake().await.ok()).await;
         seclusion
     }
 
     async fn last_round(&self, data: DataId, study: StudyId) -> u32 {
-        self.budgets(move |it| it.last_round(data, study)).await
+        self.budgets(move |budgets| budgets.last_round(data, study))
+            .await
     }
 
     async fn may_spend(&self, spending: Spending) -> Result<(), Denial> {
-        self.budgets(move |it| it.check(&spending)).await
+        self.budgets(move |budgets| budgets.check(&spending)).await
     }
 
     async fn spend(&self, spending: Spending) -> Result<(), Denial> {
         let ticket = self.tickets.fetch_add(1, Relaxed);
         let (sender, verdict) = oneshot::channel();
         self.spending.lock().insert(ticket, sender);
-        self.send(Request::Studies(Input::Spend { ticket, spending }))
-            .await;
+        self.tell(Input::Spend { ticket, spending }).await;
         or_never(verdict.await.ok()).await
     }
 
     async fn bill(&self, study: StudyId, peer: PeerId, price: u64) {
-        self.send(Request::Studies(Input::Delivered(Delivery {
-            study,
-            peer,
-            price,
-        })))
-        .await;
+        self.tell(Input::Delivered(Delivery { study, peer, price }))
+            .await;
     }
 
     async fn pay(&self, study: StudyId, peer: PeerId, price: u64) {
-        self.send(Request::Studies(Input::Received(Delivery {
-            study,
-            peer,
-            price,
-        })))
-        .await;
+        self.tell(Input::Received(Delivery { study, peer, price }))
+            .await;
     }
 }

@@ -41,8 +41,8 @@ impl Own {
         let folders = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         let folders = BTreeSet::from_iter(
             folders
-                .map(|it| it.path())
-                .filter(|it| coordinator::is_study(it)),
+                .map(|entry| entry.path())
+                .filter(|folder| coordinator::is_study(folder)),
         );
         self.studies
             .lock()
@@ -69,6 +69,7 @@ impl Own {
         });
         if !study.is_over() {
             self.host
+                .context
                 .directory
                 .announce(&study.terms.researcher.0)
                 .await;
@@ -85,11 +86,16 @@ impl Own {
         }
     }
 
+    /// Ends the rounds of all studies. The next start resumes them.
+    pub fn stop(&self) {
+        self.studies.lock().clear();
+    }
+
     pub fn all(&self) -> Vec<Arc<Study>> {
         self.studies
             .lock()
             .values()
-            .map(|it| Arc::clone(&it.study))
+            .map(|opened| Arc::clone(&opened.study))
             .collect()
     }
 
@@ -98,7 +104,7 @@ impl Own {
         let mut studies = self.studies.lock();
         let Some(opened) = studies
             .values_mut()
-            .find(|it| it.study.invitation.study == id)
+            .find(|opened| opened.study.invitation.study == id)
         else {
             return false;
         };

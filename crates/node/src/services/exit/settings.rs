@@ -1,9 +1,10 @@
-//! The settings `[exit]` and `[measure]`. None of them turns an exit on.
+//! The settings `[exit]`. None of them turns an exit on.
 
+use pocketmesh_exit::IpRange;
 use pocketmesh_types::{PerGib, size::Size};
 use serde::Deserialize;
-use std::path::PathBuf;
 
+/// The prices and the daily limits of this exit, and the price that it pays at others.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Exit {
@@ -11,6 +12,8 @@ pub struct Exit {
     pub per_friend: Size,
     pub per_stranger: Size,
     pub max_price: PerGib,
+    /// Addresses that no client reaches, beside the private ones and those on its own link.
+    pub refuse: Vec<IpRange>,
 }
 
 impl Default for Exit {
@@ -21,12 +24,7 @@ impl Default for Exit {
             per_friend: Size(100 << 30),
             per_stranger: Size(1 << 30),
             max_price: PerGib(100_000),
+            refuse: Vec::new(),
         }
     }
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Measure {
-    pub address_files: Vec<PathBuf>,
 }

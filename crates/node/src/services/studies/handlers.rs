@@ -1,45 +1,43 @@
 //! The requests about studies.
 
-use super::{ControlServer, server::in_pieces};
-use crate::{services::studies::folder::StudyFolder, views};
+use super::{Host, State, views};
+use crate::answers::in_pieces;
 use pocketmesh_api::{
     Answer, Api, Chunks, Code, Failure,
     study::{FETCH_TERMS, FetchTerms, GET_STUDIES, RUN_STUDY, Studies},
 };
 use pocketmesh_study::{Invitation, holder};
 use pocketmesh_types::StudyId;
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// The time for a researcher behind a router to be reached.
 const REACH_WITHIN: Duration = Duration::from_secs(15);
 
-pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
-    api.on(GET_STUDIES, server, show);
-    api.on(RUN_STUDY, server, run);
-    api.on(FETCH_TERMS, server, terms);
+pub(super) fn register(api: &mut Api, state: &Arc<State>) {
+    api.on(GET_STUDIES, state, show);
+    api.on(RUN_STUDY, state, run);
+    api.on(FETCH_TERMS, &state.host, terms);
 }
 
-async fn show(server: &ControlServer, (): ()) -> Answer<Studies> {
-    server
-        .with_driver(|it| Arc::clone(&it.studies().own))
-        .await?
-        .scan()
-        .await;
-    let register = StudyFolder::of(server.home().dir())
-        .register()
-        .map_err(Failure::internal)?;
-    server
-        .with_driver(move |driver| views::studies::all(driver, &register))
+async fn show(state: &State, (): ()) -> Answer<Studies> {
+    state.own.scan().await;
+    let context = &state.host.context;
+    let facts = views::Facts {
+        register: state.folder.register().map_err(Failure::internal)?,
+        own: state.own.all(),
+        joined: state.joined.lock().all(),
+        contacts: context.network.contacts(),
+    };
+    context
+        .event_loop
+        .ask(move |view| views::all(view, &facts))
         .await
 }
 
-async fn run(server: &ControlServer, id: StudyId) -> Answer<()> {
-    let own = server
-        .with_driver(|it| Arc::clone(&it.studies().own))
-        .await?;
-    own.scan().await;
-    own.run(id).then_some(()).ok_or_else(|| {
+async fn run(state: &State, id: StudyId) -> Answer<()> {
+    state.own.scan().await;
+    state.own.run(id).then_some(()).ok_or_else(|| {
         Failure::new(
             Code::NotFound,
             "there is no such study: see `pocketmesh study status`",
@@ -47,28 +45,28 @@ async fn run(server: &ControlServer, id: StudyId) -> Answer<()> {
     })
 }
 
-async fn terms(server: &ControlServer, request: FetchTerms) -> Answer<Chunks> {
-    let invitation =
-        Invitation::try_from(request.invitation).map_err(|why| Failure::new(Code::Invalid, why))?;
-    if invitation.researcher == server.network.peer_id() {
+async fn terms(host: &Host, request: FetchTerms) -> Answer<Chunks> {
+    let invitation = Invitation::try_from(request.invitation)
+        .map_err(|why| Failure::new(Code::Invalid, why.to_string()))?;
+    if invitation.researcher == host.context.me() {
         return Err(Failure::new(
             Code::Invalid,
             "this is your own study: join it from another device, or with another --data-dir",
         ));
     }
-    let host = server
-        .with_driver(|it| Arc::clone(&it.studies().host))
-        .await?;
     let deadline = Instant::now() + REACH_WITHIN;
     loop {
-        server.go_online().await?;
-        match holder::fetch_terms(&*host, &invitation).await {
+        host.context.event_loop.go_online().await?;
+        match holder::fetch_terms(host, &invitation).await {
             Ok(Some(text)) => return Ok(in_pieces(text.into())),
             Ok(None) => {
                 return Err(Failure::new(
                     Code::NotFound,
                     "that study is over, or the code is wrong: ask the researcher for a new one",
                 ));
+            }
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                return Err(Failure::new(Code::Invalid, error.to_string()));
             }
             Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(500)).await,
             Err(error) => {

@@ -5,7 +5,7 @@
 //! backups stay valid. Every reader translates these entries instead, until a checkpoint has
 //! restated them and their segment has left the archive.
 
-use crate::disk::journal::Entry;
+use crate::journal::Entry;
 use pocketmesh_protocol::{
     Record::Compute,
     compute::{FanIn, Record, ReduceError, ReduceSpec},

@@ -1,8 +1,7 @@
 //! The settings for storage at other peers: `[keep]` and `[rent]`.
 
-use super::{Size, Span};
 use pocketmesh_protocol::services::storage::{KeepTerms, RentTerms};
-use pocketmesh_types::{LockerId, PeerId, factors::Requirements};
+use pocketmesh_types::{LockerId, PeerId, factors::Requirements, size::Size, span::Span};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 

@@ -3,27 +3,25 @@
 
 pub mod checkpoint;
 pub mod condense;
+pub mod version_1;
 
-use super::upgrade::version_1::translating;
 use crate::{
     compute::results::batch,
-    home::{Home, KeyError},
+    home::{Home, KeyError, journal_context},
 };
 use checkpoint::Checkpoint;
-use pocketmesh_ledger::{
-    self as ledger,
-    journal::{HeaderError::OtherContext, ReadError::Header},
-};
+use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{FinalTask, Record, RecordId, compute, settlement::StoreId};
 use pocketmesh_store::{
     FolderLock, Journal, LockError,
     index::{Tree, UseError},
-    journal::{AppendError, BehindMark, Failure, Mark, OpenError, Recovered, scan},
+    journal::{AppendError, BehindMark, Failure, Mark, OpenError, Recovered},
 };
-use pocketmesh_types::{Hash, PeerId, UnixTime};
+use pocketmesh_types::UnixTime;
 use pocketmesh_wire::{Key, Signer, cbor};
 use serde::{Deserialize, Serialize};
-use std::{collections::VecDeque, path::Path};
+use std::collections::VecDeque;
+use version_1::translating;
 
 /// The longest entry that is decoded. The journal itself limits the length of a record.
 const ENTRY_BYTES_MAX: usize = usize::MAX;
@@ -58,7 +56,7 @@ pub enum Entry {
 
 impl Entry {
     /// Encodes an entry as CBOR, except for the results in it.
-    fn encode(mut self) -> Vec<u8> {
+    pub fn encode(mut self) -> Vec<u8> {
         let Some(results) = self.results_mut().map(std::mem::take) else {
             return cbor::encode(&self);
         };
@@ -164,7 +162,7 @@ pub fn read(home: &Home, mut show: impl FnMut(serde_json::Value)) -> Result<(), 
         show(entry);
         Ok(())
     });
-    Journal::open(&lock, context(home.first_network(), &me), look)?;
+    Journal::open(&lock, journal_context(home.first_network(), &me), look)?;
     Ok(())
 }
 
@@ -367,29 +365,10 @@ impl HighWaterMark {
     }
 }
 
-/// The context of a journal's hashes. It ties a data folder to one network and one peer.
-pub fn context(network: &str, peer: &PeerId) -> Hash {
-    Hash::of_parts("pocketmesh journal 1", &[network.as_bytes(), &peer.0])
-}
-
-/// Whether the folder `dir` has the journal of another network or another peer.
-pub fn is_foreign(dir: &Path, network: &str, peer: &PeerId) -> bool {
-    let scanned = scan(dir, context(network, peer), |_, _| {
-        Err("only the header counts".into())
-    });
-    matches!(
-        scanned,
-        Err(OpenError::Unreadable {
-            source: Header(OtherContext { .. }),
-            ..
-        })
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_types::JobId;
+    use pocketmesh_types::{JobId, PeerId};
 
     #[test]
     fn credit_entries_are_recognised_by_their_first_bytes_and_tokens() {

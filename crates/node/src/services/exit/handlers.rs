@@ -1,14 +1,13 @@
 //! The request that chooses an exit, and serves a proxy through it.
 
-use super::ControlServer;
-use crate::services::exit::{Host, PUBLIC_EXITS};
+use super::{Host, PUBLIC_EXITS};
 use futures::{StreamExt, future::join_all, stream};
 use pocketmesh_api::{
     Answer, Api, Code, Failure,
     endpoint::Items,
     exit::{ProxyEvent, ProxyPort, RUN_PROXY, RunProxy},
 };
-use pocketmesh_exit::{Door, Proxy, Refusal, Terms, ask_terms};
+use pocketmesh_exit::{Mode, Proxy, Refusal, Terms, ask_terms};
 use pocketmesh_network::Window;
 use pocketmesh_types::{PeerId, factors::Place};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -23,8 +22,9 @@ const QUIET_AFTER: Duration = Duration::from_secs(5);
 /// The time for an exit behind a router to be found and reached, and then to be connected directly.
 const CHOOSE: Window = Window::new(Duration::from_secs(15), 24);
 
-pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
-    api.on(RUN_PROXY, server, run);
+pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
+    let host = Arc::clone(host);
+    api.route(RUN_PROXY, move |request| run(Arc::clone(&host), request));
 }
 
 struct Choice {
@@ -39,7 +39,7 @@ enum Unfit {
     Fails { why: String, is_unknown: bool },
 }
 
-async fn run(server: &ControlServer, request: RunProxy) -> Answer<Items<ProxyEvent>> {
+async fn run(host: Arc<Host>, request: RunProxy) -> Answer<Items<ProxyEvent>> {
     if request.via.is_none() && (request.forward.is_some() || request.require.is_empty()) {
         return Err(Failure::new(
             Code::Invalid,
@@ -55,20 +55,17 @@ async fn run(server: &ControlServer, request: RunProxy) -> Answer<Items<ProxyEve
             ),
         )
     })?;
-    server.go_online().await?;
-    let host = server
-        .with_driver(|driver| Arc::clone(&driver.exits().host))
-        .await?;
-    let Choice { exit, terms, place } = choose(server, &host, &request).await?;
+    host.context.event_loop.go_online().await?;
+    let Choice { exit, terms, place } = choose(&host, &request).await?;
 
     let mut secret = [0; 12];
     getrandom::fill(&mut secret).map_err(Failure::internal)?;
     let password = (request.password && request.forward.is_none()).then(|| hex::encode(secret));
-    let door = request.forward.map_or(
-        Door::Internet {
+    let mode = request.forward.map_or(
+        Mode::Internet {
             password: password.clone(),
         },
-        Door::Forward,
+        Mode::Forward,
     );
     let Terms {
         price,
@@ -93,7 +90,7 @@ async fn run(server: &ControlServer, request: RunProxy) -> Answer<Items<ProxyEve
             host,
             exit,
             price,
-            door,
+            mode,
             refusals,
         }
         .run(listener)]),
@@ -112,11 +109,12 @@ async fn run(server: &ControlServer, request: RunProxy) -> Answer<Items<ProxyEve
 }
 
 /// The same request gets the same exit while that is there: nothing rotates.
-async fn choose(server: &ControlServer, host: &Host, request: &RunProxy) -> Answer<Choice> {
-    let deadline = Instant::now() + server.network.time(CHOOSE);
+async fn choose(host: &Host, request: &RunProxy) -> Answer<Choice> {
+    let deadline = Instant::now() + host.context.network.time(CHOOSE);
     let peers = match request.via {
         Some(peer) => BTreeSet::from([peer]),
         None => host
+            .context
             .directory
             .search(PUBLIC_EXITS)
             .await
@@ -125,9 +123,7 @@ async fn choose(server: &ControlServer, host: &Host, request: &RunProxy) -> Answ
     };
     loop {
         let answers = join_all(Vec::from_iter(
-            peers
-                .iter()
-                .map(|&peer| examine(server, host, request, peer)),
+            peers.iter().map(|&peer| examine(host, request, peer)),
         ))
         .await;
         let mut fit = Vec::new();
@@ -135,19 +131,20 @@ async fn choose(server: &ControlServer, host: &Host, request: &RunProxy) -> Answ
         for (peer, answer) in peers.iter().zip(answers) {
             match answer {
                 Ok(choice) => fit.push(choice),
-                Err(Unfit::Refuses(Refusal::Off | Refusal::Lost)) if request.via.is_none() => {}
+                Err(Unfit::Refuses(Refusal::Off | Refusal::Lost | Refusal::Denied))
+                    if request.via.is_none() => {}
                 Err(why) => unfit.push((*peer, why)),
             }
         }
         if let Some(best) = fit
             .into_iter()
-            .min_by_key(|it| (it.terms.only.is_some(), it.terms.price))
+            .min_by_key(|choice| (choice.terms.only.is_some(), choice.terms.price))
         {
             return Ok(best);
         }
-        let may_change = unfit.iter().any(|(_, it)| {
+        let may_change = unfit.iter().any(|(_, why)| {
             matches!(
-                it,
+                why,
                 Unfit::Refuses(Refusal::Lost)
                     | Unfit::Fails {
                         is_unknown: true,
@@ -158,24 +155,21 @@ async fn choose(server: &ControlServer, host: &Host, request: &RunProxy) -> Answ
         if !may_change || Instant::now() > deadline {
             return Err(Failure::new(
                 Code::Unreachable,
-                explain(server.network.peer_id(), &unfit),
+                explain(host.context.me(), &unfit),
             ));
         }
         sleep(Duration::from_secs(1)).await;
     }
 }
 
-async fn examine(
-    server: &ControlServer,
-    host: &Host,
-    request: &RunProxy,
-    exit: PeerId,
-) -> Result<Choice, Unfit> {
+async fn examine(host: &Host, request: &RunProxy, exit: PeerId) -> Result<Choice, Unfit> {
     let terms = ask_terms(host, exit, request.forward.clone())
         .await
         .map_err(Unfit::Refuses)?;
-    let factors = server
-        .with_driver(move |driver| driver.peer().measures().factors(&exit))
+    let factors = host
+        .context
+        .event_loop
+        .ask(move |view| view.peer.measures().factors(&exit))
         .await
         .unwrap_or_default();
     let why = if let Some(unmet) = request.require.unmet(&factors) {
@@ -183,7 +177,7 @@ async fn examine(
             why: format!("it does not meet {unmet}"),
             is_unknown: unmet.found.is_none(),
         });
-    } else if terms.price > server.home().config().exit.max_price {
+    } else if terms.price > host.context.setting(|config| config.exit.max_price) {
         format!(
             "it asks {} nano-credits a GiB, more than `exit.max_price`",
             terms.price.0
@@ -215,7 +209,7 @@ fn explain(me: PeerId, unfit: &[(PeerId, Unfit)]) -> String {
     } else {
         Vec::from_iter(reasons).join("; ")
     };
-    match unfit.first().map(|(_, it)| it) {
+    match unfit.first().map(|(_, why)| why) {
         None | Some(Unfit::Refuses(Refusal::Off)) => {
             format!(
                 "{reasons}; its owner can run `pocketmesh exit enable` and `exit allow {me}`, \
@@ -228,6 +222,7 @@ fn explain(me: PeerId, unfit: &[(PeerId, Unfit)]) -> String {
         Some(Unfit::Refuses(Refusal::Paused)) => {
             format!("{reasons}; see `pocketmesh status --why` there")
         }
+        Some(Unfit::Refuses(Refusal::Denied)) => reasons,
         _ => format!("{reasons}; see `pocketmesh peers list --wide`"),
     }
 }

@@ -3,7 +3,7 @@
 use pocketmesh_protocol::services::sites::Terms;
 use pocketmesh_sites::{Certificate, Settings};
 use pocketmesh_types::{
-    BlobId, limits,
+    BlobId, PeerId, limits,
     site::{Domain, EdgePrices, SiteName},
     size::Size,
     span::Span,
@@ -78,7 +78,7 @@ impl Default for Site {
 }
 
 impl Edge {
-    pub(super) fn check(&self) -> Result<(), &'static str> {
+    pub(crate) fn check(&self) -> Result<(), &'static str> {
         const _: () = assert!(limits::SITES_MAX == 48);
         if self.sites.len() > limits::SITES_MAX {
             return Err("edge.sites: accept at most 48 sites");
@@ -103,7 +103,7 @@ impl Edge {
         })
     }
 
-    pub(crate) fn settings(&self, is_paused: bool) -> Settings {
+    pub(crate) fn settings(&self, is_paused: bool, denied: &BTreeSet<PeerId>) -> Settings {
         let mut domains = BTreeMap::from_iter(self.own_domains.clone());
         Settings {
             listen: self.listen,
@@ -118,6 +118,7 @@ impl Edge {
                 .collect(),
             denied_sites: self.denied_sites.clone(),
             denied_files: self.denied_files.clone(),
+            denied_publishers: denied.clone(),
             is_paused,
         }
     }

@@ -1,8 +1,12 @@
 //! How the own sites and this edge stand, and why.
 
-use crate::{clock::wall, driver::Driver};
+use super::Host;
+use crate::{
+    clock::wall,
+    services::{Health, View},
+};
 use pocketmesh_api::{
-    Finding,
+    Answer, Finding,
     site::{self as api, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
 };
 use pocketmesh_protocol::services::sites::Publisher;
@@ -11,14 +15,16 @@ use pocketmesh_types::{
     UnixTime,
     site::{Edge, SiteName, Verdict},
 };
+use std::sync::Arc;
 
-pub fn sites(driver: &Driver, sites: &Sites, is_enrolling: bool) -> api::Sites {
+/// The sites that this device publishes, and those that it has opened.
+pub fn sites(view: View<'_>, sites: &Sites, is_enrolling: bool) -> api::Sites {
     let all = sites
         .publisher
         .all()
         .into_iter()
         .filter(|(_, own)| !own.is_gone());
-    let mut own = Vec::from_iter(all.map(|(name, own)| site(driver, name, &own, is_enrolling)));
+    let mut own = Vec::from_iter(all.map(|(name, own)| site(view, name, &own, is_enrolling)));
     own.sort_by(|a, b| a.label.cmp(&b.label));
     let opened = sites.gateway.opened().into_iter();
     api::Sites {
@@ -33,29 +39,29 @@ pub fn sites(driver: &Driver, sites: &Sites, is_enrolling: bool) -> api::Sites {
     }
 }
 
-fn site(driver: &Driver, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
-    let publisher = driver.peer().services().sites.publishers().get(&name);
+fn site(view: View<'_>, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
+    let publisher = view.peer.services().sites.publishers().get(&name);
     let head = &own.head.body;
     let edges = Vec::from_iter(
         head.roster
             .iter()
-            .map(|it| site_edge(name, head.serial, publisher, it)),
+            .map(|edge| site_edge(name, head.serial, publisher, edge)),
     );
-    let is_unasked = own.is_tended_by(driver.peer().me())
-        && edges.iter().any(|it| it.state == EdgeState::Unasked);
+    let is_unasked = own.is_tended_by(view.peer.me())
+        && edges.iter().any(|edge| edge.state == EdgeState::Unasked);
     Site {
         label: own.label.clone(),
         name,
         published: UnixTime(head.serial),
         is_removed: head.content.is_none(),
         files: own.files().unwrap_or(0) as u64,
-        bytes: head.content.as_ref().map_or(0, |it| it.bytes),
+        bytes: head.content.as_ref().map_or(0, |content| content.bytes),
         earlier: own.earlier() as u32,
         wanted: head.wanted as u32,
         is_visiting: is_enrolling || is_unasked || publisher.is_some_and(Publisher::is_visiting),
-        is_searching: publisher.is_some_and(Publisher::is_canvassing),
+        is_searching: publisher.is_some_and(Publisher::is_requesting_quotes),
         findings: publisher
-            .map(|it| findings(driver, name, own, it, &edges))
+            .map(|publisher| findings(view, name, own, publisher, &edges))
             .unwrap_or_default(),
         edges,
     }
@@ -67,7 +73,7 @@ fn site_edge(
     publisher: Option<&Publisher>,
     Edge { peer, address }: &Edge,
 ) -> SiteEdge {
-    let verdict = publisher.and_then(|it| it.verdict(peer));
+    let verdict = publisher.and_then(|publisher| publisher.verdict(peer));
     let (state, reason) = match verdict {
         Some(Verdict::Serving { serial, .. }) if *serial == newest => (EdgeState::Serving, None),
         None | Some(Verdict::Serving { .. }) => (EdgeState::Unasked, None),
@@ -87,12 +93,12 @@ fn site_edge(
         } else {
             0
         },
-        prices: publisher.and_then(|it| it.tabs().get(peer)?.prices),
+        prices: publisher.and_then(|publisher| publisher.tabs().get(peer)?.prices),
     }
 }
 
 fn findings(
-    driver: &Driver,
+    view: View<'_>,
     name: SiteName,
     own: &Own,
     publisher: &Publisher,
@@ -100,7 +106,7 @@ fn findings(
 ) -> Vec<Finding> {
     let head = &own.head.body;
     let only = |code, text, remedy| vec![Finding::new(code, text, remedy)];
-    if head.publisher != driver.peer().me() {
+    if head.publisher != view.peer.me() {
         return only(
             "moved",
             "another device with your words publishes and pays now",
@@ -112,7 +118,7 @@ fn findings(
             "this device lacks the newest version, so no edge is paid",
             "publish the folder again",
         );
-    } else if driver.rules().device().verdict().is_offline {
+    } else if view.is_offline {
         return only(
             "offline",
             "your rules keep this device offline, so nothing is sent or paid",
@@ -136,7 +142,7 @@ fn findings(
             "stop using its links, and name the edges that you trust with --with",
         )
     }));
-    if edges.iter().any(|it| it.state == EdgeState::Failing) {
+    if edges.iter().any(|edge| edge.state == EdgeState::Failing) {
         let text = "a failing edge earns nothing, \
          and is replaced after `site.patience` if another has accepted the site";
         findings.push(Finding::new("edge_failing", text, "tell its owner"));
@@ -171,27 +177,33 @@ fn findings(
     findings
 }
 
-pub fn edge(driver: &Driver, sites: Option<&Sites>, is_paused: bool) -> EdgeStatus {
-    let config = &driver.config().edge;
-    let row = |it: Hosted| {
-        let sale = driver.peer().services().sites.sales().get(&it.name);
+/// This device as an edge. `sites` is `None` if the service was never used.
+pub fn edge(view: View<'_>, sites: Option<&Sites>, is_paused: bool) -> EdgeStatus {
+    let config = &view.config.edge;
+    let row = |site: Hosted| {
+        let sale = view.peer.services().sites.sales().get(&site.name);
         HostedSite {
-            name: it.name,
-            url: it.url,
-            is_hired: it.is_hired,
-            published: it.serial.map(UnixTime),
-            obstacle: it.obstacle,
-            bytes: it.bytes,
+            name: site.name,
+            url: site.url,
+            is_hired: site.is_hired,
+            published: site.serial.map(UnixTime),
+            obstacle: site.obstacle,
+            bytes: site.bytes,
             prices: sale.map(|sale| sale.prices),
             last_paid: sale.and_then(|sale| sale.last_paid),
-            hits: it.hits,
-            sent: it.sent,
+            hits: site.hits,
+            sent: site.sent,
         }
     };
-    let hosted = Vec::from_iter(sites.into_iter().flat_map(|it| it.edge.hosted()).map(row));
+    let hosted = Vec::from_iter(
+        sites
+            .into_iter()
+            .flat_map(|sites| sites.edge.hosted())
+            .map(row),
+    );
     let port = sites
         .filter(|_| config.listen.is_some())
-        .map(|it| it.edge.port());
+        .map(|sites| sites.edge.port());
     let finding = match &port {
         None => Some(Finding::new(
             "edge_off",
@@ -217,9 +229,9 @@ pub fn edge(driver: &Driver, sites: Option<&Sites>, is_paused: bool) -> EdgeStat
     };
     EdgeStatus {
         is_on: config.listen.is_some(),
-        listens: port.and_then(Result::ok).map(|it| it.to_string()),
+        listens: port.and_then(Result::ok).map(|address| address.to_string()),
         space: config.space.0,
-        used: hosted.iter().map(|it| it.bytes).sum(),
+        used: hosted.iter().map(|site| site.bytes).sum(),
         sites: hosted,
         denied: config
             .denied_sites
@@ -228,5 +240,56 @@ pub fn edge(driver: &Driver, sites: Option<&Sites>, is_paused: bool) -> EdgeStat
             .chain(config.denied_files.iter().map(ToString::to_string))
             .collect(),
         findings: Vec::from_iter(finding),
+    }
+}
+
+/// The findings of `site status` and `edge list` that are no choice of the owner.
+pub async fn health(host: Arc<Host>) -> Answer<Health> {
+    let mut health = Health::default();
+    let opened = match host.opened() {
+        None => return Ok(health),
+        Some(Ok(opened)) => opened,
+        Some(Err(error)) => {
+            let text = "no site is published or served";
+            health
+                .failures
+                .push(Finding::new("sites_damaged", text, &error.to_string()));
+            return Ok(health);
+        }
+    };
+    let look = move |view: View<'_>| {
+        for site in sites(view, &opened, false).own {
+            add_site(&mut health, site, view.is_offline);
+        }
+        let of_edge = edge(view, Some(&opened), false).findings.into_iter();
+        health
+            .failures
+            .extend(of_edge.filter(|finding| finding.code == "port_closed"));
+        health
+    };
+    host.context.event_loop.ask(look).await
+}
+
+fn add_site(health: &mut Health, site: Site, is_offline: bool) {
+    let label = &site.label;
+    let all_fail = site
+        .edges
+        .iter()
+        .all(|edge| edge.state == EdgeState::Failing);
+    // A device that its rules keep offline cannot know how its edges are.
+    if all_fail && !site.edges.is_empty() && !site.is_removed && !is_offline {
+        let text = format!("no edge serves the site {label}");
+        let remedy = format!("see `pocketmesh site status {label}`");
+        return health
+            .failures
+            .push(Finding::new("site_down", text, &remedy));
+    }
+    for finding in site
+        .findings
+        .into_iter()
+        .filter(|finding| finding.code != "moved")
+    {
+        let text = format!("{label}: {}", finding.text);
+        health.warnings.push(Finding { text, ..finding });
     }
 }

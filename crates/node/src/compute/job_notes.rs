@@ -1,12 +1,13 @@
 //! The daemon's notes on its jobs, beside the protocol's state: refuted claims, and recent events.
 
-use crate::{clock::wall, views::reasons};
+use crate::clock::wall;
 use pocketmesh_api::JobEvent;
 use pocketmesh_protocol::{
     End, Inputs, ReduceError,
-    compute::{Event, jobs::Jobs},
+    compute::{Event, LeaseEnded, jobs::Jobs},
 };
 use pocketmesh_types::{JobId, Output, PeerId, Price, TaskIndex, text::count};
+use pocketmesh_wire::message::{DeclineReason, EndReason};
 use std::{
     collections::{BTreeMap, VecDeque},
     path::PathBuf,
@@ -141,10 +142,7 @@ pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
             job,
             worker,
             reason,
-        } => (
-            job,
-            format!("{} {}", worker.short(), reasons::of_end(*reason)),
-        ),
+        } => (job, format!("{} {}", worker.short(), of_end(*reason))),
         Event::Disputed { .. }
         | Event::Refuted { .. }
         | Event::Convicted { .. }
@@ -228,5 +226,35 @@ fn describe_reduction(event: &Event) -> Option<(JobId, String)> {
             Some((*job, text))
         }
         _ => None,
+    }
+}
+
+/// How a worker's lease ended, after the worker's name.
+pub fn of_end(reason: LeaseEnded) -> &'static str {
+    match reason {
+        LeaseEnded::Ended(EndReason::JobDone) => "worked until the job was done",
+        LeaseEnded::Ended(EndReason::JobStopped) => "was told that the job is stopped",
+        LeaseEnded::Ended(EndReason::Silent) => "did not answer in time: its tasks go to others",
+        LeaseEnded::Ended(EndReason::Refuted) => "is excluded: all its open claims are void",
+        LeaseEnded::Ended(EndReason::Unknown) => "no longer has a lease",
+        LeaseEnded::Disconnected => "disconnected: its tasks go to others",
+        LeaseEnded::Declined(reason) => match reason {
+            DeclineReason::Busy => "gave up its lease for other work",
+            DeclineReason::DevicePaused => "stopped: its device may not work now",
+            DeclineReason::NotAsOffered => "declined its lease: it differs from the offer",
+            DeclineReason::ProgramUnavailable => {
+                "could not fetch the program or its files from this device"
+            }
+            DeclineReason::NoRoom => "has no room for the program or its files in its quota",
+            DeclineReason::ProgramRefused => "cannot run the program",
+            DeclineReason::NoCredit => "has no trust left for this device, or was not paid in time",
+            DeclineReason::Denied => "stopped: its owner does not admit this device or the program",
+            DeclineReason::Unjust => "says that this device has rejected a correct result",
+            DeclineReason::DearerThanOffered => {
+                "gave up its lease: the tasks need far more fuel than the offer said, or it runs \
+                 them far more slowly than others"
+            }
+            DeclineReason::Unknown => "was restarted, and no longer knows its lease",
+        },
     }
 }

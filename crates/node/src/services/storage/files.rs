@@ -1,10 +1,10 @@
 //! The requests for stored files.
 
 use super::{
-    ControlServer,
-    server::in_pieces,
-    storage::{failure, locker},
+    Host,
+    handlers::{failure, locker},
 };
+use crate::answers::in_pieces;
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{
     Answer, Api, Chunks, Failure,
@@ -18,14 +18,14 @@ use std::{io, sync::Arc};
 
 const _: () = assert!(api::RESUMABLE_BYTES == PART_BYTES);
 
-pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
-    api.on(api::LIST_STORED, server, list);
-    api.on(api::PUT_STORED, server, put);
-    api.on(api::GET_STORED_OFFSET, server, offset);
-    api.on(api::GET_STORED, server, get);
-    api.on(api::REMOVE_STORED, server, remove);
-    api.on(api::EXPORT_STORAGE, server, export);
-    api.on(api::GET_EXPORTED, server, exported);
+pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
+    api.on(api::LIST_STORED, host, list);
+    api.on(api::PUT_STORED, host, put);
+    api.on(api::GET_STORED_OFFSET, host, offset);
+    api.on(api::GET_STORED, host, get);
+    api.on(api::REMOVE_STORED, host, remove);
+    api.on(api::EXPORT_STORAGE, host, export);
+    api.on(api::GET_EXPORTED, host, exported);
 }
 
 /// Without the slash, a query would take the name `007` for a number.
@@ -41,7 +41,7 @@ fn entry_of(request: &PutStored) -> Answer<Entry> {
         let (seconds, nanos) = text.split_once(':')?;
         Some((
             seconds.parse().ok()?,
-            nanos.parse().ok().filter(|&it| it < 1_000_000_000)?,
+            nanos.parse().ok().filter(|&nanos| nanos < 1_000_000_000)?,
         ))
     };
     let modified = request
@@ -58,7 +58,7 @@ fn entry_of(request: &PutStored) -> Answer<Entry> {
     })
 }
 
-async fn list(server: &ControlServer, request: ListStored) -> Answer<Vec<StoredFile>> {
+async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
     let ListStored {
         prefix,
         after,
@@ -90,7 +90,7 @@ async fn list(server: &ControlServer, request: ListStored) -> Answer<Vec<StoredF
             modified: entry.modified,
         },
     };
-    locker(server)
+    locker(host)
         .await?
         .view(|index| {
             if !versions {
@@ -108,25 +108,25 @@ async fn list(server: &ControlServer, request: ListStored) -> Answer<Vec<StoredF
         .map_err(failure)
 }
 
-async fn put(server: &ControlServer, (request, body): (PutStored, Chunks)) -> Answer<()> {
+async fn put(host: &Host, (request, body): (PutStored, Chunks)) -> Answer<()> {
     let path = path_of(&request.path)?.to_owned();
-    locker(server)
+    locker(host)
         .await?
         .put(path, entry_of(&request)?, request.offset..request.len, body)
         .await
         .map_err(failure)
 }
 
-async fn offset(server: &ControlServer, request: PutStored) -> Answer<u64> {
+async fn offset(host: &Host, request: PutStored) -> Answer<u64> {
     let upload = Upload::of_file(path_of(&request.path)?, request.len, &entry_of(&request)?);
-    locker(server)
+    locker(host)
         .await?
         .view(|index| upload.offset(index))
         .map_err(failure)
 }
 
-async fn get(server: &ControlServer, request: GetStored) -> Answer<Chunks> {
-    let locker = locker(server).await?;
+async fn get(host: &Host, request: GetStored) -> Answer<Chunks> {
+    let locker = locker(host).await?;
     let path = path_of(&request.path)?;
     let file = locker
         .view(|index| index.get(path, request.at))
@@ -141,7 +141,7 @@ async fn get(server: &ControlServer, request: GetStored) -> Answer<Chunks> {
         .boxed())
 }
 
-async fn remove(server: &ControlServer, paths: Vec<String>) -> Answer<()> {
+async fn remove(host: &Host, paths: Vec<String>) -> Answer<()> {
     let remove = |index: &Index| {
         paths.iter().try_for_each(|path| check_path(path))?;
         let present = paths
@@ -149,7 +149,7 @@ async fn remove(server: &ControlServer, paths: Vec<String>) -> Answer<()> {
             .filter(|path| index.get(path, None).is_some());
         Ok(present.map(|path| index.change(path, None)).collect())
     };
-    locker(server)
+    locker(host)
         .await?
         .change(None, remove)
         .await
@@ -157,20 +157,20 @@ async fn remove(server: &ControlServer, paths: Vec<String>) -> Answer<()> {
         .map_err(failure)
 }
 
-async fn export(server: &ControlServer, (): ()) -> Answer<Items<Exported>> {
-    let (papers, blocks) = locker(server).await?.tenancy().export().map_err(failure)?;
-    let blocks = blocks.into_iter().map(|it| {
+async fn export(host: &Host, (): ()) -> Answer<Items<Exported>> {
+    let (papers, blocks) = locker(host).await?.tenancy().export().map_err(failure)?;
+    let blocks = blocks.into_iter().map(|block| {
         Exported::Block(ExportedBlock {
-            hash: it.hash,
-            len: it.file_len,
-            pack: it.pack,
+            hash: block.hash,
+            len: block.file_len,
+            pack: block.pack,
         })
     });
     Ok(stream::iter(blocks.chain([Exported::Papers(papers)]).map(Ok)).boxed())
 }
 
-async fn exported(server: &ControlServer, block: ExportedBlock) -> Answer<Chunks> {
-    locker(server)
+async fn exported(host: &Host, block: ExportedBlock) -> Answer<Chunks> {
+    locker(host)
         .await?
         .tenancy()
         .export_block(block.hash, block.pack)

@@ -1,8 +1,13 @@
 //! How lockers and rentals stand, and why. specs/guides/storage.md lists the findings.
 
-use crate::{clock::wall, driver::Driver};
+use super::Host;
+use crate::{
+    answers::on_disk,
+    clock::wall,
+    services::{self, View},
+};
 use pocketmesh_api::{
-    Finding,
+    Answer, Finding,
     keeping::{Keeping, Rental},
     storage::{Keeper, KeeperState, Locker, LockerHealth, Lockers},
 };
@@ -12,8 +17,9 @@ use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{GRACE_MIN, Outline, Set},
 };
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+/// The message of an error ends with its remedy, after the last colon.
 pub fn finding(error: &Error) -> Finding {
     let message = error.to_string();
     let (text, remedy) = message.rsplit_once(": ").unwrap_or((&message, ""));
@@ -43,49 +49,96 @@ fn blank(id: LockerId, outline: Outline) -> Locker {
 /// What only the device with the words knows. It reads the whole index.
 pub fn own(locker: &pocketmesh_storage::Locker) -> Locker {
     let mut shown = blank(locker.tenancy().id(), locker.tenancy().outline());
-    let counted = locker.view(|index| {
+    // An index that cannot be read is the obstacle below.
+    let _ = locker.view(|index| {
         for size in index.sizes() {
             shown.files += 1;
             shown.bytes += size;
         }
         shown.changed = index.changed();
     });
-    let backlog = locker.backlog().borrow().clone();
-    shown.waiting_bytes = backlog.bytes;
-    let obstacle = counted
-        .and(locker.check_writer())
-        .err()
-        .or(backlog.obstacle);
-    shown.findings.extend(
-        obstacle
-            .filter(|it| *it != Error::NoKeepers)
-            .as_ref()
-            .map(finding),
-    );
+    shown.waiting_bytes = locker.backlog().borrow().bytes;
+    shown
+        .findings
+        .extend(obstacle(locker).as_ref().map(finding));
     shown
 }
 
-pub fn lockers(driver: &Driver, mut own: Option<Locker>) -> Lockers {
+/// What keeps this device from reading or writing its files. It may wait for a change of the index.
+fn obstacle(locker: &pocketmesh_storage::Locker) -> Option<Error> {
+    let of_backlog = locker.backlog().borrow().obstacle.clone();
+    let usable = locker.view(|_| ()).and(locker.check_writer());
+    // The view of the keepers says why there are none.
+    usable
+        .err()
+        .or(of_backlog)
+        .filter(|error| *error != Error::NoKeepers)
+}
+
+/// The findings of `storage status` and `keep list` that are no choice of the owner.
+pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
+    let mut health = services::Health::default();
+    let mut own = None;
+    match host.opened().map(|storage| storage?.locker()) {
+        None | Some(Err(Error::NoLocker)) => {}
+        Some(Err(error)) => health.failures.push(finding(&error)),
+        Some(Ok(locker)) => {
+            let look = move || {
+                (
+                    blank(locker.tenancy().id(), locker.tenancy().outline()),
+                    obstacle(&locker),
+                )
+            };
+            let (locker, obstacle) = on_disk(look).await?;
+            own = Some(locker);
+            match obstacle {
+                Some(error @ Error::Disk(_)) => health.failures.push(finding(&error)),
+                other => health.warnings.extend(other.as_ref().map(finding)),
+            }
+        }
+    }
+    let look = move |view: View<'_>| (lockers(view, own), keeping(view), view.is_offline);
+    let (lockers, keeping, is_offline) = host.context.event_loop.ask(look).await?;
+    let lockers = lockers.own.into_iter().chain(lockers.in_custody);
+    for finding in lockers
+        .flat_map(|locker| locker.findings)
+        .chain(keeping.findings)
+    {
+        match finding.code.as_str() {
+            // A device that its rules keep offline cannot know how its keepers are.
+            "unreadable" | "keeper_silent" if is_offline => {}
+            "unreadable" => health.failures.push(finding),
+            "keeping_off" | "leaving" | "paused" | "no_custodian" | "one_place"
+            | "strangers_only" => {}
+            _ => health.warnings.push(finding),
+        }
+    }
+    health.failures.extend(host.s3.failure());
+    Ok(health)
+}
+
+/// The own locker and those in this device's custody, with their keepers.
+pub fn lockers(view: View<'_>, mut own: Option<Locker>) -> Lockers {
     let mut in_custody = Vec::new();
-    for (&id, client) in driver.peer().services().storage.clients() {
+    for (&id, client) in view.peer.services().storage.clients() {
         if let Some(own) = own.as_mut().filter(|own| own.id == id) {
-            add_keepers(driver, client, own);
-        } else if client.outline().custodian == driver.peer().me() {
+            add_keepers(view, client, own);
+        } else if client.outline().custodian == view.peer.me() {
             let mut locker = blank(id, client.outline().clone());
-            add_keepers(driver, client, &mut locker);
+            add_keepers(view, client, &mut locker);
             in_custody.push(locker);
         }
     }
     Lockers { own, in_custody }
 }
 
-fn add_keepers(driver: &Driver, client: &Client, locker: &mut Locker) {
+fn add_keepers(view: View<'_>, client: &Client, locker: &mut Locker) {
     let keepers = client
         .contacts()
         .iter()
-        .map(|(&peer, it)| keeper(peer, it, client.tab(&peer)));
+        .map(|(&peer, contact)| keeper(peer, contact, client.tab(&peer)));
     locker.keepers = keepers.collect();
-    if driver.rules().device().verdict().is_offline {
+    if view.is_offline {
         let text = "your rules keep this device offline, so nothing is sent, read or paid";
         locker.findings.insert(
             0,
@@ -104,7 +157,7 @@ fn add_keepers(driver: &Driver, client: &Client, locker: &mut Locker) {
                 pocketmesh_types::text::count(client.candidates() as u64, "peer")
             );
         }
-        let require = driver.config().rent.require;
+        let require = view.config.rent.require;
         if !require.is_empty() {
             finding.text += &format!(", under `rent.require` ({require})");
         }
@@ -119,11 +172,11 @@ fn add_keepers(driver: &Driver, client: &Client, locker: &mut Locker) {
     if locker
         .keepers
         .iter()
-        .all(|it| it.state != KeeperState::Unasked)
+        .all(|keeper| keeper.state != KeeperState::Unasked)
     {
         locker
             .findings
-            .extend(risks(driver, client, health, &locker.keepers));
+            .extend(risks(view, client, health, &locker.keepers));
     }
 }
 
@@ -151,24 +204,28 @@ fn keeper(peer: PeerId, contact: &Contact, tab: Option<&Tab>) -> Keeper {
 }
 
 /// Whether keepers of a set share a network or an owner.
-fn has_twins(driver: &Driver, set: &Set) -> bool {
-    let peer = driver.peer();
+fn has_twins(view: View<'_>, set: &Set) -> bool {
+    let peer = view.peer;
     let mut seen = BTreeSet::new();
-    let members = set.keepers().filter(|it| peer.is_member(it)).count();
+    let members = set
+        .keepers()
+        .filter(|keeper| peer.is_member(keeper))
+        .count();
     members > set.needed
         || set
             .keepers()
-            .filter_map(|it| peer.prefix_of(&it))
-            .any(|it| !seen.insert(it))
+            .filter_map(|keeper| peer.prefix_of(&keeper))
+            .any(|prefix| !seen.insert(prefix))
 }
 
-fn risks(driver: &Driver, client: &Client, health: Health, keepers: &[Keeper]) -> Vec<Finding> {
-    let peer = driver.peer();
+fn risks(view: View<'_>, client: &Client, health: Health, keepers: &[Keeper]) -> Vec<Finding> {
+    let peer = view.peer;
     let outline = client.outline();
-    let any = |state| keepers.iter().any(|it| it.state == state);
+    let any = |state| keepers.iter().any(|keeper| keeper.state == state);
     let is_readable = health.whole >= health.needed;
-    let is_known =
-        |it: &PeerId| outline.chosen.contains(it) || peer.is_member(it) || *it == peer.me();
+    let is_known = |keeper: &PeerId| {
+        outline.chosen.contains(keeper) || peer.is_member(keeper) || *keeper == peer.me()
+    };
     let is_anchored = outline
         .sets
         .iter()
@@ -205,7 +262,7 @@ fn risks(driver: &Driver, client: &Client, health: Health, keepers: &[Keeper]) -
         (
             keepers
                 .iter()
-                .any(|it| it.state == KeeperState::Behind && it.lacking <= it.room),
+                .any(|keeper| keeper.state == KeeperState::Behind && keeper.lacking <= keeper.room),
             "keeper_behind",
             "a keeper lacks shards, which the custodian sends",
             "keep the custodian online",
@@ -217,7 +274,7 @@ fn risks(driver: &Driver, client: &Client, health: Health, keepers: &[Keeper]) -
             "ask its owner for more `keep space` or for `keep allow`, or add keepers",
         ),
         (
-            outline.sets.iter().any(|set| has_twins(driver, set)),
+            outline.sets.iter().any(|set| has_twins(view, set)),
             "one_place",
             "several keepers share a network or an owner, and may be lost together",
             "add keepers elsewhere",
@@ -241,8 +298,9 @@ fn risks(driver: &Driver, client: &Client, health: Health, keepers: &[Keeper]) -
         .collect()
 }
 
-pub fn keeping(driver: &Driver) -> Keeping {
-    let keeper = driver.peer().services().storage.keeper();
+/// What this device keeps for others.
+pub fn keeping(view: View<'_>) -> Keeping {
+    let keeper = view.peer.services().storage.keeper();
     let terms = keeper.terms();
     let rentals = Vec::from_iter(keeper.rentals().iter().map(|(&locker, rental)| Rental {
         locker,
@@ -273,7 +331,7 @@ pub fn keeping(driver: &Driver) -> Keeping {
             "your rules pause this device, so its clients get no answer",
             "see `pocketmesh status --why`",
         ))
-    } else if driver.peer().capacity().is_disk_full() {
+    } else if view.peer.capacity().is_disk_full() {
         Some(finding(&Error::DiskFull))
     } else {
         (used >= terms.space)

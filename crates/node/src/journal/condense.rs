@@ -16,7 +16,7 @@ use super::{
     Entry, WithResults,
     checkpoint::{Checkpoint, Content},
 };
-use crate::{credit::open_unchecked, disk::upgrade::version_1::translating};
+use crate::{journal::version_1::translating, statements::open_unchecked};
 use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{Config, Peer, compute::Record, settlement::SettlementConfig};

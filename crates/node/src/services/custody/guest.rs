@@ -1,85 +1,52 @@
 //! Custody of jobs: a member of the fleet gets a few requests of this daemon's API, for the jobs
 //! that it has handed over. specs/custody.md.
 
-use super::{ControlServer, on_disk, run, submit};
+use super::{Jobs, SaveTicket, StartJob, entries, is_listed};
 use crate::{
-    driver::Driver,
-    services::custody::{Desk, PROTOCOL},
+    admission::Admitted,
+    answers::on_disk,
+    services::{Context, View},
 };
-use futures::FutureExt;
 use pocketmesh_api::{
     Answer, Api, Code, Failure, JobSummary, Local, RunJob, Start, blob,
     endpoint::{Endpoint, Input, Items, Output},
     held, job, quote, result,
     run::{RUN_JOB, RunLine},
-    server::{Tunnel, serve_tunnel},
+    server::serve_tunnel,
     status, task, why,
 };
-use pocketmesh_network::Stream;
-use pocketmesh_store::atomic_file::{self, Access};
+use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_types::{Hash, JobId, PeerId};
-use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// The jobs that one member has handed over, by their tickets.
 type Tickets = BTreeMap<Hash, JobId>;
 
+/// This device as the custodian of other members' jobs.
 pub struct Custodian {
-    server: Arc<ControlServer>,
+    context: Context,
+    /// The handlers of the daemon's own API.
     daemon: Local,
+    jobs: Arc<dyn Jobs>,
     /// Held from the look at a ticket until its job is on disk.
     turn: tokio::sync::Mutex<()>,
 }
 
-pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>, desk: &Desk) {
-    let server = Arc::clone(server);
-    desk.get_or_init(|| {
-        Arc::new(Custodian {
-            server: Arc::clone(&server),
-            daemon: api.local(),
-            turn: ().into(),
-        })
-    });
-    api.forward(Arc::new(move |custodian| {
-        open(Arc::clone(&server), custodian).boxed()
-    }));
-}
-
-/// Results must be had even if the list has expired, because the owner's device was away.
-async fn is_listed(server: &ControlServer, peer: PeerId) -> Answer<bool> {
-    server
-        .with_driver(move |driver| {
-            driver
-                .peer()
-                .fleet()
-                .list()
-                .is_some_and(|it| it.names(&peer))
-        })
-        .await
-}
-
-pub(super) fn no_member() -> Failure {
-    let message = "a custodian must be a member of your fleet: `pocketmesh fleet list` shows them";
-    Failure::new(Code::Invalid, message)
-}
-
-async fn open(server: Arc<ControlServer>, custodian: PeerId) -> Answer<Box<dyn Tunnel>> {
-    if !is_listed(&server, custodian).await? {
-        return Err(no_member());
-    }
-    server.go_online().await?;
-    server.storage.directory.reach(custodian).await;
-    let stream = server.network.open(custodian, PROTOCOL).await.map_err(|error| {
-        let message = format!("cannot reach the custodian ({error}): check that its daemon runs, with this release");
-        Failure::new(Code::Unreachable, message)
-    })?;
-    Ok(Box::new(stream.compat()))
-}
-
 impl Custodian {
+    pub fn new(context: Context, daemon: Local, jobs: Arc<dyn Jobs>) -> Self {
+        Self {
+            context,
+            daemon,
+            jobs,
+            turn: ().into(),
+        }
+    }
+
     /// Answers one request. Others than members get no answer.
-    pub async fn serve(self: Arc<Self>, member: PeerId, stream: Stream) {
-        if is_listed(&self.server, member).await != Ok(true) {
+    pub async fn serve(self: Arc<Self>, stream: Admitted) {
+        let member = stream.peer();
+        if is_listed(&self.context, member).await != Ok(true) {
             return;
         }
         let guest = Arc::new(Guest {
@@ -93,12 +60,12 @@ impl Custodian {
         pass!(|_| None => blob::PUT_BLOB, blob::GET_BLOB, held::DESCRIBE_BLOB, status::GET_STATUS);
         pass!(|_| None => pocketmesh_api::submit::CHECK_PROGRAMS, pocketmesh_api::submit::COMPILE_PROGRAMS);
         pass!(|id| Some(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::PAUSE_JOB, job::REMOVE_JOB);
-        pass!(|it| Some(it.0) => job::STOP_JOB, job::RESUME_JOB);
+        pass!(|input| Some(input.0) => job::STOP_JOB, job::RESUME_JOB);
         pass!(|id| Some(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
         pass!(|id| Some(*id) => why::EXPLAIN_JOB);
-        pass!(|it| Some(it.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);
-        pass!(|it| Some(it.0) => result::LIST_FILES, task::DESCRIBE_TASK);
-        pass!(|it| Some(it.0.0) => task::GET_TASK_STREAM);
+        pass!(|input| Some(input.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);
+        pass!(|input| Some(input.0) => result::LIST_FILES, task::DESCRIBE_TASK);
+        pass!(|input| Some(input.0.0) => task::GET_TASK_STREAM);
         // No task runs here before its job is taken.
         api.route(quote::TRY_JOB, |_| std::future::ready(Ok(None)));
         api.on(job::LIST_JOBS, &guest, Guest::jobs);
@@ -114,20 +81,21 @@ struct Guest {
 }
 
 impl Guest {
-    fn file(&self) -> PathBuf {
-        self.custodian
-            .server
-            .home()
-            .dir()
-            .join(format!("custody-{}.json", self.member))
+    fn file(&self) -> StateFile<Tickets> {
+        let path = self
+            .custodian
+            .context
+            .path_for(entries::TICKETS, self.member);
+        // Without its ticket, a job that is handed over again would run and be paid twice.
+        let remedy = "remove it at the custodian, where `pocketmesh job list` still shows the jobs";
+        StateFile::new(path, OnDamage::Refuse { remedy })
     }
 
     async fn tickets(&self) -> Answer<Tickets> {
-        match tokio::fs::read(self.file()).await {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(Failure::internal),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Tickets::new()),
-            Err(error) => Err(Failure::internal(error)),
-        }
+        let file = self.file();
+        on_disk(move || file.load())
+            .await?
+            .map_err(Failure::internal)
     }
 
     /// Lets the daemon's own handler answer a request, unless it is about another's job.
@@ -163,26 +131,25 @@ impl Guest {
     }
 
     async fn run(self: Arc<Self>, request: RunJob) -> Answer<Items<RunLine>> {
-        let server = Arc::clone(&self.custodian.server);
+        let jobs = Arc::clone(&self.custodian.jobs);
         // In a task, so that a member that vanishes does not stop it halfway.
-        let take = |request| async {
-            tokio::spawn(self.take(request))
-                .await
-                .map_err(Failure::internal)?
-        };
-        run::run_with(server, request, take).await
+        let start: StartJob = Box::new(|request| {
+            let taken = tokio::spawn(self.take(request));
+            Box::pin(async move { taken.await.map_err(Failure::internal)? })
+        });
+        jobs.run_with(request, start).await
     }
 
     async fn take(self: Arc<Self>, mut request: RunJob) -> Answer<Start> {
-        let server = &self.custodian.server;
+        let event_loop = &self.custodian.context.event_loop;
         let member = self.member;
         let refuse = |message| Err(Failure::new(Code::Invalid, message));
         // It would run with the consent that this device has, and not with that of the member.
         if request.job.native.is_some() {
             return refuse("a custodian takes no native job: submit it there");
         }
-        if !server
-            .with_driver(move |driver| driver.peer().is_member(&member))
+        if !event_loop
+            .ask(move |view| view.peer.is_member(&member))
             .await?
         {
             return refuse(
@@ -196,23 +163,18 @@ impl Guest {
         request.origins.clear();
         let _turn = self.custodian.turn.lock().await;
         let mut tickets = self.tickets().await?;
-        let forget = move |driver: &Driver| {
-            tickets.retain(|_, id| driver.peer().jobs().get(id).is_some());
+        let forget = move |view: View<'_>| {
+            tickets.retain(|_, id| view.peer.jobs().get(id).is_some());
             tickets
         };
-        let mut tickets = server.with_driver(forget).await?;
+        let mut tickets = event_loop.ask(forget).await?;
         let file = self.file();
-        let hand_over = |prepared: submit::PreparedJob| async move {
-            if let Some(&id) = tickets.get(&ticket) {
-                return submit::submitted(server, id, prepared.job.tasks, prepared.notes).await;
-            }
-            // The ticket comes first: one without a job is forgotten, but a job without one is lost.
-            tickets.insert(ticket, prepared.id());
-            let save =
-                move || atomic_file::replace(&file, &serde_json::to_vec(&tickets)?, Access::Owner);
-            on_disk(save).await?.map_err(Failure::internal)?;
-            submit::hand_over(server, prepared).await
-        };
-        submit::start_with(server, request, hand_over).await
+        let earlier = tickets.get(&ticket).copied();
+        // The ticket comes first: one without a job is forgotten, but a job without one is lost.
+        let save: SaveTicket = Box::new(move |job| {
+            tickets.insert(ticket, job);
+            file.save(&tickets)
+        });
+        self.custodian.jobs.start_once(request, earlier, save).await
     }
 }

@@ -1,0 +1,124 @@
+//! The services in `status` and `doctor`. The daemon says what is wrong with them.
+
+use crate::commands::{edge, keep, storage};
+use crate::{context::Context, exit::Error, quantity::count};
+use pocketmesh_api::{
+    Status,
+    keeping::GET_KEEPING,
+    site::{CHECK_SITE, GET_EDGE, GET_SITES},
+    study::GET_STUDIES,
+};
+use pocketmesh_node::{ServiceKind, reasons};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// How long `doctor` waits for the edges of its sites. It is longer than the daemon dials one.
+const EDGES_TIMEOUT: Duration = Duration::from_secs(25);
+const POLL: Duration = Duration::from_millis(50);
+
+/// One line for each side of a service that is in use. Each begins with a newline.
+pub async fn lines(context: &Context) -> String {
+    let mut lines = Vec::new();
+    for kind in ServiceKind::ALL {
+        lines.extend(match kind {
+            ServiceKind::Storage => [files(context).await, keeping(context).await],
+            ServiceKind::Sites => [sites(context).await, hosting(context).await],
+            ServiceKind::Studies => [studies(context).await, None],
+            // The daemon's status has these, and jobs in custody count as jobs.
+            ServiceKind::Exit | ServiceKind::Relay | ServiceKind::Custody | ServiceKind::Chain => {
+                continue;
+            }
+        });
+    }
+    lines.into_iter().flatten().collect()
+}
+
+// Each of these is `None` for an older daemon too, and for a failure, which `problems` names.
+
+async fn files(context: &Context) -> Option<String> {
+    let own = storage::status::own(context).await.ok()?;
+    Some(format!("\nfiles      {}", storage::status::line(&own)))
+}
+
+async fn keeping(context: &Context) -> Option<String> {
+    let keeping = context.client().call(GET_KEEPING, ()).await.ok()?;
+    (keeping.space > 0 || keeping.used > 0)
+        .then(|| format!("\nkeeping    {}", keep::line(&keeping)))
+}
+
+async fn sites(context: &Context) -> Option<String> {
+    let own = context.client().call(GET_SITES, ()).await.ok()?.own;
+    let published = own.iter().filter(|site| !site.is_removed).count();
+    (published > 0).then(|| format!("\nsites      {published} published"))
+}
+
+async fn hosting(context: &Context) -> Option<String> {
+    let status = context.client().call(GET_EDGE, ()).await.ok()?;
+    status
+        .is_on
+        .then(|| format!("\nedge       {}", edge::line(&status)))
+}
+
+async fn studies(context: &Context) -> Option<String> {
+    let studies = context.client().call(GET_STUDIES, ()).await.ok()?;
+    let own = studies.own.len();
+    let joined = studies.joined.len();
+    let data = count(studies.data.len() as u64, "data set");
+    (own + joined + studies.data.len() > 0)
+        .then(|| format!("\nstudies    {own} of your own, {joined} joined, {data}"))
+}
+
+/// The warnings about services. The lines about the chain have its own.
+pub fn problems(status: &Status) -> impl Iterator<Item = String> {
+    let problems = status.problems.iter();
+    problems
+        .filter(|problem| problem.service != ServiceKind::Chain.name())
+        .map(|problem| {
+            let gravity = if problem.is_failure {
+                "A FAILURE"
+            } else {
+                "A WARNING"
+            };
+            format!(
+                "{gravity} IN {}: {}",
+                problem.service.to_uppercase(),
+                reasons::line(&problem.finding)
+            )
+        })
+}
+
+/// Has the daemon ask the peers on which its services rely, since its last visit may be an hour old.
+pub async fn refresh(context: &Context) {
+    for kind in ServiceKind::ALL {
+        // The status names whatever fails here.
+        let _ = match kind {
+            ServiceKind::Storage => storage::status::refresh(context).await,
+            ServiceKind::Sites => timeout(EDGES_TIMEOUT, ask_edges(context))
+                .await
+                .unwrap_or(Ok(())),
+            // These notice a failure when it happens.
+            ServiceKind::Exit
+            | ServiceKind::Studies
+            | ServiceKind::Relay
+            | ServiceKind::Custody
+            | ServiceKind::Chain => continue,
+        };
+    }
+}
+
+async fn ask_edges(context: &Context) -> Result<(), Error> {
+    let client = context.client();
+    for site in client.call(GET_SITES, ()).await?.own {
+        client.call(CHECK_SITE, &site.name).await?;
+    }
+    while client
+        .call(GET_SITES, ())
+        .await?
+        .own
+        .iter()
+        .any(|site| site.is_visiting)
+    {
+        sleep(POLL).await;
+    }
+    Ok(())
+}

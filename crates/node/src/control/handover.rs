@@ -1,0 +1,36 @@
+//! Starts the jobs that members of the fleet hand over to this device. specs/custody.md.
+
+use super::{ControlServer, run, submit};
+use crate::{
+    answers::on_disk,
+    services::custody::{Jobs, SaveTicket, StartJob},
+};
+use pocketmesh_api::{Answer, Failure, RunJob, Start, endpoint::Items, run::RunLine};
+use pocketmesh_types::JobId;
+use std::sync::Arc;
+
+#[async_trait::async_trait]
+impl Jobs for ControlServer {
+    async fn run_with(self: Arc<Self>, request: RunJob, start: StartJob) -> Answer<Items<RunLine>> {
+        run::run_with(self, request, start).await
+    }
+
+    async fn start_once(
+        &self,
+        request: RunJob,
+        earlier: Option<JobId>,
+        save: SaveTicket,
+    ) -> Answer<Start> {
+        let hand_over = |prepared: submit::PreparedJob| async move {
+            if let Some(id) = earlier {
+                return submit::submitted(self, id, prepared.job.tasks, prepared.notes).await;
+            }
+            let id = prepared.id();
+            on_disk(move || save(id))
+                .await?
+                .map_err(Failure::internal)?;
+            submit::hand_over(self, prepared).await
+        };
+        submit::start_with(self, request, hand_over).await
+    }
+}

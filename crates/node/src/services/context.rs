@@ -1,0 +1,89 @@
+//! All that a service has of the daemon: its own paths, admitted peers, and the event loop.
+
+use super::{Declaration, directory::Directory, event_loop::EventLoop};
+use crate::{
+    admission::Gate,
+    compute::local::PrivateSandbox,
+    home::{Config, Home, layout::Entry},
+};
+use parking_lot::Mutex;
+use pocketmesh_network::Handle;
+use pocketmesh_storage::Words;
+use pocketmesh_types::PeerId;
+use pocketmesh_wire::Key;
+use std::{io, path::PathBuf, sync::Arc};
+
+/// The parts of the daemon from which the contexts of all services are made.
+#[derive(Clone)]
+pub struct Shared {
+    pub home: Arc<Mutex<Home>>,
+    pub network: Handle,
+    pub gate: Gate,
+    pub key: Arc<Key>,
+    pub event_loop: EventLoop,
+}
+
+/// The daemon, as one service sees it.
+#[derive(Clone)]
+pub struct Context {
+    /// For addresses, times and traffic. Streams come only from the directory, which `tidy` checks.
+    pub network: Handle,
+    pub directory: Arc<Directory>,
+    pub key: Arc<Key>,
+    pub event_loop: EventLoop,
+    home: Arc<Mutex<Home>>,
+    entries: &'static [Entry],
+}
+
+impl Context {
+    pub(super) fn new(declaration: Declaration, shared: Shared) -> Self {
+        let directory = Directory::new(declaration.protocol, shared.network.clone(), shared.gate);
+        Self {
+            network: shared.network,
+            directory: Arc::new(directory),
+            key: shared.key,
+            event_loop: shared.event_loop,
+            home: shared.home,
+            entries: declaration.entries,
+        }
+    }
+
+    /// The id of this device.
+    pub fn me(&self) -> PeerId {
+        self.network.peer_id()
+    }
+
+    /// Where an entry is on disk.
+    ///
+    /// # Panics
+    /// If the service has not declared it: no quota, backup or check would know of that path.
+    pub fn path(&self, entry: Entry) -> PathBuf {
+        self.declared(entry).path(self.home.lock().dir())
+    }
+
+    /// Like [`path`](Self::path), for an entry that stands for one file for each peer.
+    pub fn path_for(&self, entry: Entry, peer: PeerId) -> PathBuf {
+        self.declared(entry).member(self.home.lock().dir(), peer)
+    }
+
+    fn declared(&self, entry: Entry) -> Entry {
+        let is_declared = self.entries.iter().any(|own| own.name == entry.name);
+        assert!(is_declared, "a service uses only its own entries");
+        entry
+    }
+
+    /// Reads from the newest settings.
+    pub fn setting<T>(&self, read: impl FnOnce(&Config) -> T) -> T {
+        read(self.home.lock().config())
+    }
+
+    /// The owner's twelve words, if there are any yet. Storage and sites share them.
+    pub fn words(&self) -> io::Result<Option<Words>> {
+        pocketmesh_sites::saved_words(self.home.lock().dir())
+    }
+
+    /// A sandbox whose inputs and outputs never reach the blob store.
+    pub fn private_sandbox(&self) -> PrivateSandbox {
+        PrivateSandbox::of(&self.home.lock())
+    }
+}

@@ -1,0 +1,101 @@
+//! What every service owes the owner of a device.
+//!
+//! [`Service`] has no default methods, so a service that omits a duty does not compile.
+
+use crate::{
+    admission::Admitted,
+    home::{Config, layout::Entry},
+};
+use futures::future::BoxFuture;
+use pocketmesh_api::{Answer, Api, Finding, earnings::Engagement};
+use pocketmesh_protocol::{Input, Peer};
+use pocketmesh_types::PeerId;
+
+/// One thing that the daemon does with other peers beside batch computing.
+///
+/// It reaches the rest of the daemon only through its [`Context`](super::Context). The event loop
+/// calls these methods, so none may block.
+pub trait Service: Send + Sync {
+    /// What the daemon needs to know even while the service does not run.
+    fn declaration() -> Declaration
+    where
+        Self: Sized;
+
+    /// Adds the handlers for the owner's requests.
+    fn register(&self, api: &mut Api);
+
+    /// Puts the owner's word in force. The loop calls this before it passes the first stream on,
+    /// and then every few seconds. Returns what is news to the protocol.
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<Input>;
+
+    /// Serves a stream that another peer has opened.
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()>;
+
+    /// What the service is doing now.
+    fn activity(&self) -> Activity;
+
+    /// What the owner has to look after. Every `status` waits for it, so it asks no other peer.
+    fn health(&self) -> BoxFuture<'static, Answer<Health>>;
+}
+
+/// The name, the files and the streams of a service.
+#[derive(Clone, Copy)]
+pub struct Declaration {
+    /// In `status` and `doctor`.
+    pub name: &'static str,
+    /// All that it keeps in the data folder. Quota, backup, restore and `doctor` go by them.
+    pub entries: &'static [Entry],
+    /// The name that tells other peers of the service, and that its streams have.
+    pub protocol: &'static str,
+    /// The most incoming streams that are served at once. Further ones are dropped.
+    pub streams: StreamLimits,
+}
+
+/// Bounds the incoming streams of a service.
+#[derive(Clone, Copy)]
+pub struct StreamLimits {
+    pub per_peer: usize,
+    pub total: usize,
+}
+
+impl StreamLimits {
+    /// The network's limit on connections bounds the total.
+    pub const fn per_peer(per_peer: usize) -> Self {
+        Self {
+            per_peer,
+            total: usize::MAX,
+        }
+    }
+}
+
+/// What the owner allows just now.
+#[derive(Clone, Copy)]
+pub struct Rules<'a> {
+    pub config: &'a Config,
+    /// It knows the fleet, the denied peers, and whether the disk is full.
+    pub peer: &'a Peer,
+    /// Whether the device gives nothing to others, because of `provide never` or of a rule.
+    pub is_paused: bool,
+}
+
+/// What a service is doing, as far as the protocol does not know it.
+#[derive(Default)]
+pub struct Activity {
+    /// The peers whose connections have to stay open.
+    pub partners: Vec<PeerId>,
+    /// For whom this device works.
+    pub engagements: Vec<Engagement>,
+    /// The owner uses the service, so the device stays connected whatever its rules say.
+    pub needs_network: bool,
+    /// A program reads private data, so no task may run beside it.
+    pub needs_seclusion: bool,
+}
+
+/// It is empty if all is well, and if the service is not in use.
+#[derive(Default)]
+pub struct Health {
+    /// The service does not do what its owner relies on.
+    pub failures: Vec<Finding>,
+    /// It works, but less safely or less fully than it should.
+    pub warnings: Vec<Finding>,
+}

@@ -1,7 +1,14 @@
 //! Chores on the data folder that are too slow for the event loop. specs/housekeeping.md.
 
 use super::retention;
-use crate::{compute::results::Results, credit::receipts, home::Home};
+use crate::{
+    compute::results::Results,
+    credit::receipts,
+    home::{
+        Home,
+        layout::{Entry, Quota},
+    },
+};
 use futures::FutureExt;
 use pocketmesh_protocol::Peer;
 use pocketmesh_store::journal::BoxError;
@@ -24,8 +31,9 @@ const ARCHIVE_BYTES_MIN: u64 = 256 << 20;
 const LARGE_JOB_PARTS: u64 = 4;
 
 /// Runs one round of chores at a time, on another thread.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Housekeeper {
+    entries: &'static [Entry],
     running: Option<JoinHandle<Round>>,
     /// Jobs whose results a round was asked to sync. If that failed, only a restart can mend them.
     tried: BTreeSet<JobId>,
@@ -36,13 +44,22 @@ pub struct Housekeeper {
 pub struct Round {
     /// Jobs whose results are safe outside the journal now, and their size in bytes.
     pub synced: Vec<(JobId, u64)>,
-    /// The space that everything but the blobs takes in the data folder.
+    /// The space that counts against the quota, without the blobs.
     pub records_bytes: u64,
     /// The names of the documents of batches.
     pub documents: Vec<String>,
 }
 
 impl Housekeeper {
+    /// `entries` are all that the data folder may have.
+    pub fn new(entries: &'static [Entry]) -> Self {
+        Self {
+            entries,
+            running: None,
+            tried: BTreeSet::new(),
+        }
+    }
+
     /// Whether a round should not wait for its usual time, because jobs write or have ended.
     pub fn is_needed(&self, peer: &Peer) -> bool {
         let jobs = peer.jobs();
@@ -67,10 +84,11 @@ impl Housekeeper {
             .collect();
         let floor = if is_crowded { 0 } else { ARCHIVE_BYTES_MIN };
         let archive_max = floor.max(home.config().storage.quota.0 / ARCHIVE_PARTS);
+        let entries = self.entries;
         let home = home.clone();
         let results = results.clone();
         self.running = Some(tokio::task::spawn_blocking(move || {
-            round(&home, &results, ended, archive_max)
+            round(&home, entries, &results, ended, archive_max)
         }));
     }
 
@@ -107,7 +125,13 @@ pub fn forgettable(peer: &Peer, results: &Results) -> Vec<JobId> {
         .collect()
 }
 
-fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_max: u64) -> Round {
+fn round(
+    home: &Home,
+    entries: &[Entry],
+    results: &Results,
+    ended: Vec<(JobId, RangeSet)>,
+    archive_max: u64,
+) -> Round {
     let mut synced = Vec::new();
     for (job, finals) in ended {
         match results.sync(&job, &finals) {
@@ -127,20 +151,22 @@ fn round(home: &Home, results: &Results, ended: Vec<(JobId, RangeSet)>, archive_
     }
     Round {
         synced,
-        records_bytes: space_of(
-            home.dir(),
-            &[
-                home.blobs(),
-                home.dir().join(pocketmesh_native::FOLDER),
-                home.dir().join(pocketmesh_storage::FOLDER),
-            ],
-        ),
+        records_bytes: shared_space(home.dir(), entries),
         documents: retention::documents(home),
     }
 }
 
 fn save_receipts(home: &Home, results: &Results, job: JobId) -> Result<(), BoxError> {
     Ok(results.save_receipts(&job, &receipts::gather(home, job)?)?)
+}
+
+/// The bytes of all that has no limit of its own. That includes files which no entry declares.
+fn shared_space(dir: &Path, entries: &[Entry]) -> u64 {
+    let exempt = entries.iter().filter(|entry| entry.quota != Quota::Shared);
+    space_of(
+        dir,
+        &Vec::from_iter(exempt.flat_map(|entry| entry.find(dir))),
+    )
 }
 
 /// The bytes that a folder takes on the disk, as `du` counts them. Files may vanish meanwhile.

@@ -4,7 +4,6 @@
 //! take the step again.
 
 pub mod jobs;
-pub(crate) mod version_1;
 
 use crate::{
     compute::results::Results,
@@ -88,7 +87,7 @@ pub(crate) fn migrate(home: &mut Home, index: &Index) -> Result<(), BoxError> {
 }
 
 /// Version 1 kept results permanently. With the default, the first start would remove those of
-/// more than a month ago. The journal stays as it is: [`version_1`] reads its entries.
+/// more than a month ago. The journal stays as it is: its readers translate the entries.
 fn keep_results(home: &mut Home, _: &Index) -> Result<(), BoxError> {
     // Version 1 had no such setting, so any other value is the owner's choice for this release.
     if home.config().storage.keep_results == Storage::default().keep_results {

@@ -1,10 +1,9 @@
 //! Finds the jobs that an upgrade stops.
 
-use super::version_1::translating;
 use crate::{
     credit::ReadError,
-    disk::journal::{Entry, context},
-    home::Home,
+    home::{Home, journal_context},
+    journal::{Entry, version_1::translating},
 };
 use pocketmesh_protocol::compute::Record;
 use pocketmesh_store::journal;
@@ -19,7 +18,7 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
         return Ok(jobs);
     }
     let profile = pocketmesh_sandbox::profile_id();
-    let context = context(home.first_network(), &home.seed()?.peer());
+    let context = journal_context(home.first_network(), &home.seed()?.peer());
     let look = translating(|_, payload| {
         if let Entry::Protocol(record) = Entry::decode(payload)? {
             match record.as_compute() {

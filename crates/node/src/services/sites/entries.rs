@@ -1,0 +1,32 @@
+//! What sites keep in the data folder.
+
+use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
+use pocketmesh_sites::check;
+
+pub const ALL: &[Entry] = &[FOLDER];
+
+/// An old copy would bring an old head back.
+pub const FOLDER: Entry = Entry {
+    name: "sites/",
+    contents: "your sites with their words, and the sites that your edge serves",
+    bound: "`edge.space` for others ([sites](sites.md#1-names-and-heads))",
+    quota: Quota::Own,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh site restore` brings yours back from their words; publishers \
+            send theirs again",
+    },
+    restore: Restore::Kept,
+    checks: &[
+        Check {
+            files: "sites/own/*",
+            read: check::own_file,
+            remedy: "move it away, restart the daemon, and run `pocketmesh site restore` \
+                with your twelve words",
+        },
+        Check {
+            files: "sites/edge/*",
+            read: check::edge_file,
+            remedy: "remove it, and restart the daemon; the publisher sends the site again",
+        },
+    ],
+};

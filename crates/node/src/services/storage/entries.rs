@@ -1,0 +1,67 @@
+//! What storage keeps in the data folder.
+
+use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
+use pocketmesh_storage::check;
+
+const FROM_WORDS: &str = "run `pocketmesh storage restore` with your twelve words";
+const APPOINT_AGAIN: &str =
+    "run `pocketmesh storage custodian` again on the device that owns the storage";
+
+pub const ALL: &[Entry] = &[FOLDER, S3];
+
+/// An old copy would bring an old head back, and lockers whose rental has ended.
+pub const FOLDER: Entry = Entry {
+    name: "storage/",
+    contents: "your storage with its words, and the files that you keep for others",
+    bound: "`keep.space` for others ([storage](storage.md))",
+    quota: Quota::Own,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh storage restore` brings yours back from its words; others \
+            depend on their other keepers",
+    },
+    restore: Restore::Kept,
+    checks: &[
+        Check {
+            files: "storage/own/key",
+            read: check::own_key,
+            remedy: FROM_WORDS,
+        },
+        Check {
+            files: "storage/own/papers",
+            read: check::papers,
+            remedy: FROM_WORDS,
+        },
+        Check {
+            files: "storage/custody/*/key",
+            read: check::custody_key,
+            remedy: APPOINT_AGAIN,
+        },
+        Check {
+            files: "storage/custody/*/papers",
+            read: check::papers,
+            remedy: APPOINT_AGAIN,
+        },
+        Check {
+            files: "storage/kept/*/papers",
+            read: check::papers,
+            remedy: "restart the daemon; the owner of the locker sends the file again at \
+                its next visit",
+        },
+    ],
+};
+
+pub const S3: Entry = Entry {
+    name: "storage/s3.json",
+    contents: "the port and the keys of S3",
+    bound: "",
+    quota: Quota::Own,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh storage s3` makes new ones",
+    },
+    restore: Restore::Kept,
+    checks: &[Check {
+        files: "storage/s3.json",
+        read: read_json::<super::s3::Saved>,
+        remedy: "remove it, and run `pocketmesh storage s3` for new keys",
+    }],
+};

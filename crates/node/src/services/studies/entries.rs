@@ -1,0 +1,79 @@
+//! What studies keep in the data folder.
+
+use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
+use pocketmesh_study::check;
+
+pub const ALL: &[Entry] = &[FOLDER, REGISTER, CONSENTS, TERMS, OWN];
+
+pub const FOLDER: Entry = Entry {
+    name: "studies/",
+    contents: "the files of studies",
+    bound: "[studies](studies.md#6-on-disk)",
+    quota: Quota::Own,
+    backup: Backup::Copied,
+    restore: Restore::Kept,
+    checks: &[],
+};
+
+pub const REGISTER: Entry = Entry {
+    name: "studies/data.json",
+    contents: "the list of your data, with its budgets",
+    bound: "",
+    quota: Quota::Own,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "studies/data.json",
+        read: check::register,
+        remedy: "remove it, and add your data again from the same paths",
+    }],
+};
+
+/// A restore ends them all. It cannot know whether the journal that it replaces still had all that
+/// was spent.
+pub const CONSENTS: Entry = Entry {
+    name: "studies/consents/",
+    contents: "your consents to studies",
+    bound: "until `study leave`",
+    quota: Quota::Own,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh study join` gives a consent again",
+    },
+    restore: Restore::Replaced,
+    checks: &[Check {
+        files: "studies/consents/*",
+        read: check::consent,
+        remedy: "it counts as no consent: run `pocketmesh study join` again, or remove the \
+            file",
+    }],
+};
+
+pub const TERMS: Entry = Entry {
+    name: "studies/terms/",
+    contents: "the terms of the studies that you have joined",
+    bound: "until `study leave`",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Replaced,
+    checks: &[Check {
+        files: "studies/terms/*",
+        read: check::terms,
+        remedy: "leave the study, and join it again",
+    }],
+};
+
+/// Holders answer each round once, so a study cannot repeat the rounds since a backup.
+pub const OWN: Entry = Entry {
+    name: "studies/own/*/",
+    contents: "a study of yours, with its model and report",
+    bound: "until `study rm`",
+    quota: Quota::Own,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "studies/own/*/",
+        read: check::own_study,
+        remedy: "stop the daemon, and run `pocketmesh restore` with a backup, or remove \
+            this folder",
+    }],
+};

@@ -4,8 +4,8 @@
 //! - `types` is imported by all crates and imports none.
 //! - `wire` and `ledger` import `types`.
 //! - `protocol` imports these three.
-//! - The crates that do IO import neither each other nor `protocol`, so that each can be replaced
-//!   alone.
+//! - The crates that do IO share `io`. They never import `protocol`, and each other only where
+//!   one is built on another, as `s3` is on `storage`.
 //! - `node` combines them all.
 
 use crate::Finding;
@@ -44,6 +44,7 @@ struct Rule {
 
 const TYPES: &str = "pocketmesh-types";
 const TEXT: &str = "pocketmesh-text";
+const IO: &str = "pocketmesh-io";
 const WIRE: &str = "pocketmesh-wire";
 const LEDGER: &str = "pocketmesh-ledger";
 const PROTOCOL: &str = "pocketmesh-protocol";
@@ -69,9 +70,10 @@ const BENCH: &str = "pocketmesh-bench";
 const NODE: &str = "pocketmesh-node";
 
 const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
+const BASE: &[&str] = &[TYPES, WIRE, LEDGER, IO];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, S3, SITES, EXIT, STUDY,
+    TEXT, STORAGE, S3, SITES, EXIT, STUDY, IO,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -104,8 +106,13 @@ const RULES: &[Rule] = &[
         why: "the state machine does no IO",
     },
     Rule {
+        package: IO,
+        may_import: &[TYPES, WIRE],
+        why: "it is the base of all crates that do IO, and knows no service",
+    },
+    Rule {
         package: NETWORK,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
@@ -135,52 +142,52 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: BLOBS,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
         package: STORE,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
         package: STORAGE,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
         package: S3,
-        may_import: &[TYPES, STORAGE],
+        may_import: &[TYPES, IO, STORAGE],
         why: "it reaches the mesh through a locker only",
     },
     Rule {
         package: SITES,
-        may_import: &[TYPES, TEXT, WIRE, BLOBS, STORAGE],
+        may_import: &[TYPES, IO, TEXT, WIRE, BLOBS, STORAGE],
         why: "its files are blobs, and its keys and papers are those of storage",
     },
     Rule {
         package: EXIT,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
         package: STUDY,
-        may_import: &[TYPES, TEXT, WIRE],
+        may_import: &[TYPES, IO, TEXT, WIRE],
         why: "private data must not reach the blob store",
     },
     Rule {
         package: NATIVE,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
         package: DEVICE,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
         package: API,
-        may_import: NOUNS,
+        may_import: BASE,
         why: WHY_IO,
     },
     Rule {
@@ -190,7 +197,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: CHAIN,
-        may_import: &[TYPES, WIRE, LEDGER, TEXT],
+        may_import: &[TYPES, IO, WIRE, LEDGER, TEXT],
         why: WHY_IO,
     },
     Rule {
@@ -205,12 +212,14 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh-fuzz",
-        may_import: &[TYPES, WIRE, LEDGER, PROTOCOL, SANDBOX, BLOBS],
+        may_import: &[
+            TYPES, WIRE, LEDGER, PROTOCOL, SANDBOX, BLOBS, IO, STORAGE, SITES, EXIT, STUDY,
+        ],
         why: "it tests the code that reads bytes from strangers",
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN],
+        may_import: &[TYPES, IO, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {

@@ -12,6 +12,7 @@ pub mod budgets;
 pub mod features;
 pub mod finding;
 pub mod floors;
+pub mod layers;
 pub mod layout;
 pub mod machines;
 pub mod manifests;
@@ -19,6 +20,7 @@ pub mod openings;
 pub mod outline;
 pub mod purity;
 pub mod ratchet;
+pub mod services;
 pub mod wording;
 pub mod workspace;
 

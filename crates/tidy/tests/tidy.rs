@@ -3,17 +3,17 @@
 #[path = "../../../.ci/skip.rs"]
 mod skip;
 
+use pocketmesh_tidy::{
+    Finding, Workspace,
+    arrows::{self, Dependency, Use},
+    bans, budgets, features,
+    finding::report,
+    floors, layers, layout, machines, manifests, openings, purity, services, wording,
+    workspace::cargo,
+};
 use std::io::Write;
 use std::process::Command;
 use std::sync::LazyLock;
-
-use pocketmesh_tidy::arrows::{Dependency, Use};
-use pocketmesh_tidy::finding::report;
-use pocketmesh_tidy::workspace::cargo;
-use pocketmesh_tidy::{
-    Finding, Workspace, arrows, bans, budgets, features, floors, layout, machines, manifests,
-    openings, purity, wording,
-};
 
 /// A target without an operating system.
 const BARE_TARGET: &str = "wasm32-unknown-unknown";
@@ -63,6 +63,16 @@ fn a_forbidden_import_in_the_real_packages_would_be_found() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn modules_of_node_point_one_way() {
+    assert_tidy(&layers::check(&WORKSPACE.outlines));
+}
+
+#[test]
+fn services_use_the_common_mechanisms() {
+    assert_tidy(&services::check(&WORKSPACE.outlines));
 }
 
 #[test]

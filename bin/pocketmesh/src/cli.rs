@@ -145,7 +145,7 @@ pub enum Command {
     /// Work only for certain requesters, or run only certain programs
     #[command(subcommand)]
     Allow(Admission),
-    /// Never work for certain requesters, or never run certain programs
+    /// Never serve or hire certain peers, or never run certain programs
     #[command(subcommand)]
     Deny(Admission),
     /// Check this machine: what it can provide, what is missing, and how to fix it
@@ -266,10 +266,21 @@ pub enum Command {
     Ledger(Ledger),
     /// Copy the data folder, even while the daemon runs
     ///
-    /// The copy is a data folder with the peer's key, settings, credit, jobs and results. To
-    /// restore it, stop the daemon, move the data folder away, and copy the backup to its place.
+    /// The copy is a data folder with the peer's key, settings, credit, jobs and results. It
+    /// leaves out stored files, sites and consents, and names them. `restore` brings it back.
     Backup {
         /// A new or empty folder outside the data folder
+        #[arg(value_parser = path())]
+        dir: PathBuf,
+    },
+    /// Go back to the credit, jobs and results of a backup; stop the daemon first
+    ///
+    /// What the data folder still has of these stays as it is: settings, the fleet, spent privacy
+    /// budgets, your storage and sites, and the files that you keep for others. Consents to studies
+    /// end. What is replaced moves to `before-restore-NUMBER` in the data folder, so the disk needs
+    /// room for the backup. If the command is interrupted, repeat it.
+    Restore {
+        /// A folder that `backup` has made, in this release or an earlier one; it is not changed
         #[arg(value_parser = path())]
         dir: PathBuf,
     },

@@ -34,6 +34,7 @@ mod provide;
 mod proxy;
 pub mod receipts;
 mod reputation;
+mod restore;
 mod run;
 mod site;
 mod status;
@@ -108,6 +109,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Reputation(command) => reputation::dispatch(&context, command).await,
         Command::Ledger(command) => ledger::dispatch(&context, command).await,
         Command::Backup { dir } => backup::run(&context, &dir).await,
+        Command::Restore { dir } => restore::run(&context, &dir).await,
         Command::Upgrade(Upgrade::Check) => upgrade::check(&context),
         Command::Testnet(args) => testnet::run(&context, args).await,
         Command::Demo(args) => demo::run(&context, args).await,

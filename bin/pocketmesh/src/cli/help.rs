@@ -43,6 +43,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "init",
             "key",
             "backup",
+            "restore",
             "upgrade",
             "version",
             "completions",

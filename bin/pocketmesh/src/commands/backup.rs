@@ -6,16 +6,15 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::fresh_folder::FreshFolder;
 use crate::{output, quantity, terminal, wait};
 use futures::FutureExt;
-use pocketmesh_node::Home;
+use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
 use pocketmesh_node::home::Size;
-use pocketmesh_node::home::backup::{self, BackupError, Copied};
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::ops::ControlFlow;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The most damaged files that are named in text. JSON has all.
 const NAMED_MAX: usize = 10;
@@ -38,7 +37,18 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
     let interrupted = wait::interrupted().map_err(cannot)?;
     let folder = FreshFolder::begin(dir)?;
     make_private(folder.partial());
-    let (copied, faults) = copy(context, &home, folder.partial(), interrupted).await?;
+    let original = home.clone();
+    let to = folder.partial().to_owned();
+    let copying = copy_with_progress(
+        context,
+        "copying the data folder",
+        interrupted,
+        move |progress| backup::copy(&original, &to, progress),
+    );
+    let (copied, faults) = copying.await?.map_err(|error| match error {
+        BackupError::Stopped => Error::interrupted("no backup was made"),
+        error => Error::failed(format!("no backup was made: {error}")),
+    })?;
     sync_all_of(folder.partial()).map_err(cannot)?;
     folder.finish()?;
     make_private(dir);
@@ -48,62 +58,62 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
     if faults.is_empty() {
         return Ok(Exit::Complete);
     }
-    for fault in faults.iter().take(NAMED_MAX) {
-        context.note(terminal::one_line(fault));
-    }
+    note_faults(context, &faults);
     context.note(format!(
         "partial: the data folder has {}, and so has this backup: keep your earlier backups, and \
-         run `{} blob gc --check` to see what is lost",
+         run `{} blob gc --check` and `doctor` to see what is lost",
         quantity::count(faults.len() as u64, "fault"),
         context.program
     ));
     Ok(Exit::Partial)
 }
 
-/// Copies the files, and shows how far that is.
-async fn copy(
+/// Hears how far a copy is, and says whether it goes on.
+type Progress = Box<dyn FnMut(Copied) -> ControlFlow<()> + Send>;
+
+/// Runs `copy` on another thread, and shows how far it is.
+pub(super) async fn copy_with_progress<T: Send + 'static>(
     context: &Context,
-    home: &Home,
-    to: &Path,
+    title: &'static str,
     mut interrupted: impl Future<Output = ()> + Send + Unpin + 'static,
-) -> Result<(Copied, Vec<String>), Error> {
+    copy: impl FnOnce(Progress) -> T + Send + 'static,
+) -> Result<T, Error> {
     let activity = Activity::new(context, &[]);
-    activity.show("copying the data folder");
+    activity.show(title);
     let line = activity.bytes().clone();
-    let progress = move |copied| {
-        line.set_message(format!("copying the data folder: {}", amount(copied)));
+    let progress: Progress = Box::new(move |copied| {
+        line.set_message(format!("{title}: {}", amount(copied)));
         match (&mut interrupted).now_or_never() {
             Some(()) => ControlFlow::Break(()),
             None => ControlFlow::Continue(()),
         }
-    };
-    let home = home.clone();
-    let to = to.to_owned();
-    let copying = tokio::task::spawn_blocking(move || backup::copy(&home, &to, progress));
-    let copied = activity.wait_for(copying).await.map_err(Error::failed)?;
-    copied.map_err(|error| match error {
-        BackupError::Stopped => Error::interrupted("no backup was made"),
-        error => Error::failed(format!("no backup was made: {error}")),
-    })
+    });
+    let copying = tokio::task::spawn_blocking(move || copy(progress));
+    activity.wait_for(copying).await.map_err(Error::failed)
 }
 
 fn report(context: &Context, dir: &Path, copied: Copied, faults: &[String]) -> Result<(), Error> {
-    let word = |path: &Path| quoted(&path.to_string_lossy());
-    let home: PathBuf = context.dir.components().collect();
     let restore = [
         format!("{} stop", context.program),
-        // A name of its own each time, or `mv` would put the folder into an earlier one.
-        format!("mv {0} {0}.$(date +%s)", word(&home)),
-        format!("cp -a {}/. {}", word(dir), word(&home)),
+        format!(
+            "{} restore {}",
+            context.program,
+            quoted(&dir.to_string_lossy())
+        ),
     ];
+    let left_out =
+        Vec::from_iter(backup::omissions().filter(|omission| omission.is_in(&context.dir)));
     if context.json {
         return output::json(&json!({
             "dir": dir.to_string_lossy(), "files": copied.files, "bytes": copied.bytes,
-            "restore": restore, "faults": faults,
+            "restore": restore, "faults": faults, "left_out": left_out,
         }));
     }
     let line = format!("backed up {} to {}", amount(copied), dir.display());
     output::text(terminal::one_line(&line))?;
+    if !left_out.is_empty() {
+        context.note(format!("it leaves out:{}", describe(&left_out)));
+    }
     context.note(format!(
         "it contains this peer's key, so keep it private. To restore it:\n  {}\n\
          and start the daemon again",
@@ -112,7 +122,25 @@ fn report(context: &Context, dir: &Path, copied: Copied, faults: &[String]) -> R
     Ok(())
 }
 
-fn amount(copied: Copied) -> String {
+/// Two indented lines for each, with a newline before them.
+pub(super) fn describe(omissions: &[Omission]) -> String {
+    let lines = omissions.iter().map(
+        |Omission {
+             name,
+             contents,
+             remedy,
+         }| { format!("\n  {name}: {contents}\n    if lost: {remedy}") },
+    );
+    Vec::from_iter(lines).concat()
+}
+
+pub(super) fn note_faults(context: &Context, faults: &[String]) {
+    for fault in faults.iter().take(NAMED_MAX) {
+        context.note(terminal::one_line(fault));
+    }
+}
+
+pub(super) fn amount(copied: Copied) -> String {
     let files = quantity::count(copied.files, "file");
     format!("{files} ({})", Size(copied.bytes))
 }
@@ -124,7 +152,7 @@ fn make_private(folder: &Path) {
 }
 
 /// Syncs the file system of `folder`, which is far quicker than syncing thousands of files.
-fn sync_all_of(folder: &Path) -> io::Result<()> {
+pub(super) fn sync_all_of(folder: &Path) -> io::Result<()> {
     let folder = File::open(folder)?;
     #[cfg(any(target_os = "linux", target_os = "android"))]
     rustix::fs::syncfs(&folder)?;

@@ -4,11 +4,11 @@
 use super::run::command;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::{output, quantity};
-use pocketmesh_node::{credit::audit::audit, home::LAYOUT, upgrade};
+use crate::{output, quantity, terminal};
+use pocketmesh_node::{credit::audit::audit, folder, home::LAYOUT, upgrade};
 use serde_json::json;
 
-/// Reads the settings and the whole journal, and says what the next start will change.
+/// Reads the settings, the journal and all state files, and says what the next start will change.
 pub fn check(context: &Context) -> Outcome {
     let home = context.home()?;
     context.note("reading the journal…");
@@ -23,11 +23,22 @@ pub fn check(context: &Context) -> Outcome {
         .collect();
     let stops = upgrade::jobs::outdated(&home).map_err(Error::failed)?;
     let version = home.layout();
+    let damage: Vec<_> = folder::check(home.dir())
+        .iter()
+        .map(|damage| format!("{damage}: {}", damage.remedy))
+        .collect();
+    // The upgrade itself would succeed, so this is no failure.
+    let exit = if damage.is_empty() {
+        Exit::Complete
+    } else {
+        Exit::Partial
+    };
     if context.json {
         output::json(&json!({
             "version": version, "current": LAYOUT, "changes": changes, "stops": stops,
+            "damage": damage,
         }))?;
-        return Ok(Exit::Complete);
+        return Ok(exit);
     }
     let records = quantity::count(report.records, "record");
     output::text(format!(
@@ -51,5 +62,8 @@ pub fn check(context: &Context) -> Outcome {
             pocketmesh_types::limits::SOURCES_PER_JOB_MAX
         ))?;
     }
-    Ok(Exit::Complete)
+    for line in damage {
+        output::text(terminal::one_line(&line))?;
+    }
+    Ok(exit)
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
-fn assert_private(path: &Path) {
+pub fn assert_private(path: &Path) {
     let mode = fs::metadata(path).expect("there").permissions().mode();
     assert_eq!(mode & 0o077, 0, "{}", path.display());
     for entry in fs::read_dir(path).into_iter().flatten().flatten() {
@@ -28,11 +28,13 @@ fn a_backup_is_a_private_data_folder_with_the_results_of_a_running_daemon() {
     place.run(&["--data-dir", "copy", "stop"]).fails(4, &[]);
 
     drop(daemon);
-    for step in &backup["restore"].as_array().expect("steps")[1..] {
-        let mut shell = std::process::Command::new("sh");
-        let status = shell.args(["-c", step.as_str().expect("text")]).status();
-        assert!(status.expect("a shell").success(), "{step}");
-    }
+    assert_contains(&backup["restore"][1].to_string(), " restore ");
+    // Earlier releases have printed these steps, and scripts may have them.
+    let status = std::process::Command::new("sh")
+        .args(["-c", "mv home home.1 && cp -a copy/. home"])
+        .current_dir(place.path(""))
+        .status();
+    assert!(status.expect("a shell").success());
     assert_private(&place.home());
     let _daemon = LoneDaemon::start(&place);
     let jobs = place.run(&["--json", "job", "list"]).json();

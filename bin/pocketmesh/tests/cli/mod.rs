@@ -30,6 +30,7 @@ mod no_daemon;
 pub mod program;
 mod references;
 mod repairs;
+mod restore;
 mod saved_text;
 pub mod scripts;
 mod splitting;

@@ -155,6 +155,29 @@ fn the_quota_holds_for_the_whole_folder_and_costs_no_unfetched_result() {
 }
 
 #[test]
+fn the_folder_of_every_release_is_restored_over_its_upgraded_copy() {
+    for version in OLDEST_LAYOUT..=LAYOUT {
+        let [scratch, backups] = [version; 2].map(folders_of);
+        let folder = Folder(scratch.path().join("peer-1"));
+        let _upgraded = folder.start();
+        let job = folder.newest()["id"].as_str().expect("an id").to_owned();
+        let stdout = folder.stdout_of(&job);
+        folder.ok(&["job", "rm", &job]);
+        folder.ok(&["stop"]);
+        folder.ok(&["restore", &backups.path().join("peer-1").to_string_lossy()]);
+        let _restored = folder.start();
+        assert_eq!(folder.json(&["status"])["damage"][0], Value::Null);
+        assert!(folder.stdout_of(&job) == stdout, "version {version}");
+        assert_includes(
+            &folder.json(&["wallet", "balance"]),
+            &said_by(version, "wallet"),
+            "wallet",
+        );
+        folder.ok(&["ledger", "audit"]);
+    }
+}
+
+#[test]
 fn the_folder_of_every_release_comes_up_as_it_was() {
     for version in OLDEST_LAYOUT..=LAYOUT {
         let expected = |name| said_by(version, name);

@@ -1,21 +1,21 @@
 //! Tells whether a folder is a peer's, is complete, and can be opened by this release.
 
-use super::{Config, ConfigError, KeyError, config, word};
+use super::{Config, ConfigError, Home, KeyError, Seed, config, layout, word};
 use pocketmesh_text::Problem;
-use pocketmesh_types::text::excerpt;
+use pocketmesh_types::{PeerId, text::excerpt};
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub(super) const KEY: &str = "identity.key";
+pub(super) const KEY: &str = layout::KEY.name;
 /// Signs the list of the fleet. Only the device that began the fleet has it.
-pub(super) const FLEET_KEY: &str = "fleet.key";
-pub(super) const CONFIG: &str = "config.toml";
+pub(super) const FLEET_KEY: &str = layout::FLEET_KEY.name;
+pub(super) const CONFIG: &str = layout::CONFIG.name;
 /// Holds the name of the folder's network. Editing the configuration does not change it.
-pub(super) const NETWORK: &str = "network";
+pub(super) const NETWORK: &str = layout::NETWORK.name;
 /// Holds the name of the network in which the folder was created, if it has moved since.
-pub(super) const FIRST_NETWORK: &str = "network.first";
+pub(super) const FIRST_NETWORK: &str = layout::FIRST_NETWORK.name;
 /// Holds the version of the folder's layout, on one line.
-pub(super) const VERSION: &str = "version";
+pub(super) const VERSION: &str = layout::VERSION.name;
 /// The version that this release writes.
 pub const LAYOUT: u32 = 9;
 /// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
@@ -23,7 +23,12 @@ pub const OLDEST_LAYOUT: u32 = 1;
 /// What every data folder has.
 const ESSENTIAL: [&str; 4] = [KEY, CONFIG, NETWORK, VERSION];
 /// What a daemon makes in it.
-const MADE_BY_DAEMON: [&str; 4] = ["journal", "index", "blobs", FLEET_KEY];
+const MADE_BY_DAEMON: [&str; 4] = [
+    layout::JOURNAL.name,
+    layout::INDEX.name,
+    layout::BLOBS.name,
+    FLEET_KEY,
+];
 
 /// Why a folder cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +50,11 @@ pub enum OpenError {
         /// The names of these files.
         missing: String,
     },
+    #[error(
+        "a restore of {dir} is unfinished: repeat `pocketmesh restore`, unless it is still running",
+        dir = .0.display()
+    )]
+    Restoring(PathBuf),
     /// A file of one line has lost it.
     #[error(
         "{path} is damaged: restore it from a backup, or run `echo {line} > {word}` if {condition}",
@@ -94,6 +104,29 @@ pub enum OpenError {
     Io(PathBuf, #[source] io::Error),
 }
 
+impl Home {
+    /// The peer whose key is in the folder `dir`, even if that cannot be opened.
+    pub(crate) fn peer_in(dir: &Path) -> Option<PeerId> {
+        Some(Seed::read(&dir.join(KEY)).ok()?.peer())
+    }
+
+    /// The same for the settings.
+    pub(crate) fn config_in(dir: &Path) -> Result<Config, OpenError> {
+        Folder(dir).config()
+    }
+
+    /// The keys of the settings that have another value in the folder `dir`, if it has valid ones.
+    pub(crate) fn settings_that_differ_in(&self, dir: &Path) -> Vec<String> {
+        let other = Self::new(dir.into(), self.config.clone());
+        let [ours, theirs] = [self, &other].map(|home| home.settings().unwrap_or_default());
+        let pairs = ours.into_iter().zip(theirs);
+        pairs
+            .filter(|(ours, theirs)| ours.value != theirs.value)
+            .map(|(ours, _)| ours.key)
+            .collect()
+    }
+}
+
 /// A folder that may be a peer's, or anybody's, or not there at all.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Folder<'a>(pub &'a Path);
@@ -115,6 +148,9 @@ impl Folder<'_> {
 
     /// Fails if this is a peer's folder that has lost essential files.
     pub(super) fn require_undamaged(self) -> Result<(), OpenError> {
+        if self.has(layout::RESTORING.name) {
+            return Err(OpenError::Restoring(self.0.into()));
+        }
         // A single name could belong to anybody's folder.
         let is_used = MADE_BY_DAEMON.iter().any(|name| self.has(name));
         let parts = MADE_BY_DAEMON.iter().chain(&ESSENTIAL);
@@ -202,7 +238,7 @@ impl Folder<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::home::{Home, InitError, InitOptions, tests::fresh};
+    use crate::home::{InitError, InitOptions, tests::fresh};
     use std::fs;
 
     #[test]

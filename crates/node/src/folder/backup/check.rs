@@ -3,8 +3,8 @@
 use super::{BackupError, at};
 use crate::{
     compute::results::{ResultFilter, Results, stream_blobs},
-    disk::{journal::Entry, upgrade::version_1::translating},
-    home::Home,
+    home::{Home, layout},
+    journal::{Entry, version_1::translating},
 };
 use pocketmesh_blobs::store::Inspection;
 use pocketmesh_protocol::{FinalTask, compute::Record};
@@ -105,9 +105,8 @@ impl Promised {
         dir: &Path,
         mut go_on: impl FnMut() -> ControlFlow<()>,
     ) -> Result<Vec<String>, BackupError> {
-        let copy = Home::new(dir.into(), home.config().clone());
-        let blobs = Inspection::of(&copy.blobs());
-        let results = Results::new(copy.results());
+        let blobs = Inspection::of(&layout::BLOBS.path(dir));
+        let results = Results::new(layout::RESULTS.path(dir));
         let mut faults = Vec::new();
         // A folder that no daemon has used has neither.
         let mut needed = BTreeSet::from_iter(blobs.kept().unwrap_or_default());

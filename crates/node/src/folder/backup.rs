@@ -5,45 +5,31 @@
 
 mod check;
 
-use super::{Home, KeyError, folder::VERSION};
-use crate::{compute::results::Results, disk::journal::context};
-use check::Promised;
-use pocketmesh_store::{
-    atomic_file::{self, Access},
-    journal,
+use super::{entries, entry_of};
+use crate::{
+    compute::results::Results,
+    home::{
+        Home, KeyError, journal_context,
+        layout::{self, Backup, Pattern},
+    },
 };
+use check::Promised;
+use pocketmesh_io::{
+    atomic_file::{self, Access},
+    files::unless_absent,
+};
+use pocketmesh_store::journal;
+use serde::Serialize;
 use std::{
     fs::{self, DirBuilder, File, OpenOptions},
-    io::{self, ErrorKind, Read},
+    io::{self, Read},
     ops::ControlFlow,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
-/// What belongs to a running daemon, or can be rebuilt. The index would also tell a restored daemon
-/// that its journal is too short.
-const LEFT_OUT: [&str; 17] = [
-    "api.path",
-    "api.token",
-    "api.url",
-    "blobs/incoming",
-    "blobs/partial",
-    "cache",
-    "daemon.log",
-    "daemon.log.old",
-    "index",
-    "journal.next",
-    "journal.reserve",
-    "lock",
-    "lost+found",
-    // The owner may withdraw a consent after the backup.
-    pocketmesh_native::FOLDER,
-    pocketmesh_exit::FOLDER,
-    // The words bring the own files back, and custodians send those of others again.
-    pocketmesh_storage::FOLDER,
-    // The same holds for sites, and an old copy would bring an old head back.
-    pocketmesh_sites::FOLDER,
-];
+/// Before this version of the folder, only the index said which results were fetched.
+const INDEX_NEEDLESS_SINCE: u32 = 3;
 /// Progress is reported after at most this many bytes.
 const PIECE_BYTES: u64 = 8 << 20;
 
@@ -54,11 +40,30 @@ pub struct Copied {
     pub bytes: u64,
 }
 
+/// An entry that is in no backup, and that its owner would miss.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct Omission {
+    pub name: &'static str,
+    pub contents: &'static str,
+    /// How the owner gets it back if it is lost.
+    pub remedy: &'static str,
+}
+
+impl Omission {
+    /// Whether the data folder `dir` has any file of it.
+    pub fn is_in(&self, dir: &Path) -> bool {
+        Pattern(self.name)
+            .find(dir)
+            .iter()
+            .any(|path| has_files(path))
+    }
+}
+
 /// Why there is no backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error(
-        "failed to copy {path}: {error}; check the permissions, and the free space for the backup",
+        "failed to copy {path}: {error}; check the permissions, and the free space for the copy",
         path = .0.display(),
         error = .1
     )]
@@ -69,6 +74,18 @@ pub enum BackupError {
     Key(#[from] KeyError),
     #[error("the backup was stopped")]
     Stopped,
+}
+
+/// What every backup leaves out.
+pub fn omissions() -> impl Iterator<Item = Omission> {
+    entries().iter().filter_map(|entry| match entry.backup {
+        Backup::LeftOut { remedy } => Some(Omission {
+            name: entry.name,
+            contents: entry.contents,
+            remedy,
+        }),
+        Backup::Copied | Backup::CopiedInTurn | Backup::Needless => None,
+    })
 }
 
 /// Whether a backup at `dir` would be a part of what it copies. Follows links.
@@ -94,10 +111,12 @@ pub fn copy(
     let mut copier = Copier {
         from: home.dir(),
         to,
+        // An index that is being written has no consistent copy.
+        takes_index: home.layout() < INDEX_NEEDLESS_SINCE && !Home::is_in_use(home.dir()),
         copied: Copied::default(),
         progress,
     };
-    let context = context(home.first_network(), &home.seed()?.peer());
+    let context = journal_context(home.first_network(), &home.seed()?.peer());
     // The daemon may remove a file that the journal names as soon as the journal is read, and add
     // one until then. So these are copied before and after. The first pass takes longest.
     copier.tree(&home.blobs())?;
@@ -123,13 +142,18 @@ pub fn copy(
         }
     }
     copier.tree(&home.blobs())?;
-    let faults = promised.faults(home, to, || (copier.progress)(copier.copied))?;
+    let mut faults = promised.faults(home, to, || (copier.progress)(copier.copied))?;
+    let copied = entries()
+        .iter()
+        .filter(|entry| entry.backup == Backup::Copied);
+    let damage = copied.flat_map(|entry| entry.check(home.dir()));
+    faults.extend(damage.map(|damage| damage.to_string()));
     Ok((copier.copied, faults))
 }
 
 /// Makes a data folder of the copy at `dir`. Call this when all of it is on disk.
 pub fn complete(home: &Home, dir: &Path) -> Result<(), BackupError> {
-    let path = dir.join(VERSION);
+    let path = layout::VERSION.path(dir);
     let version = format!("{}\n", home.layout());
     atomic_file::replace(&path, version.as_bytes(), Access::Owner).map_err(at(&path))
 }
@@ -137,6 +161,7 @@ pub fn complete(home: &Home, dir: &Path) -> Result<(), BackupError> {
 struct Copier<'a, P> {
     from: &'a Path,
     to: &'a Path,
+    takes_index: bool,
     copied: Copied,
     progress: P,
 }
@@ -145,10 +170,10 @@ impl<P: FnMut(Copied) -> ControlFlow<()>> Copier<'_, P> {
     /// Copies a file or a folder, as far as it still exists. Follows links.
     fn tree(&mut self, path: &Path) -> Result<(), BackupError> {
         let name = self.name_of(path);
-        if name.to_str().is_some_and(is_left_out) {
+        if !self.takes(name) {
             return Ok(());
         }
-        let Some(about) = unless_gone(fs::metadata(path)).map_err(at(path))? else {
+        let Some(about) = unless_absent(fs::metadata(path)).map_err(at(path))? else {
             return Ok(());
         };
         if about.is_dir() {
@@ -158,12 +183,12 @@ impl<P: FnMut(Copied) -> ControlFlow<()>> Copier<'_, P> {
                 .mode(0o700)
                 .create(self.to.join(name));
             made.map_err(at(path))?;
-            let entries = unless_gone(fs::read_dir(path)).map_err(at(path))?;
+            let entries = unless_absent(fs::read_dir(path)).map_err(at(path))?;
             for entry in entries.into_iter().flatten() {
                 self.tree(&entry.map_err(at(path))?.path())?;
             }
         } else if about.is_file()
-            && let Some(file) = unless_gone(File::open(path)).map_err(at(path))?
+            && let Some(file) = unless_absent(File::open(path)).map_err(at(path))?
         {
             self.file(path, file)?;
         }
@@ -201,25 +226,21 @@ impl<P: FnMut(Copied) -> ControlFlow<()>> Copier<'_, P> {
         Ok(())
     }
 
+    /// Whether the walk over the folder copies this relative path.
+    fn takes(&self, name: &Path) -> bool {
+        entry_of(name).is_none_or(|entry| entry.backup == Backup::Copied)
+            || self.takes_index && name.starts_with(layout::INDEX.name)
+    }
+
     fn name_of<'p>(&self, path: &'p Path) -> &'p Path {
         path.strip_prefix(self.from)
             .expect("it is in the data folder")
     }
 }
 
-/// Whether the walk over the folder skips this name. The journal's segments and the version are
-/// written at their own time.
-fn is_left_out(name: &str) -> bool {
-    let is_number = |text: &str| text.parse::<u64>().is_ok();
-    let is_segment = name == "journal" || name.strip_prefix("journal.").is_some_and(is_number);
-    is_segment || name == VERSION || LEFT_OUT.contains(&name)
-}
-
-fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        other => other.map(Some),
-    }
+fn has_files(path: &Path) -> bool {
+    let mut inside = fs::read_dir(path).into_iter().flatten().flatten();
+    path.is_file() || inside.any(|file| file.path().is_symlink() || has_files(&file.path()))
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError {

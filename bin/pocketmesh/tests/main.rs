@@ -2,6 +2,7 @@
 //! their settlement on a chain.
 
 mod cli;
+mod contract;
 mod interface;
 #[path = "../../../crates/sandbox/tests/zoo/made.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]

@@ -1,0 +1,120 @@
+//! Every service keeps the same five duties towards the device's owner. specs/housekeeping.md §8.
+//!
+//! Each service runs between two real daemons on loopback. `CONTRACT_BINARY` names another binary
+//! to hold to the contract.
+
+mod duties;
+mod pair;
+mod scenes;
+
+use crate::{lone::assert_snapshot, rig::Testnet};
+use pair::{Checked, Pair, eventually, require};
+use pocketmesh_node::ServiceKind;
+use scenes::Scene;
+use std::thread;
+
+/// Puts a service to use. A new service does not compile until it has a scene.
+fn scene(service: ServiceKind, pair: &Pair) -> Checked<Box<dyn Scene>> {
+    let scene: Box<dyn Scene> = match service {
+        ServiceKind::Storage => Box::new(scenes::Storage),
+        ServiceKind::Sites => Box::new(scenes::Sites),
+        ServiceKind::Exit => Box::new(scenes::Exit),
+        ServiceKind::Studies => Box::new(scenes::Studies::default()),
+        ServiceKind::Relay => Box::new(scenes::Relay),
+        ServiceKind::Custody => Box::new(scenes::Custody),
+        ServiceKind::Chain => Box::new(scenes::Chain),
+    };
+    scene.set_up(pair)?;
+    duties::until_served(pair, &*scene)?;
+    Ok(scene)
+}
+
+fn broken_duties(service: ServiceKind) -> Vec<String> {
+    let check = || -> Checked<Vec<String>> {
+        let pair = &Pair::new()?;
+        let unused = duties::Backup::make(&pair.provider, "unused")?;
+        let scene = &*scene(service, pair)?;
+        Ok(duties::Duties {
+            service,
+            pair,
+            scene,
+        }
+        .broken(&unused))
+    };
+    let broken = check().unwrap_or_else(|why| vec![format!("setup: {why}")]);
+    broken
+        .iter()
+        .map(|duty| format!("{service:?}: {duty}"))
+        .collect()
+}
+
+#[test]
+fn every_service_keeps_the_five_duties() {
+    // Its fourteen daemons would starve the meshes beside it.
+    let _alone = Testnet::alone();
+    let threads = Vec::from_iter(
+        ServiceKind::ALL
+            .iter()
+            .map(|&service| thread::spawn(move || broken_duties(service))),
+    );
+    let broken = Vec::from_iter(
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("no panic")),
+    );
+    assert!(broken.is_empty(), "\n{}", broken.join("\n"));
+}
+
+#[test]
+fn the_status_shows_every_service_in_use() -> Checked {
+    let _turn = Testnet::turn();
+    let pair = Pair::new()?;
+    for &service in ServiceKind::ALL.iter() {
+        scene(service, &pair)?;
+    }
+    // Relayed bytes are counted only now and then.
+    for device in pair.devices() {
+        eventually(|| {
+            require(
+                device.ok("status")?.contains("relayed"),
+                "nothing is relayed",
+            )
+        })?;
+    }
+    // The keeper has just joined the fleet, which shows at the next visit. Relayed bytes are
+    // counted at intervals.
+    eventually(|| {
+        pair.client.ok("storage status")?;
+        let status = pair.client.ok("status")?;
+        require(
+            status.contains("without an end") && status.contains("relayed for this"),
+            "the status has not settled",
+        )
+    })?;
+    let provider = outline(&pair.provider.ok("status")?);
+    let client = outline(&pair.client.ok("status")?);
+    assert_snapshot(
+        "tests/contract/status.txt",
+        &format!("# The provider\n{provider}\n# The client\n{client}"),
+    );
+    Ok(())
+}
+
+/// The first line of each subject, with `#` for each figure, id and address.
+fn outline(status: &str) -> String {
+    let mut outline = String::new();
+    for line in status.lines().filter(|line| !line.starts_with(' ')) {
+        let mut words = Vec::new();
+        for word in line.trim_end().split(' ') {
+            let is_unit = ["bytes", "KiB", "MiB", "GiB", "ms", "s", "min"]
+                .contains(&word.trim_end_matches([',', ';']));
+            if !is_unit && !word.contains(|letter: char| letter.is_ascii_digit()) {
+                words.push(word);
+            } else if words.last() != Some(&"#") {
+                words.push("#");
+            }
+        }
+        outline += &(words.join(" ") + "\n");
+    }
+    outline
+}

@@ -3,7 +3,7 @@
 //! The protocol enforces budgets. It would find this out only after it has hired workers.
 
 use super::{ControlServer, submit::PreparedJob};
-use crate::{driver::Driver, home::Provide, views::wallet};
+use crate::{credit, driver::Driver, home::Provide, views::wallet};
 use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_protocol::{Inputs, compute::jobs::budget::Budget};
 use pocketmesh_types::{Credits, JobId, JobSpec, Price};
@@ -92,7 +92,7 @@ fn shortfall(
     }
     // An audited job may give a task a second seat.
     let second = job.policy.target().map_or(0, |_| seat);
-    let advice = wallet::sum(
+    let advice = credit::sum(
         [spent.0, task, second, task / MARGIN_PARTS]
             .into_iter()
             .map(Credits),

@@ -6,15 +6,12 @@
 pub(crate) mod requester;
 pub mod worker;
 
-use crate::home::Size;
+use crate::{compute::job_notes::of_end, home::Size};
 use pocketmesh_api::Finding;
 use pocketmesh_blobs::store::Usage;
-use pocketmesh_protocol::compute::{
-    LeaseEnded,
-    status::{Refused, WaitReason},
-};
+use pocketmesh_protocol::compute::status::{Refused, WaitReason};
 use pocketmesh_types::text::{count, span};
-use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standing};
+use pocketmesh_wire::message::{Needs, Refusal, Standing};
 
 /// The next step if all is well, or if the reason passes by itself.
 pub const NOTHING: &str = "nothing to do";
@@ -260,36 +257,6 @@ pub fn of_quota(usage: &Usage) -> Finding {
     let remedy = "fetch or remove results (`pocketmesh job list --wide`), or allow more with \
         `pocketmesh config set storage.quota SIZE`";
     Finding::new("quota_full", text, remedy)
-}
-
-/// How a worker's lease ended, after the worker's name.
-pub fn of_end(reason: LeaseEnded) -> &'static str {
-    match reason {
-        LeaseEnded::Ended(EndReason::JobDone) => "worked until the job was done",
-        LeaseEnded::Ended(EndReason::JobStopped) => "was told that the job is stopped",
-        LeaseEnded::Ended(EndReason::Silent) => "did not answer in time: its tasks go to others",
-        LeaseEnded::Ended(EndReason::Refuted) => "is excluded: all its open claims are void",
-        LeaseEnded::Ended(EndReason::Unknown) => "no longer has a lease",
-        LeaseEnded::Disconnected => "disconnected: its tasks go to others",
-        LeaseEnded::Declined(reason) => match reason {
-            DeclineReason::Busy => "gave up its lease for other work",
-            DeclineReason::DevicePaused => "stopped: its device may not work now",
-            DeclineReason::NotAsOffered => "declined its lease: it differs from the offer",
-            DeclineReason::ProgramUnavailable => {
-                "could not fetch the program or its files from this device"
-            }
-            DeclineReason::NoRoom => "has no room for the program or its files in its quota",
-            DeclineReason::ProgramRefused => "cannot run the program",
-            DeclineReason::NoCredit => "has no trust left for this device, or was not paid in time",
-            DeclineReason::Denied => "stopped: its owner does not admit this device or the program",
-            DeclineReason::Unjust => "says that this device has rejected a correct result",
-            DeclineReason::DearerThanOffered => {
-                "gave up its lease: the tasks need far more fuel than the offer said, or it runs \
-                 them far more slowly than others"
-            }
-            DeclineReason::Unknown => "was restarted, and no longer knows its lease",
-        },
-    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::{requester::Neighbour, worker::State, *};
 use crate::device::words::of_rule;
 use pocketmesh_device::Reason;
+use pocketmesh_protocol::compute::LeaseEnded;
 use pocketmesh_types::{
     BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, UnixTime, factors::Requirements,
     job::TaskLimits, limits,
@@ -67,7 +68,7 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 21] {
+fn waits() -> [WaitReason; 22] {
     [
         WaitReason::Paused,
         WaitReason::DiskFull,

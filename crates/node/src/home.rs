@@ -37,7 +37,7 @@ pub use socket::PlaceError;
 use folder::{CONFIG, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
 use pocketmesh_io::atomic_file;
 use pocketmesh_store::FolderLock;
-use pocketmesh_types::text::quoted;
+use pocketmesh_types::{PeerId, text::quoted};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -160,6 +160,27 @@ impl Home {
     /// The same for the data folder `dir`, even if it cannot be opened.
     pub fn config_of(dir: &Path) -> PathBuf {
         dir.join(CONFIG)
+    }
+
+    /// The peer whose key is in the folder `dir`, even if that cannot be opened.
+    pub(crate) fn peer_in(dir: &Path) -> Option<PeerId> {
+        Some(Seed::read(&dir.join(KEY)).ok()?.peer())
+    }
+
+    /// The same for the settings.
+    pub(crate) fn config_in(dir: &Path) -> Result<Config, OpenError> {
+        Folder(dir).config()
+    }
+
+    /// The keys of the settings that have another value in the folder `dir`, if it has valid ones.
+    pub(crate) fn settings_that_differ_in(&self, dir: &Path) -> Vec<String> {
+        let other = Self::new(dir.into(), self.config.clone());
+        let [ours, theirs] = [self, &other].map(|home| home.settings().unwrap_or_default());
+        let pairs = ours.into_iter().zip(theirs);
+        pairs
+            .filter(|(ours, theirs)| ours.value != theirs.value)
+            .map(|(ours, _)| ours.key)
+            .collect()
     }
 
     /// Reads the text of the configuration.

@@ -1,8 +1,8 @@
 //! Tells whether a folder is a peer's, is complete, and can be opened by this release.
 
-use super::{Config, ConfigError, Home, KeyError, Seed, config, layout, word};
+use super::{Config, ConfigError, KeyError, config, layout, word};
 use pocketmesh_text::Problem;
-use pocketmesh_types::{PeerId, text::excerpt};
+use pocketmesh_types::text::excerpt;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -102,29 +102,6 @@ pub enum OpenError {
     Key(#[from] KeyError),
     #[error("failed to read {path}: {error}", path = .0.display(), error = .1)]
     Io(PathBuf, #[source] io::Error),
-}
-
-impl Home {
-    /// The peer whose key is in the folder `dir`, even if that cannot be opened.
-    pub(crate) fn peer_in(dir: &Path) -> Option<PeerId> {
-        Some(Seed::read(&dir.join(KEY)).ok()?.peer())
-    }
-
-    /// The same for the settings.
-    pub(crate) fn config_in(dir: &Path) -> Result<Config, OpenError> {
-        Folder(dir).config()
-    }
-
-    /// The keys of the settings that have another value in the folder `dir`, if it has valid ones.
-    pub(crate) fn settings_that_differ_in(&self, dir: &Path) -> Vec<String> {
-        let other = Self::new(dir.into(), self.config.clone());
-        let [ours, theirs] = [self, &other].map(|home| home.settings().unwrap_or_default());
-        let pairs = ours.into_iter().zip(theirs);
-        pairs
-            .filter(|(ours, theirs)| ours.value != theirs.value)
-            .map(|(ours, _)| ours.key)
-            .collect()
-    }
 }
 
 /// A folder that may be a peer's, or anybody's, or not there at all.
@@ -238,7 +215,7 @@ impl Folder<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::home::{InitError, InitOptions, tests::fresh};
+    use crate::home::{Home, InitError, InitOptions, tests::fresh};
     use std::fs;
 
     #[test]

@@ -1,4 +1,4 @@
-//! Connections to the internet through a peer whose owner has agreed. specs/exits.md.
+//! Connections to the internet through a peer whose owner has agreed. specs/exit.md.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! The client: a port on loopback whose connections all go to one exit. specs/exits.md §4.
+//! The client: a port on loopback whose connections all go to one exit. specs/exit.md §4.
 
 use crate::{
     Host, Refusal, Terms, handshake,

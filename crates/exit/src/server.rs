@@ -1,4 +1,4 @@
-//! The exit: it checks a request, logs it, dials, and carries the bytes. specs/exits.md §2.
+//! The exit: it checks a request, logs it, dials, and carries the bytes. specs/exit.md §2.
 
 use crate::{
     Activity, Client, Destination, Host, Policy, Refusal, destination, hello, log, on_link,

@@ -1,4 +1,4 @@
-//! The peers and programs that the owner lets this device deal with. specs/denial.md.
+//! The peers and programs that the owner lets this device deal with. specs/admission.md.
 
 use alloc::collections::BTreeSet;
 use pocketmesh_types::{BlobId, JobSpec, PeerId};

@@ -345,7 +345,7 @@ impl Peer {
         self.review_denied();
     }
 
-    /// Applies the deny list to all peers outside the fleet. specs/denial.md.
+    /// Applies the deny list to all peers outside the fleet. specs/admission.md.
     fn review_denied(&mut self) {
         let mut denied = self.context.admission.deny.requesters.clone();
         denied.retain(|&peer| !is_own(&self.context, &self.fleet, peer));

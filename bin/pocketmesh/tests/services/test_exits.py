@@ -1,4 +1,4 @@
-"""Exits and their clients. specs/exits.md."""
+"""Exits and their clients. specs/exit.md."""
 
 import json
 import shutil

@@ -8,7 +8,7 @@ use pocketmesh_exit::{
 };
 use std::future::ready;
 
-/// The longest frame of a tunnel: specs/exits.md §3.
+/// The longest frame of a tunnel: specs/exit.md §3.
 const FRAME_BYTES_MAX: usize = 128 << 10;
 
 /// The input is one direction of a stream, which is read as each kind of message.

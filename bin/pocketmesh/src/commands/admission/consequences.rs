@@ -1,4 +1,4 @@
-//! Tells the owner what follows from denying one peer, above all for files. specs/denial.md.
+//! Tells the owner what follows from denying one peer, above all for files. specs/admission.md.
 
 use crate::context::Context;
 use crate::{output, quantity};

@@ -8,7 +8,7 @@ pub const ALL: &[Entry] = &[FOLDER];
 pub const FOLDER: Entry = Entry {
     name: "exit/",
     contents: "the consent and the log of your exit",
-    bound: "32 MiB a day, for 31 days ([exits](exits.md))",
+    bound: "32 MiB a day, for 31 days ([exits](exit.md))",
     quota: Quota::Own,
     backup: Backup::LeftOut {
         remedy: "`pocketmesh exit enable` turns the exit on again",

@@ -92,5 +92,10 @@ def read(folder: Path, name: str) -> str:
 @pytest.fixture(scope="session")
 def data_dir(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """The data folder of one peer in a testnet."""
+    # Otherwise each of the four peers would compile these runtimes, all at the same time.
+    script = tmp_path_factory.mktemp("runtimes") / "warm.py"
+    for source in ("pass", "import numpy"):
+        script.write_text(source)
+        subprocess.run([BINARY, "--quiet", "exec", script], check=True)
     with running_testnet(tmp_path_factory.mktemp("net")) as folder:
         yield folder

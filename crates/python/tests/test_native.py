@@ -111,7 +111,8 @@ def test_the_native_examples_of_the_guide_run(own, monkeypatch):
 def test_a_grid_search_on_a_fleet_behind_nats_gives_the_local_result(devices):
     def search():
         grid = {"C": [0.1, 1, 10, 100], "gamma": [1e-4, 1e-3, 1e-2]}
-        found = GridSearchCV(SVC(), grid).fit(*load_digits(return_X_y=True))
+        images, digits = load_digits(return_X_y=True)
+        found = GridSearchCV(SVC(), grid, cv=2).fit(images[:400], digits[:400])
         return found.best_params_, list(found.cv_results_["mean_test_score"])
 
     with internet() as inside:
@@ -127,7 +128,14 @@ def test_a_grid_search_on_a_fleet_behind_nats_gives_the_local_result(devices):
         devices.cli("home2", "native", "allow", "self", "--yes")
         until(lambda: laptop.get("/v1/native")["slots"] > len(os.sched_getaffinity(0)))
 
-        with joblib.parallel_config(backend=pocketmesh.joblib.Backend(daemon=laptop, native=True)):
-            shared = search()
-        assert shared == search()
-        assert desktop.status()["work"]["executed"] and any(j["own_runs"] for j in laptop.jobs())
+        local = search()
+
+        def both_took_part():
+            backend = pocketmesh.joblib.Backend(daemon=laptop, native=True)
+            with joblib.parallel_config(backend=backend):
+                assert search() == local
+            has_own_runs = any(job["own_runs"] for job in laptop.jobs())
+            return has_own_runs and desktop.status()["work"]["executed"]
+
+        # One device can finish a search while the other still installs its packages.
+        until(both_took_part)

@@ -118,10 +118,7 @@ fn a_killed_worker_costs_no_task() {
 #[test]
 fn a_killed_requester_continues_from_its_journal() {
     let mesh = Testnet::start(3);
-    // After this time the peer has saved the addresses of the others.
-    mesh.wait_until("the peer is three seconds old", || {
-        mesh.json(1, &["status"])["uptime_ms"].as_u64() >= Some(3_000)
-    });
+    mesh.wait_for_saved_addresses(1);
     let args = [
         "run",
         &guest("primes"),

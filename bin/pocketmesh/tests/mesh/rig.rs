@@ -231,10 +231,12 @@ impl Testnet {
         self.ok(peer, &typed(job, &[&guest("primes")]));
     }
 
-    /// Waits until the peer is so old that it has saved the addresses of the others.
+    /// Waits until the peer has saved the address of another one. Its daemon has locked the index, but
+    /// the file holds addresses as plain text.
     pub fn wait_for_saved_addresses(&self, peer: usize) {
-        self.wait_until("the peer is three seconds old", || {
-            self.json(peer, &["status"])["uptime_ms"].as_u64() >= Some(3_000)
+        self.wait_until("the peer has saved an address", || {
+            let index = std::fs::read(self.home(peer).join("index/db")).unwrap_or_default();
+            String::from_utf8_lossy(&index).contains("/ip4/127.0.0.1/")
         });
     }
 

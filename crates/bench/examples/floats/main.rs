@@ -3,6 +3,8 @@
 //! Runs each function that the given modules export on five engines in turn, and prints the medians
 //! of its processor time relative to the plain engine. It configures the engines itself, because
 //! the crate has no profile without fuel.
+//!
+//! With `--tiny` in place of the model, it runs one round of the functions that need none.
 
 use pocketmesh_sandbox::processor_time;
 use pocketmesh_types::limits::WASM_PAGE_BYTES;
@@ -29,7 +31,16 @@ const ENGINES: [(&str, bool, Nans); 5] = [
 
 fn main() -> Result<()> {
     let mut args = std::env::args().skip(1);
-    let model = std::fs::read(args.next().expect("the model's file, then modules"))?;
+    let first = args
+        .next()
+        .expect("the model's file or --tiny, then modules");
+    let is_tiny = first == "--tiny";
+    let model = if is_tiny {
+        Vec::new()
+    } else {
+        std::fs::read(first)?
+    };
+    let rounds = if is_tiny { 1 } else { ROUNDS };
     for path in args {
         let wasm = std::fs::read(&path)?;
         print!("{path}\n{:12}", "");
@@ -40,8 +51,10 @@ fn main() -> Result<()> {
         }
         println!();
         for export in modules[0].exports() {
-            if export.ty().func().is_some() {
-                measure(&modules, export.name(), &model)?;
+            if let Some(kernel) = export.ty().func()
+                && (!is_tiny || kernel.params().len() == 0)
+            {
+                measure(&modules, export.name(), &model, rounds)?;
             }
         }
     }
@@ -60,9 +73,9 @@ fn compile(wasm: &[u8], fuel: bool, nans: Nans) -> Result<Module> {
     }
 }
 
-fn measure(modules: &[Module], name: &str, model: &[u8]) -> Result<()> {
+fn measure(modules: &[Module], name: &str, model: &[u8], rounds: usize) -> Result<()> {
     let mut ratios = vec![Vec::new(); modules.len()];
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds {
         let (expected, plain) = run(&modules[0], name, model)?;
         // The plain engine runs again, so its column shows the noise.
         for (module, ratios) in modules.iter().zip(&mut ratios) {
@@ -74,7 +87,7 @@ fn measure(modules: &[Module], name: &str, model: &[u8]) -> Result<()> {
     print!("{name:12}");
     for mut ratios in ratios {
         ratios.sort_by(f64::total_cmp);
-        print!("{:8.2}", ratios[ROUNDS / 2]);
+        print!("{:8.2}", ratios[rounds / 2]);
     }
     println!();
     Ok(())

@@ -39,8 +39,10 @@ impl Storage {
     /// Begins to read the folder. Nothing else waits for that.
     pub fn new(context: Context) -> Self {
         let host = Host::new(context);
+        // Before the daemon is ready, so that early clients wait in the queue of the port.
+        let port = host.s3.bind_saved();
         let mut tasks = JoinSet::new();
-        tasks.spawn(Arc::clone(&host).start());
+        tasks.spawn(Arc::clone(&host).start(port));
         Self {
             host,
             terms: None,

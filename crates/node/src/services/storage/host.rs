@@ -46,9 +46,8 @@ impl Host {
         })
     }
 
-    pub(super) async fn start(self: Arc<Self>) {
-        // Clients that come meanwhile wait in the queue of the port.
-        let port = self.s3.bind_saved();
+    /// Reads the folder, and then serves S3 on `port`.
+    pub(super) async fn start(self: Arc<Self>, port: Option<s3::Port>) {
         let opened = Storage::open(self.clone(), self.context.path(entries::FOLDER))
             .await
             .map(Arc::new);

@@ -93,6 +93,8 @@ def test_nothing_at_the_exits_home_is_reached(scene):
 
 
 def test_the_exits_own_link_and_its_owners_ranges_are_refused(scene):
+    # A running daemon would take the new routes for another network, and connect anew.
+    scene.exit.stop()
     home, campus = scene.exit.host, Host(scene.lab)
     campus.connect(home, "campus")
     home.sh("""ip address add 12.0.0.2/22 dev campus
@@ -122,6 +124,8 @@ def test_the_exits_own_link_and_its_owners_ranges_are_refused(scene):
         with tunnel(scene, f"{host}:80") as connection:
             return int(connection.recv(99).split()[1])
 
+    scene.exit.start()
+    until(lambda: scene.exit.json("status")["reach"]["relays"])
     scene.open()
     scene.answers["inner.example.org"] = [on_link[0]]
     expected = dict.fromkeys([*on_link, "inner.example.org"], 403) | dict.fromkeys(beyond, 200)

@@ -37,6 +37,9 @@ const BATCH_MESSAGES: usize = 128;
 /// If our outgoing stream breaks, we keep reading for this long: the peer's last messages may still
 /// arrive.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the peer's stream may still come after the peer has dropped ours. It is shorter than
+/// the pause before the peer's next session.
+const LATE_STREAM_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A peer's stream for messages, and what was read of it before its session began.
 #[derive(Debug)]
@@ -134,8 +137,9 @@ impl Session {
             read_budget: &self.read_budget,
             count: &self.messages,
         };
-        let reading = read_all(self.inbound, inbox);
-        let writing = write_all(self.outbound, self.queue, self.write_stall, &self.messages);
+        let (back, outbound) = self.outbound.split();
+        let reading = read_all(self.inbound, back, inbox);
+        let writing = write_all(outbound, self.queue, self.write_stall, &self.messages);
         pin!(reading, writing);
         select! {
             end = &mut reading => end,
@@ -175,11 +179,30 @@ impl Inbox<'_> {
 }
 
 /// Reads messages until the stream ends.
-async fn read_all(inbound: oneshot::Receiver<Inbound>, inbox: Inbox<'_>) -> End {
-    match inbound.await {
-        Ok(Inbound { head, stream }) => read_stream(head.as_slice().chain(stream), inbox).await,
-        // The connection closed before the peer opened its stream.
-        Err(_) => End::Broken,
+async fn read_all(
+    inbound: oneshot::Receiver<Inbound>,
+    back: impl AsyncRead + Unpin,
+    inbox: Inbox<'_>,
+) -> End {
+    match await_stream(inbound, back).await {
+        Some(Inbound { head, stream }) => read_stream(head.as_slice().chain(stream), inbox).await,
+        None => End::Broken,
+    }
+}
+
+/// Waits for the peer's stream, unless the connection closes or the peer drops our stream first.
+/// `back` is the unused direction of ours, whose end shows that.
+///
+/// A later stream belongs to the peer's next session. If this doomed session took it, that one
+/// would be doomed too, and would take the stream of our next one, and so on.
+async fn await_stream<S>(
+    mut inbound: oneshot::Receiver<S>,
+    mut back: impl AsyncRead + Unpin,
+) -> Option<S> {
+    let mut byte = [0];
+    select! {
+        stream = &mut inbound => stream.ok(),
+        Ok(0) | Err(_) = back.read(&mut byte) => timeout(LATE_STREAM_TIMEOUT, inbound).await.ok()?.ok(),
     }
 }
 
@@ -269,6 +292,23 @@ async fn write_batch(
 mod tests {
     use super::*;
     use futures::{StreamExt, TryStreamExt, stream};
+
+    #[tokio::test]
+    async fn a_session_whose_stream_was_dropped_leaves_the_peers_next_stream_alone() {
+        let (driver, inbound) = oneshot::channel();
+        assert_eq!(await_stream(inbound, futures::io::empty()).await, None);
+        assert_eq!(driver.send("next"), Err("next"));
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_came_before_ours_was_dropped_is_still_read() {
+        let (driver, inbound) = oneshot::channel();
+        driver.send("last words").expect("awaited");
+        assert_eq!(
+            await_stream(inbound, futures::io::empty()).await,
+            Some("last words")
+        );
+    }
 
     #[test]
     fn the_end_of_a_stream_is_seen_behind_messages_and_a_live_stream_loses_none() {

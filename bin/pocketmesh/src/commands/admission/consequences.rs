@@ -5,11 +5,14 @@ use crate::{output, quantity};
 use pocketmesh_api::ClientError;
 use pocketmesh_api::fleet::GET_FLEET;
 use pocketmesh_api::keeping::{GET_KEEPING, Rental};
+use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::storage::{GET_STORAGE, KeeperState, Locker};
 use pocketmesh_types::rental::{DAY, GRACE_MIN};
 use pocketmesh_types::{PeerId, size::Size};
 
 const GRACE_DAYS: u64 = GRACE_MIN.as_secs() / DAY.as_secs();
+const TOWER: &str = "if this device is the tower of that peer, it still cashes its vouchers at \
+                     your cost: take the peer out of `chain watch-for`";
 
 /// Prints the warnings, even with `--quiet`. The denial holds whether or not the daemon answers.
 pub async fn warn(context: &Context, peer: PeerId) {
@@ -38,6 +41,7 @@ async fn warnings(context: &Context, peer: PeerId) -> Result<Vec<String>, Client
     }
     let lockers = client.call(GET_STORAGE, ()).await?;
     let keeping = client.call(GET_KEEPING, ()).await?;
+    let has_chain = client.call(GET_STATUS, ()).await?.chain.is_some();
     let lockers = lockers.own.iter().chain(&lockers.in_custody);
     let rentals = keeping
         .rentals
@@ -46,6 +50,7 @@ async fn warnings(context: &Context, peer: PeerId) -> Result<Vec<String>, Client
     Ok(lockers
         .filter_map(|locker| of_keeper(locker, peer))
         .chain(rentals.map(of_client))
+        .chain(has_chain.then(|| TOWER.to_owned()))
         .collect())
 }
 

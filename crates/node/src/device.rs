@@ -9,7 +9,7 @@ pub use enforcer::{Enforcer, RulesReply};
 
 use crate::{
     clock::{Clock, wall},
-    home::{Config, Home},
+    home::{Config, Home, layout},
 };
 use pocketmesh_api::{self as api, SetMode};
 use pocketmesh_device::{Readings, Reason, Rules, Saved, State, Verdict, sensors};
@@ -31,8 +31,7 @@ pub const LINGER: Duration = Duration::from_secs(6);
 const REST_SECONDS: u64 = 2 * crate::disk::space::CHECK_EVERY.as_secs();
 /// The rate for the very last bytes, which would otherwise take forever. *Guess*.
 const REST_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
-const DAMAGE_REMEDY: &str =
-    "choose the mode again with `pocketmesh provide auto` or `provide never`";
+const DAMAGE_REMEDY: &str = layout::DEVICE.checks[0].remedy;
 
 /// The owner's rules, with their sensors and their file.
 pub struct Device {

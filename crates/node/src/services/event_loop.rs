@@ -67,7 +67,7 @@ impl EventLoop {
         answer.await.map_err(|_| stopping())
     }
 
-    /// Passes an input to the protocol. A daemon that stops needs it no more.
+    /// Passes an input to the protocol. If the daemon is stopping, the input is dropped.
     pub async fn tell(&self, input: Input) {
         let _ = self.send(Request::Input(Box::new(input))).await;
     }

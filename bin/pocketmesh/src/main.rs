@@ -25,6 +25,7 @@ mod layout;
 mod mesh;
 mod origins;
 mod output;
+mod progress;
 mod quantity;
 mod result_folder;
 mod script;

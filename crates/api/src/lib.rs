@@ -44,6 +44,7 @@ pub mod storage;
 pub mod study;
 pub mod submit;
 pub mod task;
+pub mod transfer;
 pub mod verification;
 pub mod wallet;
 pub mod why;

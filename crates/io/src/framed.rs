@@ -1,12 +1,10 @@
 //! Messages on a stream: a big-endian length, followed by canonical CBOR.
 
+use crate::{Activity, Watched};
 use pocketmesh_wire::cbor;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{io, time::Duration};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-
-/// The timeout applies to each step of this size, so it demands a rate and not a total time.
-const STEP_BYTES: usize = 64 << 10;
 
 /// A reliable, ordered stream of bytes in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -32,7 +30,7 @@ pub struct Framing {
     pub width: Width,
     /// The longest message that [`Framed::receive`] accepts.
     pub bytes_max: usize,
-    /// The time for each 64 KiB, in either direction. With `None`, the caller sets deadlines.
+    /// How long a call may go without moving a byte. With `None`, the caller sets deadlines.
     pub timeout: Option<Duration>,
 }
 
@@ -41,17 +39,33 @@ pub struct Framing {
 /// It never reads ahead, so another protocol can take over the stream after any message. After an
 /// error or a cancelled call, the position in the stream is unknown: drop it.
 ///
-/// A message that is too long or malformed fails with [`io::ErrorKind::InvalidData`], and a slow
+/// A message that is too long or malformed fails with [`io::ErrorKind::InvalidData`], and a silent
 /// peer with [`io::ErrorKind::TimedOut`].
 pub struct Framed<S = BoxStream> {
-    stream: S,
+    stream: Watched<S>,
     framing: Framing,
+    activity: Activity,
 }
 
 impl<S: Stream> Framed<S> {
     /// Frames a stream, or a mutable reference to one.
     pub fn new(stream: S, framing: Framing) -> Self {
-        Self { stream, framing }
+        let activity = Activity::default();
+        Self {
+            stream: activity.watch(stream),
+            framing,
+            activity,
+        }
+    }
+
+    /// Counts into `activity`, and goes on waiting while any of its streams moves bytes: this one may
+    /// be queued behind them.
+    pub fn with_activity(self, activity: Activity) -> Self {
+        Self {
+            stream: activity.watch(self.stream.into_inner()),
+            framing: self.framing,
+            activity,
+        }
     }
 
     /// Sends and flushes a message.
@@ -79,8 +93,10 @@ impl<S: Stream> Framed<S> {
     ) -> io::Result<T> {
         let timeout = self.framing.timeout;
         let len = match self.framing.width {
-            Width::U16 => usize::from(within(timeout, self.stream.read_u16()).await?),
-            Width::U32 => within(timeout, self.stream.read_u32()).await? as usize,
+            Width::U16 => {
+                usize::from(within(&self.activity, timeout, self.stream.read_u16()).await?)
+            }
+            Width::U32 => within(&self.activity, timeout, self.stream.read_u32()).await? as usize,
         };
         let body = self.read(len, bytes_max).await?;
         cbor::decode(&body, bytes_max)
@@ -89,10 +105,13 @@ impl<S: Stream> Framed<S> {
 
     /// Sends and flushes raw bytes.
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        for step in bytes.chunks(STEP_BYTES) {
-            within(self.framing.timeout, self.stream.write_all(step)).await?;
-        }
-        within(self.framing.timeout, self.stream.flush()).await
+        within(
+            &self.activity,
+            self.framing.timeout,
+            self.stream.write_all(bytes),
+        )
+        .await?;
+        within(&self.activity, self.framing.timeout, self.stream.flush()).await
     }
 
     /// Receives the `len` raw bytes that the peer has announced, unless they exceed `bytes_max`.
@@ -101,34 +120,38 @@ impl<S: Stream> Framed<S> {
             return Err(too_long(len));
         }
         let mut bytes = vec![0; len];
-        for step in bytes.chunks_mut(STEP_BYTES) {
-            within(self.framing.timeout, self.stream.read_exact(step)).await?;
-        }
+        within(
+            &self.activity,
+            self.framing.timeout,
+            self.stream.read_exact(&mut bytes),
+        )
+        .await?;
         Ok(bytes)
     }
 
     /// Ends the stream in order. Merely dropping it may discard the last message.
     pub async fn close(mut self) -> io::Result<()> {
-        within(self.framing.timeout, self.stream.shutdown()).await
+        within(&self.activity, self.framing.timeout, self.stream.shutdown()).await
     }
 
     /// The stream itself, without bound or timeout.
     pub fn get_mut(&mut self) -> &mut S {
-        &mut self.stream
+        self.stream.get_mut()
     }
 
     /// Hands the rest of the stream to another protocol.
     pub fn into_inner(self) -> S {
-        self.stream
+        self.stream.into_inner()
     }
 }
 
 async fn within<T>(
+    activity: &Activity,
     timeout: Option<Duration>,
     step: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     match timeout {
-        Some(timeout) => tokio::time::timeout(timeout, step).await?,
+        Some(timeout) => activity.unless_stalled(timeout, step).await?,
         None => step.await,
     }
 }
@@ -148,7 +171,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(30);
 
     fn pair(width: Width) -> (Framed<DuplexStream>, DuplexStream) {
-        let (ours, theirs) = duplex(STEP_BYTES);
+        let (ours, theirs) = duplex(64);
         let framing = Framing {
             width,
             bytes_max: 3,
@@ -201,15 +224,31 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_steady_transfer_may_take_longer_than_the_timeout() {
+    async fn any_byte_is_a_sign_of_life() {
         let (mut ours, mut theirs) = pair(Width::U32);
         tokio::spawn(async move {
             for _ in 0..4 {
                 tokio::time::sleep(TIMEOUT / 2).await;
-                theirs.write_all(&vec![1; STEP_BYTES]).await.unwrap();
+                theirs.write_all(&[1]).await.unwrap();
             }
         });
-        let len = 4 * STEP_BYTES;
-        assert_eq!(ours.read(len, len).await.unwrap(), vec![1; len]);
+        assert_eq!(ours.read(4, 4).await.unwrap(), [1; 4]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_may_wait_behind_the_bytes_of_another_stream() {
+        let activity = Activity::default();
+        let (ours, mut theirs) = pair(Width::U16);
+        let mut ours = ours.with_activity(activity.clone());
+        let other = activity.clone();
+        tokio::spawn(async move {
+            for _ in 0..4 {
+                tokio::time::sleep(TIMEOUT / 2).await;
+                other.note(1);
+            }
+            theirs.write_all(b"\0\x03\x62hi").await.unwrap();
+        });
+        assert_eq!(ours.receive::<String>().await.unwrap(), "hi");
+        assert_eq!(activity.bytes(), 9);
     }
 }

@@ -6,20 +6,28 @@
 //! | keep a small state, with a declared policy for damage | [`StateFile`] |
 //! | record a decision of the owner that no restored copy brings back | [`consent`] |
 //! | exchange messages on a [`Stream`] | [`Framed`] |
+//! | measure a transfer, and notice when it stalls | [`Activity`] |
+//! | run as many requests at once as the line needs | [`InFlight`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
 
 #![warn(missing_docs)]
 
+mod activity;
 pub mod atomic_file;
 pub mod consent;
 pub mod files;
 mod framed;
+mod in_flight;
 mod listener;
 mod pool;
 mod state_file;
+mod watched;
 
+pub use activity::{Activity, STALL_TIMEOUT};
 pub use framed::{BoxStream, Framed, Framing, Stream, Width};
+pub use in_flight::{InFlight, Permit};
 pub use listener::{Accept, Listener};
 pub use pool::Pool;
 pub use state_file::{Damage, OnDamage, StateFile};
+pub use watched::Watched;

@@ -24,6 +24,7 @@
 //! | `journal` | the entries and checkpoints of the journal |
 //! | `compute` | inputs, executions, results and proofs of tasks |
 //! | `blobs` | fetching and serving blobs |
+//! | `transfer` | the progress of a transfer, and the reason of a wait |
 //! | `admission` | the gate that keeps denied peers from all streams |
 //! | `home` | the key, the configuration and the layout of a data folder |
 //! | `answers` | building blocks for the handlers of requests |
@@ -47,6 +48,7 @@ mod measures;
 mod run;
 mod services;
 mod statements;
+mod transfer;
 mod views;
 
 pub use compute::{local, proofs, sandbox, split::SEGMENT_BYTES};

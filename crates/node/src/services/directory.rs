@@ -135,6 +135,17 @@ impl Directory {
         }
     }
 
+    /// Dials a peer again and again, and ends when it is connected and not denied.
+    pub async fn returned(&self, peer: PeerId) {
+        let mut connected = self.connected.subscribe();
+        while peer != self.network.peer_id() && !self.is_connected(peer) {
+            if !self.is_denied(peer) {
+                self.reach(peer).await;
+            }
+            let _ = timeout(REDIAL_FIRST, connected.changed()).await;
+        }
+    }
+
     /// Dials a peer if necessary, and opens a stream. For a denied peer, it fails at once.
     pub async fn open(&self, peer: PeerId) -> io::Result<Admitted> {
         self.gate.check(peer)?;

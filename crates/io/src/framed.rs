@@ -68,6 +68,11 @@ impl<S: Stream> Framed<S> {
         }
     }
 
+    /// What this stream counts its bytes into.
+    pub fn activity(&self) -> &Activity {
+        &self.activity
+    }
+
     /// Sends and flushes a message.
     pub async fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
         let body = cbor::encode(message);

@@ -7,7 +7,7 @@ use crate::{
     answer::{self, WorkError},
     folder::save,
     learner::Learner,
-    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for},
+    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT},
     network,
     noise::Csprng,
     program::Sandbox,
@@ -142,7 +142,7 @@ pub async fn serve(
             return Ok(());
         }
     };
-    timeout(timeout_for(terms::BYTES_MAX / 8), channel.conclude(&call)).await?
+    channel.conclude(&call).await
 }
 
 impl Study {

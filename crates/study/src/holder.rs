@@ -4,13 +4,16 @@ use crate::{
     Host, Invitation,
     answer::{self, Task, WorkError},
     masks::{self, Advertised},
-    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for},
+    message::{
+        Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for, transfer_max,
+    },
     network,
     noise::Csprng,
     sum::Sum,
     table::Table,
     terms::{self, Aggregate, Terms, Work},
 };
+use pocketmesh_io::STALL_TIMEOUT;
 use pocketmesh_types::{
     Bytes, DataId,
     study::{Denial, Rho, Spending},
@@ -127,12 +130,10 @@ async fn greet(host: &dyn Host, invitation: &Invitation, purpose: Purpose) -> io
 /// The very terms that an invitation names. `None` if the study is over.
 pub async fn fetch_terms(host: &dyn Host, invitation: &Invitation) -> io::Result<Option<String>> {
     let mut channel = greet(host, invitation, Purpose::Terms).await?;
-    match timeout(
-        timeout_for(terms::BYTES_MAX / 8),
-        channel.receive(terms::BYTES_MAX + SHORT_BYTES_MAX),
-    )
-    .await??
-    {
+    let call = channel
+        .wait_for(terms::BYTES_MAX + SHORT_BYTES_MAX, STALL_TIMEOUT)
+        .await?;
+    match call.ok_or(io::ErrorKind::TimedOut)? {
         Call::Terms(text) if terms::id_of(&text) == invitation.study => Ok(Some(text)),
         Call::Over => Ok(None),
         _ => Err(io::Error::other("it sends other terms")),
@@ -238,7 +239,9 @@ impl Participant {
                 }
             }
             sleep(backoff).await;
-            backoff = RETRY_MAX.min(2 * backoff);
+            // Slowly while the researcher is away, so that the pause is a small part of any outage.
+            let is_unreached = self.status.borrow().stage == Stage::Unreached;
+            backoff = RETRY_MAX.min(backoff + if is_unreached { backoff / 16 } else { backoff });
         }
     }
 
@@ -262,10 +265,13 @@ impl Participant {
         let mut channel =
             greet(&*self.host, &self.invitation, Purpose::Attend { answered }).await?;
         self.enter(Stage::Waiting);
-        let Ok(call) = timeout(WAIT_MAX, channel.receive(4 * len + SHORT_BYTES_MAX)).await else {
+        let Some(call) = channel
+            .wait_for(4 * len + SHORT_BYTES_MAX, WAIT_MAX)
+            .await?
+        else {
             return Ok(true);
         };
-        let Call::Round { number, model } = call? else {
+        let Call::Round { number, model } = call else {
             return Ok(false);
         };
         let is_allowed =
@@ -274,8 +280,10 @@ impl Participant {
             return Err(io::ErrorKind::InvalidData.into());
         }
         self.enter(Stage::Answering(number));
+        // This holder waits for the transfers of the others too, and cannot see their progress.
+        let step_max = timeout_for(len) + transfer_max(len, terms.holders);
         let round = timeout(
-            terms.round_time() + 8 * timeout_for(len),
+            terms.round_time() + 8 * step_max,
             self.round(&mut channel, table, number, &model),
         );
         let ended = tokio::select! {

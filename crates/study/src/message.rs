@@ -2,14 +2,14 @@
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use futures::FutureExt;
-use pocketmesh_io::{BoxStream, Framed, Framing, Width};
+use pocketmesh_io::{Activity, BoxStream, Framed, Framing, Width};
 use pocketmesh_types::{Bytes, Hash, PeerId, StudyId};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{io, time::Duration};
 use tokio::io::AsyncReadExt;
 
-/// The time for a step of a round, without its vectors.
+/// How long a step of a round may go without a byte, besides the time for work.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(15);
 /// All messages but terms and vectors. A hundred adverts have 27 KiB.
 pub const SHORT_BYTES_MAX: usize = 64 << 10;
@@ -19,7 +19,12 @@ pub const FRAMING: Framing = Framing {
     bytes_max: SHORT_BYTES_MAX,
     timeout: None,
 };
-const SLOWEST_BYTES_PER_SECOND: usize = 32 << 10;
+/// How fast the slowest holder is taken to mask and encode a vector.
+const WORK_BYTES_PER_SECOND: usize = 32 << 10;
+/// All holders together must reach this rate, or one that trickles would hold up a round for ever.
+const TRICKLE_BYTES_PER_SECOND: u64 = 4 << 10;
+/// What each holder adds to a short message.
+const SHORT_BYTES_PER_HOLDER: u64 = 300;
 const PREFIX: &str = "study-";
 
 /// The code that a researcher sends to holders. With it, any peer can read the terms and take part.
@@ -103,9 +108,17 @@ pub enum Call {
     Over,
 }
 
-/// The time for a step in which a vector of this length travels.
+/// How long a step with a vector of this length may go without a byte.
 pub fn timeout_for(len: usize) -> Duration {
-    STEP_TIMEOUT + Duration::from_secs((8 * len / SLOWEST_BYTES_PER_SECOND) as u64)
+    STEP_TIMEOUT + Duration::from_secs((8 * len / WORK_BYTES_PER_SECOND) as u64)
+}
+
+/// The longest time for which the bytes of one step may keep moving. They all share the
+/// coordinator's line.
+pub fn transfer_max(len: usize, holders: usize) -> Duration {
+    let holders = holders as u64;
+    let bytes = holders * (8 * len as u64 + holders * SHORT_BYTES_PER_HOLDER);
+    Duration::from_secs(bytes / TRICKLE_BYTES_PER_SECOND)
 }
 
 /// The stream between a holder and its coordinator. Callers set the timeouts.
@@ -114,6 +127,11 @@ pub struct Channel(Framed);
 impl Channel {
     pub fn new(stream: BoxStream) -> Self {
         Self(Framed::new(stream, FRAMING))
+    }
+
+    /// Counts all further bytes into `activity`.
+    pub fn with_activity(self, activity: &Activity) -> Self {
+        Self(self.0.with_activity(activity.clone()))
     }
 
     pub async fn send(&mut self, message: &(impl Serialize + Sync)) -> io::Result<()> {
@@ -127,10 +145,28 @@ impl Channel {
         self.0.receive_up_to(bytes_max).await
     }
 
+    /// Receives a message, however slowly it comes. `None` if no byte arrives for `timeout`.
+    pub async fn wait_for<T: Serialize + DeserializeOwned>(
+        &mut self,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> io::Result<Option<T>> {
+        let activity = self.0.activity().clone();
+        activity
+            .unless_stalled(timeout, self.receive(bytes_max))
+            .await
+            .ok()
+            .transpose()
+    }
+
     /// Sends the last message, and closes the stream.
     pub async fn conclude(mut self, message: &(impl Serialize + Sync)) -> io::Result<()> {
-        self.send(message).await?;
-        self.0.close().await
+        let activity = self.0.activity().clone();
+        let sent = async {
+            self.send(message).await?;
+            self.0.close().await
+        };
+        activity.unless_stalled(STEP_TIMEOUT, sent).await?
     }
 
     /// Whether the other side is still there, and silent as it should be.

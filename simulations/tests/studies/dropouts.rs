@@ -21,6 +21,7 @@ use tokio::{
 
 /// The messages of a holder in a masked round: hello, advert, envelopes, answer, signature, shares.
 const MESSAGES: usize = 6;
+const ENVELOPES: usize = 2;
 const ANSWER: usize = 3;
 
 #[derive(Clone, Copy)]
@@ -29,6 +30,8 @@ enum Fault {
     /// Before this message.
     Closes(usize),
     FallsSilent(usize),
+    /// Its envelopes arrive byte by byte, within this time.
+    Trickles(Duration),
     /// Its update points the other way, this many times as far.
     Poisons(i64),
 }
@@ -51,7 +54,15 @@ async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) ->
                 _ => {}
             }
             to_coordinator.write_u32(message.len() as u32).await?;
-            to_coordinator.write_all(&message).await?;
+            if let (Fault::Trickles(time), ENVELOPES) = (fault, step) {
+                let mut pace = tokio::time::interval(time / message.len() as u32);
+                for byte in message {
+                    pace.tick().await;
+                    to_coordinator.write_u8(byte).await?;
+                }
+            } else {
+                to_coordinator.write_all(&message).await?;
+            }
         }
         Ok(())
     };
@@ -164,6 +175,13 @@ async fn with_four_gone_there_is_no_sum() {
             Some("too few holders are left")
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_waits_for_a_slow_line_but_not_for_ever() {
+    let faults = [20, 600].map(|seconds| Fault::Trickles(Duration::from_secs(seconds)));
+    let (report, _) = play(&json!({}), &faults, bits).await;
+    assert_eq!(report.table[0].value, f64::from(0b11_1111_1101));
 }
 
 fn quadrants(who: u8) -> String {

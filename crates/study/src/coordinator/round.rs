@@ -5,11 +5,12 @@ use crate::{
     Host,
     learner::{RoundError, Sums},
     masks::{self, Advert, ByHolder, ENVELOPE_BYTES, Group},
-    message::{Call, Channel, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for},
+    message::{Call, Channel, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for, transfer_max},
     sum::Sum,
     terms::Aggregate,
 };
 use futures::future::join_all;
+use pocketmesh_io::Activity;
 use pocketmesh_types::{Bytes, PeerId};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -23,6 +24,8 @@ pub struct Round<'a> {
     study: &'a Study,
     /// The holders that are left, by their places in the list of adverts.
     channels: BTreeMap<usize, (PeerId, Channel)>,
+    /// Of all channels together, since the bytes of one may wait behind those of another.
+    activity: Activity,
     group: Option<Group>,
     envelopes: BTreeMap<usize, ByHolder>,
 }
@@ -42,9 +45,14 @@ impl<'a> Round<'a> {
             number,
             model: model.into(),
         };
+        let activity = Activity::default();
+        let channels = holders
+            .into_iter()
+            .map(|(holder, channel)| (holder, channel.with_activity(&activity)));
         let mut round = Self {
             study,
-            channels: holders.into_iter().enumerate().collect(),
+            channels: channels.enumerate().collect(),
+            activity,
             group: None,
             envelopes: BTreeMap::new(),
         };
@@ -78,23 +86,32 @@ impl<'a> Round<'a> {
         (round.channels.len() >= terms.min_holders).then_some(round)
     }
 
-    /// Asks all holders at once, and drops those without a valid answer in time.
+    /// Asks all holders at once, and drops those without a valid answer once no byte has moved for
+    /// `silence_max`.
     async fn ask<Q: Serialize + Send + Sync, A: Serialize + DeserializeOwned>(
         &mut self,
         question: impl Fn(usize) -> Q,
-        within: Duration,
+        silence_max: Duration,
         bytes_max: usize,
         is_valid: impl Fn(PeerId, &A) -> bool,
     ) -> BTreeMap<usize, A> {
+        let within = silence_max + transfer_max(self.study.terms.vector_len(), self.channels.len());
         let mut calls = Vec::new();
         for (&at, (holder, channel)) in &mut self.channels {
             let question = question(at);
-            calls.push(timeout(within, async move {
+            let call = async move {
                 channel.send(&question).await.ok()?;
                 Some((at, *holder, channel.receive(bytes_max).await.ok()?))
-            }));
+            };
+            calls.push(timeout(
+                within,
+                self.activity.unless_stalled(silence_max, call),
+            ));
         }
-        let answers = join_all(calls).await.into_iter().flatten().flatten();
+        let answers = join_all(calls)
+            .await
+            .into_iter()
+            .filter_map(|call| call.ok()?.ok()?);
         let answers = BTreeMap::from_iter(
             answers
                 .filter(|(_, holder, answer)| is_valid(*holder, answer))
@@ -125,11 +142,11 @@ impl<'a> Round<'a> {
         let terms = &self.study.terms;
         let bytes = 8 * (terms.vector_len() + 1);
         let envelopes = std::mem::take(&mut self.envelopes);
-        let within = terms.round_time() + timeout_for(terms.vector_len());
+        let silence_max = terms.round_time() + timeout_for(terms.vector_len());
         let answers = self
             .ask(
                 |to| masks::addressed_to(to, &envelopes),
-                within,
+                silence_max,
                 bytes + SHORT_BYTES_MAX,
                 |_, sum: &Bytes| sum.len() == bytes,
             )

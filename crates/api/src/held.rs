@@ -1,6 +1,7 @@
 //! The blobs of a peer as its owner sees them: stored, kept, and being fetched.
 
 use crate::endpoint::{Endpoint, Json, Lines, Path};
+use crate::transfer::Transfer;
 use crate::{Failure, blob::BlobPath};
 use pocketmesh_types::{BlobId, PeerId};
 use schemars::JsonSchema;
@@ -92,6 +93,8 @@ pub enum FetchUpdate {
         held: u64,
         /// Bytes received from peers in this fetch, hashes included.
         received: u64,
+        #[serde(default)]
+        transfer: Transfer,
     },
     /// The blob is stored and complete.
     Done {

@@ -1,7 +1,7 @@
 //! A job as its owner sees it: a summary, the details, and its events.
 
 use crate::endpoint::{Endpoint, Job, Json, Lines, Query};
-use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending};
+use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending, transfer::Transfer};
 use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -110,6 +110,28 @@ pub struct JobSummary {
     /// Whether the job only audits and stores what was delivered, and then ends.
     #[serde(default)]
     pub ending: bool,
+    /// Absent unless data is on its way to the workers, or from them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<JobTransfer>,
+}
+
+/// The data that a job moves just now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JobTransfer {
+    pub of: JobData,
+    #[serde(flatten)]
+    pub progress: Transfer,
+}
+
+/// A kind of data that moves between a requester and its workers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JobData {
+    /// The programs, and the files that every task needs, such as a model.
+    Files,
+    Inputs,
+    /// The outputs that workers have announced so far.
+    Outputs,
 }
 
 impl JobSummary {

@@ -3,6 +3,7 @@
 use crate::{
     Blob, Finding,
     endpoint::{DIAL, Endpoint, Json, SUBMIT, Upload},
+    transfer::Transfer,
 };
 use pocketmesh_types::{
     Output, PeerId, UnixTime,
@@ -64,6 +65,9 @@ pub struct Site {
     pub is_visiting: bool,
     /// Whether it asks for further edges just now.
     pub is_searching: bool,
+    /// How much of the site the slowest edge has. Absent unless edges are fetching it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Transfer>,
     pub findings: Vec<Finding>,
 }
 

@@ -134,6 +134,7 @@ async fn requests_for_the_fleet_arrive_unchanged() {
 async fn a_fetch_reports_its_progress_and_its_end() {
     let id = BlobId::of(b"far away");
     let progress = FetchUpdate::Progress {
+        transfer: pocketmesh_api::transfer::Transfer::default(),
         len: 0,
         held: 0,
         received: 0,

@@ -44,6 +44,7 @@ pub fn summary(n: u8) -> JobSummary {
         waits_for: None,
         paused: false,
         ending: false,
+        transfer: None,
         estimate: Some(Estimate {
             task_us: 250_000,
             runs: 8,

@@ -34,6 +34,16 @@ pub enum Item {
     Tree(BlobId),
 }
 
+/// Bulk data has moved to or from a connected peer. The driver reports it every few seconds.
+#[derive(Debug, Clone, Copy)]
+pub struct Transferred {
+    pub peer: PeerId,
+    /// Since the last report.
+    pub bytes: u64,
+    /// Whether our own line, or the owner's limit on it, has set the pace.
+    pub is_line_full: bool,
+}
+
 /// Everything that can happen to a peer.
 ///
 /// Some inputs report facts about the outside world: connections, messages, the time, the state of
@@ -64,6 +74,7 @@ pub enum Input {
         peer: PeerId,
         time: Duration,
     },
+    Transferred(Transferred),
     /// Direct messages can no longer be exchanged with this peer.
     PeerDisconnected {
         peer: PeerId,

@@ -1,9 +1,10 @@
 //! What this peer knows about the mesh: who is connected, which of these belong to its fleet, how
 //! slow the lines to them are, how many others there are, and how they can reach this peer.
 
+use crate::input::Transferred;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Bytes, PeerId, Prefix, Service, ServiceSet, limits};
+use pocketmesh_types::{Bytes, Instant, PeerId, Prefix, Service, ServiceSet, limits};
 
 /// The longest round trip that counts. A peer can delay its answers, and so buy patience, but no
 /// more than this allows. Two full DSL queues and a relay take about 3 s.
@@ -11,6 +12,11 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(8);
 /// The round trips that an answer may take beyond its fixed time, for lost packets and queues that
 /// grow. *Guess*.
 const ROUND_TRIPS_ALLOWED: u32 = 4;
+/// A transfer counts as moving for this long after each byte. So 250 bytes a second suffice, which
+/// a hundred workers get from a line of 256 kbit/s.
+const MOVING_PER_BYTE: Duration = Duration::from_millis(4);
+/// The most time that bytes add up to. On a slow line, they leave their buffers in bursts.
+const MOVING_MAX: Duration = Duration::from_secs(10);
 
 /// The other peers, as the driver has reported them.
 #[derive(Debug, Default)]
@@ -29,6 +35,10 @@ struct Neighbour {
     services: ServiceSet,
     /// Zero until it is measured.
     round_trip: Duration,
+    /// Until when bulk data counts as moving.
+    moves_until: Instant,
+    /// Until when our own line counts as the bottleneck of that data.
+    fills_line_until: Instant,
 }
 
 impl Mesh {
@@ -38,6 +48,8 @@ impl Mesh {
             prefix,
             services,
             round_trip: Duration::ZERO,
+            moves_until: Instant::default(),
+            fills_line_until: Instant::default(),
         };
         self.connected.insert(peer, neighbour);
     }
@@ -69,6 +81,30 @@ impl Mesh {
     /// What the line to a peer adds to the time in which it has to answer.
     pub fn leeway(&self, peer: &PeerId) -> Duration {
         self.round_trip(peer) * ROUND_TRIPS_ALLOWED
+    }
+
+    /// Bulk data has moved to or from a peer.
+    pub fn on_transferred(&mut self, now: Instant, data: Transferred) {
+        let Some(neighbour) = self.connected.get_mut(&data.peer) else {
+            return;
+        };
+        let earned = MOVING_PER_BYTE * u32::try_from(data.bytes).unwrap_or(u32::MAX);
+        neighbour.moves_until = (neighbour.moves_until.max(now) + earned).min(now + MOVING_MAX);
+        if data.is_line_full {
+            neighbour.fills_line_until = neighbour.moves_until;
+        }
+    }
+
+    /// Whether bulk data is moving to or from a peer.
+    pub fn is_transferring(&self, now: Instant, peer: &PeerId) -> bool {
+        let neighbour = self.connected.get(peer);
+        neighbour.is_some_and(|neighbour| now < neighbour.moves_until)
+    }
+
+    /// Whether it is, and would move no faster with another peer.
+    pub fn waits_for_our_line(&self, now: Instant, peer: &PeerId) -> bool {
+        let neighbour = self.connected.get(peer);
+        neighbour.is_some_and(|neighbour| now < neighbour.fills_line_until)
     }
 
     /// A peer has disconnected.

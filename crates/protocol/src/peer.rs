@@ -181,6 +181,7 @@ impl Peer {
                 services,
             } => self.on_connected(peer, prefix, services),
             Input::RoundTrip { peer, time } => self.context.mesh.on_round_trip(&peer, time),
+            Input::Transferred(data) => self.context.mesh.on_transferred(self.context.now, data),
             Input::PeerDisconnected { peer } => self.on_disconnected(peer),
             Input::MessageReceived { from, message } => self.on_message(from, message),
             Input::GossipHeard {

@@ -11,6 +11,7 @@
 //! | [`life`] | how far the job is, and how it ends |
 //! | [`tasks`] | which task is next, and which are final |
 //! | [`parts`] | the inputs of the tasks under way |
+//! | [`upload`] | how long data has been on its way to the workers |
 //! | [`outputs`] | the outputs that are being fetched |
 //! | [`market`] | offers and their auctions |
 //! | [`roster`] | who works on the job, and what each [`lease`] has produced |
@@ -61,6 +62,7 @@ pub mod table;
 pub mod tally;
 pub mod tasks;
 pub mod trials;
+pub mod upload;
 
 pub use job::view;
 

@@ -1,8 +1,8 @@
 //! Jobs over slow lines, and lines that fail. specs/jobs.md §3, specs/leases.md §2.
 
-use crate::world::{World, audited, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{Input, compute::status::WaitReason};
-use pocketmesh_types::Target;
+use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds};
+use pocketmesh_protocol::{Input, Item, Transferred, compute::status::WaitReason};
+use pocketmesh_types::{BlobId, JobSpec, PeerId, Target, TaskInput};
 use pocketmesh_wire::message::EndReason;
 
 #[test]
@@ -71,5 +71,88 @@ fn workers_that_compute_nothing_are_a_reason_but_long_tasks_are_not() {
         world.run_for(seconds(40));
         let wait = world.peer(requester).wait_of(&id);
         assert_eq!(wait.map(|wait| wait.reason), reason);
+    }
+}
+
+/// For this many seconds, the driver of `at` reports 2 kB a second with `peer`.
+fn transfer(world: &mut World, at: PeerId, peer: PeerId, span: u64, is_line_full: bool) {
+    for _ in 0..span / 2 {
+        let data = Transferred {
+            peer,
+            bytes: 4_000,
+            is_line_full,
+        };
+        world.tell(at, Input::Transferred(data));
+        world.run_for(seconds(2));
+    }
+}
+
+/// Submits a job whose tasks read a MiB each.
+fn submit_bulky(world: &mut World, requester: PeerId, tasks: u8) -> JobSpec {
+    let blobs = (0..tasks).map(|task| BlobId::of(&[task]));
+    world
+        .node_mut(requester)
+        .items
+        .extend(blobs.clone().map(Item::Blob));
+    let parts = blobs.map(|blob| TaskInput::Blob(blob, 1 << 20)).collect();
+    let (job, inputs) = world.cut(job("count", tasks.into(), 1), parts);
+    world.submit(requester, &job, inputs);
+    job
+}
+
+#[test]
+fn a_lease_lasts_while_its_inputs_move_but_not_for_ever() {
+    let (mut world, requester, workers) = World::mesh(6, 1);
+    world.node_mut(workers[0]).behaviour = Behaviour::Sleeper;
+    let job = submit_bulky(&mut world, requester, 16);
+    transfer(&mut world, requester, workers[0], 4_000, true);
+    assert!(world.dismissed(requester, EndReason::Silent).is_empty());
+    assert!(world.peer(requester).wait_of(&id_of(&job)).is_none());
+    transfer(&mut world, requester, workers[0], 400, true);
+    assert_eq!(
+        world.dismissed(requester, EndReason::Silent),
+        [workers[0]].into()
+    );
+}
+
+#[test]
+fn heartbeats_and_reveals_may_wait_behind_a_transfer() {
+    let (mut world, requester, workers) = World::mesh(7, 1);
+    world.submit_plain(requester, &audited(job("count", 40, 1), Target::default()));
+    let has_committed = |world: &World| world.node(requester).heard.contains_key("commit");
+    assert!(world.run_until(world.now() + seconds(5), has_committed));
+    world.lose = |_| true;
+    transfer(&mut world, requester, workers[0], 40, false);
+    assert!(world.dismissed(requester, EndReason::Silent).is_empty());
+    world.run_for(seconds(10));
+    assert_eq!(
+        world.dismissed(requester, EndReason::Silent),
+        [workers[0]].into()
+    );
+}
+
+#[test]
+fn an_input_is_sent_again_only_if_the_workers_line_is_the_slow_one() {
+    for is_line_full in [true, false] {
+        let (mut world, requester, workers) = World::mesh(8, 2);
+        world.node_mut(workers[0]).behaviour = Behaviour::Sleeper;
+        let job = submit_bulky(&mut world, requester, 16);
+        transfer(&mut world, requester, workers[0], 40, is_line_full);
+        assert_eq!(world.end_of(requester, id_of(&job)).is_none(), is_line_full);
+    }
+}
+
+#[test]
+fn a_job_goes_on_soon_whenever_its_only_worker_returns() {
+    for away in 100..132 {
+        let (mut world, requester, workers) = World::mesh(9, 1);
+        let bystander = world.add(Behaviour::Honest, 0);
+        world.connect(requester, bystander);
+        world.node_mut(workers[0]).speed = seconds(3);
+        let job = job("count", 1, 1);
+        world.submit_plain(requester, &job);
+        world.run_for(seconds(2));
+        world.restart(workers[0], seconds(away));
+        world.complete_right(requester, &job, seconds(8));
     }
 }

@@ -83,17 +83,20 @@ fn note_claimed(context: &mut Context, lease: &WorkerLease, message: &Message) {
     }
 }
 
-/// Those of the given leases that have been waiting too long for a payment.
+/// Those of the given leases that have been waiting too long for a payment. None is due
+/// while outputs are on their way.
 pub fn unpaid_too_long<'a>(
     context: &Context,
     leases: impl Iterator<Item = (&'a LeaseId, &'a WorkerLease)>,
 ) -> Vec<LeaseId> {
     let is_unpaid = |(id, lease): &(&LeaseId, &WorkerLease)| {
         let patience = UNPAID_MAX + lease.terms().job().wall().min(AUDIT_MAX);
-        context
-            .settlement
-            .waits_since(id)
-            .is_some_and(|since| context.now.since(since) > patience)
+        let requester = lease.terms().requester();
+        !context.mesh.is_transferring(context.now, &requester)
+            && context
+                .settlement
+                .waits_since(id)
+                .is_some_and(|since| context.now.since(since) > patience)
     };
     leases.filter(is_unpaid).map(|(&id, _)| id).collect()
 }

@@ -107,6 +107,15 @@ impl Execution {
     /// Sends heartbeats to all requesters. Gives up leases that have been idle or unpaid for too
     /// long.
     pub fn heartbeat(&mut self, context: &mut Context) {
+        // A requester that is fetching outputs can neither pay for them yet, nor assign more.
+        for lease in self.leases.values_mut() {
+            if context
+                .mesh
+                .is_transferring(context.now, &lease.terms().requester())
+            {
+                lease.on_request(context.now);
+            }
+        }
         for id in self.leases.idle(context.now) {
             self.give_up(context, id, DeclineReason::Busy);
         }

@@ -1,7 +1,10 @@
 //! When a requester gives up on a worker. specs/leases.md §2.
 
-use super::lease::GrantedLease;
-use crate::compute::verification::{Seat, Stage};
+use super::{lease::GrantedLease, upload::Upload};
+use crate::{
+    compute::verification::{Seat, Stage},
+    context::Context,
+};
 use core::time::Duration;
 use pocketmesh_types::Instant;
 
@@ -14,6 +17,8 @@ const BUSY_MAX: u32 = 20;
 /// A worker has this long to reveal what it committed to, besides the leeway for its line. After
 /// that its commitment is void, and nobody waits for it. specs/verification.md §2.
 const REVEAL_WITHIN: Duration = Duration::from_secs(5);
+/// The same during a transfer, behind which the request or the answer may wait. Guess.
+const REVEAL_BESIDE_TRANSFER: Duration = Duration::from_secs(60);
 
 /// Why a lease ends before its job does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,18 +38,20 @@ pub enum Fault {
 }
 
 /// What is wrong with a lease, if anything is. The worker has these `seats`. `limit` is the time
-/// limit of a task, and `leeway` what the line adds to an answer.
+/// limit of a task.
 pub fn fault_of<'a>(
-    now: Instant,
+    context: &Context,
     granted: &GrantedLease,
     seats: impl Iterator<Item = &'a Seat>,
     limit: Duration,
-    leeway: Duration,
+    upload: &Upload,
 ) -> Option<Fault> {
+    let now = context.now;
+    let is_transferring = context.mesh.is_transferring(now, &granted.worker());
     if granted.is_lost(now) {
         return Some(Fault::Gone);
     }
-    if granted.is_silent(now) {
+    if granted.is_silent(now) && !is_transferring {
         return Some(Fault::Silent);
     }
     if granted.lingers(now) {
@@ -53,13 +60,19 @@ pub fn fault_of<'a>(
     let heartbeats = granted.heartbeats();
     let patience = 2 * limit + TRANSPORT;
     let is_overdue = |assigned: Instant| {
-        now.since(assigned.max(heartbeats.progressed())) > patience
-            || now.since(assigned) > patience * BUSY_MAX
+        now.since(assigned.max(heartbeats.progressed()).max(upload.moved())) > patience
+            || now.since(assigned) > patience * BUSY_MAX + upload.time()
     };
+    let reveal_within = if is_transferring {
+        REVEAL_BESIDE_TRANSFER
+    } else {
+        REVEAL_WITHIN
+    };
+    let leeway = context.mesh.leeway(&granted.worker());
     let fault = |seat: &Seat| match seat.stage {
         Stage::Running if heartbeats.stand_still() => Some(Fault::Stalled),
         Stage::Running => is_overdue(seat.assigned).then_some(Fault::Silent),
-        Stage::Asked(_, since) if now.since(since) <= REVEAL_WITHIN + leeway => None,
+        Stage::Asked(_, since) if now.since(since) <= reveal_within + leeway => None,
         Stage::Asked(_, since) if granted.was_reachable_since(since) => Some(Fault::Withholds),
         Stage::Asked(..) => Some(Fault::CutOff),
         Stage::Committed(_) | Stage::Claimed(..) => None,

@@ -52,6 +52,7 @@ use crate::{
             tally::Tally,
             tasks::Tasks,
             trials::Trials,
+            upload::Upload,
         },
         options::{Inputs, JobOptions},
         standing::Awards,
@@ -110,6 +111,7 @@ pub struct Job {
     fleet_only: bool,
     require: Requirements,
     parts: Parts,
+    upload: Upload,
     outputs: Outputs,
     own_runs: OwnRuns,
     budget: Budget,
@@ -140,6 +142,7 @@ impl Job {
             fleet_only: options.fleet_only || spec.is_native(),
             require: options.require,
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
+            upload: Upload::new(&spec, inputs.bytes()),
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),
             budget: Budget::new(&spec, inputs.longest()),
@@ -475,14 +478,16 @@ impl Job {
     /// Checks all leases. Ends those of workers that are gone, silent or stalled, or that withhold
     /// results, and gives slow tasks to a second worker.
     pub fn on_overdue(&mut self, context: &mut Context) {
+        if self.roster.is_transferring(context) {
+            self.upload.on_moving(context.now);
+        }
         for lease in self.roster.live_ids() {
             let Some(granted) = self.roster.get(&lease) else {
                 continue;
             };
             let seats = granted.seats().iter();
             let seats = seats.filter_map(|&task| self.tally.seat(task, &lease));
-            let leeway = context.mesh.leeway(&granted.worker());
-            match fault_of(context.now, granted, seats, self.spec.wall(), leeway) {
+            match fault_of(context, granted, seats, self.spec.wall(), &self.upload) {
                 Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
                 Some(Fault::Silent) => self.end_lease(context, lease, EndReason::Silent),
                 Some(Fault::Stalled | Fault::Withholds) => self.dismiss(context, lease, false),

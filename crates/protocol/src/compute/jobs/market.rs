@@ -130,6 +130,8 @@ pub struct Market {
     history: Vec<Auctioned>,
     /// The number of offers so far.
     offers: u32,
+    /// That number when a lost worker last returned. Earlier offers were in vain for lack of it.
+    offers_at_return: u32,
     /// The turn of the next offer, if it waits for one.
     turn: Option<Instant>,
     refusals: Refusals,
@@ -202,6 +204,7 @@ impl Market {
             past: VecDeque::new(),
             history: Vec::new(),
             offers: 0,
+            offers_at_return: 0,
             turn: None,
             refusals: Refusals::default(),
             award: None,
@@ -243,6 +246,15 @@ impl Market {
             .set_sooner(Timer::OfferAgain(self.job), soon.max(earliest));
     }
 
+    /// The job has lost all its workers, and one of them is back. The pauses between offers start
+    /// again from the shortest.
+    pub fn on_worker_returned(&mut self, context: &mut Context) {
+        self.offers_at_return = self.offers;
+        context
+            .timers
+            .set_sooner(Timer::OfferAgain(self.job), context.now + OFFER_AGAIN_MIN);
+    }
+
     /// Workers are not wanted yet. Asks again soon.
     pub fn wait(&self, context: &mut Context) {
         context
@@ -260,7 +272,7 @@ impl Market {
             .history
             .iter()
             .rev()
-            .take(5)
+            .take((self.offers - self.offers_at_return).min(5) as usize)
             .take_while(|auctioned| auctioned.leases == 0)
             .count();
         let has_losers = self

@@ -5,6 +5,7 @@ use crate::{
         LeaseEnded,
         jobs::{durations::Durations, groups::Census, lease::GrantedLease},
     },
+    context::Context,
     measures::Measures,
 };
 use alloc::{
@@ -93,6 +94,12 @@ impl Roster {
     pub fn is_working(&self) -> bool {
         self.live()
             .any(|(_, granted)| !granted.running().is_empty())
+    }
+
+    /// Whether bulk data is moving to or from any worker.
+    pub fn is_transferring(&self, context: &Context) -> bool {
+        self.live()
+            .any(|(_, granted)| context.mesh.is_transferring(context.now, &granted.worker()))
     }
 
     /// The number of live leases.

@@ -387,6 +387,10 @@ impl Hiring<'_> {
     /// A peer has connected. Returns its leases, if it is a worker that has come back.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) -> Vec<LeaseId> {
         let leases = self.roster.connect(context.now, &peer);
+        let has_worked = self.roster.ended_of(&peer).next().is_some();
+        if has_worked && self.roster.is_empty() && self.wanted() > 0 {
+            self.market.on_worker_returned(context);
+        }
         // In a large mesh most peers are strangers, and there are always some that could bid. So
         // one more connection changes nothing.
         if context.mesh.strangers() == 0 {

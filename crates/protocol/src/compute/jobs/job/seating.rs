@@ -121,6 +121,7 @@ impl Seating<'_> {
         };
         // The task may be done, and its result only waits for a batch.
         let mut overdue = self.tally.overdue(context.now, slow + limits::BATCH_WAIT);
+        overdue.retain(|&task| !self.waits_for_our_line(context, task));
         for lease in self.roster.live_ids() {
             let mut tasks = Vec::new();
             let mut room = self
@@ -139,6 +140,24 @@ impl Seating<'_> {
             }
             self.give(context, lease, &tasks);
         }
+    }
+
+    /// Whether a task is slow because of our own line. A second copy of its input would only
+    /// delay the first.
+    fn waits_for_our_line(&self, context: &Context, task: TaskIndex) -> bool {
+        let leases = self
+            .tally
+            .get(task)
+            .into_iter()
+            .flat_map(|ballot| ballot.seats().keys());
+        self.parts.len(task) > limits::INLINE_BYTES_MAX as u64
+            && leases
+                .filter_map(|lease| self.roster.get(lease))
+                .any(|granted| {
+                    context
+                        .mesh
+                        .waits_for_our_line(context.now, &granted.worker())
+                })
     }
 
     /// Resends the tasks that a worker should hold, in case they were lost, and gives it more.

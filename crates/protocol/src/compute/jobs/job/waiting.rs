@@ -19,13 +19,15 @@ const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 /// What a job waits for. `None` if somebody works on it, or if it has ended.
 pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
+    let is_transferring = job.roster.is_transferring(context);
     let Some(since) = job.life.idle_since() else {
-        return silence_of(job, context).or_else(|| standstill_of(job, context));
+        let wait = silence_of(job, context).or_else(|| standstill_of(job, context));
+        return wait.filter(|_| !is_transferring);
     };
     let lasts = context.now.since(since);
     let reason = match reason_of(job, context) {
         WaitReason::Payments { .. } | WaitReason::Audits { .. } | WaitReason::Results { .. }
-            if lasts >= STALLED_AFTER =>
+            if lasts >= STALLED_AFTER && !is_transferring =>
         {
             let workers = job.roster.employed().count();
             WaitReason::Stalled { workers }

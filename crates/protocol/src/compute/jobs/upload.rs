@@ -1,0 +1,58 @@
+//! How long the data of a job has been on its way to the workers. specs/leases.md §2.
+
+use core::time::Duration;
+use pocketmesh_types::{Instant, JobSpec};
+
+/// The slowest upload that extends deadlines to its end: eight copies on a line of 256 kbit/s. A
+/// worker that fetches for ever gains no more.
+const BYTES_PER_SECOND_MIN: u64 = 4 << 10;
+/// A longer time between two observations was a pause, and does not count.
+const STEP_MAX: Duration = Duration::from_secs(1);
+
+/// The clock of a job's upload. All workers share it, because they wait for one uplink, and pass
+/// files on to each other.
+#[derive(Debug)]
+pub struct Upload {
+    moved: Instant,
+    time: Duration,
+    time_max: Duration,
+}
+
+impl Upload {
+    /// The upload of a job whose inputs have `input_bytes` in total.
+    pub fn new(spec: &JobSpec, input_bytes: u64) -> Self {
+        // The memory limit bounds the files.
+        let files = if spec.files.len > 0 {
+            spec.limits.memory
+        } else {
+            0
+        };
+        let bytes = spec
+            .programs_len()
+            .saturating_add(files)
+            .saturating_add(input_bytes);
+        Self {
+            moved: Instant::default(),
+            time: Duration::ZERO,
+            time_max: Duration::from_secs(bytes / BYTES_PER_SECOND_MIN),
+        }
+    }
+
+    /// Data is moving between this device and a worker.
+    pub fn on_moving(&mut self, now: Instant) {
+        if self.time < self.time_max {
+            self.time += now.since(self.moved).min(STEP_MAX);
+            self.moved = now;
+        }
+    }
+
+    /// When data last moved.
+    pub fn moved(&self) -> Instant {
+        self.moved
+    }
+
+    /// For how long data has moved, in total.
+    pub fn time(&self) -> Duration {
+        self.time
+    }
+}

@@ -83,6 +83,7 @@ impl Behaviour {
                 names.instance(),
                 names.introductions(),
                 names.crowded(),
+                names.relay_limit(),
             ]);
         let mut kademlia = kademlia::Behaviour::new(me, names.kademlia(), true);
         kademlia.prefers_tcp = config.frugal;

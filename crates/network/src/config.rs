@@ -74,6 +74,8 @@ pub struct Rules {
     pub upload: Option<u64>,
     /// The limit for all that is received, in bytes per second.
     pub download: Option<u64>,
+    /// Whether uploads take all they can get, instead of yielding to others on the line.
+    pub fills_uplink: bool,
     pub participation: Participation,
 }
 

@@ -264,6 +264,18 @@ impl Discovery {
         self.candidates.get(peer).map_or(&[], |c| &c.addresses)
     }
 
+    /// The peers that we would dial through `relay`.
+    pub(crate) fn behind(&self, relay: PeerId) -> impl Iterator<Item = PeerId> {
+        self.candidates
+            .iter()
+            .filter(move |(_, c)| {
+                c.addresses
+                    .iter()
+                    .any(|at| address::relay_of(at) == Some(relay))
+            })
+            .map(|(peer, _)| *peer)
+    }
+
     /// The candidate that has gone unchecked for the longest time, with its addresses.
     pub(crate) fn take_feeler(&mut self, now: Instant) -> Option<(PeerId, Vec<Multiaddr>)> {
         let is_direct = |c: &Candidate| !c.addresses.iter().any(address::is_circuit);

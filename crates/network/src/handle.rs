@@ -5,6 +5,7 @@ use crate::{
     config::{Config, Rules},
     dial::DialError,
     event::GossipToken,
+    hindrance::{Hindrance, Outages, ReachedLimit},
     line::{Line, Window},
     outbox::{Outboxes, SendError},
     providers::{FOUND_MAX, Provider},
@@ -95,6 +96,7 @@ pub(crate) struct Shared {
     pub(crate) line: Line,
     pub(crate) rules: watch::Sender<Rules>,
     pub(crate) reachability: Mutex<Reachability>,
+    pub(crate) outages: Mutex<Outages>,
     listening: Mutex<Vec<Multiaddr>>,
     failure: Mutex<Option<DialError>>,
     /// Where the internet has seen us, the newest first. It outlasts the neighbours who said so.
@@ -112,6 +114,7 @@ impl Shared {
             reachability: Mutex::default(),
             outboxes: Outboxes::default(),
             read_budgets: ReadBudgets::default(),
+            outages: Mutex::default(),
             listening: Mutex::default(),
             failure: Mutex::default(),
             outer_ips: Mutex::default(),
@@ -316,6 +319,27 @@ impl Handle {
         self.ask(|reply| Command::Reached { peer, reply })
             .await
             .is_ok()
+    }
+
+    /// What holds up a transfer with `peer`, if anything is known to. Never waits.
+    pub fn hindrance(&self, peer: PeerId) -> Option<Hindrance> {
+        let is_connected = self.shared.outboxes.contains(&peer);
+        let meters = &self.shared.meters;
+        let is_limited = meters.upload.is_limiting() || meters.download.is_limiting();
+        let outage = self.shared.outages.lock().of(peer, is_connected);
+        outage
+            .or(is_limited.then_some(Hindrance::OwnLimit))
+            .or(meters.uplink.is_full().then_some(Hindrance::OwnLine))
+    }
+
+    /// The limits that relays have told us of, the newest first.
+    pub fn reached_limits(&self) -> Vec<ReachedLimit> {
+        self.shared.outages.lock().limits.clone()
+    }
+
+    /// The bytes of bulk streams to and from `peer`. The count may begin again when it reconnects.
+    pub fn transferred(&self, peer: PeerId) -> u64 {
+        self.shared.meters.transfers.bytes(peer)
     }
 
     /// The length of `window` on our line, as it was last measured.

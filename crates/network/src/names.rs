@@ -61,6 +61,11 @@ impl Names {
         self.protocol("crowded")
     }
 
+    /// The protocol by which a relay says that it has reached a limit.
+    pub(crate) fn relay_limit(&self) -> StreamProtocol {
+        self.protocol("relay-limit")
+    }
+
     /// The protocol that only this process announces.
     pub(crate) fn instance(&self) -> StreamProtocol {
         self.protocol(&format!("instance/{:016x}", self.instance))

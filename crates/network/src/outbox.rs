@@ -135,6 +135,10 @@ impl Outboxes {
         self.write().clear();
     }
 
+    pub(crate) fn contains(&self, peer: &PeerId) -> bool {
+        self.read().contains_key(peer)
+    }
+
     /// Bytes queued for `peer`.
     pub(crate) fn queued_bytes(&self, peer: &PeerId) -> usize {
         self.read().get(peer).map_or(0, |outbox| {

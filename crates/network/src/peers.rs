@@ -1,17 +1,24 @@
 //! The state of each peer that has a connection or a session. Only data; the driver acts on it.
 
 use crate::{
-    address, dial::DialError, nat::assessment::Observation, self_report::SelfReports,
-    session::Inbound,
+    address, dial::DialError, liveness::Liveness, nat::assessment::Observation,
+    self_report::SelfReports, session::Inbound, traffic::Pulse,
 };
 use libp2p::{Multiaddr, core::transport::ListenerId, swarm::ConnectionId};
 use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::sync::oneshot;
+
+/// A transfer counts as under way for this long after its last byte. It takes nearly as long to
+/// give up a connection.
+const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Receives the outcome of a dial.
 pub(crate) type DialReply = oneshot::Sender<Result<PeerId, DialError>>;
@@ -33,9 +40,23 @@ pub(crate) struct Link {
     pub(crate) is_identified: bool,
     /// Whether it may be dead, and has not answered a probe yet.
     pub(crate) is_in_doubt: bool,
+    pub(crate) pulse: Pulse,
+    pub(crate) liveness: Liveness,
+    /// When the last probe was sent. Before that, when the connection opened.
+    pub(crate) probed: Instant,
 }
 
 impl Link {
+    /// Looks for signs of life. Returns the time since the last one.
+    pub(crate) fn listen(&mut self) -> Duration {
+        let now = Instant::now();
+        let silence = self.pulse.silence();
+        if self.liveness.hear(now, silence) {
+            self.is_in_doubt = false;
+        }
+        silence
+    }
+
     pub(crate) fn is_relayed(&self) -> bool {
         address::is_circuit(&self.address)
     }
@@ -92,8 +113,8 @@ pub(crate) struct Live {
     pub(crate) since: Instant,
     /// Counts messages in both directions.
     pub(crate) messages: Arc<AtomicU64>,
-    /// The count when its connections were last probed.
-    pub(crate) probed: Activity,
+    /// The count at the last tick.
+    pub(crate) messages_seen: u64,
 }
 
 /// A session's message count, and when it was read.
@@ -161,6 +182,12 @@ pub(crate) struct Peer {
     pub(crate) transient: Option<Activity>,
     /// How long we do not dial it after its last connection has closed.
     pub(crate) pause: Duration,
+    /// Whether we have chosen to disconnect it.
+    pub(crate) is_dismissed: bool,
+    /// The bulk bytes to and from it at the last tick.
+    transferred: u64,
+    /// When that count last rose.
+    pub(crate) transferred_at: Option<Instant>,
 }
 
 impl Peer {
@@ -187,6 +214,9 @@ impl Peer {
             dial_error: DialError::Closed,
             transient: None,
             pause: Duration::ZERO,
+            is_dismissed: false,
+            transferred: 0,
+            transferred_at: None,
         }
     }
 
@@ -226,6 +256,37 @@ impl Peer {
 
     pub(crate) fn is_kept(&self) -> bool {
         self.acquaintance == Acquaintance::Kept && self.is_direct_home()
+    }
+
+    /// Notes its count of bulk bytes. Returns whether that has changed.
+    pub(crate) fn note_transferred(&mut self, bytes: u64, now: Instant) -> bool {
+        let has_changed = std::mem::replace(&mut self.transferred, bytes) != bytes;
+        if has_changed {
+            self.transferred_at = Some(now);
+        }
+        has_changed
+    }
+
+    pub(crate) fn is_transferring(&self, now: Instant) -> bool {
+        self.transferred_at
+            .is_some_and(|at| now < at + TRANSFER_PAUSE_MAX)
+    }
+
+    /// Whether messages have passed since the last call.
+    pub(crate) fn take_messages(&mut self) -> bool {
+        let Phase::Live(live) = &mut self.phase else {
+            return false;
+        };
+        let messages = live.messages.load(Ordering::Relaxed);
+        std::mem::replace(&mut live.messages_seen, messages) != messages
+    }
+
+    /// Whether none of its connections answers.
+    pub(crate) fn is_silent(&self, now: Instant) -> bool {
+        let round_trip = self.round_trip.unwrap_or_default();
+        self.links
+            .values()
+            .all(|link| link.liveness.is_silent(now, round_trip))
     }
 
     /// Whether messages can be sent to it.

@@ -22,11 +22,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{
-    pin, select,
-    sync::oneshot,
-    time::{timeout, timeout_at},
-};
+use tokio::{pin, select, sync::oneshot, time::timeout};
 
 /// Small messages are combined into writes of this size: four frames of the multiplexer.
 const WRITE_BYTES: usize = 64 << 10;
@@ -240,18 +236,12 @@ async fn write_all(
     let mut batch = Vec::with_capacity(BATCH_MESSAGES);
     let mut buffer = Vec::new();
     while queue.messages.recv_many(&mut batch, BATCH_MESSAGES).await > 0 {
-        let deadline = tokio::time::Instant::now() + stall;
         let idle = queue.messages.is_empty();
         count.fetch_add(batch.len() as u64, Ordering::Relaxed);
-        match timeout_at(
-            deadline,
-            write_batch(&mut stream, &mut batch, &mut buffer, &queue, idle),
-        )
-        .await
+        if let Err(end) =
+            write_batch(&mut stream, &mut batch, &mut buffer, &queue, idle, stall).await
         {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return End::Broken,
-            Err(_) => return End::TooSlow,
+            return end;
         }
     }
     // Everything is flushed. Closing is a courtesy to the peer, so its outcome does not matter.
@@ -267,25 +257,53 @@ async fn write_batch(
     buffer: &mut Vec<u8>,
     queue: &Queue,
     flush: bool,
-) -> io::Result<()> {
+    stall: Duration,
+) -> Result<(), End> {
     for message in batch.drain(..) {
         buffer.extend_from_slice(&frame::head(message.len()));
         if message.len() < WRITE_BYTES / 2 {
             buffer.extend_from_slice(&message);
         } else {
-            stream.write_all(buffer).await?;
+            write(stream, buffer, stall).await?;
             buffer.clear();
-            stream.write_all(&message).await?;
+            write(stream, &message, stall).await?;
         }
         if buffer.len() >= WRITE_BYTES {
-            stream.write_all(buffer).await?;
+            write(stream, buffer, stall).await?;
             buffer.clear();
         }
         queue.gauge.taken(message.len());
     }
-    stream.write_all(buffer).await?;
+    write(stream, buffer, stall).await?;
     buffer.clear();
-    if flush { stream.flush().await } else { Ok(()) }
+    if flush {
+        unless_stalled(stall, stream.flush()).await
+    } else {
+        Ok(())
+    }
+}
+
+/// Takes as long as the line needs, while the peer accepts anything.
+async fn write(
+    stream: &mut (impl AsyncWrite + Unpin),
+    mut bytes: &[u8],
+    stall: Duration,
+) -> Result<(), End> {
+    while !bytes.is_empty() {
+        match unless_stalled(stall, stream.write(bytes)).await? {
+            0 => return Err(End::Broken),
+            written => bytes = &bytes[written..],
+        }
+    }
+    Ok(())
+}
+
+async fn unless_stalled<T>(
+    stall: Duration,
+    step: impl Future<Output = io::Result<T>>,
+) -> Result<T, End> {
+    let outcome = timeout(stall, step).await.map_err(|_| End::TooSlow)?;
+    outcome.map_err(|_| End::Broken)
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! Carries out the commands that come from [`Handle`](crate::Handle).
 
-use super::{Driver, dials::Origin};
+use super::{
+    Driver,
+    dials::{Awaited, Origin},
+};
 use crate::{
     config::Participation,
     handle::{Command, DisconnectReason, PeerInfo},
@@ -9,7 +12,7 @@ use crate::{
 };
 use libp2p::{Multiaddr, gossipsub::IdentTopic};
 use pocketmesh_types::{PeerId, Via};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A peer that the caller disconnected is not dialled for this long.
 const DISCONNECT_PAUSE: Duration = Duration::from_secs(60);
@@ -26,7 +29,8 @@ impl Driver {
                 self.reach(peer, addresses);
             }
             Command::Reached { peer, reply } => {
-                self.awaited.push((peer, reply));
+                let since = Instant::now();
+                self.awaited.push(Awaited { peer, since, reply });
                 self.report_reached();
             }
             Command::MeshSize { reply } => {
@@ -65,6 +69,7 @@ impl Driver {
         let rules = *self.rules.borrow_and_update();
         self.shared.meters.upload.set_rate(rules.upload);
         self.shared.meters.download.set_rate(rules.download);
+        self.shared.meters.uplink.set_yielding(!rules.fills_uplink);
         let behaviour = self.swarm.behaviour_mut();
         for topic in self
             .topics

@@ -9,10 +9,12 @@ use crate::{
     dial::DialError,
     gossip, identity,
     line::Window,
+    liveness::Liveness,
     names,
     nat::assessment::Observation,
     peers::{self, Acquaintance, Activity, Link, Peer, Phase, Roles},
     self_report::SelfReport,
+    traffic::Pulse,
 };
 use futures::FutureExt;
 use libp2p::{
@@ -47,6 +49,7 @@ impl Driver {
         let Some(peer) = identity::ours_of(&id) else {
             return;
         };
+        let pulse = self.shared.meters.pulses.claim(peer, endpoint);
         if self.swarm.behaviour().dial_back.has_dialled(connection) {
             self.tasks
                 .spawn(sleep(DIAL_BACK_LIFE).map(move |()| Finished::DialledBack(connection)));
@@ -55,7 +58,7 @@ impl Driver {
         let attempt = self.dials.remove(&connection);
         let origin = attempt.map(|attempt| attempt.origin);
         self.learn(peer, via(origin.as_ref(), endpoint));
-        let link = self.link_of(connection, endpoint);
+        let link = self.link_of(connection, endpoint, pulse);
         let direction = link.direction;
         let now = Instant::now();
         let is_transient = self.is_transient(origin.as_ref(), &link);
@@ -109,7 +112,7 @@ impl Driver {
         }
     }
 
-    fn link_of(&self, connection: ConnectionId, endpoint: &ConnectedPoint) -> Link {
+    fn link_of(&self, connection: ConnectionId, endpoint: &ConnectedPoint, pulse: Pulse) -> Link {
         let (direction, address) = match endpoint {
             ConnectedPoint::Dialer { address, .. } => (Direction::Outbound, address),
             ConnectedPoint::Listener { local_addr, .. } if endpoint.is_relayed() => {
@@ -134,6 +137,9 @@ impl Driver {
             observation: None,
             is_identified: false,
             is_in_doubt: false,
+            pulse,
+            liveness: Liveness::default(),
+            probed: Instant::now(),
         }
     }
 
@@ -178,6 +184,7 @@ impl Driver {
             return;
         };
         entry.answer(&Err(entry.dial_error.clone()));
+        self.on_lost(peer, &entry, now);
         if entry.acquaintance == Acquaintance::Kept || (entry.is_public() && self.relies_on_homes())
         {
             self.reach.rounds_of_homes.hurry();
@@ -313,8 +320,9 @@ impl Driver {
         link.is_identified = true;
         if let Some(relay) = address::relay_of(&link.address) {
             self.shared.meters.relayed.accept(relay, peer);
-        }
-        if !link.is_relayed() {
+            self.forget_limit(relay, peer);
+            self.forget_limit(relay, self.shared.me);
+        } else if !link.is_relayed() {
             let seen_at = Socket::of(seen_at).filter(Socket::is_public);
             link.observation = link
                 .prefix
@@ -425,24 +433,18 @@ impl Driver {
         self.advance(peer, Instant::now());
     }
 
-    pub(super) fn on_ping(
-        &mut self,
-        id: &libp2p::PeerId,
-        connection: ConnectionId,
-        result: Result<Duration, ping::Failure>,
-    ) {
+    pub(super) fn on_ping(&mut self, id: &libp2p::PeerId, result: Result<Duration, ping::Failure>) {
+        let Some(peer) = identity::ours_of(id) else {
+            return;
+        };
         match result {
             Ok(round_trip) => {
-                if let Some(entry) =
-                    identity::ours_of(id).and_then(|peer| self.peers.get_mut(&peer))
-                {
+                if let Some(entry) = self.peers.get_mut(&peer) {
                     entry.round_trip = Some(round_trip);
                 }
             }
-            // The host or its network has disappeared without closing the connection.
-            Err(ping::Failure::Timeout | ping::Failure::Other { .. }) => {
-                self.swarm.close_connection(connection);
-            }
+            // The host may have disappeared, or the answer may wait behind bulk data.
+            Err(ping::Failure::Timeout | ping::Failure::Other { .. }) => self.suspect(peer),
             Err(ping::Failure::Unsupported) => {}
         }
     }
@@ -453,6 +455,7 @@ impl Driver {
             return;
         };
         entry.pause = pause;
+        entry.is_dismissed = true;
         if let Phase::Live(live) = &mut entry.phase {
             live.stop = None;
         }

@@ -6,6 +6,7 @@ use crate::{
     dial::{self, DialError, Target},
     discovery::{ConnectionsByDepth, DIALLING_MAX, FEW_PEERS},
     identity,
+    line::Window,
     peers::{DialReply, Peer},
 };
 use libp2p::{
@@ -20,11 +21,15 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     time::{Duration, Instant},
 };
+use tokio::sync::oneshot;
 
 /// Concurrent dials of user-given and bootstrap addresses.
 const ATTEMPTS_MAX: usize = 256;
-/// Concurrent dials of one peer: at its known addresses, and at those of an offer or a record.
+/// Recent dials of one peer: at its known addresses, and at those of an offer or a record.
 const ATTEMPTS_PER_PEER_MAX: usize = 2;
+/// After this time, a dial no longer stands in the way of another one through a relay. The relay
+/// may have refused it long ago, while a private address of the peer keeps it waiting.
+const CIRCUIT_RETRY: Window = Window::new(Duration::from_secs(2), 12);
 
 /// How often a feeler checks a candidate, as in Bitcoin. Source: Heilman et al., 2015.
 pub(super) const FEELER_INTERVAL: Duration = Duration::from_secs(120);
@@ -54,6 +59,14 @@ pub(crate) struct Attempt {
     at_once: Vec<Multiaddr>,
     /// The address as given, for log lines and errors.
     given: Multiaddr,
+    began: Instant,
+}
+
+/// A caller that waits for a connection.
+pub(super) struct Awaited {
+    pub(super) peer: PeerId,
+    pub(super) since: Instant,
+    pub(super) reply: oneshot::Sender<()>,
 }
 
 impl Driver {
@@ -84,6 +97,7 @@ impl Driver {
             addresses: VecDeque::new(),
             at_once: Vec::new(),
             given,
+            began: Instant::now(),
         };
         self.tasks
             .spawn(async move { Finished::Resolved(attempt, target.resolve().await) });
@@ -330,10 +344,17 @@ impl Driver {
         let filter = self.swarm.behaviour().kademlia.dial_filter();
         let mut addresses = filter.filter(addresses.into_iter().chain(known));
         // A dial that is under way may have only addresses that the peer has left.
-        addresses.retain(|address| self.dials_of(peer).all(|it| !it.at_once.contains(address)));
+        let retry_after = self.shared.line.time(CIRCUIT_RETRY);
+        let is_recent = |attempt: &Attempt| attempt.began.elapsed() < retry_after;
+        addresses.retain(|address| {
+            let mut same = self
+                .dials_of(peer)
+                .filter(|it| it.at_once.contains(address));
+            same.all(|it| address::is_circuit(address) && !is_recent(it))
+        });
         let is_repeated = addresses.is_empty() && self.is_dialling(peer);
-        let has_room =
-            self.dials.len() < ATTEMPTS_MAX && self.dials_of(peer).count() < ATTEMPTS_PER_PEER_MAX;
+        let recent = self.dials_of(peer).filter(|it| is_recent(it)).count();
+        let has_room = self.dials.len() < ATTEMPTS_MAX && recent < ATTEMPTS_PER_PEER_MAX;
         if has_room && !is_repeated {
             self.dial_peer(Origin::Transient(peer), peer, addresses);
         }
@@ -350,15 +371,19 @@ impl Driver {
 
     /// Answers the callers that wait for a peer which is connected, or which we have given up.
     pub(super) fn report_reached(&mut self) {
-        for (peer, reply) in std::mem::take(&mut self.awaited) {
+        for Awaited { peer, since, reply } in std::mem::take(&mut self.awaited) {
             let entry = self.peers.get(&peer);
+            // The dials of a lost peer overlap, so later ones would keep the caller for minutes.
+            let is_dialling = self
+                .dials_of(peer)
+                .any(|it| it.began <= since + self.shared.line.time(CIRCUIT_RETRY));
             let is_under_way =
-                entry.is_some() || self.is_dialling(peer) || self.approaches.contains_key(&peer);
+                entry.is_some() || is_dialling || self.approaches.contains_key(&peer);
             if entry.is_some_and(Peer::is_live) {
                 // The caller may have stopped waiting for the reply.
                 let _ = reply.send(());
             } else if is_under_way && !reply.is_closed() {
-                self.awaited.push((peer, reply));
+                self.awaited.push(Awaited { peer, since, reply });
             }
         }
     }
@@ -404,6 +429,7 @@ impl Driver {
                 addresses: VecDeque::new(),
                 at_once: addresses,
                 given,
+                began: Instant::now(),
             },
             opts,
         );

@@ -3,7 +3,7 @@
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
 //! [`reachability`], [`relays`], [`homes`], [`questions`], [`routes`], [`roaming`], [`eviction`],
-//! [`commands`].
+//! [`probes`], [`relay_limits`], [`commands`].
 
 mod commands;
 mod connections;
@@ -12,8 +12,10 @@ mod doubles;
 mod eviction;
 mod gossiping;
 mod homes;
+mod probes;
 mod questions;
 mod reachability;
+mod relay_limits;
 mod relays;
 mod roaming;
 mod routes;
@@ -35,12 +37,12 @@ use crate::{
     session::End,
     streams,
 };
-use dials::Attempt;
+use dials::{Attempt, Awaited};
 use futures::{FutureExt, StreamExt};
 use libp2p::{
     Multiaddr, Stream, Swarm,
     gossipsub::TopicHash,
-    identify, mdns, ping, relay,
+    identify, mdns, ping,
     swarm::{ConnectionId, SwarmEvent},
 };
 use pocketmesh_types::{PeerId, Via, limits::OFFER_DEPTH_MAX};
@@ -61,6 +63,8 @@ use tokio::{
 
 /// Interval of the timer while a connection, a search or a query is in progress.
 const TICK_BUSY: Duration = Duration::from_millis(100);
+/// Interval during a transfer, and while a probe is unanswered or a peer is lost.
+const TICK_WATCHFUL: Duration = Duration::from_millis(500);
 /// Interval while a failed dial should soon be repeated: we have partners, or few neighbours.
 const TICK_ALERT: Duration = Duration::from_secs(1);
 /// Interval otherwise, and for a frugal peer. Each tick wakes the processor up.
@@ -81,8 +85,7 @@ enum Finished {
     Opened(PeerId, Result<Stream, streams::OpenError>, Duration),
     /// With the connection whose process is to be told next.
     ToldDouble(PeerId, Option<ConnectionId>),
-    /// With whether the connection stayed silent.
-    Probed(PeerId, ConnectionId, bool),
+    Probed(PeerId, ConnectionId),
     DialledBack(ConnectionId),
     Resolved(Attempt, Result<Vec<Multiaddr>, crate::DialError>),
 }
@@ -108,8 +111,7 @@ pub(crate) struct Driver {
     next_feeler: Instant,
     bootstrap_peers: Vec<BootstrapPeer>,
     dials: HashMap<ConnectionId, Attempt>,
-    /// The callers that wait for a connection.
-    awaited: Vec<(PeerId, oneshot::Sender<()>)>,
+    awaited: Vec<Awaited>,
     approaches: BTreeMap<PeerId, Approach>,
     questions: Questions,
     tasks: JoinSet<Finished>,
@@ -336,11 +338,7 @@ impl Driver {
             }) => {
                 self.on_identified(&peer_id, connection_id, info);
             }
-            BehaviourEvent::Ping(ping::Event {
-                peer,
-                connection,
-                result,
-            }) => self.on_ping(&peer, connection, result),
+            BehaviourEvent::Ping(ping::Event { peer, result, .. }) => self.on_ping(&peer, result),
             BehaviourEvent::Kademlia(kademlia::Event::Reported { from, peers }) => {
                 self.on_reported(&from, peers)
             }
@@ -352,9 +350,7 @@ impl Driver {
             BehaviourEvent::Autonat(test) => self.on_tested(&test.tested_addr, test.result.is_ok()),
             BehaviourEvent::HolePunching(event) => tracing::debug!(?event, "hole punching"),
             BehaviourEvent::Circuits(event) => self.on_circuit_event(event),
-            BehaviourEvent::Relay(relay::Event::ReservationReqAccepted { src_peer_id, .. }) => {
-                self.on_client(&src_peer_id)
-            }
+            BehaviourEvent::Relay(event) => self.on_relay_event(&event),
             BehaviourEvent::Streams(inbound) => self.on_inbound_stream(inbound),
             _ => {}
         }
@@ -366,9 +362,7 @@ impl Driver {
             Ok(Finished::Opened(peer, outcome, time)) => self.on_direct_opened(peer, outcome, time),
             Ok(Finished::ToldDouble(peer, Some(next))) => self.tell_double(peer, next, None),
             Ok(Finished::ToldDouble(_, None)) => {}
-            Ok(Finished::Probed(peer, connection, is_silent)) => {
-                self.on_probed(peer, connection, is_silent)
-            }
+            Ok(Finished::Probed(peer, connection)) => self.on_probed(peer, connection),
             Ok(Finished::DialledBack(connection)) => drop(self.swarm.close_connection(connection)),
             Ok(Finished::Resolved(attempt, outcome)) => self.on_resolved(attempt, outcome),
             Err(error) => tracing::error!(%error, "a background task panicked"),
@@ -378,6 +372,9 @@ impl Driver {
     fn on_tick(&mut self) {
         let now = Instant::now();
         self.watch_network();
+        self.watch_connections(now);
+        self.review_outages(now);
+        self.review_limits(now);
         self.end_denied_reservations();
         self.update_reachability(now);
         self.measure_line();
@@ -387,11 +384,11 @@ impl Driver {
             return;
         }
         self.dial_bootstrap_peers(now);
+        self.redial_lost(now);
         self.dial_partners(now);
         self.dial_candidates(now);
         self.dial_feeler(now);
         self.seek_homes(now);
-        self.probe_busy(now);
         self.advance_all(now);
         self.apply_self_reports(now);
         self.close_idle(now);
@@ -424,6 +421,8 @@ impl Driver {
         let is_alert = !self.partners.is_empty() || self.peers.len() < FEW_PEERS;
         if self.is_busy() {
             TICK_BUSY
+        } else if self.is_watchful() && !self.swarm.behaviour().gate.is_closed {
+            TICK_WATCHFUL
         } else if is_alert && !self.config.frugal {
             TICK_ALERT
         } else {

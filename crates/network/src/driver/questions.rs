@@ -1,7 +1,7 @@
 //! Asks neighbours for introductions, answers their questions, and passes searches on.
 //! specs/discovery.md §3.
 
-use super::Driver;
+use super::{Driver, relay_limits::Notice};
 use crate::{
     introduction::{self, HOPS_MAX, Question, ROUTES_MAX, Route, Search, Wanted},
     line::Window,
@@ -46,13 +46,15 @@ const FANOUT_MAX: usize = 12;
 
 type Routes = BoxStream<'static, Route>;
 
-/// What has come of a stream of introductions.
+/// What has come of a stream of introductions, or of a notice.
 pub(super) enum Heard {
     Question(PeerId, Question, Box<Stream>),
     /// A relay has named some of its clients.
     Homes(Vec<Route>),
     /// A search for this peer has ended.
     Route(PeerId, Option<Route>),
+    /// This relay has reached a limit.
+    Limit(PeerId, Notice),
 }
 
 /// The questions in progress, ours and those of neighbours.
@@ -73,7 +75,7 @@ impl Questions {
         }
     }
 
-    fn admits(&mut self, peer: PeerId) -> bool {
+    pub(super) fn admits(&mut self, peer: PeerId) -> bool {
         let now = pocketmesh_types::Instant::default() + self.started.elapsed();
         self.tasks.len() < QUESTIONS_MAX && self.rates.take(peer, 1, now)
     }
@@ -167,6 +169,7 @@ impl Driver {
     pub(super) fn on_heard(&mut self, heard: Heard) {
         match heard {
             Heard::Question(from, question, stream) => self.answer(from, question, *stream),
+            Heard::Limit(relay, notice) => self.on_limit(relay, notice),
             Heard::Homes(routes) => self.on_homes_named(routes),
             Heard::Route(peer, route) => self.on_route(peer, route),
         }

@@ -119,6 +119,11 @@ impl Driver {
         if let Some(relay) = self.relay_behind(listener) {
             relay.reservation = Reservation::Accepted(listener);
         }
+        let mut peers = self.peers.iter();
+        if let Some((&relay, _)) = peers.find(|(_, it)| it.reservation.listener() == Some(listener))
+        {
+            self.forget_limit(relay, self.shared.me);
+        }
     }
 
     /// A relay has refused our request, or its connection has closed.

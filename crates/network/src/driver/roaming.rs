@@ -1,30 +1,21 @@
-//! Follows the device from network to network, and through sleep. specs/nat.md §5.
-//!
-//! A connection whose address is gone does not close: it falls silent. So whenever there is reason
-//! for doubt, we probe it, and close it if no answer comes.
+//! Follows the device from network to network, through sleep and through outages, and brings back
+//! the peers that were lost on the way. specs/nat.md §5.
 
-use super::{Driver, Finished, reachability::Reach};
+use super::{Driver, reachability::Reach};
 use crate::{
-    address::{Socket, Transport},
-    identity,
-    line::Window,
-    peers::Phase,
-    streams::{OPEN_TIMEOUT, OpenError},
+    address::{self, Socket, Transport},
+    liveness::OVERDUE,
+    peers::Peer,
+    redials::Redials,
 };
-use libp2p::{core::transport::ListenerId, swarm::ConnectionId};
-use pocketmesh_types::PeerId;
+use libp2p::core::transport::ListenerId;
+use pocketmesh_types::{Nat, PeerId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr, UdpSocket},
-    sync::atomic::Ordering,
     time::{Duration, Instant, SystemTime},
 };
-use tokio::{sync::oneshot, time::timeout};
 
-/// Time to answer a probe if the connection is probably dead.
-const DOUBT: Window = Window::new(Duration::from_secs(4), 2);
-/// A connection that carries messages is probed this often.
-const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// If this much time passes between two ticks, the device has slept.
 const SLEEP_MIN: Duration = Duration::from_secs(30);
 
@@ -39,6 +30,9 @@ pub(super) struct Roaming {
     wildcards: Vec<Socket>,
     /// The listeners that stand in for them.
     listeners: BTreeMap<Socket, ListenerId>,
+    /// Since when we wait in vain for a sign of life from anybody on the internet.
+    pub(super) unheard_since: Option<Instant>,
+    pub(super) redials: Redials,
 }
 
 impl Roaming {
@@ -48,6 +42,8 @@ impl Roaming {
             last_tick: SystemTime::now(),
             wildcards,
             listeners: BTreeMap::new(),
+            unheard_since: None,
+            redials: Redials::default(),
         }
     }
 
@@ -117,78 +113,86 @@ impl Driver {
 
     /// Probes all connections, and forgives all failed dials.
     pub(super) fn doubt_connections(&mut self) {
-        let now = Instant::now();
-        self.discovery.retry(now);
-        self.bootstrap_peers
-            .iter_mut()
-            .for_each(|peer| peer.retry(now));
+        self.forgive_dials(Instant::now());
         let peers: Vec<PeerId> = self.peers.keys().copied().collect();
         peers.into_iter().for_each(|peer| self.doubt(peer, None));
     }
 
-    /// Probes the connections with a peer, except one that has just proved itself.
-    pub(super) fn doubt(&mut self, peer: PeerId, except: Option<ConnectionId>) {
-        let Some(entry) = self.peers.get_mut(&peer) else {
-            return;
+    fn forgive_dials(&mut self, now: Instant) {
+        self.discovery.retry(now);
+        self.roaming.redials.retry(now);
+        self.bootstrap_peers
+            .iter_mut()
+            .for_each(|peer| peer.retry(now));
+    }
+
+    /// The last connection with a peer has ended.
+    pub(super) fn on_lost(&mut self, peer: PeerId, entry: &Peer, now: Instant) {
+        // The partners of a frugal peer include an idle fleet, which is not worth its battery.
+        let is_partner = self.partners.contains(&peer) && !self.config.frugal;
+        // The client of a public peer cannot be dialled before it is back.
+        let returns_itself = entry.is_client && self.shared.reachability.lock().nat == Nat::Open;
+        if entry.is_dismissed {
+            self.roaming.redials.remove(&peer);
+        } else if (is_partner || entry.is_transferring(now)) && !returns_itself {
+            self.roaming.redials.add(peer, now);
+        }
+    }
+
+    pub(super) fn redial_lost(&mut self, now: Instant) {
+        let is_offline = self.shared.outages.lock().is_offline;
+        // A quarter of the slots stays free, for dials of relays and bootstrap peers.
+        let slots = self.config.limits.connections_pending as usize * 3 / 4;
+        let room = slots.saturating_sub(self.dials.len());
+        for peer in self.roaming.redials.take_due(now, room, is_offline) {
+            self.reach(peer, Vec::new());
+        }
+    }
+
+    /// Tells handles who can be reached, and notices the end of an outage.
+    pub(super) fn review_outages(&mut self, now: Instant) {
+        self.shared
+            .meters
+            .transfers
+            .retain(|peer| self.peers.contains_key(peer));
+        let is_offline = self.is_cut_off(now) || self.swarm.behaviour().gate.is_closed;
+        let silent = self.peers.iter().filter(|(_, entry)| entry.is_silent(now));
+        let was_offline = {
+            let mut outages = self.shared.outages.lock();
+            outages.silent = silent.map(|(peer, _)| *peer).collect();
+            std::mem::replace(&mut outages.is_offline, is_offline)
         };
-        let mut doubted = Vec::new();
-        for (&connection, link) in &mut entry.links {
-            if Some(connection) != except && link.is_identified && !link.is_in_doubt {
-                link.is_in_doubt = true;
-                doubted.push(connection);
-            }
-        }
-        let patience = DOUBT.at(entry.round_trip.unwrap_or_default());
-        for connection in doubted {
-            self.probe(peer, connection, patience);
+        if was_offline && !is_offline {
+            tracing::debug!("the internet answers again");
+            self.forgive_dials(now);
         }
     }
 
-    /// Probes the connections that have carried messages lately. Idle ones cost nothing.
-    pub(super) fn probe_busy(&mut self, now: Instant) {
-        let mut due = Vec::new();
-        for (&peer, entry) in &mut self.peers {
-            let Phase::Live(live) = &mut entry.phase else {
-                continue;
-            };
-            let messages = live.messages.load(Ordering::Relaxed);
-            if messages != live.probed.messages && live.probed.since + PROBE_INTERVAL <= now {
-                live.probed.messages = messages;
-                live.probed.since = now;
-                due.extend(entry.links.keys().map(|&connection| (peer, connection)));
-            }
+    /// Whether our mesh is on the internet, and nobody there answers.
+    fn is_cut_off(&mut self, now: Instant) -> bool {
+        // A host name may stand for a peer on our own network.
+        let mut ips = self.config.bootstrap.iter().map(address::direct_ip);
+        let needs_internet = ips.any(|ip| ip.map_or(self.peers.is_empty(), address::is_public));
+        let links = self.peers.values().flat_map(|entry| entry.links.values());
+        let remote = links.filter(|link| link.prefix.is_some());
+        let unheard_since = &mut self.roaming.unheard_since;
+        if let Some(silence) = remote.map(|link| link.pulse.silence()).min() {
+            unheard_since.take_if(|since| *since + silence < now);
+        } else if needs_internet {
+            unheard_since.get_or_insert(now);
+        } else {
+            *unheard_since = None;
         }
-        for (peer, connection) in due {
-            self.probe(peer, connection, OPEN_TIMEOUT);
-        }
+        unheard_since.is_some_and(|since| since + self.shared.line.time(OVERDUE) <= now)
     }
 
-    /// Has a peer probed as if it were busy. A relay that has lost its power closes no connection.
-    pub(super) fn suspect(&mut self, peer: PeerId) {
-        if let Some(Phase::Live(live)) = self.peers.get(&peer).map(|entry| &entry.phase) {
-            live.messages.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    /// Proposes a protocol that nobody speaks. The refusal proves that the connection works.
-    fn probe(&mut self, peer: PeerId, connection: ConnectionId, patience: Duration) {
-        let (reply, outcome) = oneshot::channel();
-        let protocol = self.names.protocol("probe");
-        let streams = &mut self.swarm.behaviour_mut().streams;
-        streams.open(identity::libp2p_of(peer), connection, protocol, reply);
-        self.tasks.spawn(async move {
-            let outcome = timeout(patience, outcome).await;
-            let is_silent = matches!(outcome, Err(_) | Ok(Ok(Err(OpenError::TimedOut))));
-            Finished::Probed(peer, connection, is_silent)
-        });
-    }
-
-    pub(super) fn on_probed(&mut self, peer: PeerId, connection: ConnectionId, is_silent: bool) {
-        if is_silent {
-            tracing::debug!(%peer, "closing a silent connection");
-            self.swarm.close_connection(connection);
-        } else if let Some(link) = self.link_mut(&peer, connection) {
-            link.is_in_doubt = false;
-        }
+    /// Whether a transfer, a probe or a lost peer needs frequent ticks.
+    pub(super) fn is_watchful(&self) -> bool {
+        let now = Instant::now();
+        !self.roaming.redials.is_empty()
+            || self.peers.values().any(|entry| {
+                entry.is_transferring(now)
+                    || entry.links.values().any(|link| link.liveness.is_probing())
+            })
     }
 }

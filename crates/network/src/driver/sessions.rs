@@ -64,14 +64,13 @@ impl Driver {
     /// Closes connections that were opened for one bid or offer and have carried no message and
     /// no bulk data for a while.
     pub(super) fn close_idle(&mut self, now: Instant) {
-        let transferring = self.shared.meters.transfers.take();
         let mut idle = Vec::new();
         for (peer, entry) in &mut self.peers {
             let (Phase::Live(live), Some(transient)) = (&entry.phase, &mut entry.transient) else {
                 continue;
             };
             let messages = live.messages.load(Ordering::Relaxed);
-            if messages != transient.messages || transferring.contains(peer) {
+            if messages != transient.messages || entry.transferred_at > Some(transient.since) {
                 *transient = Activity {
                     messages,
                     since: now,
@@ -178,10 +177,7 @@ impl Driver {
             stop: Some(stop_sender),
             since: Instant::now(),
             messages,
-            probed: Activity {
-                messages: 0,
-                since: Instant::now(),
-            },
+            messages_seen: 0,
         };
         entry.phase = Phase::Live(live);
         entry.answer(&Ok(peer));
@@ -202,6 +198,8 @@ impl Driver {
             self.on_direct_inbound(peer, stream);
         }
         self.report_reached();
+        self.roaming.redials.remove(&peer);
+        self.tell_limit(peer, peer);
     }
 
     pub(super) fn on_inbound_stream(
@@ -223,6 +221,9 @@ impl Driver {
         }
         if protocol == self.names.crowded() {
             return self.on_crowded(peer);
+        }
+        if protocol == self.names.relay_limit() {
+            return self.read_limit(peer, stream);
         }
         if protocol == self.names.instance() {
             self.notify(Event::Double);

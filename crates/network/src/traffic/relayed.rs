@@ -186,6 +186,15 @@ impl RelayMeter {
         (left > 0).then(|| left.min(limits.free.saturating_sub(unpaid)))
     }
 
+    /// The rest of the day, if we have carried bytes for a client and may carry no more.
+    pub(crate) fn exhausted_for(&self, peer: PeerId, prefix: Option<Prefix>) -> Option<Duration> {
+        let allowance = self.allowance(Remote { peer, prefix }).unwrap_or(0);
+        let State { limits, today, .. } = &*self.state.lock();
+        let is_client = limits.is_some() && today.per_owner.contains_key(&Owner::Peer(peer));
+        let ends = today.ends.filter(|_| is_client && allowance == 0)?;
+        Some(ends.saturating_duration_since(Instant::now()))
+    }
+
     /// Sets the relays that we have asked to carry circuits to us.
     pub(crate) fn set_relays(&self, relays: BTreeSet<PeerId>) {
         self.state.lock().relays = relays;

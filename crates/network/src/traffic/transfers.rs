@@ -1,14 +1,14 @@
-//! Notes with whom bulk data moves, so that no connection is closed as idle during a transfer.
+//! Counts the bulk data of each connected peer, so that no timeout ends a transfer.
 
 use libp2p::StreamProtocol;
 use parking_lot::Mutex;
 use pocketmesh_types::PeerId;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
     protocols: Vec<StreamProtocol>,
-    active: Mutex<BTreeSet<PeerId>>,
+    bytes: Mutex<BTreeMap<PeerId, u64>>,
 }
 
 impl Transfers {
@@ -16,7 +16,7 @@ impl Transfers {
     pub(crate) fn new(protocols: Vec<StreamProtocol>) -> Self {
         Self {
             protocols,
-            active: Mutex::default(),
+            bytes: Mutex::default(),
         }
     }
 
@@ -25,12 +25,17 @@ impl Transfers {
         names.any(|name| name.as_ref().as_bytes() == protocol)
     }
 
-    pub(super) fn note(&self, peer: PeerId) {
-        self.active.lock().insert(peer);
+    pub(super) fn note(&self, peer: PeerId, bytes: u64) {
+        *self.bytes.lock().entry(peer).or_default() += bytes;
     }
 
-    /// The peers with which data has moved since the last call.
-    pub(crate) fn take(&self) -> BTreeSet<PeerId> {
-        std::mem::take(&mut self.active.lock())
+    /// The bytes to and from a peer so far.
+    pub(crate) fn bytes(&self, peer: PeerId) -> u64 {
+        self.bytes.lock().get(&peer).copied().unwrap_or(0)
+    }
+
+    /// Forgets the peers that are gone.
+    pub(crate) fn retain(&self, is_connected: impl Fn(&PeerId) -> bool) {
+        self.bytes.lock().retain(|peer, _| is_connected(peer));
     }
 }

@@ -2,13 +2,15 @@
 
 use crate::{
     bare,
-    node::{Node, config, pair},
+    node::{Node, POLL, config, in_time, pair},
 };
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt, future::join_all};
 use libp2p::{relay::HOP_PROTOCOL_NAME, swarm::SwarmEvent};
 use pocketmesh_network::{
-    DialError, DisconnectReason, Event, Multiaddr, Participation, RelayLimits, Rules, Stream,
+    DialError, DisconnectReason, Event, Hindrance, Multiaddr, Participation, RelayLimits, Rules,
+    Stream,
 };
+use pocketmesh_types::PeerId;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 const MIB: u64 = 1 << 20;
@@ -160,6 +162,37 @@ async fn deny_and_take_back(is_by_relay: bool) {
 
     owner.set_denied([].into());
     assert_eq!(client.handle.dial(others_address).await, Ok(other.id()));
+}
+
+async fn until_hindrance(node: &Node, peer: PeerId, expected: Option<Hindrance>) {
+    in_time(&format!("{expected:?}"), async {
+        while node.handle.hindrance(peer) != expected {
+            tokio::time::sleep(POLL).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn both_ends_tell_the_limit_of_their_relay_from_a_silent_peer() {
+    let relay = relay(u64::MAX).await;
+    let limits = RelayLimits {
+        free: u64::MAX,
+        per_peer: MIB,
+        total: u64::MAX,
+    };
+    relay.handle.set_relay(Some(limits)).await.expect("it runs");
+    let (a, mut b) = relayed_pair(&relay).await;
+    assert_eq!(a.handle.hindrance(b.id()), None);
+    drain(&mut flood(&a, &mut b).await, u64::MAX).await;
+    for (one, other) in [(&a, &b), (&b, &a)] {
+        until_hindrance(one, other.id(), Some(Hindrance::RelayLimit)).await;
+        assert_eq!(one.handle.reached_limits()[0].relay, relay.id());
+        assert_eq!(
+            one.handle.hindrance(PeerId([9; 32])),
+            Some(Hindrance::SilentPeer)
+        );
+    }
 }
 
 /// Only the lower bound of the time is checked, which holds on the slowest machine.

@@ -17,9 +17,12 @@ use pocketmesh_protocol::{
 use pocketmesh_types::PeerId;
 
 impl Driver {
-    /// Checks the running tasks, the configuration, the rules and the disk.
+    /// Checks the running tasks and transfers, the configuration, the rules and the disk.
     pub(super) async fn check_device(&mut self) -> Result<(), LoopError> {
         self.tell(self.compute.processor_time()).await;
+        for report in self.mesh.report_transfers(self.peer.partners()) {
+            self.tell(report).await;
+        }
         let mut effects = self.reload_settings();
         self.rules.read_if_due(&self.peer, self.home.config());
         effects.extend(self.enforce_rules());

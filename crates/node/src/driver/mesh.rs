@@ -4,11 +4,11 @@
 //! so nothing here reports it.
 
 use super::gossip::{GossipFilter, PendingGossip, RawGossip};
-use pocketmesh_network::{DisconnectReason, GossipToken, Handle};
-use pocketmesh_protocol::{Input, Peer};
+use pocketmesh_network::{DisconnectReason, GossipToken, Handle, Hindrance};
+use pocketmesh_protocol::{Input, Peer, Transferred};
 use pocketmesh_types::{Acceptance, Bytes, Instant, OfferId, PeerId};
 use pocketmesh_wire::{Envelope, Key, Message};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The network, with this peer's key.
 pub struct Mesh {
@@ -18,6 +18,8 @@ pub struct Mesh {
     gossip_filter: GossipFilter,
     /// The gossip that the protocol is judging.
     pending_gossip: PendingGossip,
+    /// The bulk bytes of each worker and requester of ours at the last report.
+    transferred: BTreeMap<PeerId, u64>,
 }
 
 impl Mesh {
@@ -27,6 +29,7 @@ impl Mesh {
             key,
             gossip_filter: GossipFilter::default(),
             pending_gossip: PendingGossip::default(),
+            transferred: BTreeMap::new(),
         }
     }
 
@@ -116,6 +119,29 @@ impl Mesh {
             .chain(others)
             .collect();
         let _ = self.network.note_use(partners).await;
+    }
+
+    /// The bulk data that has moved to and from our workers and requesters since the last call.
+    pub fn report_transfers(&mut self, partners: impl IntoIterator<Item = PeerId>) -> Vec<Input> {
+        let before = std::mem::take(&mut self.transferred);
+        let mut reports = Vec::new();
+        for peer in partners {
+            let total = self.network.transferred(peer);
+            self.transferred.insert(peer, total);
+            let bytes = total.saturating_sub(before.get(&peer).copied().unwrap_or(total));
+            if bytes > 0 {
+                let is_line_full = matches!(
+                    self.network.hindrance(peer),
+                    Some(Hindrance::OwnLine | Hindrance::OwnLimit)
+                );
+                reports.push(Input::Transferred(Transferred {
+                    peer,
+                    bytes,
+                    is_line_full,
+                }));
+            }
+        }
+        reports
     }
 
     /// The size of the mesh, and the addresses of this peer.

@@ -12,12 +12,12 @@ use futures::{
 };
 use pocketmesh_api::{Answer, Api, Finding};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file};
-use pocketmesh_network::{Event, Handle, RelayDay, RelayLimits};
+use pocketmesh_network::{Event, Handle, ReachedLimit, RelayDay, RelayLimits};
 use pocketmesh_protocol::{
     Input,
     services::relay::{self, Effect},
 };
-use pocketmesh_types::{Service as Metered, rental::DAY};
+use pocketmesh_types::{PeerId, Service as Metered, rental::DAY, text::count};
 use std::time::Instant;
 
 /// What a relay carries for a peer in a day without payment: enough to keep a transfer going while
@@ -34,6 +34,24 @@ pub fn limits(config: &Config) -> Option<RelayLimits> {
         per_peer: config.provide.relay_per_peer.0,
         total: config.provide.relay_per_day.0,
     })
+}
+
+/// What the owner of the device `me` reads about a limit of another relay.
+fn finding_of(limit: &ReachedLimit, me: PeerId) -> Finding {
+    let client = if limit.client == me {
+        "this device".to_owned()
+    } else {
+        limit.client.to_string()
+    };
+    let left = limit.until.saturating_duration_since(Instant::now());
+    let text = format!(
+        "the relay {} has reached its daily limit for {client}; its next day begins within {}",
+        limit.relay,
+        count(left.as_secs() / 3600 + 1, "hour"),
+    );
+    let next = "wait, add another public peer with `pocketmesh bootstrap add`, or ask the relay's \
+                owner to raise `provide.relay_per_peer` and `provide.relay_per_day`";
+    Finding::new("relay_limit", text, next)
 }
 
 /// This device as a relay, and as the client of relays.
@@ -168,6 +186,11 @@ impl Service for Relay {
                 .failures
                 .push(Finding::new("relay_damaged", text, DAMAGE_REMEDY));
         }
+        let me = self.network.peer_id();
+        let limits = self.network.reached_limits();
+        health
+            .warnings
+            .extend(limits.iter().map(|limit| finding_of(limit, me)));
         future::ok(health).boxed()
     }
 }

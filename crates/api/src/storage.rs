@@ -45,6 +45,18 @@ pub const GET_STORED_OFFSET: Endpoint<Query<PutStored>, u64> = Endpoint::get(
     "/v1/storage/offset",
     "Ask where a broken upload can continue",
 );
+/// Each part has [`RESUMABLE_BYTES`]. The upload can continue after any of them.
+pub const GET_STORED_PARTS: Endpoint<Query<PutStored>, Vec<String>> = Endpoint::get(
+    "/v1/storage/parts",
+    "Get the MD5 of each part of a broken upload",
+)
+.within(LONG);
+/// It answers with the number of paths.
+pub const CANCEL_STORED: Endpoint<(), u64> = Endpoint::post(
+    "/v1/storage/cancel",
+    "Take back changes that no keeper has yet",
+)
+.within(LONG);
 pub const GET_STORED: Endpoint<Query<GetStored>, Raw> =
     Endpoint::get("/v1/storage/file", "Read a stored file").within(LONG);
 pub const REMOVE_STORED: Endpoint<Json<Vec<String>>, ()> =
@@ -53,12 +65,30 @@ pub const EXPORT_STORAGE: Endpoint<(), Lines<Exported, LINE_BYTES_MAX>> =
     Endpoint::get("/v1/storage/export", "List the files of an export").within(LONG);
 pub const GET_EXPORTED: Endpoint<Json<ExportedBlock>, Raw> =
     Endpoint::post("/v1/storage/export", "Read a file of an export").within(LONG);
+pub const GET_RETENTION: Endpoint<(), StorageRetention> = Endpoint::get(
+    "/v1/storage/retention",
+    "Show how long earlier versions stay",
+)
+.within(LONG);
+pub const SET_RETENTION: Endpoint<Json<StorageRetention>, ()> = Endpoint::post(
+    "/v1/storage/retention",
+    "Choose how long earlier versions stay",
+)
+.within(LONG);
 pub const OPEN_S3: Endpoint<Json<OpenS3>, S3Settings> = Endpoint::post(
     "/v1/storage/s3",
     "Serve the storage as S3, and get the keys",
 );
 pub const CLOSE_S3: Endpoint<(), ()> =
     Endpoint::delete("/v1/storage/s3", "Stop serving S3, and forget the keys");
+
+/// How long a version stays readable after it was replaced or removed.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StorageRetention {
+    /// At least 7.
+    pub days: u32,
+}
 
 /// The lockers for which this device acts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -205,6 +235,11 @@ pub struct StoredFile {
     pub mode: Option<u32>,
     /// Seconds since 1970, and nanoseconds.
     pub modified: Option<(i64, u32)>,
+    /// The place on the writer's machine from which a folder was stored.
+    pub source: Option<String>,
+    /// Whether the keepers are known to have lost some of its bytes.
+    #[serde(default)]
+    pub is_lost: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -219,6 +254,8 @@ pub struct PutStored {
     pub mode: Option<u32>,
     /// Seconds since 1970, a colon, and nanoseconds.
     pub modified: Option<String>,
+    /// For a folder to remember: its absolute path on this machine.
+    pub source: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

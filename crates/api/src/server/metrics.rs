@@ -4,6 +4,7 @@
 //! cost nothing while nobody asks. No label names a peer or a job, so the series stay few.
 
 use super::{Api, Local, Operation};
+use crate::backup::{Backup, LIST_BACKUPS};
 use crate::endpoint::{Endpoint, Output};
 use crate::keeping::{GET_KEEPING, Keeping};
 use crate::storage::{GET_STORAGE, Lockers};
@@ -45,6 +46,7 @@ async fn scrape(daemon: &Local, (): ()) -> Answer<Metrics> {
     let lockers = daemon.call(GET_STORAGE, ()).await.unwrap_or_default();
     let keeping = daemon.call(GET_KEEPING, ()).await.unwrap_or_default();
     metrics.storage(&lockers, &keeping);
+    metrics.backups(&daemon.call(LIST_BACKUPS, ()).await.unwrap_or_default());
     Ok(metrics)
 }
 
@@ -190,6 +192,22 @@ impl Metrics {
                 until.0 / 1000,
             );
         }
+    }
+
+    fn backups(&mut self, backups: &[Backup]) {
+        let Some(oldest) = backups.iter().map(|it| it.stored.unwrap_or_default()).min() else {
+            return;
+        };
+        let overdue = backups.iter().filter(|it| it.is_overdue).count();
+        let at_risk = backups.iter().filter(|it| it.is_at_risk).count();
+        self.gauge("backups", "Scheduled backups", backups.len() as u64);
+        self.gauge("backups_overdue", "Backups that are late", overdue as u64);
+        self.gauge("backups_at_risk", "Backups with trouble", at_risk as u64);
+        self.gauge(
+            "backups_stored_seconds",
+            "The last success of the stalest backup",
+            oldest.0 / 1000,
+        );
     }
 
     fn gauge(&mut self, name: &str, help: &str, value: impl Into<u64>) {

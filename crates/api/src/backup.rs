@@ -1,0 +1,36 @@
+//! Folders that the daemon stores on a schedule. specs/backups.md.
+//!
+//! No request adds or changes a schedule: its caller could then read any file of this machine, and
+//! run any command.
+
+use crate::{Finding, endpoint::Endpoint};
+use pocketmesh_types::UnixTime;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub const LIST_BACKUPS: Endpoint<(), Vec<Backup>> =
+    Endpoint::get("/v1/storage/backups", "List the scheduled backups");
+pub const RELOAD_BACKUPS: Endpoint<(), ()> = Endpoint::post(
+    "/v1/storage/backups/reload",
+    "Read the schedules from the data folder again",
+);
+
+/// A schedule, and how its runs have gone.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Backup {
+    /// A file or a folder of this machine.
+    pub source: String,
+    /// Its path in the storage.
+    pub path: String,
+    pub every_ms: u64,
+    /// When the keepers last confirmed a run. Null before the first.
+    pub stored: Option<UnixTime>,
+    pub is_running: bool,
+    /// The rule of the device for which it waits, such as `on_battery`.
+    pub paused_by: Option<String>,
+    pub is_overdue: bool,
+    /// Whether the last run had trouble, or the keepers have.
+    pub is_at_risk: bool,
+    /// What is wrong with its runs. The storage has the findings about keepers.
+    pub findings: Vec<Finding>,
+}

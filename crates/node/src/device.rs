@@ -161,6 +161,15 @@ impl Device {
         self.state.verdict(wall())
     }
 
+    /// The rule on traffic, heat, power or hours that holds now. `provide never` is none: it
+    /// concerns only work for others.
+    pub fn background_pause(&self) -> Option<Reason> {
+        let reasons = self.state.reasons(wall()).into_iter();
+        reasons
+            .filter(|reason| (Reason::DailyLimit..=Reason::Hours).contains(reason))
+            .min()
+    }
+
     /// Whether begun tasks may wait for the end of the current pause, if they wait for at most
     /// `longest`. specs/device.md §5.
     pub fn lets_tasks_wait(&self, longest: Duration) -> bool {

@@ -68,5 +68,9 @@ pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
+pub use services::storage::{
+    backups::schedule::{Schedule, Schedules},
+    entries::SEEN_FILES,
+};
 pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
 pub use views::{reasons, wallet};

@@ -133,6 +133,7 @@ impl Driver {
                     config: self.config(),
                     space: self.disk.space(),
                     is_offline: self.rules.device().verdict().is_offline,
+                    background_pause: self.rules.device().background_pause(),
                 });
                 Vec::new()
             }

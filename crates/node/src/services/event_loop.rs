@@ -2,6 +2,7 @@
 
 use crate::{answers::stopping, device::LINGER, disk::space::DiskMonitor, home::Config};
 use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_device::Reason;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Input, Peer};
 use std::time::Duration;
@@ -33,6 +34,8 @@ pub struct View<'a> {
     pub space: &'a DiskMonitor,
     /// Whether the owner's rules keep the device off the network.
     pub is_offline: bool,
+    /// The rule that holds back the owner's own work in the background.
+    pub background_pause: Option<Reason>,
 }
 
 /// The way into the event loop. Its methods fail only while the daemon stops, unless they say more.

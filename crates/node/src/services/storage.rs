@@ -1,16 +1,21 @@
 //! Storage: carries values between the protocol, which decides, and `pocketmesh-storage`, which
 //! moves the bytes. specs/storage.md.
 
+pub mod backups;
+mod disk;
 pub mod entries;
 mod files;
 mod handlers;
 mod host;
+mod retention;
 mod s3;
 pub mod settings;
+mod sync;
 mod views;
 
 use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
 use crate::admission::Admitted;
+use backups::Backups;
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use pocketmesh_api::{Answer, Api};
@@ -30,6 +35,7 @@ const STREAMS_PER_PEER_MAX: usize = 32;
 /// This device as a keeper, and as the client of keepers.
 pub struct Storage {
     host: Arc<Host>,
+    backups: Arc<Backups>,
     /// What the protocol was told last.
     terms: Option<(KeepTerms, RentTerms)>,
     tasks: JoinSet<()>,
@@ -43,8 +49,11 @@ impl Storage {
         let port = host.s3.bind_saved();
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&host).start(port));
+        let backups = Backups::new(Arc::clone(&host));
+        tasks.spawn(Arc::clone(&backups).supervise());
         Self {
             host,
+            backups,
             terms: None,
             tasks,
         }
@@ -74,6 +83,10 @@ impl Service for Storage {
     fn register(&self, api: &mut Api) {
         handlers::register(api, &self.host);
         files::register(api, &self.host);
+        sync::register(api, &self.host);
+        self.backups.register(api);
+        retention::register(api, &self.host);
+        disk::register(api, &self.host);
     }
 
     fn enforce(&mut self, rules: Rules<'_>) -> Option<pocketmesh_protocol::Input> {
@@ -83,7 +96,7 @@ impl Service for Storage {
             is_paused,
         } = rules;
         self.host.set_disk_full(peer.capacity().is_disk_full());
-        let keep = config.keep.terms(is_paused);
+        let keep = config.keep.terms(is_paused || disk::is_missing(&self.host));
         let rent = config.rent.terms();
         if self
             .host
@@ -127,7 +140,7 @@ impl Service for Storage {
     }
 
     fn health(&self) -> BoxFuture<'static, Answer<Health>> {
-        views::health(Arc::clone(&self.host)).boxed()
+        Arc::clone(&self.backups).health().boxed()
     }
 }
 

@@ -1,13 +1,16 @@
 //! What storage keeps in the data folder.
 
+use super::backups::{Records, schedule::Schedule};
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_storage::check;
 
 const FROM_WORDS: &str = "run `pocketmesh storage restore` with your twelve words";
 const APPOINT_AGAIN: &str =
     "run `pocketmesh storage custodian` again on the device that owns the storage";
+pub const SCHEDULE_AGAIN: &str =
+    "run `pocketmesh storage schedule` for its folder again, or remove the file";
 
-pub const ALL: &[Entry] = &[FOLDER, S3];
+pub const ALL: &[Entry] = &[FOLDER, S3, SCHEDULES, BACKUP_RUNS, SEEN_FILES];
 
 /// An old copy would bring an old head back, and lockers whose rental has ended.
 pub const FOLDER: Entry = Entry {
@@ -64,4 +67,45 @@ pub const S3: Entry = Entry {
         read: read_json::<super::s3::Saved>,
         remedy: "remove it, and run `pocketmesh storage s3` for new keys",
     }],
+};
+
+pub const SCHEDULES: Entry = Entry {
+    name: "storage/schedules/",
+    contents: "the folders that the daemon stores on a schedule",
+    bound: "",
+    quota: Quota::Own,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh storage schedule` sets each up again",
+    },
+    restore: Restore::Kept,
+    checks: &[Check {
+        files: "storage/schedules/*",
+        read: Schedule::check_file,
+        remedy: SCHEDULE_AGAIN,
+    }],
+};
+
+pub const BACKUP_RUNS: Entry = Entry {
+    name: "storage/runs.json",
+    contents: "how the last run of each schedule has ended",
+    bound: "",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Kept,
+    checks: &[Check {
+        files: "storage/runs.json",
+        read: read_json::<Records>,
+        remedy: "remove it, and each schedule runs after the next start",
+    }],
+};
+
+/// The command line writes it.
+pub const SEEN_FILES: Entry = Entry {
+    name: "storage/seen/",
+    contents: "the files that `storage put` need not read again",
+    bound: "32 bytes for each file, for 90 days ([backups](backups.md))",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Kept,
+    checks: &[],
 };

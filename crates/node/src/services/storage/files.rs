@@ -12,9 +12,13 @@ use pocketmesh_api::{
     storage::{self as api, Exported, ExportedBlock, GetStored, ListStored, PutStored, StoredFile},
 };
 use pocketmesh_storage::{
-    Entry, Error, File, Index, Listed, PART_BYTES, Query, Upload, check_path,
+    Entry, Error, Extent, File, Index, Listed, PART_BYTES, Query, Upload, check_path,
 };
-use std::{io, sync::Arc};
+use pocketmesh_types::limits;
+use std::{collections::HashSet, io, sync::Arc};
+
+/// The header of a folder's entry that has its source. That is in hex, since S3 may serve it.
+const SOURCE: &str = "x-amz-meta-pocketmesh-source";
 
 const _: () = assert!(api::RESUMABLE_BYTES == PART_BYTES);
 
@@ -22,6 +26,8 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
     api.on(api::LIST_STORED, host, list);
     api.on(api::PUT_STORED, host, put);
     api.on(api::GET_STORED_OFFSET, host, offset);
+    api.on(api::GET_STORED_PARTS, host, parts);
+    api.on(api::CANCEL_STORED, host, cancel);
     api.on(api::GET_STORED, host, get);
     api.on(api::REMOVE_STORED, host, remove);
     api.on(api::EXPORT_STORAGE, host, export);
@@ -51,11 +57,28 @@ fn entry_of(request: &PutStored) -> Answer<Entry> {
     let modified = modified
         .transpose()
         .map_err(|why| Failure::malformed("time", why))?;
+    let source = request.source.as_ref();
+    if source.is_some_and(|it| it.len() > limits::STORED_PATH_BYTES_MAX) {
+        return Err(Failure::malformed("source", "it is too long for a path"));
+    }
+    let header = source.map(|source| (SOURCE.to_owned(), hex::encode(source)));
     Ok(Entry {
         mode: request.mode,
         modified,
+        headers: header.into_iter().collect(),
         ..Entry::default()
     })
+}
+
+fn source_of(entry: &Entry) -> Option<String> {
+    String::from_utf8(hex::decode(entry.headers.get(SOURCE)?).ok()?).ok()
+}
+
+fn is_lost(entry: &Entry, lost_packs: &HashSet<u64>) -> bool {
+    entry
+        .extents
+        .iter()
+        .any(|Extent(pack, ..)| lost_packs.contains(pack))
 }
 
 async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
@@ -72,6 +95,8 @@ async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
         delimiter: (!recursive).then_some("/"),
         at: *at,
     };
+    let locker = locker(host).await?;
+    let lost_packs = locker.tenancy().lost_packs();
     let row = |listed| match listed {
         Listed::Prefix(path) => StoredFile {
             path,
@@ -85,13 +110,14 @@ async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
             path,
             len: entry.size(),
             stored: Some(stored),
+            source: source_of(&entry),
+            is_lost: is_lost(&entry, &lost_packs),
             etag: entry.etag,
             mode: entry.mode,
             modified: entry.modified,
         },
     };
-    locker(host)
-        .await?
+    locker
         .view(|index| {
             if !versions {
                 return index.list(query).take(api::ROWS_MAX).map(row).collect();
@@ -118,11 +144,25 @@ async fn put(host: &Host, (request, body): (PutStored, Chunks)) -> Answer<()> {
 }
 
 async fn offset(host: &Host, request: PutStored) -> Answer<u64> {
+    Ok(parts(host, request).await?.len() as u64 * PART_BYTES)
+}
+
+/// The list ends before the first part that is missing or lost.
+async fn parts(host: &Host, request: PutStored) -> Answer<Vec<String>> {
     let upload = Upload::of_file(path_of(&request.path)?, request.len, &entry_of(&request)?);
-    locker(host)
-        .await?
-        .view(|index| upload.offset(index))
-        .map_err(failure)
+    let locker = locker(host).await?;
+    let lost_packs = locker.tenancy().lost_packs();
+    let mut parts = locker.view(|index| upload.parts(index)).map_err(failure)?;
+    Ok((0..)
+        .map_while(|number| parts.remove(&number))
+        .take_while(|part| !is_lost(&part.entry, &lost_packs))
+        .map(|part| part.entry.etag)
+        .collect())
+}
+
+async fn cancel(host: &Host, (): ()) -> Answer<u64> {
+    let paths = locker(host).await?.cancel().await.map_err(failure)?;
+    Ok(paths as u64)
 }
 
 async fn get(host: &Host, request: GetStored) -> Answer<Chunks> {

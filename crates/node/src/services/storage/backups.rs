@@ -1,0 +1,216 @@
+//! Stores folders on a schedule, and tells the owner when that fails. specs/backups.md.
+
+mod process;
+mod record;
+pub mod schedule;
+
+use super::{Host, entries, views};
+use crate::{answers::on_disk, clock::wall, services::Health};
+use parking_lot::Mutex;
+use pocketmesh_api::{
+    Answer, Api, Finding,
+    backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
+};
+use pocketmesh_device::Reason;
+use pocketmesh_io::{OnDamage, StateFile};
+use record::{Alarm, Record};
+use schedule::{Schedule, Schedules};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use tokio::{
+    sync::Notify,
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+/// How often a schedule looks at the clock and the rules. One long timer would stand still while
+/// the device sleeps.
+const TICK_MAX: Duration = Duration::from_secs(10);
+
+/// By stored path.
+pub(super) type Records = BTreeMap<String, Record>;
+
+/// All schedules of this device.
+pub(super) struct Backups {
+    host: Arc<Host>,
+    data_folder: PathBuf,
+    file: StateFile<Records>,
+    records: Mutex<Records>,
+    reload: Notify,
+}
+
+impl Backups {
+    pub fn new(host: Arc<Host>) -> Arc<Self> {
+        let file = StateFile::new(host.context.path(entries::BACKUP_RUNS), OnDamage::Reset);
+        let mut data_folder = host.context.path(entries::FOLDER);
+        data_folder.pop();
+        Arc::new(Self {
+            host,
+            data_folder,
+            records: Mutex::new(file.load().unwrap_or_default()),
+            file,
+            reload: Notify::new(),
+        })
+    }
+
+    pub fn register(self: &Arc<Self>, api: &mut Api) {
+        api.on(LIST_BACKUPS, self, list);
+        api.on(RELOAD_BACKUPS, self, reload);
+    }
+
+    /// Keeps the tasks of each schedule running. It never returns.
+    pub async fn supervise(self: Arc<Self>) {
+        let mut running: BTreeMap<Schedule, JoinSet<()>> = BTreeMap::new();
+        loop {
+            let valid = self.schedules().await.valid;
+            running.retain(|schedule, _| valid.contains(schedule));
+            self.records
+                .lock()
+                .retain(|_, record| valid.iter().any(|schedule| record.is_of(schedule)));
+            for schedule in valid {
+                running.entry(schedule).or_insert_with_key(|schedule| {
+                    let mut tasks = JoinSet::new();
+                    tasks.spawn(Arc::clone(&self).keep_stored(schedule.clone()));
+                    tasks.spawn(Arc::clone(&self).raise_alerts(schedule.clone()));
+                    tasks
+                });
+            }
+            self.reload.notified().await;
+        }
+    }
+
+    /// The health of the storage, with that of the schedules.
+    pub async fn health(self: Arc<Self>) -> Answer<Health> {
+        let mut health = views::health(Arc::clone(&self.host)).await?;
+        let Schedules { valid, void } = self.schedules().await;
+        for schedule in &valid {
+            let record = self.record(schedule);
+            let overdue = record.overdue(schedule, wall(), self.pause().await);
+            health.failures.extend(overdue);
+            health.warnings.extend(record.trouble());
+        }
+        health.failures.extend(void.iter().map(|file| {
+            let text = format!("{} is a copy or damaged, and does not run", file.display());
+            Finding::new("backup_void", text, entries::SCHEDULE_AGAIN)
+        }));
+        Ok(health)
+    }
+
+    async fn schedules(&self) -> Schedules {
+        let data_folder = self.data_folder.clone();
+        let reading = on_disk(move || Schedules::read(&data_folder));
+        reading.await.unwrap_or_default()
+    }
+
+    fn record(&self, schedule: &Schedule) -> Record {
+        let saved = self.records.lock().get(&schedule.path).cloned();
+        saved
+            .filter(|record| record.is_of(schedule))
+            .unwrap_or_else(|| Record::new(schedule))
+    }
+
+    fn update(&self, schedule: &Schedule, change: impl FnOnce(&mut Record)) {
+        let mut record = self.record(schedule);
+        change(&mut record);
+        self.records.lock().insert(schedule.path.clone(), record);
+    }
+
+    async fn pause(&self) -> Option<Reason> {
+        let event_loop = &self.host.context.event_loop;
+        event_loop.ask(|view| view.background_pause).await.ok()?
+    }
+
+    async fn keep_stored(self: Arc<Self>, schedule: Schedule) {
+        loop {
+            if self.record(&schedule).is_due(&schedule, wall()) && self.pause().await.is_none() {
+                self.run(&schedule).await;
+            }
+            sleep(tick(&schedule)).await;
+        }
+    }
+
+    /// If a rule ends the run, the backup stays due, and the next run continues.
+    async fn run(self: &Arc<Self>, schedule: &Schedule) {
+        let paused = async {
+            while self.pause().await.is_none() {
+                sleep(tick(schedule)).await;
+            }
+        };
+        self.update(schedule, Record::begin);
+        let ending = tokio::select! {
+            ending = process::put(&self.data_folder, schedule) => ending,
+            () = paused => record::Ending::Paused,
+        };
+        tracing::debug!(source = schedule.source, ?ending, "a backup has ended");
+        self.update(schedule, |record| record.end(schedule, ending, wall()));
+        let this = Arc::clone(self);
+        if let Ok(Err(error)) = on_disk(move || this.file.save(&this.records.lock())).await {
+            tracing::warn!(%error, "failed to record a backup");
+        }
+    }
+
+    /// What threatens all backups alike.
+    async fn risks(&self) -> Vec<Finding> {
+        let health = views::health(Arc::clone(&self.host)).await;
+        let Health { failures, warnings } = health.unwrap_or_default();
+        let findings = failures.into_iter().chain(warnings);
+        findings.filter(is_risk).collect()
+    }
+
+    async fn raise_alerts(self: Arc<Self>, schedule: Schedule) {
+        let mut alarm = Alarm::default();
+        loop {
+            sleep(tick(&schedule)).await;
+            let backup = self.view(&schedule, false).await;
+            let findings = [backup.findings, self.risks().await].concat();
+            for finding in alarm.due(findings, schedule.every, Instant::now()) {
+                tracing::warn!("{}: {}", finding.text, finding.remedy);
+                if let Err(error) = process::alert(&schedule, &finding).await {
+                    tracing::warn!(%error, "the command of --on-alert has failed");
+                    alarm.retry(&finding);
+                }
+            }
+        }
+    }
+
+    async fn view(&self, schedule: &Schedule, has_risks: bool) -> Backup {
+        let pause = self.pause().await;
+        let record = self.record(schedule);
+        let overdue = record.overdue(schedule, wall(), pause);
+        Backup {
+            source: schedule.source.clone(),
+            path: schedule.path.clone(),
+            every_ms: schedule.every.as_millis() as u64,
+            stored: record.stored(),
+            is_running: record.is_running(),
+            paused_by: pause.map(|reason| reason.name().into()),
+            is_overdue: overdue.is_some(),
+            is_at_risk: has_risks || record.trouble().is_some(),
+            findings: overdue.into_iter().chain(record.trouble()).collect(),
+        }
+    }
+}
+
+fn tick(schedule: &Schedule) -> Duration {
+    TICK_MAX.min(schedule.every / 2)
+}
+
+/// The exceptions are the owner's own rules, a repair under way, and other uses of the storage.
+fn is_risk(finding: &Finding) -> bool {
+    let code = finding.code.as_str();
+    !matches!(code, "offline" | "keeper_behind" | "space_used") && !code.starts_with("s3")
+}
+
+async fn list(backups: &Backups, (): ()) -> Answer<Vec<Backup>> {
+    let schedules = backups.schedules().await.valid;
+    let has_risks = !schedules.is_empty() && !backups.risks().await.is_empty();
+    let mut rows = Vec::new();
+    for schedule in &schedules {
+        rows.push(backups.view(schedule, has_risks).await);
+    }
+    Ok(rows)
+}
+
+async fn reload(backups: &Backups, (): ()) -> Answer<()> {
+    backups.reload.notify_one();
+    Ok(())
+}

@@ -1,0 +1,240 @@
+//! Decides when a backup is due, when it is overdue, and when the owner is alerted.
+
+use super::schedule::Schedule;
+use pocketmesh_api::Finding;
+use pocketmesh_device::Reason;
+use pocketmesh_types::{UnixTime, text::span};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::Instant;
+
+/// The pause after a failed run. It doubles with each further one, since a run walks a whole tree.
+const RETRY_FIRST: Duration = Duration::from_secs(15);
+const RETRY_MAX: Duration = Duration::from_secs(15 * 60);
+/// A run may take this long, however short the interval is.
+const LATENESS_MIN: Duration = Duration::from_secs(20);
+/// Trouble that ends sooner, as after a device wakes up, raises no alert. *Guess*.
+const ALERT_AFTER_MAX: Duration = Duration::from_secs(10 * 60);
+const ALERT_AGAIN: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How a run has ended.
+#[derive(Debug)]
+pub enum Ending {
+    /// The keepers have confirmed it. Each sentence names something that was left undone.
+    Stored(Vec<String>),
+    Failed(String),
+    Paused,
+}
+
+/// The past runs of one schedule.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Record {
+    /// That of the schedule. A changed schedule inherits no success.
+    created: UnixTime,
+    ended: Option<UnixTime>,
+    stored: Option<UnixTime>,
+    /// Since the last success.
+    failures: u32,
+    trouble: Option<Finding>,
+    #[serde(skip)]
+    is_running: bool,
+}
+
+impl Record {
+    pub fn new(schedule: &Schedule) -> Self {
+        Self {
+            created: schedule.created,
+            ..Self::default()
+        }
+    }
+
+    pub fn is_of(&self, schedule: &Schedule) -> bool {
+        self.created == schedule.created
+    }
+
+    pub fn stored(&self) -> Option<UnixTime> {
+        self.stored
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    /// What went wrong in the last run.
+    pub fn trouble(&self) -> Option<Finding> {
+        self.trouble.clone()
+    }
+
+    pub fn begin(&mut self) {
+        self.is_running = true;
+    }
+
+    pub fn end(&mut self, schedule: &Schedule, ending: Ending, now: UnixTime) {
+        self.is_running = false;
+        let source = &schedule.source;
+        match ending {
+            Ending::Paused => return,
+            Ending::Stored(undone) => {
+                self.stored = Some(now);
+                self.failures = 0;
+                self.trouble = incomplete(source, &undone);
+            }
+            Ending::Failed(why) => {
+                self.failures = self.failures.saturating_add(1);
+                let text = format!("the last backup of {source} has failed ({why})");
+                let remedy = "mend that, and the daemon tries again";
+                self.trouble = Some(Finding::new("backup_failed", text, remedy));
+            }
+        }
+        self.ended = Some(now);
+    }
+
+    pub fn is_due(&self, schedule: &Schedule, now: UnixTime) -> bool {
+        let retry = match self.failures {
+            0 => Duration::MAX,
+            failures => RETRY_MAX.min(RETRY_FIRST * 2_u32.saturating_pow(failures - 1)),
+        };
+        self.ended
+            .is_none_or(|ended| age(ended, now) >= schedule.every.min(retry))
+    }
+
+    /// A backup is overdue once it is late by a whole interval.
+    pub fn overdue(
+        &self,
+        schedule: &Schedule,
+        now: UnixTime,
+        pause: Option<Reason>,
+    ) -> Option<Finding> {
+        let Schedule { source, every, .. } = schedule;
+        let age = age(self.stored.unwrap_or(self.created), now);
+        if age <= every.saturating_add(LATENESS_MIN.max(*every)) {
+            return None;
+        }
+        let text = format!(
+            "the backup of {source} is overdue, with no success for {}",
+            span(age)
+        );
+        let remedy = match pause {
+            Some(_) => "your rules hold it back, see `pocketmesh storage schedule`",
+            None if self.is_running => "a run is under way, so keep this device online",
+            None => "see `pocketmesh storage status`",
+        };
+        Some(Finding::new("backup_overdue", text, remedy))
+    }
+}
+
+/// A time in the future counts too, so that a clock which was ahead stops neither runs nor alerts.
+fn age(time: UnixTime, now: UnixTime) -> Duration {
+    Duration::from_millis(now.0.abs_diff(time.0))
+}
+
+fn incomplete(source: &str, undone: &[String]) -> Option<Finding> {
+    let more = match undone.len() {
+        0 | 1 => String::new(),
+        count => format!("; and {} more", count - 1),
+    };
+    let first = undone.first()?;
+    Some(Finding::new(
+        "backup_incomplete",
+        format!("the last backup of {source} is incomplete ({first}{more})"),
+        "run the same `pocketmesh storage put` yourself, which names all and asks",
+    ))
+}
+
+/// When each lasting finding, by its code, is next worth an alert.
+#[derive(Default)]
+pub struct Alarm(BTreeMap<String, Instant>);
+
+impl Alarm {
+    /// Those of the present `findings` that the owner must be told now.
+    pub fn due(
+        &mut self,
+        mut findings: Vec<Finding>,
+        every: Duration,
+        now: Instant,
+    ) -> Vec<Finding> {
+        self.0
+            .retain(|code, _| findings.iter().any(|it| it.code == *code));
+        let first = now + every.min(ALERT_AFTER_MAX);
+        findings.retain(|finding| {
+            let next = self.0.entry(finding.code.clone()).or_insert(first);
+            let is_due = *next <= now;
+            if is_due {
+                *next = now + ALERT_AGAIN;
+            }
+            is_due
+        });
+        findings
+    }
+
+    /// The alert has not reached the owner, so the finding counts as new.
+    pub fn retry(&mut self, finding: &Finding) {
+        self.0.remove(&finding.code);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    fn minute(number: u64) -> UnixTime {
+        UnixTime(number * 60_000)
+    }
+
+    fn hourly() -> Schedule {
+        Schedule {
+            source: "/photos".into(),
+            path: "photos/".into(),
+            options: Vec::new(),
+            every: 60 * MINUTE,
+            on_alert: None,
+            created: minute(0),
+        }
+    }
+
+    #[test]
+    fn a_backup_is_due_after_one_interval_and_overdue_after_two_on_any_clock() {
+        let schedule = hourly();
+        let mut record = Record::new(&schedule);
+        record.end(&schedule, Ending::Paused, minute(1));
+        assert!(record.is_due(&schedule, minute(1)));
+        record.end(&schedule, Ending::Stored(Vec::new()), minute(1000));
+        let times = [1059, 1060, 1121, 5].map(minute);
+        assert_eq!(
+            times.map(|now| record.is_due(&schedule, now)),
+            [false, true, true, true]
+        );
+        assert_eq!(
+            times.map(|now| record.overdue(&schedule, now, None).is_some()),
+            [false, false, true, true]
+        );
+    }
+
+    #[test]
+    fn failed_runs_are_repeated_early_and_count_as_no_backup() {
+        let schedule = hourly();
+        let mut record = Record::new(&schedule);
+        for now in (0..1000).step_by(15).map(minute) {
+            assert!(record.is_due(&schedule, now));
+            record.end(&schedule, Ending::Failed("no keeper".into()), now);
+            assert!(!record.is_due(&schedule, now));
+        }
+        assert!(record.overdue(&schedule, minute(1000), None).is_some());
+        assert_eq!(record.trouble().unwrap().code, "backup_failed");
+    }
+
+    #[test]
+    fn only_lasting_trouble_alerts_and_then_once_a_day() {
+        let start = Instant::now();
+        let mut alarm = Alarm::default();
+        let alerts = (0..2000_u32).filter(|&at| {
+            let findings = Vec::from_iter((at != 5).then(|| Finding::new("unreadable", "", "")));
+            !alarm
+                .due(findings, 60 * MINUTE, start + at * MINUTE)
+                .is_empty()
+        });
+        assert_eq!(Vec::from_iter(alerts), [16, 16 + 24 * 60]);
+    }
+}

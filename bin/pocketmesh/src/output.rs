@@ -70,16 +70,34 @@ pub fn note(text: impl AsRef<str>) {
 /// Prints a job's output. A file or pipe gets the exact bytes; on a terminal, control characters
 /// are shown instead of obeyed.
 pub async fn bytes(mut chunks: Chunks) -> Result<(), Error> {
-    let mut sanitiser = io::stdout().is_terminal().then(Sanitiser::default);
+    let mut sink = Sink::stdout();
     while let Some(chunk) = chunks.next().await {
         let chunk =
             chunk.map_err(|error| Error::failed(format!("the output ended early: {error}")))?;
-        match &mut sanitiser {
-            Some(sanitiser) => write(sanitiser.push(&chunk).as_bytes())?,
-            None => write(&chunk)?,
+        sink.write(&chunk)?;
+    }
+    sink.finish()
+}
+
+/// Prints one chunk after another, like [`bytes`].
+pub struct Sink(Option<Sanitiser>);
+
+impl Sink {
+    pub fn stdout() -> Self {
+        Self(io::stdout().is_terminal().then(Sanitiser::default))
+    }
+
+    pub fn write(&mut self, chunk: &[u8]) -> Result<(), Error> {
+        match &mut self.0 {
+            Some(sanitiser) => write(sanitiser.push(chunk).as_bytes()),
+            None => write(chunk),
         }
     }
-    sanitiser.map_or(Ok(()), |sanitiser| write(sanitiser.finish().as_bytes()))
+
+    pub fn finish(self) -> Result<(), Error> {
+        self.0
+            .map_or(Ok(()), |sanitiser| write(sanitiser.finish().as_bytes()))
+    }
 }
 
 /// Prints output that is already in memory, like `bytes`.

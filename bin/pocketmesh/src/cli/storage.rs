@@ -20,9 +20,19 @@ pub enum Storage {
     },
     /// Store a file or a folder; exits with 0 only when the keepers have it
     ///
-    /// Names, times, modes, links and empty folders are kept. Files with the stored length, time and
-    /// mode are not sent again, so the same command continues after a break.
+    /// Names, times, modes, links and empty folders are kept. Only what the keepers lack is sent, so
+    /// the same command continues after a break.
     Put(Put),
+    /// Take back all changes that wait on this device, such as those of an interrupted put
+    Cancel,
+    /// Have the daemon store a folder again and again; without arguments, list these backups
+    Schedule(ScheduleArgs),
+    /// End a scheduled backup; its stored files stay
+    Unschedule {
+        /// Its source, or its path in the storage
+        #[arg(value_name = "SOURCE|PATH", value_parser = path())]
+        name: PathBuf,
+    },
     /// List stored files
     Ls {
         /// A stored file or folder [default: the top]
@@ -103,22 +113,73 @@ pub enum Storage {
         #[arg(value_name = "PEER")]
         peers: Vec<String>,
     },
+    /// Show or choose how long replaced and removed files stay readable
+    Retention {
+        /// E.g. 90d; at least 7d, and the time beyond that costs rent
+        #[arg(value_parser = days)]
+        days: Option<u32>,
+    },
     /// Print the twelve words again
     Words,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct Put {
     /// A file or a folder of this machine
     #[arg(value_parser = path())]
     pub source: PathBuf,
     /// Its path in the storage; a file goes into one that ends with / [default: its name]
     pub path: Option<String>,
+    #[command(flatten)]
+    pub selection: Selection,
+    /// List what would be added, replaced and removed, and change nothing
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
+    /// Skip --delete where a person would be asked, as a scheduled backup does
+    #[arg(long, conflicts_with = "yes")]
+    pub unattended: bool,
+    #[command(flatten)]
+    pub patience: Patience,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+#[group(requires = "source")]
+pub struct Selection {
     /// Remove from the stored folder what this one no longer has
     #[arg(long)]
     pub delete: bool,
+    /// Leave out what matches, as in .gitignore, e.g. '*.tmp' or /cache/; can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<String>,
+    /// Read such patterns from a file, one on each line; can be repeated
+    #[arg(long, value_name = "FILE", value_parser = path())]
+    pub exclude_from: Vec<PathBuf>,
+    /// Compare the contents of all files, also of those that the file system calls untouched
+    #[arg(short, long)]
+    pub checksum: bool,
+    /// Begin even if the keepers seem to lack room, as for copies of stored files
+    #[arg(long)]
+    pub ignore_room: bool,
+    /// Do not ask about a large removal, another source or an emptied folder
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct ScheduleArgs {
+    /// A file or a folder of this machine
+    #[arg(value_parser = path(), requires = "every")]
+    pub source: Option<PathBuf>,
+    /// Its path in the storage [default: its name]
+    pub path: Option<String>,
+    /// The time between two runs, e.g. 1h or 1d
+    #[arg(long, value_name = "T", value_parser = quantity::duration, requires = "source")]
+    pub every: Option<Duration>,
+    /// A shell command to run if the backup is overdue or at risk; $POCKETMESH_MESSAGE says why
+    #[arg(long, value_name = "COMMAND", requires = "source")]
+    pub on_alert: Option<String>,
     #[command(flatten)]
-    pub patience: Patience,
+    pub selection: Selection,
 }
 
 #[derive(Debug, Args)]
@@ -128,11 +189,20 @@ pub struct Get {
     /// The file or folder to write, or - for standard output [default: its name]
     #[arg(value_parser = path())]
     pub target: Option<PathBuf>,
-    /// Replace files that exist, and differ
-    #[arg(short, long)]
-    pub force: bool,
+    #[command(flatten)]
+    pub how: Retrieval,
     #[command(flatten)]
     pub when: When,
+}
+
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct Retrieval {
+    /// Replace files that exist, and have other contents
+    #[arg(short, long)]
+    pub force: bool,
+    /// Give up if the keepers stay out of reach for this long [default: 20s, and 10m once begun]
+    #[arg(long, value_name = "T", value_parser = quantity::duration)]
+    pub timeout: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Args)]
@@ -144,7 +214,8 @@ pub struct When {
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct Patience {
-    /// Exit with 3 if the keepers take nothing for this long; the daemon goes on [default: 60s]
+    /// Exit with 3 if the keepers take nothing for this long; the daemon goes on [default: 60s, and
+    /// 10m in an outage]
     #[arg(long, value_name = "T", value_parser = quantity::duration)]
     pub timeout: Option<Duration>,
 }
@@ -157,10 +228,19 @@ pub enum Keep {
         /// E.g. 200GiB; less than is used deletes nothing
         size: Size,
     },
+    /// Keep the files on another disk, and move those that are here
+    Disk {
+        /// A folder on that disk; keeping pauses whenever it is not mounted
+        #[arg(value_parser = path())]
+        folder: PathBuf,
+    },
     /// Let a friend's device use all of the space; strangers get up to 1 GiB as a gift
     Allow {
         /// The peer's id or short name
         peer: String,
+        /// Keep its files even if it never pays or calls again
+        #[arg(long, conflicts_with = "rm")]
+        forever: bool,
         /// Take that back
         #[arg(long)]
         rm: bool,
@@ -174,6 +254,13 @@ pub enum Keep {
     },
     /// Stop keeping: each locker is deleted when another keeper has it, or after 14 days
     Leave,
+}
+
+fn days(text: &str) -> Result<u32, &'static str> {
+    let number = text.strip_suffix('d').unwrap_or(text);
+    number
+        .parse()
+        .map_err(|_| "write a number of days, such as 90d")
 }
 
 fn time(text: &str) -> Result<UnixTime, String> {

@@ -1,17 +1,20 @@
 //! `storage`: the owner's files at other peers.
 
+mod contents;
 mod export;
 mod get;
 pub mod jobs;
 mod paths;
 mod put;
+mod retention;
 mod s3;
+pub mod schedule;
 pub mod status;
+mod sync;
 pub mod words;
 
 use super::peers;
 use crate::{
-    activity::Activity,
     cli::storage::{Patience, Storage},
     context::Context,
     exit::{Error, Exit, Outcome},
@@ -19,19 +22,21 @@ use crate::{
     table::Table,
     terminal::one_line,
 };
-use futures::TryStreamExt;
 use pocketmesh_api::{
     fleet::GET_FLEET,
     peer::LIST_PEERS,
-    storage::{ARRANGE_STORAGE, ArrangeStorage, REMOVE_STORED, SYNC_STORAGE},
+    storage::{ARRANGE_STORAGE, ArrangeStorage, CANCEL_STORED, REMOVE_STORED},
 };
 use pocketmesh_types::{PeerId, UnixTime, size::Size};
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::{collections::BTreeMap, io, time::Duration};
 
 const CONTINUES: &str = "the same command continues";
+const PUT_CONTINUES: &str = "the same command continues; `pocketmesh storage cancel` takes back \
+    what the daemon still sends";
 const PROBLEMS_SHOWN: usize = 20;
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A time that is further ahead was probably meant in another zone.
+const AHEAD_MAX: Duration = Duration::from_secs(60);
 /// So many of the longest paths fit into a request, even with escapes.
 const REMOVALS_AT_ONCE: usize = 150;
 /// The files that are sent or fetched at once. The daemon joins their syncs.
@@ -43,7 +48,10 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
         Storage::Init { with, require } => {
             words::init(context, others(context, &with).await?, require).await
         }
-        Storage::Put(args) => jobs::interruptible(put::run(context, &args), CONTINUES).await,
+        Storage::Put(args) => jobs::interruptible(put::run(context, &args), PUT_CONTINUES).await,
+        Storage::Cancel => cancel(context).await,
+        Storage::Schedule(args) => schedule::run(context, args).await,
+        Storage::Unschedule { name } => schedule::remove(context, &name).await,
         Storage::Ls {
             path,
             recursive,
@@ -69,11 +77,11 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
             patience,
         } => rm(context, &paths, recursive, patience).await,
         Storage::Sync(patience) => {
-            sync(context, patience).await?;
+            sync::until_safe(context, patience).await?;
             report(
                 context,
                 json!({ "is_safe": true }),
-                "the keepers have everything",
+                "the keepers have everything, as they confirmed just now",
             )
         }
         Storage::Status => status::show(context).await,
@@ -81,25 +89,9 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
         Storage::Restore { from, at } => words::restore(context, from, at).await,
         Storage::Export { dir } => jobs::interruptible(export::run(context, &dir), CONTINUES).await,
         Storage::S3 { port, off } => s3::run(context, port, off).await,
-        Storage::Custodian { member } => {
-            let custodian = named(context, std::slice::from_ref(&member)).await?.pop();
-            let request = ArrangeStorage {
-                custodian,
-                chosen: None,
-            };
-            context.client().call(ARRANGE_STORAGE, &request).await?;
-            let who = if member == "self" {
-                "this device"
-            } else {
-                &member
-            };
-            report(
-                context,
-                json!({ "custodian": custodian }),
-                format!("{who} challenges, pays and repairs from now on"),
-            )
-        }
+        Storage::Custodian { member } => appoint(context, member).await,
         Storage::With { peers } => choose(context, &peers).await,
+        Storage::Retention { days } => retention::run(context, days).await,
         Storage::Words => words::show(context),
     }
 }
@@ -171,45 +163,53 @@ async fn choose(context: &Context, names: &[String]) -> Outcome {
     )
 }
 
-/// Returns when the keepers have all that is stored so far.
-async fn sync(context: &Context, patience: Patience) -> Result<(), Error> {
-    let activity = Activity::new(context, &[]);
-    activity.show("sending to the keepers");
-    let follow = async {
-        let mut updates = context.client().call(SYNC_STORAGE, ()).await?;
-        let mut moved = Instant::now();
-        while let Some(update) = updates.try_next().await? {
-            let left = Size(update.waiting_bytes);
-            match update.obstacle {
-                _ if update.is_safe => return Ok(()),
-                None => {
-                    moved = Instant::now();
-                    activity.show(format!("sending to the keepers: {left} left"));
-                }
-                Some(it) if moved.elapsed() < patience.timeout.unwrap_or(PATIENCE) => {
-                    activity.show(one_line(&format!("waiting: {}: {}", it.text, it.remedy)));
-                }
-                Some(it) => {
-                    let mut error = Error::failed(format!(
-                        "{left} are only on this device, and the daemon keeps trying, but {}: {}",
-                        it.text, it.remedy
-                    ));
-                    error.exit = Exit::Partial;
-                    return Err(error);
-                }
-            }
-        }
-        Err(Error::failed(
-            "the daemon has stopped before the keepers had everything: start it, and it goes on",
-        ))
+async fn appoint(context: &Context, member: String) -> Outcome {
+    let custodian = named(context, std::slice::from_ref(&member)).await?.pop();
+    let request = ArrangeStorage {
+        custodian,
+        chosen: None,
     };
-    activity.wait_for(follow).await
+    context.client().call(ARRANGE_STORAGE, &request).await?;
+    let who = if member == "self" {
+        "this device"
+    } else {
+        &member
+    };
+    report(
+        context,
+        json!({ "custodian": custodian }),
+        format!("{who} challenges, pays and repairs from now on"),
+    )
+}
+
+async fn cancel(context: &Context) -> Outcome {
+    let files = context.client().call(CANCEL_STORED, ()).await?;
+    let note = format!(
+        "{} taken back; what the keepers have stays",
+        quantity::count(files, "unsent change")
+    );
+    report(context, json!({ "cancelled": files }), note)
+}
+
+/// For commands that would otherwise find out much later.
+async fn require_writer(context: &Context) -> Result<(), Error> {
+    let findings = status::own(context).await?.findings;
+    match findings.iter().find(|it| it.code == "read_only") {
+        Some(it) => Err(Error::usage(format!("{}: {}", it.text, it.remedy))),
+        None => Ok(()),
+    }
+}
+
+async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await?
 }
 
 /// A device that only reads would otherwise learn of changes once an hour.
 async fn before_reading(context: &Context, at: Option<UnixTime>) -> Result<(), Error> {
     if at.is_some_and(|at| {
-        u128::from(at.0) > (crate::wait::since(UnixTime(0)) + PATIENCE).as_millis()
+        u128::from(at.0) > (crate::wait::since(UnixTime(0)) + AHEAD_MAX).as_millis()
     }) {
         context.note("that time is still to come: --at is in UTC");
     }
@@ -249,6 +249,7 @@ fn list(context: &Context, found: &paths::Found, versions: bool) -> Outcome {
         let mut table = Table::new(&[">size", "stored (UTC)", "path"]);
         for file in files {
             let size = match paths::Kind::of(file) {
+                _ if file.is_lost => "LOST".into(),
                 paths::Kind::File => Size(file.len).to_string(),
                 paths::Kind::Link => "link".into(),
                 paths::Kind::Folder => "folder".into(),
@@ -256,7 +257,7 @@ fn list(context: &Context, found: &paths::Found, versions: bool) -> Outcome {
             table.row([
                 size,
                 file.stored.map(time).unwrap_or_default(),
-                one_line(&file.path.replace('\n', "\\n").replace('\t', "\\t")),
+                paths::shown(&file.path),
             ]);
         }
         output::text(table.to_string())?;
@@ -287,12 +288,12 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
         all.extend(found.files.into_iter().map(|file| file.path));
     }
     remove(context, &all).await?;
-    sync(context, patience).await?;
+    sync::until_sent(context, patience).await?;
     let count = quantity::count(all.len() as u64, "path");
     report(
         context,
         json!({ "removed": all.len() }),
-        format!("{count} removed; `storage ls --versions` has the last 7 days"),
+        format!("{count} removed; `storage ls --versions` shows what can be brought back"),
     )
 }
 
@@ -304,6 +305,13 @@ struct Tally {
     unchanged: u64,
     /// One sentence for each that was left out.
     problems: Vec<String>,
+    /// Stored files that `put` has given a new version.
+    replaced: u64,
+    removed: u64,
+    warnings: Vec<String>,
+    /// What a dry run would do with each path.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    planned: BTreeMap<String, &'static str>,
 }
 
 impl Tally {
@@ -320,8 +328,13 @@ impl Tally {
             quantity::count(self.files, "file"),
             Size(self.bytes)
         );
-        if self.unchanged > 0 {
-            line += &format!("; {} unchanged", quantity::grouped(self.unchanged));
+        let counts = [
+            (self.replaced, "replaced"),
+            (self.removed, "removed"),
+            (self.unchanged, "unchanged"),
+        ];
+        for (count, fate) in counts.into_iter().filter(|&(count, _)| count > 0) {
+            line += &format!("; {} {fate}", quantity::grouped(count));
         }
         if !self.problems.is_empty() {
             line += &format!("; {} left out", self.problems.len());
@@ -345,10 +358,10 @@ enum Trouble {
     All(Error),
 }
 
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Self {
+impl From<io::Error> for Trouble {
+    fn from(error: io::Error) -> Self {
         match error.kind() {
-            std::io::ErrorKind::StorageFull => {
+            io::ErrorKind::StorageFull => {
                 Self::All(Error::failed("the disk is full: free some space"))
             }
             _ => Self::File(error.to_string()),

@@ -1,5 +1,6 @@
 //! Files at real keepers. specs/storage.md.
 
+mod backups;
 mod denial;
 mod files;
 mod keepers;
@@ -78,6 +79,7 @@ impl Scene {
             offset: 0,
             mode: Some(about.mode()),
             modified: Some(format!("{}:{}", about.mtime(), about.mtime_nsec())),
+            source: None,
         }
     }
 

@@ -4,6 +4,7 @@ use crate::commands::{edge, keep, storage};
 use crate::{context::Context, exit::Error, quantity::count};
 use pocketmesh_api::{
     Status,
+    backup::LIST_BACKUPS,
     keeping::GET_KEEPING,
     site::{CHECK_SITE, GET_EDGE, GET_SITES},
     study::GET_STUDIES,
@@ -37,7 +38,12 @@ pub async fn lines(context: &Context) -> String {
 
 async fn files(context: &Context) -> Option<String> {
     let own = storage::status::own(context).await.ok()?;
-    Some(format!("\nfiles      {}", storage::status::line(&own)))
+    let mut lines = format!("\nfiles      {}", storage::status::line(&own));
+    let backups = context.client().call(LIST_BACKUPS, ()).await;
+    for backup in backups.iter().flatten() {
+        lines += &format!("\nbackup     {}", storage::schedule::line(backup));
+    }
+    Some(lines)
 }
 
 async fn keeping(context: &Context) -> Option<String> {

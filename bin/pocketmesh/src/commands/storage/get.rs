@@ -1,28 +1,30 @@
 //! `storage get`: writes stored files. Each appears whole under its name, or not at all.
 
+mod download;
+mod names;
+
 use super::{
-    FILES_AT_ONCE, Tally, Trouble,
+    FILES_AT_ONCE, Tally, Trouble, contents, on_disk,
     paths::{self, Found, Kind},
-    put::modified,
+    sync,
 };
 use crate::{
     activity::Activity,
-    cli::storage::Get,
+    cli::storage::{Get, Retrieval},
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, transfer,
+    output, progress,
 };
-use futures::{StreamExt, TryStreamExt, stream};
-use indicatif::ProgressBar;
-use pocketmesh_api::{
-    Chunks, Client, ClientError,
-    storage::{GET_STORED, GetStored, StoredFile},
-};
+use download::Downloads;
+use futures::{StreamExt, stream};
+use names::{Names, clash, in_the_way};
+use pocketmesh_api::storage::{StorageTransfers, StoredFile};
 use pocketmesh_types::Hash;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::{
+    cell::{Cell, RefCell},
     ffi::OsString,
-    fs::{self, Permissions},
+    fs::{self, Metadata, Permissions},
     io,
     os::unix::{
         ffi::OsStringExt,
@@ -43,8 +45,7 @@ pub async fn run(context: &Context, args: &Get) -> Outcome {
     let name = name.and_then(paths::local).filter(|name| *name != *"");
     let target = match (args.target.clone(), name, &found.folder) {
         (Some(target), _, None) if target == *"-" => {
-            output::bytes(open(&client, &found.files[0], 0).await?).await?;
-            return Ok(Exit::Complete);
+            return print(Downloads::new(client, args.how.timeout), &found.files[0]).await;
         }
         (Some(target), Some(name), None)
             if target.is_dir() || target.to_string_lossy().ends_with('/') =>
@@ -55,25 +56,39 @@ pub async fn run(context: &Context, args: &Get) -> Outcome {
         (None, Some(name), _) => name,
         _ => return Err(Error::usage("name the folder or the file to write to")),
     };
-    fetch(context, &found, &target, args.force)
+    fetch(context, &found, &target, args.how)
         .await?
         .report(context, &format!("fetched to {}", target.display()))
+}
+
+async fn print(downloads: Downloads, file: &StoredFile) -> Outcome {
+    let mut download = downloads.start(file, 0);
+    let mut sink = output::Sink::stdout();
+    loop {
+        match download.chunk().await {
+            Ok(Some(chunk)) => sink.write(&chunk)?,
+            Ok(None) => return sink.finish().map(|()| Exit::Complete),
+            Err(Trouble::File(why)) => return Err(Error::failed(why)),
+            Err(Trouble::All(error)) => return Err(error),
+        }
+    }
 }
 
 pub(super) async fn fetch(
     context: &Context,
     found: &Found,
     target: &Path,
-    force: bool,
+    how: Retrieval,
 ) -> Result<Tally, Error> {
     let activity = Activity::new(context, &[]);
-    activity.show_transfer("fetching", found.files.iter().map(|file| file.len).sum());
+    activity.show("fetching");
     let fetcher = &Fetcher {
-        client: context.client(),
-        bar: activity.bytes(),
+        downloads: Downloads::new(context.client(), how.timeout),
+        names: RefCell::default(),
+        done: Cell::new(0),
         found,
         target,
-        force,
+        force: how.force,
     };
     let mut tally = Tally::default();
     let fetch_all = async {
@@ -110,26 +125,21 @@ pub(super) async fn fetch(
         }
         Ok(())
     };
-    activity.wait_for(fetch_all).await?;
+    let total = found.files.iter().map(|file| file.len).sum();
+    let describe = |now: StorageTransfers| {
+        let transfer = sync::rescaled(now.download, fetcher.done.get(), total);
+        format!("fetching: {}", progress::line(&transfer))
+    };
+    sync::showing(&context.client(), &activity, describe, fetch_all).await?;
     Ok(tally)
 }
 
-async fn open(client: &Client, file: &StoredFile, offset: u64) -> Result<Chunks, ClientError> {
-    client
-        .call(
-            GET_STORED,
-            GetStored {
-                path: format!("/{}", file.path),
-                offset,
-                at: file.stored,
-            },
-        )
-        .await
-}
-
+/// All files are fetched in one task, so no other is renamed between two of its `await`s.
 struct Fetcher<'a> {
-    client: Client,
-    bar: &'a ProgressBar,
+    downloads: Downloads,
+    names: RefCell<Names>,
+    /// The bytes that are in place.
+    done: Cell<u64>,
     found: &'a Found,
     target: &'a Path,
     force: bool,
@@ -139,28 +149,26 @@ impl Fetcher<'_> {
     /// Where a file goes. Creates the folders above it.
     fn place(&self, file: &StoredFile) -> io::Result<PathBuf> {
         let mut place = self.target.to_owned();
+        let Some(folder) = &self.found.folder else {
+            place.parent().map_or(Ok(()), create_folders)?;
+            return Ok(place);
+        };
         let is_folder = Kind::of(file) == Kind::Folder;
-        if let Some(folder) = &self.found.folder {
-            let inside =
-                paths::local(&file.path[folder.len()..]).filter(|_| !is_folder || file.len == 0);
-            let inside = inside.ok_or(io::Error::other(
-                "no file can have this name; fetch it through S3",
-            ))?;
-            let mut folders = inside.ancestors().skip(usize::from(!is_folder));
-            if folders.any(|it| *it != *"" && place.join(it).is_symlink()) {
-                return Err(io::Error::other(
-                    "a link is in the way; move it, or name another folder",
-                ));
+        let inside =
+            paths::local(&file.path[folder.len()..]).filter(|_| !is_folder || file.len == 0);
+        let inside = inside.ok_or(io::Error::other(
+            "no file can have this name; fetch it through S3",
+        ))?;
+        create_folders(&place)?;
+        let mut names = self.names.borrow_mut();
+        let mut steps = inside.iter().peekable();
+        while let Some(step) = steps.next() {
+            place.push(step);
+            if is_folder || steps.peek().is_some() {
+                names.create_folder(&place)?;
+            } else if place.symlink_metadata().is_ok() {
+                names.check(&place)?;
             }
-            place.push(inside);
-        }
-        if let Some(folder) = place.ancestors().nth(usize::from(!is_folder)) {
-            fs::create_dir_all(folder).map_err(|error| {
-                folder
-                    .ancestors()
-                    .find(|it| it.is_file())
-                    .map_or(error, in_the_way)
-            })?;
         }
         Ok(place)
     }
@@ -171,13 +179,21 @@ impl Fetcher<'_> {
         if Kind::of(file) == Kind::Folder {
             return Ok(stamp(&place, file).map(|()| None)?);
         }
-        if let Ok(there) = place.symlink_metadata() {
-            if there.len() == file.len && is_time_of(file, modified(&there)) {
-                self.bar.inc(file.len);
-                return Ok(None);
-            }
+        let version = Hash::of_parts(
+            "pocketmesh part 1",
+            &[file.path.as_bytes(), file.etag.as_bytes()],
+        );
+        let part = place.with_file_name(format!(".{:.16}.part", version.to_string()));
+        let there = place.symlink_metadata().ok();
+        if let Some(there) = &there {
             if !(there.is_file() || there.is_symlink()) {
                 return Err(in_the_way(&place).into());
+            }
+            if self.is_same(file, &place, there, &part).await? {
+                if self.force {
+                    stamp(&place, file)?;
+                }
+                return Ok(None);
             }
             if !self.force {
                 let place = place.display();
@@ -186,12 +202,11 @@ impl Fetcher<'_> {
                 )));
             }
         }
-        let version = Hash::of_parts(
-            "pocketmesh part 1",
-            &[file.path.as_bytes(), file.etag.as_bytes()],
-        );
-        let part = place.with_file_name(format!(".{:.16}.part", version.to_string()));
         let bytes = self.download(file, &part).await?;
+        if there.is_none() && place.symlink_metadata().is_ok() {
+            fs::remove_file(&part)?;
+            return Err(clash(&place).into());
+        }
         if Kind::of(file) == Kind::Link {
             let target = OsString::from_vec(fs::read(&part)?);
             fs::remove_file(&part)?;
@@ -202,17 +217,46 @@ impl Fetcher<'_> {
         Ok(Some(bytes))
     }
 
+    /// Compares contents: a damaged file keeps its length and time.
+    async fn is_same(
+        &self,
+        file: &StoredFile,
+        place: &Path,
+        there: &Metadata,
+        part: &Path,
+    ) -> Result<bool, Trouble> {
+        if there.len() != file.len || there.is_symlink() != (Kind::of(file) == Kind::Link) {
+            return Ok(false);
+        }
+        let place = place.to_owned();
+        // We do not know where a client of S3 has cut its parts, so their ETag tells nothing.
+        if file.mode.is_none() && file.etag.contains('-') && !self.force {
+            self.download(file, part).await?;
+            let fetched = part.to_owned();
+            let are_equal = on_disk(move || contents::are_equal(&place, &fetched)).await;
+            return Ok(fs::remove_file(part).and(are_equal)?);
+        }
+        let etag = file.etag.clone();
+        // With `--force`, a file that cannot be read is replaced.
+        let is_same = on_disk(move || contents::has_etag(&place, &etag))
+            .await
+            .unwrap_or(false);
+        if is_same {
+            self.done.update(|done| done + file.len);
+        }
+        Ok(is_same)
+    }
+
     async fn download(&self, file: &StoredFile, part: &Path) -> Result<u64, Trouble> {
         let offset = match part.symlink_metadata() {
             Ok(there) if there.is_file() && there.len() < file.len => there.len(),
             Ok(_) => fs::remove_file(part).map(|()| 0)?,
             Err(_) => 0,
         };
-        self.bar.inc(offset);
-        let mut chunks = match open(&self.client, file, offset).await {
-            Err(ClientError::Failed(failure)) => return Err(Trouble::File(failure.message)),
-            opened => transfer::watch(self.bar, opened?),
-        };
+        self.done.update(|done| done + offset);
+        let mut download = self.downloads.start(file, offset);
+        // A file that no keeper gives leaves nothing behind.
+        let mut next = download.chunk().await?;
         let mode = if file.mode.is_some() { 0o600 } else { 0o666 };
         let mut out = tokio::fs::File::options()
             .create(true)
@@ -220,13 +264,10 @@ impl Fetcher<'_> {
             .mode(mode)
             .open(part)
             .await?;
-        let cut = |_| {
-            Trouble::File(
-                "it broke off; see `pocketmesh storage status`, and run the command again".into(),
-            )
-        };
-        while let Some(chunk) = chunks.try_next().await.map_err(cut)? {
+        while let Some(chunk) = next {
             out.write_all(&chunk).await?;
+            self.done.update(|done| done + chunk.len() as u64);
+            next = download.chunk().await?;
         }
         out.flush().await?;
         // After a power cut, a file with the right length and time must have the right bytes.
@@ -235,12 +276,13 @@ impl Fetcher<'_> {
     }
 }
 
-/// Not even `--force` turns a folder into a file, or a file into a folder.
-fn in_the_way(place: &Path) -> io::Error {
-    io::Error::other(format!(
-        "{} is in the way; move it, or name another target",
-        place.display()
-    ))
+fn create_folders(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder).map_err(|error| {
+        folder
+            .ancestors()
+            .find(|it| it.is_file())
+            .map_or(error, in_the_way)
+    })
 }
 
 /// An object of S3 has only the time at which it was stored.
@@ -248,11 +290,6 @@ fn time_of(file: &StoredFile) -> (i64, u32) {
     let stored = file.stored.unwrap_or_default().0;
     file.modified
         .unwrap_or(((stored / 1000) as i64, (stored % 1000) as u32 * 1_000_000))
-}
-
-/// Some file systems keep only whole seconds.
-fn is_time_of(file: &StoredFile, time: (i64, u32)) -> bool {
-    time == time_of(file) || time == (time_of(file).0, 0)
 }
 
 fn stamp(place: &Path, file: &StoredFile) -> io::Result<()> {

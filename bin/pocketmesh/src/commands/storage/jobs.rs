@@ -3,7 +3,7 @@
 
 use super::{get, paths, put};
 use crate::{
-    cli::storage::{Patience, Put},
+    cli::storage::{Put, Retrieval},
     context::Context,
     exit::{Error, Outcome},
     wait,
@@ -102,7 +102,7 @@ pub async fn fetch_inputs(
             .retain(|file| paths::Kind::of(file) == paths::Kind::File);
         let (dir, place) = stage(path)?;
         let tally = interruptible(
-            get::fetch(context, &found, &place, false),
+            get::fetch(context, &found, &place, Retrieval::default()),
             "no job was submitted",
         )
         .await?;
@@ -142,10 +142,7 @@ pub async fn with_output(
         json: false,
         ..context.clone()
     };
-    let findings = super::status::own(here).await?.findings;
-    if let Some(it) = findings.iter().find(|it| it.code == "read_only") {
-        return Err(Error::usage(format!("{}: {}", it.text, it.remedy)));
-    }
+    super::require_writer(here).await?;
     if paths::find(&here.client(), path, false, None).await.is_ok() {
         return Err(Error::usage(format!(
             "{SCHEME}{path} exists: name a new folder for the result"
@@ -157,8 +154,7 @@ pub async fn with_output(
         let args = Put {
             source,
             path: Some(format!("{SCHEME}{path}")),
-            delete: false,
-            patience: Patience::default(),
+            ..Put::default()
         };
         let stored = interruptible(put::run(here, &args), "the result is not stored yet").await;
         stored

@@ -1,6 +1,6 @@
 //! Stored paths: what a person means by one, and how names of this machine become one.
 
-use crate::exit::Error;
+use crate::{exit::Error, terminal::one_line};
 use pocketmesh_api::{
     Client,
     storage::{LIST_STORED, ListStored, ROWS_MAX, StoredFile},
@@ -85,6 +85,16 @@ pub fn folder(path: &str) -> String {
     } else {
         format!("{path}/")
     }
+}
+
+/// Each start of a path that ends with `/`, the shortest first.
+pub fn folders_of(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(end, _)| &path[..=end])
+}
+
+/// A path as one line for a terminal.
+pub fn shown(path: &str) -> String {
+    one_line(&path.replace('\n', "\\n").replace('\t', "\\t"))
 }
 
 /// All pages of a listing.

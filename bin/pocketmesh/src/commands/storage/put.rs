@@ -1,166 +1,285 @@
-//! `storage put`: sends those files of a tree that the storage does not have as they are.
+//! `storage put`: sends those files of a tree that the keepers do not have as they are. The daemon
+//! runs it for each scheduled backup too. specs/backups.md.
 
-use super::{FILES_AT_ONCE, Tally, Trouble, paths};
+mod plan;
+mod seen;
+mod send;
+mod tree;
+
+use super::{FILES_AT_ONCE, Tally, Trouble, paths, status, sync};
 use crate::{
     activity::Activity,
-    cli::storage::Put,
+    cli::storage::{Put, Selection},
+    commands::run::consent,
     context::Context,
     exit::{Error, Outcome},
-    transfer,
+    output, progress,
+    quantity::count,
+    terminal::one_line,
 };
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use indicatif::ProgressBar;
+use plan::{Item, Plan, is_file};
 use pocketmesh_api::{
-    Chunk, Chunks, Client,
-    storage::{GET_STORED_OFFSET, PUT_STORED, PutStored, RESUMABLE_BYTES, StoredFile},
+    Client,
+    storage::{SURVEY_STORAGE, StorageTransfers, StoredFile},
+    transfer::Transfer,
 };
 use pocketmesh_node::Home;
-use pocketmesh_types::limits;
+use pocketmesh_types::size::Size;
+use seen::Seen;
 use std::{
-    collections::BTreeMap,
-    fs::{self, File, Metadata},
-    io,
-    os::unix::{
-        ffi::OsStringExt,
-        fs::{FileExt, MetadataExt},
-    },
+    collections::HashSet,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
 };
 use tokio::task::spawn_blocking;
-use walkdir::WalkDir;
+use tree::Tree;
 
-const CHUNK_BYTES: u64 = 1 << 20;
-
-/// A file, link or folder of this machine.
-struct Source {
-    place: PathBuf,
-    about: Metadata,
+/// A source, and its place in the storage.
+struct Destination {
+    /// The source, without links in its path.
+    root: PathBuf,
+    /// The stored path of `root`.
+    top: String,
+    /// What is stored there.
+    stored: Vec<StoredFile>,
 }
 
-/// What a tree has, by stored path, and what could not be read of it.
-#[derive(Default)]
-struct Tree {
-    sources: BTreeMap<String, Source>,
-    problems: Vec<String>,
-    /// What is left out by design.
-    notes: Vec<String>,
-}
-
-fn len(about: &Metadata) -> u64 {
-    if about.is_dir() { 0 } else { about.len() }
-}
-
-pub fn modified(about: &Metadata) -> (i64, u32) {
-    (about.mtime(), about.mtime_nsec() as u32)
+/// A `put` that has changed nothing yet.
+struct Prepared {
+    top: String,
+    plan: Plan,
+    seen: Seen,
 }
 
 pub async fn run(context: &Context, args: &Put) -> Outcome {
+    let client = &context.client();
+    let Prepared {
+        top,
+        mut plan,
+        seen,
+    } = prepare(context, args).await?;
+    let shown = one_line(if top.is_empty() { "/" } else { &top });
+    plan.notes.iter().for_each(|note| context.note(note));
+    if args.unattended && !plan.doubts.is_empty() && !plan.deleted.is_empty() {
+        // Nobody may read the warning before the removed files have expired.
+        plan.deleted.clear();
+        plan.doubts[0] += ", so --delete is skipped";
+    }
+    let mut tally = Tally {
+        unchanged: plan.unchanged,
+        problems: plan.problems.clone(),
+        warnings: plan.doubts.clone(),
+        ..Tally::default()
+    };
+    if args.dry_run {
+        tally.warnings.extend(lack_of_room(context, &plan).await?);
+        return rehearse(context, &plan, tally, &shown);
+    }
+    review(context, &plan, args).await?;
+    let sent = send_all(context, &plan, &mut tally).await?;
+    remember(client, &top, &plan, &sent, seen).await?;
+    // A file that was left out may be the new name of a stored one.
+    if !tally.problems.is_empty() && !plan.deleted.is_empty() {
+        plan.deleted.clear();
+        context.note("--delete is skipped, because some files are left out");
+    }
+    // Removals come last, so that moved files find their bytes still in use.
+    super::remove(context, &Vec::from_iter(plan.removals().cloned())).await?;
+    tally.removed = plan.removals().filter(|path| is_file(path)).count() as u64;
+    sync::until_safe(context, args.patience).await?;
+    tally.report(context, &format!("safe at the keepers, as {shown}"))
+}
+
+/// Asks and refuses as `put` would, but stores nothing. Returns the stored path of the source.
+pub async fn vet(context: &Context, args: &Put) -> Result<String, Error> {
+    let prepared = prepare(context, args).await?;
+    review(context, &prepared.plan, args).await?;
+    Ok(prepared.top)
+}
+
+async fn prepare(context: &Context, args: &Put) -> Result<Prepared, Error> {
     let client = &context.client();
     let root = args
         .source
         .canonicalize()
         .map_err(|error| Error::unreadable("the source", &args.source, &error))?;
     let activity = Activity::new(context, &[]);
+    activity.show("asking the keepers what they have");
+    activity.wait_for(client.call(SURVEY_STORAGE, ())).await?;
     activity.show("comparing the files with the storage");
-    let (top, stored) = destination(client, args, &root).await?;
-    let shown = if top.is_empty() {
-        "/".into()
-    } else {
-        top.clone()
-    };
-    let walking = spawn_blocking(move || walk(&root, &top));
-    let mut tree = activity.wait_for(walking).await.map_err(Error::failed)?;
-    let gone = gone(&mut tree, &stored, args.delete)?;
-    let Tree {
-        mut sources,
-        problems,
-        notes,
-    } = tree;
-    let mut tally = Tally {
-        problems,
-        ..Tally::default()
-    };
-    for file in &stored {
-        if sources
-            .get(&file.path)
-            .is_some_and(|source| is_same(file, &source.about))
-        {
-            sources.remove(&file.path);
-            tally.unchanged += u64::from(!file.path.ends_with('/'));
-        }
+    let to = destination(client, args, &root).await?;
+    let selection = args.selection.clone();
+    let data_folder = context.dir.clone();
+    let comparing = spawn_blocking(move || compare(to, &selection, &data_folder));
+    activity.wait_for(comparing).await.map_err(Error::failed)?
+}
+
+fn compare(to: Destination, selection: &Selection, data_folder: &Path) -> Result<Prepared, Error> {
+    let mut seen = Seen::load(data_folder, &to.root);
+    let tree = Tree::walk(&to.root, &to.top, &tree::exclusions(selection, &to.root)?);
+    let plan = Plan::new(tree, &to, selection, &mut seen)?;
+    Ok(Prepared {
+        top: to.top,
+        plan,
+        seen,
+    })
+}
+
+/// Fails if the plan cannot fit, or if the person declines it.
+async fn review(context: &Context, plan: &Plan, args: &Put) -> Result<(), Error> {
+    if !args.selection.ignore_room
+        && let Some(lack) = lack_of_room(context, plan).await?
+    {
+        return Err(sync::partial(format!(
+            "nothing was stored, because {lack}: ask their owners for more `keep space` or for \
+             `keep allow`, leave files out with --exclude, or try with --ignore-room"
+        )));
     }
-    activity.show_transfer(
-        "storing",
-        sources.values().map(|source| len(&source.about)).sum(),
+    warn(&plan.doubts);
+    if plan.doubts.is_empty() || consent::terminal().is_none() {
+        return Ok(());
+    }
+    let replaced = plan.items.values().filter(|it| it.replaces.is_some());
+    let removed = plan.removals().filter(|path| is_file(path));
+    let question = format!(
+        "go on, replace {} and remove {}?",
+        count(replaced.count() as u64, "stored file"),
+        removed.count()
     );
-    let bar = activity.bytes();
-    let sending = stream::iter(&sources)
-        .map(|(path, source)| async move { (source, send(client, bar, path, source).await) });
-    let mut sending = sending.buffer_unordered(FILES_AT_ONCE);
-    let send_all = async {
-        while let Some((source, sent)) = sending.next().await {
+    consent::confirm(&question, args.selection.yes)
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        output::note(format!("warning: {}", one_line(warning)));
+    }
+}
+
+async fn lack_of_room(context: &Context, plan: &Plan) -> Result<Option<String>, Error> {
+    let room = status::own(context).await?.room;
+    let Some(room) = room.filter(|&room| plan.bytes() > room) else {
+        return Ok(None);
+    };
+    // The files may have moved here from any other stored folder.
+    let client = context.client();
+    let mut needed = plan.new_bytes(&paths::list(&client, "", true, None).await?);
+    for (path, item) in &plan.items {
+        needed = needed.saturating_sub(send::uploaded(&client, path, item).await?);
+    }
+    Ok((needed > room).then(|| {
+        format!(
+            "the keepers have no more room than {}, and {} are new",
+            Size(room),
+            Size(needed)
+        )
+    }))
+}
+
+/// Prints what the plan would do.
+fn rehearse(context: &Context, plan: &Plan, mut tally: Tally, shown: &str) -> Outcome {
+    for (path, item) in plan.items.iter().filter(|(path, _)| is_file(path)) {
+        count_in(&mut tally, item, item.source.size());
+        let verb = if item.replaces.is_some() {
+            "replace"
+        } else {
+            "add"
+        };
+        tally.planned.insert(path.clone(), verb);
+    }
+    for path in plan.removals().filter(|path| is_file(path)) {
+        tally.removed += 1;
+        tally.planned.insert(path.clone(), "remove");
+    }
+    if !context.json {
+        let lines = tally
+            .planned
+            .iter()
+            .map(|(path, verb)| format!("{verb:8}{}\n", paths::shown(path)));
+        output::text(String::from_iter(lines))?;
+    }
+    warn(&tally.warnings);
+    tally.report(context, &format!("would be stored, as {shown}"))
+}
+
+fn count_in(tally: &mut Tally, item: &Item, bytes: u64) {
+    tally.files += u64::from(!item.source.about.is_dir());
+    tally.replaced += u64::from(item.replaces.is_some());
+    tally.bytes += bytes;
+}
+
+/// Returns the paths that the daemon has taken.
+async fn send_all<'a>(
+    context: &Context,
+    plan: &'a Plan,
+    tally: &mut Tally,
+) -> Result<HashSet<&'a String>, Error> {
+    let client = &context.client();
+    let activity = Activity::new(context, &[]);
+    activity.show("storing");
+    let read = &ProgressBar::hidden();
+    let mut sending = stream::iter(&plan.items)
+        .map(|(path, item)| async move { (path, item, send::send(client, read, path, item).await) })
+        .buffer_unordered(FILES_AT_ONCE);
+    let work = async {
+        let mut taken = HashSet::new();
+        while let Some((path, item, sent)) = sending.next().await {
             match sent {
                 Ok(bytes) => {
-                    tally.files += u64::from(!source.about.is_dir());
-                    tally.bytes += bytes;
+                    count_in(tally, item, bytes);
+                    taken.insert(path);
                 }
                 Err(Trouble::File(why)) => tally
                     .problems
-                    .push(format!("{}: {why}", source.place.display())),
+                    .push(format!("{}: {why}", item.source.place.display())),
                 Err(Trouble::All(error)) => {
                     return Err(error.advise("the same command then continues"));
                 }
             }
         }
-        super::remove(context, &gone).await
+        Ok(taken)
     };
-    activity.wait_for(send_all).await?;
-    drop(sending);
-    drop(activity);
-    notes.iter().for_each(|note| context.note(note));
-    super::sync(context, args.patience).await?;
-    let removed = if gone.is_empty() {
-        String::new()
-    } else {
-        format!("; {} removed, see `storage ls --versions`", gone.len())
+    let total = plan.bytes();
+    let describe = |now: StorageTransfers| {
+        format!(
+            "storing: {}",
+            progress::line(&overall(now.upload, read.position(), total))
+        )
     };
-    tally.report(
-        context,
-        &format!("safe at the keepers, as {shown}{removed}"),
-    )
+    sync::showing(client, &activity, describe, work).await
 }
 
-/// The stored paths to remove.
-fn gone(tree: &mut Tree, stored: &[StoredFile], delete: bool) -> Result<Vec<String>, Error> {
-    // What could not be read may still be there.
-    let deletes = delete && tree.problems.is_empty();
-    if delete && !deletes {
-        tree.notes
-            .push("--delete is skipped, because some files are left out".into());
-    }
-    let sources = &tree.sources;
-    let is_gone =
-        |path: &String| !sources.contains_key(path) && (deletes || is_in_the_way(path, sources));
-    let gone = Vec::from_iter(stored.iter().map(|file| file.path.clone()).filter(is_gone));
-    if deletes
-        && !gone.is_empty()
-        && sources.len() <= 1
-        && sources.values().all(|it| it.about.is_dir())
-    {
-        return Err(Error::usage(
-            "the folder is empty: mount its disk, or use `storage rm -r`",
-        ));
-    }
-    Ok(gone)
+/// The daemon's `upload` covers only what it was handed so far: `read` of `total` bytes.
+fn overall(upload: Transfer, read: u64, total: u64) -> Transfer {
+    let waiting = upload.bytes_total.saturating_sub(upload.bytes_done);
+    sync::rescaled(upload, read.saturating_sub(waiting), total)
 }
 
-/// The stored path of the source, and what is stored there.
-async fn destination(
+/// Spares the next `put` from reading the files that this one has compared or sent.
+async fn remember(
     client: &Client,
-    args: &Put,
-    root: &Path,
-) -> Result<(String, Vec<StoredFile>), Error> {
+    top: &str,
+    plan: &Plan,
+    sent: &HashSet<&String>,
+    mut seen: Seen,
+) -> Result<(), Error> {
+    if !sent.is_empty() {
+        for file in paths::list(client, top, true, None).await? {
+            if let Some(item) = plan.items.get(&file.path)
+                && sent.contains(&file.path)
+                && plan::looks_same(&file, &item.source)
+            {
+                seen.note(&item.source.about, &file.etag);
+            }
+        }
+    }
+    if let Err(error) = seen.save() {
+        tracing::debug!(%error, "failed to save the cache of compared files");
+    }
+    Ok(())
+}
+
+async fn destination(client: &Client, args: &Put, root: &Path) -> Result<Destination, Error> {
     let name = paths::stored(
         args.source
             .file_name()
@@ -209,138 +328,9 @@ async fn destination(
     } else {
         Vec::from_iter(paths::file(client, &top, None).await?)
     };
-    Ok((top, stored))
-}
-
-fn walk(root: &Path, top: &str) -> Tree {
-    let mut tree = Tree::default();
-    let mut entries = WalkDir::new(root).into_iter();
-    while let Some(entry) = entries.next() {
-        let (about, place) =
-            match entry.and_then(|entry| Ok((entry.metadata()?, entry.into_path()))) {
-                Ok(found) => found,
-                Err(error) => {
-                    tree.problems.push(error.to_string());
-                    continue;
-                }
-            };
-        let path =
-            top.to_owned() + &paths::stored(place.strip_prefix(root).unwrap_or(&place).as_os_str());
-        let path = if about.is_dir() {
-            paths::folder(&path)
-        } else {
-            path
-        };
-        let shown = crate::terminal::one_line(&place.to_string_lossy());
-        if about.is_dir() && Home::is_data_folder(&place) {
-            // It grows with all that is stored.
-            entries.skip_current_dir();
-            tree.notes
-                .push(format!("skipped {shown}: it is a peer's data folder"));
-        } else if !(about.is_dir() || about.is_file() || about.is_symlink()) {
-            tree.notes.push(format!(
-                "skipped {shown}: it is a socket, a pipe or a device"
-            ));
-        } else if path.len() > limits::STORED_PATH_BYTES_MAX
-            || about.len() > limits::STORED_FILE_BYTES_MAX
-        {
-            tree.problems.push(format!(
-                "{shown}: a path has at most 4,096 bytes, and a file 1 TiB"
-            ));
-        } else if !path.is_empty() {
-            tree.sources.insert(path, Source { place, about });
-        }
-    }
-    tree
-}
-
-/// Whether a file has become a folder, or a folder above a path has become a file.
-fn is_in_the_way(path: &str, sources: &BTreeMap<String, Source>) -> bool {
-    sources.contains_key(&format!("{path}/"))
-        || path
-            .match_indices('/')
-            .any(|(end, _)| sources.contains_key(&path[..end]))
-}
-
-fn is_same(file: &StoredFile, about: &Metadata) -> bool {
-    file.len == len(about)
-        && file.mode == Some(about.mode())
-        && file.modified == Some(modified(about))
-}
-
-/// Returns the number of bytes that were sent.
-async fn send(
-    client: &Client,
-    bar: &ProgressBar,
-    path: &str,
-    source: &Source,
-) -> Result<u64, Trouble> {
-    let file = source
-        .about
-        .is_file()
-        .then(|| File::open(&source.place))
-        .transpose()?;
-    let about = file
-        .as_ref()
-        .map_or(Ok(source.about.clone()), File::metadata)?;
-    let (seconds, nanos) = modified(&about);
-    let mut request = PutStored {
-        path: format!("/{path}"),
-        len: len(&about),
-        offset: 0,
-        mode: Some(about.mode()),
-        modified: Some(format!("{seconds}:{nanos}")),
-    };
-    if request.len > RESUMABLE_BYTES {
-        request.offset = client.call(GET_STORED_OFFSET, request.clone()).await?;
-        bar.inc(request.offset);
-    }
-    let body = match file {
-        Some(file) => read(file, about, request.offset),
-        None if about.is_dir() => stream::empty().boxed(),
-        None => {
-            let target = fs::read_link(&source.place)?.into_os_string().into_vec();
-            request.len = target.len() as u64;
-            stream::iter([Ok(target.into())]).boxed()
-        }
-    };
-    // To the daemon, a file that fails is only a request that breaks off.
-    let problem = Arc::new(OnceLock::new());
-    let noted = Arc::clone(&problem);
-    let body = body
-        .inspect_err(move |error| drop(noted.set(error.to_string())))
-        .boxed();
-    let bytes = request.len - request.offset;
-    let sent = client
-        .call(PUT_STORED, (request, transfer::watch(bar, body)))
-        .await;
-    match problem.get() {
-        Some(why) => Err(Trouble::File(why.clone())),
-        None => Ok(sent.map(|()| bytes)?),
-    }
-}
-
-/// Fails as soon as the file has changed, so that no mixture of two versions is stored.
-fn read(file: File, about: Metadata, offset: u64) -> Chunks {
-    let file = Arc::new(file);
-    let len = about.len();
-    let time = modified(&about);
-    let piece = move |at| {
-        let file = Arc::clone(&file);
-        let reading = spawn_blocking(move || {
-            let mut bytes = vec![0; CHUNK_BYTES.min(len - at) as usize];
-            let read = file.read_exact_at(&mut bytes, at);
-            let now = file.metadata()?;
-            if now.len() != len || modified(&now) != time {
-                return Err(io::Error::other(
-                    "it changed while it was read; run the command again",
-                ));
-            }
-            read.map(|()| Chunk::from(bytes))
-        });
-        async { reading.await? }
-    };
-    stream::iter((offset..len).step_by(CHUNK_BYTES as usize))
-        .then(piece)
-        .boxed()
+    Ok(Destination {
+        root: root.into(),
+        top,
+        stored,
+    })
 }

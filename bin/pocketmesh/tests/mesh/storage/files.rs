@@ -59,7 +59,7 @@ fn a_tree_comes_back_from_the_words_and_two_of_six_keepers_that_saw_none_of_it()
     scene.mesh.kill(keepers[4]);
     scene.fails(
         scene.newcomer,
-        "storage get home/deep/007",
+        "storage get home/deep/007 --timeout 1s",
         1,
         "storage status",
     );

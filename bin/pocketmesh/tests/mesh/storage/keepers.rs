@@ -110,7 +110,12 @@ fn full_disks_and_full_keepers_lose_nothing_and_say_why() {
 
     scene.mesh.limit_files(1, Some(3 << 20));
     scene.ok(2, "keep space 1MiB");
-    scene.fails(OWNER, "storage put new --timeout 2s", 3, "no more room");
+    scene.fails(
+        OWNER,
+        "storage put new --timeout 2s --ignore-room",
+        3,
+        "no more room",
+    );
     scene.assert_has(OWNER, "old");
     scene.mesh.limit_files(1, None);
     scene.ok(2, "keep space 1GiB");

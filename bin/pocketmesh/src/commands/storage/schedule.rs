@@ -1,0 +1,189 @@
+//! `storage schedule` and `storage unschedule`: backups that the daemon runs. specs/backups.md §4.
+
+use super::{paths, put, report, status};
+use crate::{
+    cli::storage::{Put, ScheduleArgs, Selection},
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    output,
+    quantity::{count, span},
+    terminal::one_line,
+    wait,
+};
+use pocketmesh_api::{
+    ClientError,
+    backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
+};
+use pocketmesh_node::{Schedule, Schedules};
+use pocketmesh_types::UnixTime;
+use serde_json::json;
+use std::{io, path::Path, time::Duration};
+
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
+    let Some((source, every)) = args.source.zip(args.every) else {
+        return list(context).await;
+    };
+    if every < INTERVAL_MIN {
+        return Err(Error::usage(
+            "--every is at least 1s: write 1h, for example",
+        ));
+    }
+    super::require_writer(context).await?;
+    let put = Put {
+        source,
+        path: args.path,
+        selection: args.selection,
+        ..Put::default()
+    };
+    let schedule = Schedule {
+        path: put::vet(context, &put).await?,
+        source: absolute(&put.source)?,
+        options: options(&put.selection)?,
+        every,
+        on_alert: args.on_alert,
+        created: UnixTime(wait::since(UnixTime(0)).as_millis() as u64),
+    };
+    let Schedule { source, path, .. } = &schedule;
+    let others = Schedules::read(&context.dir).valid;
+    if let Some(other) = others
+        .iter()
+        .find(|it| it.path == *path && it.source != *source)
+    {
+        return Err(Error::usage(format!(
+            "{} is already backed up as /{path}: name another path, or `storage unschedule` it",
+            other.source
+        )));
+    }
+    schedule.save(&context.dir).map_err(unwritable)?;
+    context.client().call(RELOAD_BACKUPS, ()).await?;
+    let note = format!(
+        "the daemon stores {source} as /{path} now, and then every {}; `{} storage schedule` \
+         shows how it goes",
+        span(every),
+        context.program
+    );
+    report(
+        context,
+        json!({ "source": source, "path": path }),
+        one_line(&note),
+    )
+}
+
+/// `name` is a source, or else a stored path.
+pub async fn remove(context: &Context, name: &Path) -> Outcome {
+    let source = absolute(name)?;
+    let name = name.to_string_lossy();
+    let path = paths::folder(paths::typed(&name));
+    let mut meant = Schedules::read(&context.dir).valid;
+    if meant.iter().any(|it| it.source == source) {
+        meant.retain(|it| it.source == source);
+    } else {
+        meant.retain(|it| paths::folder(&it.path) == path);
+    }
+    if meant.is_empty() {
+        let program = &context.program;
+        return Err(Error::usage(format!(
+            "{name} has no schedule: `{program} storage schedule` lists them"
+        )));
+    }
+    for schedule in &meant {
+        schedule.withdraw(&context.dir).map_err(unwritable)?;
+    }
+    match context.client().call(RELOAD_BACKUPS, ()).await {
+        Ok(()) | Err(ClientError::NoDaemon(_)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let ended = count(meant.len() as u64, "schedule");
+    report(
+        context,
+        json!({ "removed": meant.len() }),
+        format!("{ended} ended; the stored files stay"),
+    )
+}
+
+/// The arguments with which `storage put` makes the same selection, from any folder.
+fn options(selection: &Selection) -> Result<Vec<String>, Error> {
+    let Selection {
+        delete,
+        exclude,
+        exclude_from,
+        checksum,
+        ignore_room,
+        yes: _,
+    } = selection;
+    let mut options = Vec::from_iter(exclude.iter().map(|it| format!("--exclude={it}")));
+    for file in exclude_from {
+        options.push(format!("--exclude-from={}", absolute(file)?));
+    }
+    options.extend(delete.then(|| "--delete".to_owned()));
+    options.extend(checksum.then(|| "--checksum".to_owned()));
+    options.extend(ignore_room.then(|| "--ignore-room".to_owned()));
+    Ok(options)
+}
+
+fn absolute(path: &Path) -> Result<String, Error> {
+    let whole = std::path::absolute(path).map_err(Error::usage)?;
+    let text = whole.components().as_path().to_str().map(String::from);
+    text.ok_or_else(|| {
+        Error::usage(format!(
+            "{} is not UTF-8: name a link to it",
+            whole.display()
+        ))
+    })
+}
+
+fn unwritable(error: io::Error) -> Error {
+    Error::failed(format!(
+        "cannot change the schedules: {error}; check the data folder"
+    ))
+}
+
+async fn list(context: &Context) -> Outcome {
+    let backups = context.client().call(LIST_BACKUPS, ()).await?;
+    if context.json {
+        output::json(&backups)?;
+    } else if backups.is_empty() {
+        let program = &context.program;
+        context.note(format!(
+            "nothing is scheduled: begin with `{program} storage schedule FOLDER --every 1h`"
+        ));
+    } else {
+        output::page(String::from_iter(backups.iter().map(section)))?;
+    }
+    Ok(Exit::Complete)
+}
+
+/// The end of `storage status`. It is empty without schedules.
+pub async fn page(context: &Context) -> String {
+    let backups = context.client().call(LIST_BACKUPS, ()).await;
+    let backups = backups.iter().flatten();
+    backups
+        .map(|it| format!("\nbackup  {}", section(it)))
+        .collect()
+}
+
+fn section(backup: &Backup) -> String {
+    format!("{}\n{}", line(backup), status::findings(&backup.findings))
+}
+
+/// What is stored how often, and how that goes.
+pub fn line(backup: &Backup) -> String {
+    let Backup { source, path, .. } = backup;
+    let every = span(Duration::from_millis(backup.every_ms));
+    let mut parts = vec![format!("{source} as /{path}, every {every}")];
+    parts.push(backup.stored.map_or("not stored yet".into(), |at| {
+        format!("stored {} ago", span(wait::since(at)))
+    }));
+    parts.extend(backup.is_overdue.then(|| "OVERDUE".to_owned()));
+    parts.extend(backup.is_at_risk.then(|| "AT RISK".to_owned()));
+    parts.extend(backup.is_running.then(|| "running".to_owned()));
+    parts.extend(
+        backup
+            .paused_by
+            .iter()
+            .map(|rule| format!("waits for your rules ({rule})")),
+    );
+    one_line(&parts.join("; "))
+}

@@ -1,0 +1,121 @@
+//! Waits for the keepers, and shows how far they are.
+
+use crate::{
+    activity::Activity,
+    cli::storage::Patience,
+    context::Context,
+    exit::{Error, Exit},
+    progress,
+    terminal::one_line,
+};
+use futures::TryStreamExt;
+use pocketmesh_api::{
+    Client, Finding,
+    storage::{GET_STORAGE_TRANSFERS, SYNC_STORAGE, StorageTransfers, SyncUpdate},
+    transfer::Transfer,
+};
+use pocketmesh_types::size::Size;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// How long a command waits for keepers that refuse, and for keepers that it cannot reach.
+const REFUSAL_PATIENCE: Duration = Duration::from_secs(60);
+pub const OUTAGE_PATIENCE: Duration = Duration::from_secs(600);
+const POLL: Duration = Duration::from_millis(500);
+
+/// Returns when the keepers have confirmed all that is stored so far.
+pub async fn until_safe(context: &Context, patience: Patience) -> Result<(), Error> {
+    let last = until_sent(context, patience).await?;
+    match last.obstacle.filter(|_| !last.is_safe) {
+        None => Ok(()),
+        Some(Finding { text, remedy, .. }) => {
+            let names = last.lost.join(", ");
+            let more = if last.lost_files > last.lost.len() as u64 {
+                ", …"
+            } else {
+                ""
+            };
+            Err(partial(format!("{text} ({names}{more}): {remedy}")))
+        }
+    }
+}
+
+/// The same, except that the keepers may have lost files. The returned update names these.
+pub async fn until_sent(context: &Context, patience: Patience) -> Result<SyncUpdate, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("sending to the keepers");
+    let follow = async {
+        let mut updates = context.client().call(SYNC_STORAGE, ()).await?;
+        let mut moved = Instant::now();
+        while let Some(update) = updates.try_next().await? {
+            if update.is_safe || update.obstacle.as_ref().is_some_and(|it| it.code == "lost") {
+                return Ok(update);
+            }
+            let line = progress::line(&update.transfer);
+            let Some(Finding { text, remedy, .. }) = update.obstacle else {
+                moved = Instant::now();
+                activity.show(format!("sending to the keepers: {line}"));
+                continue;
+            };
+            let usual = if update.is_outage {
+                OUTAGE_PATIENCE
+            } else {
+                REFUSAL_PATIENCE
+            };
+            if moved.elapsed() >= patience.timeout.unwrap_or(usual) {
+                let state = match update.waiting_bytes {
+                    0 => "the files are not confirmed".into(),
+                    bytes => format!("{} are only on this device", Size(bytes)),
+                };
+                return Err(partial(format!(
+                    "{state}, and the daemon keeps trying, but {text}: {remedy}"
+                )));
+            }
+            activity.show(one_line(&format!("waiting at {line}: {text}: {remedy}")));
+        }
+        Err(Error::failed(
+            "the daemon has stopped before the keepers had everything: start it, and it goes on",
+        ))
+    };
+    activity.wait_for(follow).await
+}
+
+/// The keepers do not have all that the command was to store.
+pub fn partial(message: String) -> Error {
+    let mut error = Error::failed(message);
+    error.exit = Exit::Partial;
+    error
+}
+
+/// Waits for `work`, and meanwhile shows the daemon's transfers in the words of `describe`.
+pub async fn showing<T>(
+    client: &Client,
+    activity: &Activity,
+    describe: impl Fn(StorageTransfers) -> String,
+    work: impl Future<Output = T>,
+) -> T {
+    let show = async {
+        loop {
+            sleep(POLL).await;
+            // If the daemon is gone, the work fails and says so.
+            if let Ok(transfers) = client.call(GET_STORAGE_TRANSFERS, ()).await {
+                activity.show(describe(transfers));
+            }
+        }
+    };
+    tokio::select! {
+        done = activity.wait_for(work) => done,
+        never = show => never,
+    }
+}
+
+/// A command's own bytes, at the rate and with the wait of the daemon's transfer.
+pub fn rescaled(transfer: Transfer, done: u64, total: u64) -> Transfer {
+    let left = total.saturating_sub(done);
+    Transfer {
+        bytes_done: total - left,
+        bytes_total: total,
+        left_ms: left.saturating_mul(1000).checked_div(transfer.bytes_per_s),
+        ..transfer
+    }
+}

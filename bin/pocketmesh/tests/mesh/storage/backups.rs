@@ -1,0 +1,119 @@
+//! What `put` notices and refuses, and how the daemon repeats it. specs/backups.md.
+
+use super::{OWNER, Scene, noise};
+use crate::program::{assert_contains, list};
+use serde_json::json;
+use std::fs::{self, File};
+
+/// Changes a file as a tag editor does.
+fn rewrite_keeping_time(scene: &Scene, name: &str, bytes: &[u8]) {
+    let file = File::open(scene.path(name)).expect("a file");
+    let time = file
+        .metadata()
+        .and_then(|it| it.modified())
+        .expect("a time");
+    scene.write(name, bytes);
+    file.set_modified(time).expect("set");
+}
+
+fn contents_decide(scene: &Scene) {
+    scene.write("safe/pin", b"1111");
+    scene.ok(OWNER, "storage put safe");
+    rewrite_keeping_time(scene, "safe/pin", b"2222");
+    assert_eq!(scene.json(OWNER, "storage put safe")["replaced"], 1);
+    assert_eq!(scene.json(OWNER, "storage get safe")["unchanged"], 1);
+    rewrite_keeping_time(scene, "safe/pin", b"3333");
+    scene.fails(OWNER, "storage get safe", 3, "differs");
+    scene.ok(OWNER, "storage get safe --force");
+    assert_eq!(fs::read(scene.path("safe/pin")).expect("read"), b"2222");
+}
+
+fn slips_are_named(scene: &Scene) {
+    for name in ["disk/1", "disk/2", "disk/3", "a.tmp"] {
+        scene.write(&format!("anna/{name}"), b"first");
+    }
+    scene.ok(OWNER, "storage put anna");
+    scene.write("ben/a.tmp", b"another");
+    let rehearsed = scene.json(OWNER, "storage put ben anna --dry-run");
+    assert_eq!(rehearsed["planned"], json!({ "anna/a.tmp": "replace" }));
+    assert_contains(&rehearsed["warnings"].to_string(), "another source");
+
+    fs::rename(scene.path("anna/disk"), scene.path("anna/moved")).expect("moved");
+    fs::create_dir(scene.path("anna/disk")).expect("made");
+    let rehearsed = scene.json(OWNER, "storage put anna --delete --dry-run");
+    assert_eq!(rehearsed["warnings"], json!([]));
+    fs::remove_dir_all(scene.path("anna/moved")).expect("removed");
+    let held = scene.json(OWNER, "storage put anna --delete --unattended");
+    assert_eq!(held["removed"], 0);
+    scene.write("anna/a.tmp", b"excluded");
+    let done = scene.json(OWNER, "storage put anna --delete --exclude *.tmp");
+    assert_eq!(done["removed"], 3);
+    assert_contains(&done["warnings"][0].to_string(), "mount point");
+    assert_contains(&done["warnings"][1].to_string(), "3 of 4");
+    assert_eq!(scene.ok(OWNER, "storage get anna/a.tmp -"), "first");
+}
+
+fn too_much_blocks_nothing(scene: &Scene) {
+    (1..=3).for_each(|keeper| drop(scene.ok(keeper, "keep space 2MiB")));
+    scene.write("film", &noise(1, 3 << 20));
+    scene.mesh.wait_until("the keepers have less room", || {
+        scene.locker(OWNER)["room"]
+            .as_u64()
+            .is_some_and(|room| room <= 2 << 20)
+    });
+    scene.fails(OWNER, "storage put film", 3, "nothing was stored");
+    scene.fails(
+        OWNER,
+        "storage put film --ignore-room --timeout 1s",
+        3,
+        "only on this device",
+    );
+    assert_eq!(scene.json(OWNER, "storage cancel")["cancelled"], 1);
+    scene.fails(OWNER, "storage ls film", 2, "nothing is stored");
+    scene.ok(OWNER, "storage put words");
+}
+
+#[test]
+fn put_and_get_see_files_as_they_are_and_warn_of_slips() {
+    let scene = Scene::new(3);
+    contents_decide(&scene);
+    slips_are_named(&scene);
+    too_much_blocks_nothing(&scene);
+}
+
+#[test]
+fn a_schedule_obeys_the_rules_alerts_its_owner_and_does_not_run_as_a_copy() {
+    let scene = Scene::new(3);
+    let backup = || scene.json(OWNER, "storage schedule")[0].clone();
+    scene.write("docs/letter", b"dear");
+    scene.ok(OWNER, "provide never");
+    let alerts = scene.path("alerts");
+    let mut command = scene.command(OWNER, "storage schedule docs --every 1s --on-alert");
+    command.arg(format!("echo $POCKETMESH_ALERT >> '{}'", alerts.display()));
+    assert!(command.output().unwrap().status.success());
+    scene
+        .mesh
+        .wait_until("it has run", || !backup()["stored"].is_null());
+    scene.assert_has(OWNER, "docs");
+
+    fs::rename(scene.path("docs"), scene.path("away")).unwrap();
+    scene.mesh.wait_until("the owner is told", || {
+        fs::read_to_string(&alerts).is_ok_and(|it| it.contains("backup_failed"))
+    });
+    assert_contains(&scene.ok(OWNER, "status"), "AT RISK");
+    scene.ok(OWNER, "config set rules.daily_xfer_limit 1KiB");
+    scene
+        .mesh
+        .wait_until("it waits", || backup()["paused_by"] == "daily_limit");
+
+    let [ours, theirs] =
+        [OWNER, scene.newcomer].map(|it| scene.mesh.home(it).join("storage/schedules"));
+    fs::create_dir_all(&theirs).unwrap();
+    for file in fs::read_dir(ours).unwrap().flatten() {
+        fs::copy(file.path(), theirs.join(file.file_name())).unwrap();
+    }
+    assert!(list(&scene.json(scene.newcomer, "storage schedule")).is_empty());
+    assert_contains(&scene.ok(scene.newcomer, "status"), "is a copy");
+    scene.ok(OWNER, "storage unschedule docs");
+    assert!(backup().is_null());
+}

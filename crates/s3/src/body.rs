@@ -2,13 +2,14 @@
 
 use crate::{
     Result,
+    checksum::{self, Algorithm, Checksums},
     guard::{BODY_BYTES_MAX, text},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use futures::TryStreamExt;
 use hyper::HeaderMap;
 use pocketmesh_storage::{Draft, Entry, Locker};
-use s3s::{S3Error, S3Request, checksum::ChecksumHasher, dto::StreamingBlob, s3_error};
+use s3s::{S3Error, S3Request, dto::StreamingBlob, s3_error};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -54,16 +55,20 @@ pub fn kept_headers(headers: &HeaderMap) -> Result<BTreeMap<String, String>> {
     Ok(kept)
 }
 
-/// Writes a body into a draft, and verifies its length and checksums.
+/// Writes a body into a draft, and verifies its length and checksums. The entry has these, and also
+/// the `wanted` one.
 pub async fn receive<T>(
     locker: &Arc<Locker>,
     request: &S3Request<T>,
     body: Option<StreamingBlob>,
+    wanted: Option<Algorithm>,
 ) -> Result<(Draft, Entry)> {
     let headers = &request.headers;
     let stated = text(headers, "x-amz-decoded-content-length").or(text(headers, "content-length"));
     let stated: Option<u64> = stated.and_then(|len| len.parse().ok());
-    let mut hasher = hasher_for(headers);
+    let mut algorithms = Algorithm::all_in(headers)?;
+    algorithms.extend(wanted);
+    let mut hasher = checksum::hasher(&algorithms);
     let mut draft = Draft::new(locker);
     let mut len = 0;
     if let Some(mut body) = body {
@@ -84,45 +89,37 @@ pub async fn receive<T>(
     if stated.is_some_and(|stated| stated != len) {
         return Err(s3_error!(IncompleteBody).into());
     }
-    let (draft, entry) = draft.finish().await?;
-    let md5 = BASE64_STANDARD.encode(hex::decode(&entry.etag).unwrap_or_default());
-    let sums = hasher.finalize();
-    let trailers = request
-        .trailing_headers
-        .as_ref()
-        .and_then(|it| it.take())
-        .unwrap_or_default();
-    for (name, found) in [
-        (
-            "content-md5",
-            headers.contains_key("content-md5").then_some(md5),
-        ),
-        ("x-amz-checksum-crc32", sums.checksum_crc32),
-        ("x-amz-checksum-crc32c", sums.checksum_crc32c),
-        ("x-amz-checksum-crc64nvme", sums.checksum_crc64nvme),
-        ("x-amz-checksum-sha1", sums.checksum_sha1),
-        ("x-amz-checksum-sha256", sums.checksum_sha256),
-    ] {
-        if found.as_deref() != text(headers, name).or(text(&trailers, name)) {
-            return Err(s3_error!(BadDigest, "the bytes do not match {}", name).into());
-        }
-    }
+    let checksums = Checksums::from(hasher);
+    checksums.verify(&Checksums::stated(headers))?;
+    checksums.verify(&trailing(request)?)?;
+    let (draft, mut entry) = draft.finish().await?;
+    verify_md5(headers, &hex::decode(&entry.etag).unwrap_or_default())?;
+    checksums.store(&mut entry);
     Ok((draft, entry))
 }
 
-fn hasher_for(headers: &HeaderMap) -> ChecksumHasher {
-    let is_stated = |kind: &str| {
-        let name = format!("x-amz-checksum-{kind}");
-        headers.contains_key(&name)
-            || text(headers, "x-amz-trailer").is_some_and(|it| it.eq_ignore_ascii_case(&name))
-    };
-    ChecksumHasher {
-        crc32: is_stated("crc32").then(Default::default),
-        crc32c: is_stated("crc32c").then(Default::default),
-        crc64nvme: is_stated("crc64nvme").then(Default::default),
-        sha1: is_stated("sha1").then(Default::default),
-        sha256: is_stated("sha256").then(Default::default),
+/// The checksum after a body. It must be the announced one, and the only trailer.
+fn trailing<T>(request: &S3Request<T>) -> Result<Checksums> {
+    let trailers = request.trailing_headers.as_ref().and_then(|it| it.take());
+    let trailers = trailers.unwrap_or_default();
+    let announced = text(&request.headers, "x-amz-trailer").map(str::to_ascii_lowercase);
+    let names = trailers.iter().map(|(name, _)| name.as_str());
+    if !names.eq(announced.as_deref()) {
+        return Err(s3_error!(BadDigest, "the trailers do not match x-amz-trailer").into());
     }
+    Ok(Checksums::stated(&trailers))
+}
+
+pub fn verify_md5(headers: &HeaderMap, digest: &[u8]) -> Result<()> {
+    let digest = BASE64_STANDARD.encode(digest);
+    if headers
+        .get_all("content-md5")
+        .iter()
+        .any(|stated| *stated != digest)
+    {
+        return Err(s3_error!(BadDigest, "the bytes do not match content-md5").into());
+    }
+    Ok(())
 }
 
 fn broken(error: s3s::StdError) -> S3Error {

@@ -1,5 +1,6 @@
-//! Refuses what `s3s` would buffer without a bound, or what would be ignored to a user's harm.
+//! Refuses what `s3s` would buffer without a bound, and requests for other hosts.
 
+use crate::document;
 use futures::TryStreamExt;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::{
@@ -14,15 +15,6 @@ use std::io;
 pub const BODY_BYTES_MAX: u64 = 5 << 30;
 /// `s3s` holds a chunk until it has checked its signature. Clients send 64 KiB to 8 MiB.
 const CHUNK_BYTES_MAX: u64 = 16 << 20;
-/// Headers that begin so ask for a protection or an effect that we lack.
-const UNSUPPORTED: [&str; 6] = [
-    "x-amz-bucket-object-lock-enabled",
-    "x-amz-if-match-",
-    "x-amz-object-lock-",
-    "x-amz-server-side-encryption-customer-",
-    "x-amz-tagging",
-    "x-amz-write-offset-bytes",
-];
 
 /// The first value of a header, if it is text.
 pub fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -38,13 +30,8 @@ pub async fn call(
     // botocore mistakes the next answer on a connection on which it got no "100 Continue".
     let is_last = request.headers().contains_key(EXPECT) && request.body().is_end_stream();
     let has_body = !request.body().is_end_stream();
-    let is_chunked = text(request.headers(), "x-amz-content-sha256")
-        .is_some_and(|it| it.starts_with("STREAMING"));
     let mut response = match check(&request, port) {
-        Ok(()) => {
-            s3.call(request.map(if is_chunked { bounded } else { Body::from }))
-                .await?
-        }
+        Ok(()) => s3.call(watched(request)).await?,
         Err(error) => error
             .to_http_response()
             .map_err(|error| HttpError::new(error.into()))?,
@@ -78,18 +65,7 @@ fn check(request: &Request<Incoming>, port: u16) -> S3Result<()> {
             port
         ));
     }
-    for (name, value) in headers {
-        let is_harmless = value == "false"
-            || value == "False"
-            || value.is_empty()
-            || name == "x-amz-tagging-directive";
-        if !is_harmless && UNSUPPORTED.iter().any(|it| name.as_str().starts_with(it)) {
-            return Err(s3_error!(
-                NotImplemented,
-                "{} is not supported: leave it out",
-                name
-            ));
-        }
+    for name in headers.keys() {
         // Otherwise we might check another value than `s3s` does.
         if name.as_str().starts_with("x-amz-") && headers.get_all(name).iter().nth(1).is_some() {
             return Err(s3_error!(
@@ -118,6 +94,18 @@ fn check(request: &Request<Incoming>, port: u16) -> S3Result<()> {
         ));
     }
     Ok(())
+}
+
+fn watched(request: Request<Incoming>) -> Request<Body> {
+    let payload = text(request.headers(), "x-amz-content-sha256");
+    let has_key = request.uri().path().trim_matches('/').contains('/');
+    if payload.is_some_and(|it| it.starts_with("STREAMING")) {
+        request.map(bounded)
+    } else if request.body().is_end_stream() || (request.method() == "PUT" && has_key) {
+        request.map(Body::from)
+    } else {
+        document::watch(request)
+    }
 }
 
 fn bounded(body: Incoming) -> Body {

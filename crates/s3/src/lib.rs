@@ -1,11 +1,16 @@
 //! The S3 API of a locker, on loopback. specs/s3.md.
 //!
-//! `s3s` parses requests and checks their signatures. `guard` stands in front of it, and the other
-//! modules turn operations into changes of the locker. Buckets are its top folders.
+//! `s3s` parses requests and checks their signatures. `guard` stands in front of it, and `access`
+//! behind it. The other modules turn operations into changes of the locker.
+//! Buckets are its top folders.
 
+mod access;
 mod body;
+mod checksum;
 mod conditions;
+mod document;
 mod guard;
+mod honoured;
 mod listing;
 mod multipart;
 mod objects;
@@ -46,6 +51,7 @@ pub async fn serve(
     let port = listener.local_addr().map_or(0, |address| address.port());
     let mut builder = S3ServiceBuilder::new(operations::Operations(storage));
     builder.set_auth(KeyPair(access_key, secret_key.into()));
+    builder.set_access(access::Access);
     builder.set_validation(Folders);
     let s3 = builder.build();
     let mut listener = Listener::new(listener, CONNECTIONS_MAX);

@@ -1,7 +1,7 @@
 //! Buckets, and the three ways to list their objects.
 
 use crate::{
-    Result, check_bucket,
+    Result, check_bucket, document,
     objects::{KEYS_MAX, etag},
     path_of, timestamp,
 };
@@ -13,6 +13,10 @@ pub async fn create_bucket(
     locker: Arc<Locker>,
     request: S3Request<dto::CreateBucketInput>,
 ) -> Result<dto::CreateBucketOutput> {
+    document::verify_elements(
+        &request,
+        &["CreateBucketConfiguration", "LocationConstraint"],
+    )?;
     let folder = path_of(&request.input.bucket, "")?;
     let create = move |index: &Index| -> Result<_> {
         let is_new = index.get(&folder, None).is_none();
@@ -59,11 +63,20 @@ pub fn buckets(index: &Index, input: dto::ListBucketsInput) -> Result<dto::ListB
     let prefix = input.prefix.as_deref().unwrap_or_default();
     let top = index.list(Query {
         prefix,
+        after: input.continuation_token.as_deref().unwrap_or_default(),
         delimiter: Some("/"),
         ..Query::default()
     });
+    let most = input
+        .max_buckets
+        .map_or(Ok(usize::MAX), |most| limit(Some(most)))?;
+    let mut rest = top.filter_map(bucket);
+    let buckets: Vec<_> = rest.by_ref().take(most).collect();
+    let last = rest.next().and(buckets.last());
     Ok(dto::ListBucketsOutput {
-        buckets: Some(top.filter_map(bucket).collect()),
+        continuation_token: last.and_then(|it| Some(format!("{}/", it.name.as_ref()?))),
+        buckets: Some(buckets),
+        prefix: input.prefix.clone(),
         ..Default::default()
     })
 }

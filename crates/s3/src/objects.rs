@@ -1,13 +1,14 @@
 //! The operations on whole objects.
 
 use crate::{
-    Result, body, check_bucket,
+    Result, access, body, check_bucket,
+    checksum::{Algorithm, Checksums, with_checksums},
     conditions::{self, Use},
-    path_of, timestamp,
+    document, path_of, timestamp,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body_util::StreamBody;
-use hyper::{HeaderMap, body::Frame, header::HeaderName};
+use hyper::{HeaderMap, Uri, body::Frame, header::HeaderName};
 use pocketmesh_storage::{Change, Entry, File, Index, Locker};
 use s3s::{
     Body, S3Error, S3Request, S3Response,
@@ -52,6 +53,39 @@ pub fn source(index: &Index, source: &dto::CopySource, headers: &HeaderMap) -> R
     Ok(find(index, &path_of(bucket, key)?, headers, Use::Copy)?.entry)
 }
 
+/// Checksums that were computed for a copy, before its change.
+pub struct Computed {
+    etag: String,
+    checksums: Checksums,
+}
+
+impl Computed {
+    /// `None` if no checksum is wanted.
+    pub async fn of(
+        locker: &Arc<Locker>,
+        source: Entry,
+        wanted: Option<Algorithm>,
+    ) -> Result<Option<Self>> {
+        let Some(algorithm) = wanted else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            checksums: Checksums::compute(locker, &source, algorithm).await?,
+            etag: source.etag,
+        }))
+    }
+
+    pub fn store(self, copy: &mut Entry) -> Result<()> {
+        if copy.etag != self.etag {
+            return Err(
+                s3_error!(OperationAborted, "the source has changed: copy it again").into(),
+            );
+        }
+        self.checksums.store(copy);
+        Ok(())
+    }
+}
+
 /// Fails unless the request may write to this path.
 pub fn check_target(index: &Index, path: &str, headers: &HeaderMap) -> Result<()> {
     check_bucket(index, path)?;
@@ -67,17 +101,18 @@ pub async fn put(
     let headers = body::kept_headers(&request.headers)?;
     locker.view(|index| check_target(index, &path, &request.headers))??;
     let bytes = request.input.body.take();
-    let (draft, entry) = body::receive(&locker, &request, bytes).await?;
-    let e_tag = etag(&entry);
+    let (draft, mut entry) = body::receive(&locker, &request, bytes, None).await?;
+    entry.headers.extend(headers);
+    let output = dto::PutObjectOutput {
+        e_tag: etag(&entry),
+        checksum_type: Checksums::of(&entry).kind(),
+        ..with_checksums!(PutObjectOutput, &entry)
+    };
     let put = move |index: &Index| {
-        check_target(index, &path, &request.headers)
-            .map(|()| vec![index.change(path, Some(Entry { headers, ..entry }))])
+        check_target(index, &path, &request.headers).map(|()| vec![index.change(path, Some(entry))])
     };
     locker.change(Some(draft), put).await?;
-    Ok(dto::PutObjectOutput {
-        e_tag,
-        ..Default::default()
-    })
+    Ok(output)
 }
 
 /// `CopyObject`. The copy shares the extents of its source, so no byte moves.
@@ -86,15 +121,23 @@ pub async fn copy(
     request: S3Request<dto::CopyObjectInput>,
 ) -> Result<dto::CopyObjectOutput> {
     let S3Request { input, headers, .. } = request;
+    let wanted = Algorithm::all_in(&headers)?.pop();
+    let found = locker.view(|index| source(index, &input.copy_source, &headers))??;
+    let computed = Computed::of(&locker, found, wanted).await?;
     let copy = move |index: &Index| -> Result<_> {
         let path = path_of(&input.bucket, &input.key)?;
         check_target(index, &path, &headers)?;
         let mut entry = source(index, &input.copy_source, &headers)?;
-        if input
-            .metadata_directive
-            .is_some_and(|it| it.as_str() == dto::MetadataDirective::REPLACE)
-        {
+        if input.metadata_directive.is_some_and(|it| {
+            it.as_str()
+                .eq_ignore_ascii_case(dto::MetadataDirective::REPLACE)
+        }) {
+            let checksums = Checksums::of(&entry);
             entry.headers = body::kept_headers(&headers)?;
+            checksums.store(&mut entry);
+        }
+        if let Some(computed) = computed {
+            computed.store(&mut entry)?;
         }
         Ok(vec![index.change(path, Some(entry))])
     };
@@ -106,7 +149,8 @@ pub async fn copy(
             .map(|made| dto::CopyObjectResult {
                 e_tag: made.entry.as_ref().and_then(etag),
                 last_modified: Some(timestamp(made.at)),
-                ..Default::default()
+                checksum_type: made.entry.as_ref().and_then(|it| Checksums::of(it).kind()),
+                ..with_checksums!(CopyObjectResult, &made.entry.unwrap_or_default())
             });
     Ok(dto::CopyObjectOutput {
         copy_object_result,
@@ -127,16 +171,12 @@ impl Found {
         path: &str,
         headers: &HeaderMap,
         asked: Option<dto::Range>,
-        part: Option<i32>,
+        uri: &Uri,
     ) -> Result<Self> {
-        if part.is_some() {
-            return Err(
-                s3_error!(NotImplemented, "parts cannot be read by number: use Range").into(),
-            );
-        }
-        let file = locker.view(|index| find(index, path, headers, Use::Read))??;
+        let mut file = locker.view(|index| find(index, path, headers, Use::Read))??;
         let size = file.entry.size();
         let asked = asked
+            .filter(|_| conditions::allows_range(headers, &file))
             .map(|range| range.check(size))
             .transpose()
             .map_err(S3Error::from)?;
@@ -144,6 +184,18 @@ impl Found {
         let content_range = asked
             .as_ref()
             .map(|it| format!("bytes {}-{}/{size}", it.start, it.end - 1));
+        let query = access::parameters(uri)?;
+        let mode = "x-amz-checksum-mode";
+        // A client would compare the checksum of the object with the bytes of its range.
+        if (headers.contains_key(mode) || query.contains_key(mode)) && asked.is_none() {
+            let checksums = Checksums::of(&file.entry);
+            file.entry.headers.extend(checksums.into_headers());
+        }
+        for (name, value) in query {
+            if let Some(name) = name.strip_prefix("response-") {
+                file.entry.headers.insert(name.into(), value);
+            }
+        }
         Ok(Self {
             file,
             range: asked.unwrap_or(0..size),
@@ -180,14 +232,19 @@ pub fn head(
     locker: &Locker,
     request: S3Request<dto::HeadObjectInput>,
 ) -> Result<S3Response<dto::HeadObjectOutput>> {
-    let S3Request { input, headers, .. } = request;
+    let S3Request {
+        input,
+        headers,
+        uri,
+        ..
+    } = request;
     check_version(input.version_id.as_deref())?;
     let found = Found::new(
         locker,
         &path_of(&input.bucket, &input.key)?,
         &headers,
         input.range,
-        input.part_number,
+        &uri,
     )?;
     let output = dto::HeadObjectOutput {
         content_length: found.len(),
@@ -204,26 +261,20 @@ pub async fn get(
     locker: Arc<Locker>,
     request: S3Request<dto::GetObjectInput>,
 ) -> Result<S3Response<dto::GetObjectOutput>> {
-    let S3Request { input, headers, .. } = request;
+    let S3Request {
+        input,
+        headers,
+        uri,
+        ..
+    } = request;
     check_version(input.version_id.as_deref())?;
-    let mut found = Found::new(
+    let found = Found::new(
         &locker,
         &path_of(&input.bucket, &input.key)?,
         &headers,
         input.range,
-        input.part_number,
+        &uri,
     )?;
-    let overrides = [
-        ("cache-control", input.response_cache_control),
-        ("content-disposition", input.response_content_disposition),
-        ("content-encoding", input.response_content_encoding),
-        ("content-language", input.response_content_language),
-        ("content-type", input.response_content_type),
-    ];
-    let overrides = overrides
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    found.file.entry.headers.extend(overrides);
     let mut bytes = locker.read(found.file.entry.slice(found.range.clone()));
     // Once the answer has begun, a failure can only cut it.
     let first = bytes.try_next().await?;
@@ -237,6 +288,21 @@ pub async fn get(
         ..Default::default()
     };
     Ok(S3Response::with_headers(output, found.headers()))
+}
+
+/// `GetObjectTagging`. Nothing can set a tag, but clients ask before a copy.
+pub fn tags(
+    index: &Index,
+    input: dto::GetObjectTaggingInput,
+) -> Result<dto::GetObjectTaggingOutput> {
+    check_version(input.version_id.as_deref())?;
+    find(
+        index,
+        &path_of(&input.bucket, &input.key)?,
+        &HeaderMap::new(),
+        Use::Read,
+    )?;
+    Ok(Default::default())
 }
 
 /// The changes that delete these paths. They also record a bucket that was only implied by its
@@ -275,6 +341,7 @@ pub async fn delete_many(
     locker: Arc<Locker>,
     request: S3Request<dto::DeleteObjectsInput>,
 ) -> Result<dto::DeleteObjectsOutput> {
+    document::verify(&request)?;
     let dto::DeleteObjectsInput { bucket, delete, .. } = request.input;
     if delete.objects.len() > KEYS_MAX {
         return Err(s3_error!(MalformedXML, "name at most 1000 keys").into());

@@ -1,4 +1,4 @@
-//! The operations that are supported. `s3s` answers all others with 501.
+//! The operations that are supported. `honoured` refuses all others.
 
 use crate::{Failure, Result, check_bucket, listing, multipart, objects, path_of};
 use pocketmesh_storage::{Index, Locker, Storage};
@@ -88,6 +88,7 @@ operations! {
         list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = listing::objects_v2;
         list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput
             = listing::versions;
+        get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput = objects::tags;
         list_parts(ListPartsInput) -> ListPartsOutput = multipart::parts;
         list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput
             = multipart::uploads;
@@ -96,6 +97,5 @@ operations! {
         head_bucket(HeadBucketInput) -> HeadBucketOutput;
         get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
         get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
-        get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
     }
 }

@@ -112,7 +112,7 @@ class Mesh:
 @contextmanager
 def refused(*codes):
     with pytest.raises(ClientError) as caught:
-        yield
+        yield caught
     assert caught.value.response["Error"]["Code"] in codes
 
 

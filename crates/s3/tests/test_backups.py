@@ -103,6 +103,7 @@ def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
     (tree / "hollow").mkdir(0o500)
     (tree / "link").symlink_to("../nowhere")
     (tree / os.fsdecode(b"latin \xe4")).write_text("not UTF-8")
+    (tree / "shares chunks").write_bytes(b"x" + (tree / "large").read_bytes())
     (tree / "a+b").write_text("changed")
     (tree / "a+b").chmod(0o4750)
     owner.cli("storage", "put", "--delete", tree)

@@ -115,6 +115,9 @@ def test_conditions_hold_for_reads_copies_and_writes(s3, at):
         s3.copy_object(**copy, **{f"CopySource{name}": true})
         with refused("PreconditionFailed"):
             s3.copy_object(**copy, **{f"CopySource{name}": false})
+    with refused("304") as caught:
+        read(s3, at, IfNoneMatch=etag)
+    assert caught.value.response["ResponseMetadata"]["HTTPHeaders"]["etag"] == etag
     with refused("PreconditionFailed"):
         s3.put_object(**at, IfNoneMatch="*")
     s3.put_object(**at, Body=b"new", IfMatch=etag)
@@ -142,6 +145,8 @@ def test_checksums_are_verified(s3, at, name, digest):
     with refused("BadDigest"):
         s3.put_object(**at, Body=b"other", **checksum)
     assert read(s3, at) == b"123456789"
+    if name != "ContentMD5":
+        assert s3.head_object(**at, ChecksumMode="ENABLED")[name] == checksum[name]
 
 
 def test_sent_and_copied_parts_join_in_the_order_of_their_numbers(s3, at):
@@ -177,6 +182,25 @@ def test_an_upload_is_listed_until_it_is_aborted(s3, bucket, at):
         s3.upload_part(**at, UploadId=aborted, PartNumber=1)
 
 
+def test_pages_of_uploads_name_each_folder_once(s3, bucket):
+    for key in ("a", "b/1", "b/2", "c/1", "d"):
+        s3.create_multipart_upload(Bucket=bucket, Key=key)
+    names = "[Uploads[].Key, CommonPrefixes[].Prefix][]"
+    listed = paged(s3, "list_multipart_uploads", names, Bucket=bucket, Delimiter="/")
+    assert sorted(listed) == ["a", "b/", "c/", "d"]
+
+
+def test_buckets_come_in_pages_and_take_no_tags(s3, bucket):
+    names = [f"{bucket}-{number}" for number in range(3)]
+    for name in names:
+        s3.create_bucket(Bucket=name, CreateBucketConfiguration={"LocationConstraint": "EU"})
+    with refused("NotImplemented"):
+        tags = {"Tags": [{"Key": "a", "Value": "b"}]}
+        s3.create_bucket(Bucket=f"{bucket}-tagged", CreateBucketConfiguration=tags)
+    assert len(s3.list_buckets(MaxBuckets=2)["Buckets"]) == 2
+    assert paged(s3, "list_buckets", "Buckets[].Name", Prefix=f"{bucket}-") == names
+
+
 class Noise:
     """Random bytes that need no disk."""
 
@@ -204,6 +228,8 @@ def test_a_large_upload_comes_back_from_the_keepers(owner, s3, at):
 @pytest.mark.parametrize(
     ("operation", "options", "code"),
     [
+        ("get_object_tagging", {"Key": "absent"}, "NoSuchKey"),
+        ("put_object", {"ServerSideEncryption": "aws:kms"}, "NotImplemented"),
         ("get_object_acl", {}, "NotImplemented"),
         ("get_object", {"PartNumber": 1}, "NotImplemented"),
         ("put_object", {"ObjectLockLegalHoldStatus": "ON"}, "NotImplemented"),

@@ -77,6 +77,27 @@ def test_a_presigned_link_opens_one_object_until_it_expires(owner, at, config):
     assert send("GET", presign("get_object", at, ExpiresIn=-10))[0] in (400, 403)
 
 
+@pytest.mark.parametrize("config", [{}, {"signature_version": "s3v4"}])
+def test_a_presigned_link_does_only_what_was_signed(owner, s3, bucket, at, config):
+    s3.put_object(**at, Body=b"old")
+    s3.put_object(Bucket=bucket, Key="diary", Body=b"secret")
+    link = owner.boto3(config).generate_presigned_url("put_object", at)
+    for header in [("x-amz-copy-source", f"{bucket}/diary"), ("x-amz-meta-a", "b")]:
+        assert send("PUT", link, [header])[0] == 403
+    for more in ("&renameObject", "&tagging&tagging"):
+        assert send("PUT", link + more)[0] >= 400
+    assert s3.get_object(**at)["Body"].read() == b"old"
+
+
+def test_a_link_lasts_at_most_a_week_and_resumes_only_the_same_object(owner, s3, at):
+    etag = s3.put_object(**at, Body=b"text")["ETag"]
+    presign = owner.boto3({"signature_version": "s3v4"}).generate_presigned_url
+    assert send("GET", presign("get_object", at, ExpiresIn=604_801))[0] == 400
+    link = presign("get_object", at, ExpiresIn=604_800)
+    assert send("GET", link, [("Range", "bytes=2-"), ("If-Range", etag)]) == (206, "xt")
+    assert send("GET", link, [("Range", "bytes=2-"), ("If-Range", '"0"')]) == (200, "text")
+
+
 def test_only_the_own_host_is_served(s3, put):
     port = urlsplit(s3.meta.endpoint_url).port
     assert put({"Host": f"localhost:{port}"})[0] == 200

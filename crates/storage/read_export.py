@@ -45,7 +45,7 @@ class Export:
 
     def __init__(self, folder: Path, words: str) -> None:
         self.folder = folder
-        words = " ".join(words.lower().split())
+        words = Mnemonic("english").expand(" ".join(words.lower().split()))
         if not Mnemonic("english").check(words):
             raise ValueError("a word is misspelled, missing or out of order")
         self.entropy = bytes(Mnemonic("english").to_entropy(words))

@@ -35,6 +35,7 @@ pub use locker::{
     Backlog, Locker, check_path,
     draft::Draft,
     index::{File, Index, Listed, Query},
+    retention::Retention,
     uploads::{PART_BYTES, Upload},
 };
 pub use service::{Storage, saved_words};

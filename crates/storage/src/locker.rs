@@ -1,9 +1,15 @@
 //! The files of a locker, at a device that has its words.
 
+mod chunks;
 mod compact;
 pub mod draft;
+mod evidence;
 mod flush;
 pub mod index;
+mod plan;
+pub mod progress;
+pub mod retention;
+mod shipment;
 mod spool;
 pub mod uploads;
 
@@ -35,13 +41,15 @@ use std::{
 };
 use tokio::{
     sync::{Notify, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 /// With this much on their way to the keepers, writers wait.
 const SPOOL_BYTES_MAX: u64 = 256 << 20;
 /// A waiting writer gives up if the keepers still fail after this time.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(60);
+/// Keepers that are only away get longer.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(600);
 /// A file is read in pieces of this size, `READS_AHEAD` of them at once.
 const PIECE_BYTES: u32 = 1 << 20;
 const READS_AHEAD: usize = 6;
@@ -58,6 +66,7 @@ pub struct Locker {
     /// Always locked before the state of the tenancy.
     spool: Mutex<Spool>,
     backlog: watch::Sender<Backlog>,
+    progress: progress::Progress,
     hurry: Notify,
     safe: watch::Sender<Option<Head>>,
     /// After a failed sync, the system may have thrown away what it reports as written.
@@ -107,6 +116,7 @@ impl Locker {
             is_frozen,
             spool: Mutex::new(spool),
             backlog: watch::Sender::default(),
+            progress: progress::Progress::default(),
             hurry: Notify::new(),
             safe: watch::Sender::default(),
             broken: OnceLock::new(),
@@ -171,12 +181,15 @@ impl Locker {
         // On a full disk, what waits makes room when it has gone.
         let has_room =
             |it: &Backlog| it.bytes < SPOOL_BYTES_MAX && (it.bytes == 0 || !self.is_disk_full());
+        let mut unhindered = Instant::now();
         while timeout(ROOM_TIMEOUT, backlog.wait_for(has_room))
             .await
             .is_err()
         {
-            if let Some(obstacle) = backlog.borrow().obstacle.clone() {
-                return Err(obstacle);
+            match backlog.borrow().obstacle.clone() {
+                None => unhindered = Instant::now(),
+                Some(Error::KeepersAway { .. }) if unhindered.elapsed() < OUTAGE_TIMEOUT => {}
+                Some(obstacle) => return Err(obstacle),
             }
         }
         Ok(())
@@ -201,7 +214,7 @@ impl Locker {
     ) -> Result<Vec<Change>, E> {
         let this = Arc::clone(self);
         let change = move || {
-            let _draft = draft;
+            let mut logged = draft.as_ref().map(Draft::lists).unwrap_or_default();
             this.check_writer()?;
             let mut spool = this.spool.lock();
             let changes = this.view(decide)??;
@@ -214,11 +227,12 @@ impl Locker {
             if changes.is_empty() {
                 return Ok(changes);
             }
-            let log = spool.log(&changes).map_err(Error::from)?;
+            logged.extend_from_slice(&changes);
+            let log = spool.log(&logged).map_err(Error::from)?;
             let mut state = this.tenancy.state();
-            for change in &changes {
+            for change in logged {
                 state.index.apply(change.clone());
-                state.index.pending.push_back(change.clone());
+                state.index.pending.push_back(change);
             }
             drop(state);
             this.on_spooled(&spool);
@@ -271,15 +285,14 @@ impl Locker {
             .get(&id)
             .filter(|it| start + len <= it.len)
             .cloned();
-        let pack = pack.ok_or_else(|| Error::Unreadable("it was deleted too long ago".into()))?;
+        let pack = pack.ok_or_else(|| Error::Lost("it was deleted too long ago".into()))?;
         let run = pack.shard_len();
         let mut bytes = Vec::new();
         while bytes.len() < len as usize {
             let at = u64::from(start) + bytes.len() as u64;
             let range = at % run..run.min(at % run + u64::from(len) - bytes.len() as u64);
             let groups = block::groups_of(&range);
-            let mut more =
-                fetch::groups(&self.tenancy, &pack, (at / run) as usize, groups, None).await?;
+            let mut more = fetch::groups(&self.tenancy, &pack, (at / run) as usize, groups).await?;
             more.drain(..(range.start % GROUP_BYTES) as usize);
             more.truncate((range.end - range.start) as usize);
             if bytes.is_empty() {

@@ -52,7 +52,7 @@ pub struct Entry {
 }
 
 /// Bytes of a pack: its id, their offset, and their number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Extent(pub PackId, pub u32, pub u32);
 
 impl Entry {
@@ -61,6 +61,17 @@ impl Entry {
             .iter()
             .map(|&Extent(_, _, len)| u64::from(len))
             .sum()
+    }
+
+    /// Appends bytes. An extent that continues the last one is joined with it.
+    pub fn push(&mut self, extent: Extent) {
+        let Extent(pack, offset, len) = extent;
+        match self.extents.last_mut() {
+            Some(Extent(last, start, had)) if *last == pack && *start + *had == offset => {
+                *had += len;
+            }
+            _ => self.extents.push(extent),
+        }
     }
 
     /// The extents of a range of its bytes.

@@ -56,6 +56,7 @@ impl FromStr for Words {
         let words: Vec<_> = text
             .split(|it: char| !it.is_alphabetic())
             .filter(|it| !it.is_empty())
+            .map(completed)
             .collect();
         let problem = match Mnemonic::parse_in_normalized(Language::English, &words.join(" ")) {
             _ if words.len() != WORDS => {
@@ -69,6 +70,14 @@ impl FromStr for Words {
             "{problem}: compare them with your note"
         )))
     }
+}
+
+/// Four letters identify a word of the list, and metal backups have room for no more.
+fn completed(start: &str) -> &str {
+    let mut words = Language::English.word_list().iter().copied();
+    words
+        .find(|word| start.len() >= 4 && word.starts_with(start))
+        .unwrap_or(start)
 }
 
 impl TryFrom<String> for Words {
@@ -125,6 +134,18 @@ impl Secret {
         salt
     }
 
+    /// Names a chunk of plain text. Nobody can search for a collision without the key, so 128 bits
+    /// are enough.
+    pub fn chunk_id(&self, chunk: &[u8]) -> [u8; 16] {
+        let key = blake3::derive_key("pocketmesh storage 1 chunk", &self.0.0);
+        let mut id = [0; 16];
+        blake3::Hasher::new_keyed(&key)
+            .update(chunk)
+            .finalize_xof()
+            .fill(&mut id);
+        id
+    }
+
     /// Encrypts or decrypts the bytes at `offset` of a text.
     pub fn apply(&self, salt: Hash, place: usize, offset: u64, bytes: &mut [u8]) {
         let key: [u8; 32] = blake3::keyed_hash(&self.0.0, &salt.0).into();
@@ -147,6 +168,8 @@ mod tests {
         let lines = (1..)
             .zip(text.split(' '))
             .map(|(at, word)| format!("{at}.\u{a0}{word},\r\n"));
+        let starts = text.split(' ').map(|word| format!("{word:.4} "));
+        assert!(String::from_iter(starts).parse() == Ok(words.clone()));
         assert!(String::from_iter(lines).parse() == Ok(words));
         for (last, problem) in [("", "11 words"), ("abuot", "word 12"), ("zoo", "is wrong")] {
             let error = ("abandon ".repeat(11) + last)

@@ -1,24 +1,30 @@
 //! Bytes on their way into a locker, before they have a path.
 
-use super::Locker;
+use super::{
+    Locker,
+    chunks::{self, CHUNK_BYTES_MAX, ChunkId, Location},
+    spool::Spool,
+};
 use crate::{
     Result, blocking,
-    format::commit::{Entry, Extent},
+    format::commit::{Change, Entry, Extent},
 };
 use md5::{Digest, Md5};
 use pocketmesh_types::limits;
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
-/// Drafts share packs, in pieces of at least this size.
-const PIECE_BYTES: usize = 1 << 20;
-
-/// Written bytes that no file uses yet. A draft keeps its packs from being dropped, so it must live
-/// until an entry has its extents.
+/// Written bytes that no file uses yet. Only chunks that the locker lacks go to the spool.
+///
+/// A draft keeps its packs from being dropped, so it must live until an entry has its extents.
 pub struct Draft {
     locker: Arc<Locker>,
+    /// The bytes after the last whole chunk.
     buffer: Vec<u8>,
     md5: Md5,
-    extents: Vec<Extent>,
+    /// Has the extents of the bytes before `buffer`.
+    stored: Entry,
+    /// Its chunks that no change has listed yet.
+    unlisted: Vec<(ChunkId, Extent)>,
 }
 
 impl Draft {
@@ -27,27 +33,81 @@ impl Draft {
             locker: Arc::clone(locker),
             buffer: Vec::new(),
             md5: Md5::new(),
-            extents: Vec::new(),
+            stored: Entry::default(),
+            unlisted: Vec::new(),
         }
     }
 
     /// Appends bytes. It waits while the backlog for the keepers is too large.
     pub async fn write(mut self, bytes: &[u8]) -> Result<Self> {
-        if self.buffer.is_empty() {
+        let is_full = self.buffer.len() + bytes.len() >= CHUNK_BYTES_MAX;
+        if self.buffer.is_empty() || is_full {
             self.locker.wait_for_room().await?;
         }
         self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() < PIECE_BYTES {
+        if !is_full {
             return Ok(self);
         }
-        blocking(move || self.spill().map(|()| self)).await
+        blocking(move || {
+            let mut buffer = mem::take(&mut self.buffer);
+            let taken = self.store(chunks::cut(&buffer, false))?;
+            self.md5.update(&buffer[..taken]);
+            buffer.drain(..taken);
+            self.buffer = buffer;
+            Ok(self)
+        })
+        .await
     }
 
-    fn spill(&mut self) -> Result<()> {
-        if self.buffer.is_empty() {
-            return Ok(());
+    /// Appends a new copy of one chunk, for a compaction.
+    pub(super) async fn rewrite(mut self, chunk: Vec<u8>) -> Result<Self> {
+        self.locker.wait_for_room().await?;
+        blocking(move || {
+            let locker = Arc::clone(&self.locker);
+            let id = locker.keys.content.chunk_id(&chunk);
+            self.append(&mut locker.spool.lock(), id, &chunk)?;
+            Ok(self)
+        })
+        .await
+    }
+
+    /// Returns the length of the chunks.
+    fn store<'a>(&mut self, chunks: impl Iterator<Item = &'a [u8]>) -> Result<usize> {
+        let locker = Arc::clone(&self.locker);
+        let chunks: Vec<_> = chunks
+            .map(|chunk| (locker.keys.content.chunk_id(chunk), chunk))
+            .collect();
+        let mut spool = locker.spool.lock();
+        for &(id, chunk) in &chunks {
+            if !self.share(&spool, id) {
+                self.append(&mut spool, id, chunk)?;
+            }
         }
-        self.md5.update(&self.buffer);
+        Ok(chunks.iter().map(|(_, chunk)| chunk.len()).sum())
+    }
+
+    /// Uses the locker's copy of a chunk, if it has one that a new file can rely on.
+    fn share(&mut self, spool: &Spool, id: ChunkId) -> bool {
+        let tenancy = &self.locker.tenancy;
+        let mut state = tenancy.state();
+        let Some(Location { extent, is_listed }) = state.index.chunks.get(&id) else {
+            return false;
+        };
+        let Extent(pack, ..) = extent;
+        // Keepers may delete a pack that nothing uses before they hear of its new use.
+        let will_stay = state.index.live(pack) > 0;
+        let is_whole = spool.has(pack) || tenancy.census.is_confirmed(&state, pack);
+        if !(will_stay && is_whole) {
+            return false;
+        }
+        state.index.hold(&[extent]);
+        self.stored.push(extent);
+        // The draft that wrote the chunk may never finish.
+        self.unlisted.extend((!is_listed).then_some((id, extent)));
+        true
+    }
+
+    fn append(&mut self, spool: &mut Spool, id: ChunkId, chunk: &[u8]) -> Result<()> {
         let tenancy = &self.locker.tenancy;
         let needed = tenancy
             .state()
@@ -55,46 +115,69 @@ impl Draft {
             .sets()
             .last()
             .map_or(1, |set| set.needed);
-        let mut spool = self.locker.spool.lock();
-        let mut rest = &self.buffer[..];
-        while !rest.is_empty() {
-            let extent @ Extent(pack, offset, len) =
-                spool.append(rest, needed as u64 * limits::SHARD_BYTES_MAX)?;
-            tenancy.state().index.hold(&[extent]);
-            match self.extents.last_mut() {
-                Some(Extent(last, start, had)) if *last == pack && *start + *had == offset => {
-                    *had += len
-                }
-                _ => self.extents.push(extent),
-            }
-            rest = &rest[len as usize..];
-        }
-        self.locker.on_spooled(&spool);
-        self.buffer.clear();
+        let extent = spool.append(chunk, needed as u64 * limits::SHARD_BYTES_MAX)?;
+        self.locker.on_spooled(spool);
+        let index = &mut tenancy.state().index;
+        index.hold(&[extent]);
+        let is_listed = false;
+        index.chunks.insert(id, Location { extent, is_listed });
+        self.stored.push(extent);
+        self.unlisted.push((id, extent));
         Ok(())
     }
 
     /// Makes the bytes durable, and returns an entry for them.
-    pub async fn finish(mut self) -> Result<(Self, Entry)> {
-        let finish = move || {
-            self.spill()?;
-            let files = self.locker.spool.lock().files(&self.extents)?;
+    pub async fn finish(self) -> Result<(Self, Entry)> {
+        let (draft, entry, _) = self.finish_before(Vec::new()).await?;
+        Ok((draft, entry))
+    }
+
+    /// Finishes a part of a file, and also returns the draft of the next part, which begins with
+    /// `ahead`. The last chunk reaches into these bytes. If parts ended chunks, one inserted byte
+    /// would change the chunks at the end of every later part.
+    pub(super) async fn finish_before(mut self, ahead: Vec<u8>) -> Result<(Self, Entry, Self)> {
+        blocking(move || {
+            let mut buffer = mem::take(&mut self.buffer);
+            self.md5.update(&buffer);
+            let own = buffer.len();
+            let size = self.stored.size() + own as u64;
+            buffer.extend(ahead);
+            let mut taken = 0;
+            while taken < own {
+                taken += self.store(chunks::cut(&buffer[taken..], true).take(1))?;
+            }
+            let files = self.locker.spool.lock().files(&self.stored.extents)?;
             files
                 .iter()
                 .try_for_each(|file| self.locker.sync_file(file))?;
             let entry = Entry {
-                extents: self.extents.clone(),
+                extents: self.stored.slice(0..size),
                 etag: hex::encode(self.md5.clone().finalize()),
                 ..Entry::default()
             };
-            Ok((self, entry))
-        };
-        blocking(finish).await
+
+            let mut next = Self::new(&self.locker);
+            next.stored.extents = self.stored.slice(size..u64::MAX);
+            self.locker.tenancy.state().index.hold(&next.stored.extents);
+            next.md5.update(&buffer[own..taken]);
+            next.buffer = buffer[taken..].to_vec();
+            Ok((self, entry, next))
+        })
+        .await
+    }
+
+    /// The changes that let later drafts find the chunks of this finished one.
+    pub(super) fn lists(&self) -> Vec<Change> {
+        chunks::lists(self.unlisted.iter().copied())
     }
 }
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        self.locker.tenancy.state().index.release(&self.extents);
+        self.locker
+            .tenancy
+            .state()
+            .index
+            .release(&self.stored.extents);
     }
 }

@@ -43,7 +43,7 @@ pub struct Batch {
     pub folder: Folder,
     pub packs: Vec<PackId>,
     pub changes: usize,
-    bytes: u64,
+    pub bytes: u64,
 }
 
 /// A file that grows. What a failed write leaves is overwritten by the next.
@@ -146,9 +146,10 @@ impl Spool {
         Ok(self.batches.back_mut().expect("an open log has a batch"))
     }
 
-    /// Appends as many of these bytes as fit into a pack of `capacity`.
+    /// Appends a chunk to a pack of at most `capacity` bytes. It never spans two packs.
     pub fn append(&mut self, bytes: &[u8], capacity: u64) -> io::Result<Extent> {
-        self.pack.take_if(|(_, tail)| tail.len >= capacity);
+        let len = bytes.len() as u64;
+        self.pack.take_if(|(_, tail)| tail.len + len > capacity);
         let folder = self.newest()?.folder.clone();
         let batch = self.batches.back_mut().expect("it was just opened");
         let (id, tail) = match &mut self.pack {
@@ -160,9 +161,8 @@ impl Spool {
                 open
             }
         };
-        let len = (capacity - tail.len).min(bytes.len() as u64);
         let extent = Extent(*id, tail.len as u32, len as u32);
-        tail.append(&bytes[..len as usize])?;
+        tail.append(bytes)?;
         batch.bytes += len;
         Ok(extent)
     }
@@ -186,6 +186,10 @@ impl Spool {
         batch.bytes += frame.len() as u64;
         batch.changes += changes.len();
         Ok(Arc::clone(&log.file))
+    }
+
+    pub fn has(&self, pack: PackId) -> bool {
+        self.batches.iter().any(|batch| batch.packs.contains(&pack))
     }
 
     fn path_of(&self, pack: PackId) -> Option<PathBuf> {

@@ -2,6 +2,7 @@
 
 use super::{
     Locker, check_path,
+    chunks::CHUNK_BYTES_MAX,
     draft::Draft,
     index::{File, HIDDEN, Index},
 };
@@ -119,11 +120,29 @@ impl Upload {
         changes
     }
 
-    /// Aborts the uploads that have received no part for the time of retention.
+    /// The changes that finish a local file of `len` bytes with its last part.
+    fn end_with(self, index: &Index, entry: Entry, last: Entry, len: u64) -> Result<Vec<Change>> {
+        if len <= PART_BYTES {
+            let entry = Entry {
+                extents: last.extents,
+                etag: last.etag,
+                ..entry
+            };
+            return Ok(vec![index.change(self.path, Some(entry))]);
+        }
+        let earlier = self.parts(index).into_values().map(|file| file.entry);
+        let entry = Self::join(entry, earlier.chain([last]).collect());
+        if entry.size() != len {
+            return Err(broken());
+        }
+        Ok(self.complete(index, entry))
+    }
+
+    /// Aborts the uploads that have received no part for a week.
     pub(super) fn abort_stale(index: &Index) -> Vec<Change> {
         let is_stale = |(upload, began): &(Self, UnixTime)| {
             let last = upload.parts(index).values().map(|file| file.stored).max();
-            last.unwrap_or(*began) + RETENTION < crate::now()
+            last.unwrap_or(*began) + RETENTION < index.clock.confirmed()
         };
         let stale = Self::all(index, "").into_iter().filter(is_stale);
         stale.flat_map(|(upload, _)| upload.abort(index)).collect()
@@ -140,68 +159,90 @@ impl Locker {
             start: mut offset,
             end: len,
         }: std::ops::Range<u64>,
-        mut body: impl Stream<Item = io::Result<Bytes>> + Unpin,
+        body: impl Stream<Item = io::Result<Bytes>> + Unpin,
     ) -> Result<()> {
         check_path(&path)?;
         if len > limits::STORED_FILE_BYTES_MAX {
             return Err(super::too_large());
         }
-        let broken = || {
-            Error::Invalid(
-                "the bytes do not fit the stated length and offset: send the file again".into(),
-            )
-        };
         let upload = Upload::of_file(&path, len, &entry);
         if !offset.is_multiple_of(PART_BYTES) || offset > self.view(|index| upload.offset(index))? {
             return Err(broken());
         }
-        let mut chunk = Bytes::new();
-        loop {
-            let number = (offset / PART_BYTES) as u32;
-            let end = len.min(offset + PART_BYTES);
-            let mut draft = Draft::new(self);
+        let mut body = Body {
+            stream: Some(body),
+            rest: Bytes::new(),
+        };
+        let mut draft = Draft::new(self);
+        for number in (offset / PART_BYTES) as u32.. {
+            let end = len.min(u64::from(number + 1) * PART_BYTES);
             while offset < end {
-                if chunk.is_empty() {
-                    chunk = body.try_next().await.ok().flatten().ok_or_else(broken)?;
-                }
-                let piece = chunk.split_to(chunk.len().min((end - offset) as usize));
+                let piece = body.read(end - offset).await.ok_or_else(broken)?;
                 draft = draft.write(&piece).await?;
                 offset += piece.len() as u64;
             }
             // The sender breaks off at the very end if the file has changed while it was read.
-            if end == len && !(chunk.is_empty() && matches!(body.try_next().await, Ok(None))) {
+            if end == len && !body.has_ended().await {
                 return Err(broken());
             }
-            let (draft, part) = draft.finish().await?;
+            // If the body breaks here, this part is still kept for the next attempt.
+            let mut ahead = Vec::new();
+            let ahead_end = len.min(end + CHUNK_BYTES_MAX as u64);
+            while offset < ahead_end
+                && let Some(piece) = body.read(ahead_end - offset).await
+            {
+                ahead.extend_from_slice(&piece);
+                offset += piece.len() as u64;
+            }
+            let (finished, part, next) = draft.finish_before(ahead).await?;
+            draft = next;
             let upload = upload.clone();
             let entry = entry.clone();
             let changes = move |index: &Index| {
-                if end < len {
-                    return Ok(vec![
-                        upload.begin(index, entry),
-                        upload.add(index, number, part),
-                    ]);
+                if end == len {
+                    return upload.end_with(index, entry, part, len);
                 }
-                if number == 0 {
-                    let entry = Entry {
-                        extents: part.extents,
-                        etag: part.etag,
-                        ..entry
-                    };
-                    return Ok(vec![index.change(upload.path, Some(entry))]);
-                }
-                let earlier = upload.parts(index).into_values().map(|file| file.entry);
-                let entry = Upload::join(entry, earlier.chain([part]).collect());
-                if entry.size() == len {
-                    Ok(upload.complete(index, entry))
-                } else {
-                    Err(broken())
-                }
+                Ok(vec![
+                    upload.begin(index, entry),
+                    upload.add(index, number, part),
+                ])
             };
-            self.change(Some(draft), changes).await?;
+            self.change(Some(finished), changes).await?;
             if end == len {
-                return Ok(());
+                break;
             }
+        }
+        Ok(())
+    }
+}
+
+fn broken() -> Error {
+    Error::Invalid("the bytes do not fit the stated length and offset: send the file again".into())
+}
+
+/// The bytes of a file as they arrive.
+struct Body<S> {
+    /// `None` once it has failed, or has ended too early.
+    stream: Option<S>,
+    rest: Bytes,
+}
+
+impl<S: Stream<Item = io::Result<Bytes>> + Unpin> Body<S> {
+    /// Up to `most` bytes, or `None` if no more come.
+    async fn read(&mut self, most: u64) -> Option<Bytes> {
+        if self.rest.is_empty() {
+            let mut stream = self.stream.take()?;
+            self.rest = stream.try_next().await.ok()??;
+            self.stream = Some(stream);
+        }
+        Some(self.rest.split_to(self.rest.len().min(most as usize)))
+    }
+
+    /// Whether it ends here, and without an error.
+    async fn has_ended(&mut self) -> bool {
+        match &mut self.stream {
+            Some(stream) => self.rest.is_empty() && matches!(stream.try_next().await, Ok(None)),
+            None => false,
         }
     }
 }

@@ -1,0 +1,29 @@
+//! The requests for the time that earlier versions of files stay readable.
+
+use super::{
+    Host,
+    handlers::{failure, locker},
+};
+use pocketmesh_api::{
+    Answer, Api,
+    storage::{GET_RETENTION, SET_RETENTION, StorageRetention},
+};
+use pocketmesh_storage::Retention;
+use std::sync::Arc;
+
+pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
+    api.on(GET_RETENTION, host, get);
+    api.on(SET_RETENTION, host, set);
+}
+
+async fn get(host: &Host, (): ()) -> Answer<StorageRetention> {
+    let Retention { days, .. } = locker(host).await?.view(Retention::of).map_err(failure)?;
+    Ok(StorageRetention { days })
+}
+
+async fn set(host: &Host, request: StorageRetention) -> Answer<()> {
+    let locker = locker(host).await?;
+    locker.set_retention(request.days).await.map_err(failure)?;
+    locker.hurry();
+    Ok(())
+}

@@ -1,5 +1,7 @@
 //! A keeper's answers. specs/storage.md §3.
 
+mod mount;
+mod presence;
 mod shelf;
 
 use crate::{
@@ -19,6 +21,7 @@ use pocketmesh_types::{
     rental::{GRACE_MIN, Refusal},
 };
 use pocketmesh_wire::Signer;
+use presence::Presence;
 use shelf::{Shelf, places_in};
 use std::{
     collections::{BTreeMap, btree_map},
@@ -37,6 +40,7 @@ const SLOW_GROUP: Duration = Duration::from_micros(31_250);
 pub struct Keeper {
     host: Arc<dyn Host>,
     folder: Folder,
+    presence: Presence,
     kept: Mutex<BTreeMap<LockerId, Arc<Kept>>>,
     /// A head may take seconds to read. Strangers share one core for that.
     strangers_turn: tokio::sync::Mutex<()>,
@@ -101,26 +105,34 @@ fn refusal(error: io::Error) -> Refusal {
 
 impl Keeper {
     /// Reads what is on the disk, and reports it.
-    pub async fn open(host: Arc<dyn Host>, folder: Folder) -> io::Result<Self> {
+    pub async fn open(host: Arc<dyn Host>, folder: Folder) -> Self {
         let keeper = Self {
             host,
+            presence: Presence::new(&folder),
             folder,
             kept: Mutex::default(),
             strangers_turn: ().into(),
         };
-        for id in keeper.folder.list::<LockerId>()? {
-            let me = keeper.host.key().peer();
-            let folder = keeper.folder.child(id);
+        // Without the disk, each request looks for it again.
+        drop(keeper.use_disk().await);
+        keeper
+    }
+
+    async fn load(&self) -> io::Result<()> {
+        self.kept.lock().clear();
+        for id in self.folder.list::<LockerId>()? {
+            let me = self.host.key().peer();
+            let folder = self.folder.child(id);
             match blocking(move || Shelf::open(me, id, folder)).await {
                 Ok(shelf) => {
-                    let kept = Kept::new(id, keeper.folder.child(id), shelf);
-                    keeper.report(&kept).await;
-                    keeper.kept.lock().insert(id, kept);
+                    let kept = Kept::new(id, self.folder.child(id), shelf);
+                    self.report(&kept).await;
+                    self.kept.lock().insert(id, kept);
                 }
                 Err(error) => tracing::warn!(locker = %id, %error, "failed to open a kept locker"),
             }
         }
-        Ok(keeper)
+        Ok(())
     }
 
     async fn report(&self, kept: &Kept) {
@@ -133,6 +145,8 @@ impl Keeper {
 
     /// Deletes all data of a locker at once.
     pub async fn drop_locker(&self, id: LockerId) -> io::Result<()> {
+        let absent = |_| io::Error::other("the kept files are moving, or their disk is missing");
+        let _disk = self.use_disk().await.map_err(absent)?;
         let kept = self.kept.lock().remove(&id);
         if let Some(kept) = kept {
             kept.shelf.lock().await.close();
@@ -145,6 +159,9 @@ impl Keeper {
 
     /// Deletes the blocks whose retention has ended. `age` is this keeper's age in seconds.
     pub async fn sweep(&self, age: u64) {
+        let Ok(_disk) = self.use_disk().await else {
+            return;
+        };
         let all: Vec<_> = self.kept.lock().values().cloned().collect();
         for kept in all {
             // A failure is logged, and the next sweep tries again.
@@ -161,6 +178,7 @@ impl Keeper {
         ask: Ask,
         stream: &mut Framed,
     ) -> Result<(Answer, Vec<u8>), Refusal> {
+        let _disk = self.use_disk().await?;
         let offer = self.host.quote(id, from).await?;
         let standing = |papers: Option<Papers>, bulk: Vec<u8>| {
             let papers = papers.map(Box::new);

@@ -237,6 +237,37 @@ fn unpaid_data_goes_after_its_grace_and_not_by_a_jump_of_the_clock() {
 }
 
 #[test]
+fn data_that_was_kept_forever_gets_a_whole_grace_when_that_ends() {
+    let (mut script, keepers) = stored(3);
+    let keeper = keepers[0];
+    let owner = script.owner();
+    script
+        .node(keeper)
+        .keep_terms
+        .as_mut()
+        .unwrap()
+        .forever
+        .insert(owner);
+    script.world.restart(keeper);
+    script.skip(HOUR);
+    script.stop_owner();
+    wait(&mut script, 100);
+    assert_eq!(script.keeper(keeper).shards.len(), 20);
+    assert!(script.keeper(keepers[1]).shards.is_empty());
+
+    let mut terms = script.node(keeper).keep_terms.clone().unwrap();
+    terms.forever.clear();
+    script.world.tell(
+        keeper,
+        storage::Input::Terms(terms, storage::RentTerms::default()),
+    );
+    wait(&mut script, 89);
+    assert_eq!(script.keeper(keeper).shards.len(), 20);
+    wait(&mut script, 2);
+    assert!(script.keeper(keeper).shards.is_empty());
+}
+
+#[test]
 fn a_silent_keeper_is_replaced_after_a_week_and_a_leaving_one_at_once() {
     let (mut script, first) = stored(5);
     script.kill(first[0]);

@@ -8,51 +8,25 @@ use crate::{
     output, quantity,
     table::{self, Table},
 };
-use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, Keeping};
+use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
 use pocketmesh_types::size::Size;
 use serde_json::{Value, json};
+use std::path::Path;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
-    let _lock = context.lock_settings();
+    let lock = context.lock_settings();
     let mut keep = context.home()?.config().keep.clone();
     let program = &context.program;
     match command {
         Keep::List => return list(context).await,
-        Keep::Space { size } => {
-            if (1..1 << 20).contains(&size.0) {
-                return Err(Error::usage(format!(
-                    "{size} hold nothing: add a unit, as in 200GiB"
-                )));
-            }
-            set(context, json!({ "space": size.0, "leaving": false })).await?;
-            context.note(format!(
-                "This device keeps up to {size} of other people's files, and uses its line for them.\n\
-                 They are encrypted: you cannot know what they are. The rent is credit, not money.\n\
-                 Your fleet may use all of the space, and so may a friend after `keep allow PEER`.\n\
-                 Strangers get up to 1 GiB each as a gift, and a quarter of the space together.\n\
-                 Others will rely on this device, so end it with `{program} keep leave`."
-            ));
-            let used = context
-                .client()
-                .call(GET_KEEPING, ())
-                .await
-                .map_or(0, |it| it.used);
-            let disk = rustix::fs::statvfs(&context.dir)
-                .map_or(u64::MAX, |it| it.f_bavail.saturating_mul(it.f_frsize));
-            if size.0 < used {
-                context.note(format!(
-                    "It holds {} already. They stay, and it takes no more.",
-                    Size(used)
-                ));
-            } else if size.0 - used > disk {
-                context.note(format!(
-                    "The disk has only {} free, so it will take less.",
-                    Size(disk)
-                ));
-            }
+        Keep::Space { size } => give_space(context, size).await?,
+        Keep::Disk { folder } => {
+            // A move may take hours, and changes no setting.
+            drop(lock);
+            return move_to(context, &folder).await;
         }
-        Keep::Allow { peer, rm } => {
+        Keep::Allow { peer, forever, rm } => {
             let friend = match super::peers::named(&peer, keep.friends.clone()) {
                 Ok(friend) => friend,
                 Err(_) => storage::named(context, &[peer]).await?[0],
@@ -60,13 +34,20 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
             storage::refuse_self(context, friend)?;
             keep.friends.remove(&friend);
             keep.friends.extend((!rm).then_some(friend));
-            set(context, json!({ "friends": keep.friends })).await?;
+            let mut settings = json!({ "friends": keep.friends });
+            if (forever && keep.forever.insert(friend)) || (rm && keep.forever.remove(&friend)) {
+                settings["forever"] = json!(keep.forever);
+            }
+            set(context, settings).await?;
             let may = match keep.space {
                 _ if rm => "is a stranger again; its data stays for now",
                 Some(_) => "may use all of the space",
                 None => "may use all of the space, once you give some with `keep space SIZE`",
             };
             context.note(format!("{} {may}", friend.short()));
+            if keep.forever.contains(&friend) {
+                context.note("Its files stay without pay, until you take that back with --rm.");
+            }
         }
         Keep::Drop { locker } => {
             let mut rentals = context.client().call(GET_KEEPING, ()).await?.rentals;
@@ -93,6 +74,65 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
         }
     }
     Ok(Exit::Complete)
+}
+
+async fn give_space(context: &Context, size: Size) -> Result<(), Error> {
+    let program = &context.program;
+    if (1..1 << 20).contains(&size.0) {
+        return Err(Error::usage(format!(
+            "{size} hold nothing: add a unit, as in 200GiB"
+        )));
+    }
+    set(context, json!({ "space": size.0, "leaving": false })).await?;
+    context.note(format!(
+        "This device keeps up to {size} of other people's files, and uses its line for them.\n\
+         They are encrypted: you cannot know what they are. The rent is credit, not money.\n\
+         Your fleet may use all of the space, and so may a friend after `keep allow PEER`.\n\
+         Strangers get up to 1 GiB each as a gift, and a quarter of the space together.\n\
+         Others will rely on this device, so end it with `{program} keep leave`."
+    ));
+    let Keeping { used, folder, .. } = context
+        .client()
+        .call(GET_KEEPING, ())
+        .await
+        .unwrap_or_default();
+    let disk = rustix::fs::statvfs(Path::new(&folder))
+        .or_else(|_| rustix::fs::statvfs(&context.dir))
+        .map_or(u64::MAX, |it| it.f_bavail.saturating_mul(it.f_frsize));
+    if size.0 < used {
+        context.note(format!(
+            "It holds {} already. They stay, and it takes no more.",
+            Size(used)
+        ));
+    } else if size.0 - used > disk {
+        context.note(format!(
+            "The disk has only {} free, so it will take less.",
+            Size(disk)
+        ));
+    }
+    Ok(())
+}
+
+async fn move_to(context: &Context, folder: &Path) -> Outcome {
+    let absolute = folder
+        .canonicalize()
+        .map_err(|error| Error::unreadable("folder", folder, &error))?;
+    let folder = absolute
+        .into_os_string()
+        .into_string()
+        .map_err(|_| Error::usage("the path of the folder is not UTF-8: choose another"))?;
+    let client = context.client();
+    let used = client.call(GET_KEEPING, ()).await?.used;
+    if used > 0 {
+        context.note(format!(
+            "moving up to {}; clients get no answer until that ends",
+            Size(used)
+        ));
+    }
+    client.call(MOVE_KEPT, &KeepDisk { folder }).await?;
+    let folder = client.call(GET_KEEPING, ()).await?.folder;
+    let note = format!("the files of others are kept in {folder}");
+    storage::report(context, json!({ "folder": folder }), note)
 }
 
 async fn set(context: &Context, settings: Value) -> Result<(), Error> {

@@ -6,6 +6,7 @@ mod files;
 mod keepers;
 mod kills;
 mod released;
+mod sharing;
 
 use super::rig::{Testnet, assert_succeeded};
 use crate::program::{list, text_of};

@@ -13,6 +13,7 @@ pub struct Keep {
     /// Nano-credits for a GiB and an hour.
     pub price: u64,
     pub friends: BTreeSet<PeerId>,
+    pub forever: BTreeSet<PeerId>,
     pub refused: BTreeSet<LockerId>,
     pub leaving: bool,
 }
@@ -33,6 +34,7 @@ impl Default for Keep {
             // A stored GiB then costs in a month what a core earns in 6 minutes. *Guess*.
             price: 50,
             friends: BTreeSet::new(),
+            forever: BTreeSet::new(),
             refused: BTreeSet::new(),
             leaving: false,
         }
@@ -55,7 +57,8 @@ impl Keep {
         KeepTerms {
             space: self.space.map_or(0, |space| space.0),
             price: self.price,
-            friends: self.friends.clone(),
+            friends: &self.friends | &self.forever,
+            forever: self.forever.clone(),
             refused: self.refused.clone(),
             is_leaving: self.leaving,
             is_paused,

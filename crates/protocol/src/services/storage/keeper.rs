@@ -62,16 +62,23 @@ pub struct Rental {
 
 impl Rental {
     /// When its data goes. That of the own fleet stays as long as it has a place.
-    fn end(&self) -> Option<u64> {
+    fn end(&self, terms: &KeepTerms) -> Option<u64> {
         let paid = self.paid_until.saturating_sub(self.began);
         let grace = (GRACE_MIN.as_secs() + paid).min(GRACE_MAX.as_secs());
         // The age advances by the hour, so it may have been that far behind.
         let unpaid = self.paid_until + grace + HOUR.as_secs();
-        let unpaid = (self.price > 0 || self.is_released).then_some(unpaid);
+        let can_lapse = (self.price > 0 || self.is_released) && !self.is_kept_forever(terms);
+        let unpaid = can_lapse.then_some(unpaid);
         let left = self
             .leaves_at
             .map(|at| if self.is_released { 0 } else { at });
         unpaid.into_iter().chain(left).min()
+    }
+
+    fn is_kept_forever(&self, terms: &KeepTerms) -> bool {
+        let is_named =
+            terms.forever.contains(&self.sponsor) || terms.forever.contains(&self.client);
+        is_named && !self.is_released
     }
 
     /// Whether it is for a denied peer. That does not shorten its grace.
@@ -95,7 +102,7 @@ impl Keeper {
 
     /// The seconds for which a rental lasts without a further payment. `None` is without an end.
     pub fn keeps_for(&self, rental: &Rental) -> Option<u64> {
-        Some(rental.end()?.saturating_sub(self.age))
+        Some(rental.end(&self.terms)?.saturating_sub(self.age))
     }
 
     /// Whether a rental may use all of the space, and be read without a limit.
@@ -338,7 +345,12 @@ impl Keeper {
                 rental.leaves_at = self.terms.is_leaving.then_some(at);
                 context.store(Record::Rental(locker, Some(rental.clone())));
             }
-            if rental.end().is_some_and(|end| end <= self.age) {
+            // A whole grace begins when the owner takes the promise back.
+            if rental.is_kept_forever(&self.terms) && rental.paid_until < self.age {
+                rental.paid_until = self.age;
+                context.store(Record::Rental(locker, Some(rental.clone())));
+            }
+            if rental.end(&self.terms).is_some_and(|end| end <= self.age) {
                 context.emit(Effect::Drop(locker));
             }
         }

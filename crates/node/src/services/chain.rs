@@ -28,8 +28,8 @@ use tokio::time::timeout;
 const PROTOCOL: &str = "chain/1";
 /// The longest message. A voucher takes some 500 bytes.
 const MESSAGE_BYTES_MAX: u64 = 2 << 10;
-/// The time for sending or receiving one.
-const MESSAGE_WITHIN: Duration = Duration::from_secs(5);
+/// The time for sending or receiving one, also behind a full queue that loses packets.
+const MESSAGE_WITHIN: Duration = Duration::from_secs(20);
 /// The most messages that are being received. One that is dropped is sent again if it matters.
 const RECEIVING_MAX: StreamLimits = StreamLimits {
     per_peer: 16,

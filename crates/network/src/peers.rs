@@ -23,6 +23,16 @@ const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Receives the outcome of a dial.
 pub(crate) type DialReply = oneshot::Sender<Result<PeerId, DialError>>;
 
+/// Why a connection was opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Ordinary,
+    /// We dialled it to punch a hole, which either end can cause.
+    Punch,
+    /// The peer has probably dialled it to test our address, and will close it in a few seconds.
+    AddressTest,
+}
+
 /// One connection.
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -35,8 +45,7 @@ pub(crate) struct Link {
     /// Where the peer sees us, if this is a direct connection over the internet.
     pub(crate) observation: Option<Observation>,
     pub(crate) since: Instant,
-    /// Whether we dialled it to punch a hole, which either end can cause.
-    pub(crate) is_punched: bool,
+    pub(crate) purpose: Purpose,
     pub(crate) is_identified: bool,
     /// Whether it may be dead, and has not answered a probe yet.
     pub(crate) is_in_doubt: bool,
@@ -55,6 +64,10 @@ impl Link {
             self.is_in_doubt = false;
         }
         silence
+    }
+
+    pub(crate) fn is_punched(&self) -> bool {
+        self.purpose == Purpose::Punch
     }
 
     pub(crate) fn is_relayed(&self) -> bool {
@@ -223,7 +236,16 @@ impl Peer {
     /// The connection for new streams: the oldest that is known to work, and direct if possible.
     pub(crate) fn best_link(&self) -> Option<(ConnectionId, &Link)> {
         let links = self.links.iter().map(|(id, link)| (*id, link));
-        links.min_by_key(|(_, link)| (!link.is_identified, link.is_in_doubt, link.is_relayed()))
+        links.min_by_key(|(_, link)| {
+            // The arrival of a test puts the other connections in doubt, but they will outlast it.
+            let is_test = link.purpose == Purpose::AddressTest;
+            (
+                !link.is_identified,
+                is_test,
+                link.is_in_doubt,
+                link.is_relayed(),
+            )
+        })
     }
 
     pub(crate) fn prefix(&self) -> Option<Prefix> {
@@ -308,7 +330,7 @@ impl Peer {
     pub(crate) fn is_outbound(&self) -> bool {
         self.links
             .values()
-            .any(|link| link.direction == Direction::Outbound && !link.is_punched)
+            .any(|link| link.direction == Direction::Outbound && !link.is_punched())
     }
 
     /// Ends the wait for hole punching, but not the pause after a broken session.
@@ -334,4 +356,37 @@ pub(crate) fn printable(agent: &str) -> String {
         .filter(|c| c.is_ascii_graphic() || *c == ' ')
         .take(64)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn link(purpose: Purpose, is_in_doubt: bool) -> Link {
+        Link {
+            address: Multiaddr::empty(),
+            direction: Direction::Inbound,
+            instance: None,
+            prefix: None,
+            observation: None,
+            since: Instant::now(),
+            purpose,
+            is_identified: true,
+            is_in_doubt,
+            pulse: Pulse::default(),
+            liveness: Liveness::default(),
+            probed: Instant::now(),
+        }
+    }
+
+    #[test]
+    fn streams_leave_a_doubted_connection_for_a_new_one_but_not_for_a_test() {
+        let [old, new] = [1, 2].map(ConnectionId::new_unchecked);
+        let mut peer = Peer::new(Instant::now(), Instant::now());
+        peer.links.insert(old, link(Purpose::Ordinary, true));
+        for (purpose, best) in [(Purpose::Ordinary, new), (Purpose::AddressTest, old)] {
+            peer.links.insert(new, link(purpose, false));
+            assert_eq!(peer.best_link().map(|(id, _)| id), Some(best));
+        }
+    }
 }

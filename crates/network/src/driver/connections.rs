@@ -12,7 +12,7 @@ use crate::{
     liveness::Liveness,
     names,
     nat::assessment::Observation,
-    peers::{self, Acquaintance, Activity, Link, Peer, Phase, Roles},
+    peers::{self, Acquaintance, Activity, Link, Peer, Phase, Purpose, Roles},
     self_report::SelfReport,
     traffic::Pulse,
 };
@@ -58,7 +58,7 @@ impl Driver {
         let attempt = self.dials.remove(&connection);
         let origin = attempt.map(|attempt| attempt.origin);
         self.learn(peer, via(origin.as_ref(), endpoint));
-        let link = self.link_of(connection, endpoint, pulse);
+        let link = self.link_of(&id, connection, endpoint, pulse);
         let direction = link.direction;
         let now = Instant::now();
         let is_transient = self.is_transient(origin.as_ref(), &link);
@@ -112,7 +112,13 @@ impl Driver {
         }
     }
 
-    fn link_of(&self, connection: ConnectionId, endpoint: &ConnectedPoint, pulse: Pulse) -> Link {
+    fn link_of(
+        &self,
+        id: &libp2p::PeerId,
+        connection: ConnectionId,
+        endpoint: &ConnectedPoint,
+        pulse: Pulse,
+    ) -> Link {
         let (direction, address) = match endpoint {
             ConnectedPoint::Dialer { address, .. } => (Direction::Outbound, address),
             ConnectedPoint::Listener { local_addr, .. } if endpoint.is_relayed() => {
@@ -127,13 +133,21 @@ impl Driver {
             Some(relay) if !relay.links.is_empty() => relay.prefix(),
             _ => address::prefix(address),
         };
+        let behaviour = self.swarm.behaviour();
+        let purpose = if behaviour.hole_punching.has_dialled(connection) {
+            Purpose::Punch
+        } else if endpoint.is_listener() && behaviour.autonat.awaits_dial(id) {
+            Purpose::AddressTest
+        } else {
+            Purpose::Ordinary
+        };
         Link {
             address: dials::without_peer(address),
             direction,
             instance: None,
             prefix,
             since: Instant::now(),
-            is_punched: self.swarm.behaviour().hole_punching.has_dialled(connection),
+            purpose,
             observation: None,
             is_identified: false,
             is_in_doubt: false,
@@ -371,7 +385,9 @@ impl Driver {
         // A hole that was punched for us is of no use later, or to anybody else.
         let is_behind_nat = addresses.iter().any(address::is_circuit);
         let answered = dialled
-            .filter(|link| !is_behind_nat && !link.is_punched && link.prefix != Some(BEHIND_HOMES))
+            .filter(|link| {
+                !is_behind_nat && !link.is_punched() && link.prefix != Some(BEHIND_HOMES)
+            })
             .map(|link| link.address.clone());
         let mut known: Vec<Multiaddr> = Vec::new();
         for address in answered.chain(addresses) {

@@ -145,7 +145,7 @@ fn patience(link: &Link) -> Window {
     let is_quic = Socket::of(&link.address).is_some_and(|at| at.transport == Transport::Quic);
     if link.is_in_doubt {
         DOUBT
-    } else if link.prefix.is_some() && !link.is_relayed() && (is_quic || link.is_punched) {
+    } else if link.prefix.is_some() && !link.is_relayed() && (is_quic || link.is_punched()) {
         BRIEF
     } else {
         PATIENT

@@ -47,6 +47,12 @@ impl Behaviour {
         self.connections.values().any(|known| known.is_server)
     }
 
+    /// Whether `peer` may dial us now for a test.
+    pub(crate) fn awaits_dial(&self, peer: &PeerId) -> bool {
+        let mut connections = self.connections.values();
+        self.round_ends.is_some() && connections.any(|it| it.peer == *peer && it.is_server)
+    }
+
     /// Starts a round. Each result becomes an event.
     pub(crate) fn test(&mut self, candidates: &BTreeSet<Socket>, now: Instant) {
         self.inner = Inner::default();

@@ -228,7 +228,7 @@ pub enum Command {
     /// Serve the sites that you accept to the public
     #[command(subcommand)]
     Edge(site::Edge),
-    /// Reach the internet through another peer: SOCKS5 and HTTP CONNECT, until Ctrl-C
+    /// Reach the internet through another peer: SOCKS5 and HTTP, until Ctrl-C or with --keep
     Proxy(Box<exit::Proxy>),
     /// Let peers that you choose reach the internet from your address
     #[command(subcommand)]

@@ -2,7 +2,10 @@
 //!
 //! No request turns an exit on, or widens it.
 
-use crate::endpoint::{DIAL, Endpoint, Json, Lines};
+use crate::{
+    endpoint::{DIAL, Endpoint, Json, Lines},
+    transfer::Transfer,
+};
 use pocketmesh_types::{
     PeerId, PerGib,
     factors::{Place, Requirements},
@@ -17,6 +20,16 @@ const LINE_BYTES_MAX: usize = 256 << 10;
 /// The port is open until the caller hangs up.
 pub const RUN_PROXY: Endpoint<Json<RunProxy>, Lines<ProxyEvent, LINE_BYTES_MAX>> =
     Endpoint::post("/v1/proxy", "Serve a proxy on loopback, through one exit").within(DIAL);
+/// The port, the password, the exit and the price stay the same after each restart.
+pub const KEEP_PROXY: Endpoint<Json<RunProxy>, ProxyPort> = Endpoint::post(
+    "/v1/proxies",
+    "Serve a proxy from now on, also after a restart",
+)
+.within(DIAL);
+pub const LIST_PROXIES: Endpoint<(), Vec<ProxyStatus>> =
+    Endpoint::get("/v1/proxies", "List the proxies and forwards");
+pub const STOP_PROXY: Endpoint<Json<StopProxy>, ()> =
+    Endpoint::post("/v1/proxies/stop", "Close and forget a kept proxy");
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -59,6 +72,31 @@ pub struct ProxyPort {
     pub only: Option<Vec<Domain>>,
     /// For how long its owner sees who went where.
     pub log_days: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StopProxy {
+    pub port: u16,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ProxyStatus {
+    /// The terms on which it began.
+    pub listening: ProxyPort,
+    /// The exposed port to which it leads, if it is a forward.
+    pub forward: Option<String>,
+    /// Whether it outlasts a restart. Otherwise it ends with its request.
+    pub is_kept: bool,
+    /// Why the daemon cannot listen on the port. It keeps trying.
+    pub bind_error: Option<String>,
+    pub connections: u64,
+    /// The connections that wait for the exit to come back.
+    pub interrupted: u64,
+    /// Both directions together, since the daemon started.
+    pub transfer: Transfer,
+    /// The last target that was not reached, and why.
+    pub last_refusal: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

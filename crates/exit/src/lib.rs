@@ -2,25 +2,27 @@
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | `proxy`, `handshake` | the client: its port, and SOCKS5 and HTTP there |
+//! | `proxy` | the client: its port, and SOCKS5 and HTTP there |
 //! | `request`, `tunnel` | what passes between client and exit |
 //! | `server` | the exit, with its `quota` and its `log` |
 //! | `consent`, `policy` | who may use the exit |
-//! | `destination`, `on_link`, `hello` | where it never goes |
+//! | `destination`, `on_link`, `nat64`, `hello` | where it never goes |
 //!
 //! Only `server` dials, and only it looks up names. So nothing can fall back to a direct connection.
 
 mod consent;
 mod destination;
-mod handshake;
 mod hello;
 pub mod log;
+mod nat64;
 mod on_link;
 mod policy;
 mod proxy;
 mod quota;
 pub mod request;
 mod server;
+#[cfg(test)]
+mod tests;
 pub mod tunnel;
 #[cfg(test)]
 mod vectors;
@@ -28,7 +30,7 @@ mod vectors;
 pub use consent::Consent;
 pub use destination::{Destination, IpRange, ParseRangeError};
 pub use policy::{Client, Policy};
-pub use proxy::{Mode, Proxy, ask_terms};
+pub use proxy::{Mode, Proxy, Usage, ask_terms};
 pub use quota::Activity;
 pub use request::{Refusal, Terms};
 pub use server::Exit;
@@ -47,6 +49,8 @@ pub trait Host: Send + Sync + 'static {
     /// Opens a stream that [`Exit::serve`] answers. For a peer on the deny list, it fails with
     /// [`io::ErrorKind::PermissionDenied`].
     async fn open(&self, exit: PeerId) -> io::Result<BoxStream>;
+    /// Keeps dialling an exit, and returns once it is connected.
+    async fn returned(&self, exit: PeerId);
     /// What the daemon knows of a peer now. `None` while it stops.
     async fn client(&self, peer: PeerId) -> Option<Client>;
     /// Looks up a name in the DNS.

@@ -1,39 +1,51 @@
 //! The client: a port on loopback whose connections all go to one exit. specs/exit.md §4.
 
+mod dialer;
+mod handshake;
+mod plain_http;
+
+pub use dialer::ask_terms;
+
 use crate::{
-    Host, Refusal, Terms, handshake,
-    request::{self, Request, STEP_TIMEOUT, Target},
-    tunnel,
+    Host, Refusal,
+    request::{Target, TunnelId},
+    tunnel::{Event, Tunnel},
 };
-use futures::future::ready;
-use pocketmesh_io::{BoxStream, Listener};
+use dialer::{Answer, Dialer, Opened};
+use futures::future::OptionFuture;
+use handshake::Greeted;
+use parking_lot::Mutex;
+use pocketmesh_io::{Activity, Listener, Stream};
 use pocketmesh_types::{PeerId, PerGib};
-use serde::{Serialize, de::DeserializeOwned};
 use std::{
     io,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{
-    io::BufReader,
+    io::{AsyncReadExt, BufReader},
     net::{TcpListener, TcpSocket, TcpStream},
-    sync::mpsc,
+    sync::broadcast,
     time::timeout,
 };
 
-/// Further ones wait. QUIC has 256 streams, and the mesh needs some.
-const CONNECTIONS_MAX: usize = 200;
+/// More than an exit allows, so that a program gets the refusal and does not hang. QUIC has 256
+/// streams, and the mesh needs some.
+const CONNECTIONS_MAX: usize = 220;
+const REFUSALS_MAX: usize = 64;
+/// A refused upload is discarded until it pauses for the first span, or lasts the second.
+const LINGER_QUIET: Duration = Duration::from_secs(1);
+const LINGER_MAX: Duration = Duration::from_secs(10);
 /// The system doubles it. It would otherwise take megabytes that no program reads.
 const SEND_BUFFER_BYTES: u32 = 192 << 10;
 /// More than the buffers between us and a program that reads nothing.
 const UNREAD_BYTES_MAX: u64 = 1 << 20;
 
+type Socket = BufReader<TcpStream>;
+
 /// How a proxy learns the target of each connection.
 pub enum Mode {
-    /// SOCKS5 and HTTP CONNECT.
+    /// SOCKS5 and HTTP.
     Internet { password: Option<String> },
     /// Each connection goes to the port that the exit has exposed under this name.
     Forward(String),
@@ -41,18 +53,53 @@ pub enum Mode {
 
 /// Carries the connections of local programs to one exit. Without that exit, they fail.
 pub struct Proxy {
-    pub host: Arc<dyn Host>,
-    pub exit: PeerId,
-    /// The price in the exit's terms when the proxy began. It never pays more.
-    pub price: PerGib,
-    pub mode: Mode,
-    /// Takes each target that was not reached. When it is full, they are not reported.
-    pub refusals: mpsc::Sender<(String, Refusal)>,
+    host: Arc<dyn Host>,
+    exit: PeerId,
+    price: PerGib,
+    mode: Mode,
+    dialer: Dialer,
+    activity: Activity,
+    connections: Gauge,
+    interrupted: Gauge,
+    refusals: broadcast::Sender<(String, Refusal)>,
+    last_refusal: Mutex<Option<(String, Refusal)>>,
+}
+
+/// What a proxy is doing.
+pub struct Usage {
+    /// Counts the bytes of both directions.
+    pub activity: Activity,
+    pub connections: usize,
+    /// The connections that wait for the exit to come back.
+    pub interrupted: usize,
+    /// The last target that was not reached, or whose connection was lost.
+    pub last_refusal: Option<(String, Refusal)>,
+}
+
+/// Counts the guards that are alive.
+#[derive(Default)]
+struct Gauge(Arc<()>);
+
+impl Gauge {
+    fn guard(&self) -> Arc<()> {
+        Arc::clone(&self.0)
+    }
+
+    fn count(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+}
+
+/// How a tunnel has ended for its program.
+struct Ending {
+    /// The program has all that the server has sent, up to an orderly end.
+    is_complete: bool,
+    has_answer: bool,
 }
 
 /// A connection that is reset when it is dropped before its end, so that its program sees an error.
 struct Local {
-    socket: BufReader<TcpStream>,
+    socket: Socket,
     is_complete: bool,
 }
 
@@ -65,41 +112,23 @@ impl Drop for Local {
     }
 }
 
-async fn call<T: Serialize + DeserializeOwned>(
-    host: &dyn Host,
-    exit: PeerId,
-    request: Request,
-    within: Duration,
-) -> Result<(T, BoxStream), Refusal> {
-    let call = async {
-        let mut stream = host.open(exit).await?;
-        request::send(&mut stream, &request).await?;
-        let answer: Result<T, Refusal> = request::receive(&mut stream).await?;
-        io::Result::Ok(answer.map(|answer| (answer, stream)))
-    };
-    match timeout(within, call).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => Err(Refusal::Denied),
-        Ok(Err(error)) => {
-            tracing::debug!(exit = %exit.short(), %error, "failed to reach an exit");
-            Err(Refusal::Lost)
-        }
-        Err(_) => Err(Refusal::Lost),
-    }
-}
-
-/// What a peer offers this one: for an exposed port, or else for the internet.
-pub async fn ask_terms(
-    host: &dyn Host,
-    exit: PeerId,
-    exposed: Option<String>,
-) -> Result<Terms, Refusal> {
-    Ok(call(host, exit, Request::Terms(exposed), STEP_TIMEOUT)
-        .await?
-        .0)
-}
-
 impl Proxy {
+    /// It never pays more than `price`.
+    pub fn new(host: Arc<dyn Host>, exit: PeerId, price: PerGib, mode: Mode) -> Self {
+        Self {
+            dialer: Dialer::new(Arc::clone(&host), exit),
+            host,
+            exit,
+            price,
+            mode,
+            activity: Activity::default(),
+            connections: Gauge::default(),
+            interrupted: Gauge::default(),
+            refusals: broadcast::Sender::new(REFUSALS_MAX),
+            last_refusal: Mutex::default(),
+        }
+    }
+
     /// Listens on loopback. With port 0, the system chooses one.
     pub fn bind(port: u16) -> io::Result<TcpListener> {
         let socket = TcpSocket::new_v4()?;
@@ -110,77 +139,139 @@ impl Proxy {
     }
 
     /// Serves until it is dropped.
-    pub async fn run(self, listener: TcpListener) {
-        let this = Arc::new(self);
+    pub async fn run(self: Arc<Self>, listener: TcpListener) {
         let mut listener = Listener::new(listener, CONNECTIONS_MAX);
         loop {
             let (socket, _) = listener.accept().await;
-            listener.spawn(Arc::clone(&this).serve(socket));
+            listener.spawn(Arc::clone(&self).serve(socket));
         }
     }
 
-    pub(crate) async fn connect(&self, target: Target) -> Result<BoxStream, Refusal> {
-        let name = target.to_string();
-        let called = call(
-            &*self.host,
-            self.exit,
-            Request::Connect {
-                target,
-                price_max: self.price,
-            },
-            3 * STEP_TIMEOUT,
-        )
-        .await;
-        called
-            .map(|((), stream)| stream)
-            .inspect_err(|&refusal| drop(self.refusals.try_send((name, refusal))))
+    /// Each target that is not reached from now on, or whose connection is lost.
+    pub fn refusals(&self) -> broadcast::Receiver<(String, Refusal)> {
+        self.refusals.subscribe()
+    }
+
+    pub fn usage(&self) -> Usage {
+        Usage {
+            activity: self.activity.clone(),
+            connections: self.connections.count(),
+            interrupted: self.interrupted.count(),
+            last_refusal: self.last_refusal.lock().clone(),
+        }
+    }
+
+    fn report(&self, target: &Target, refusal: Refusal) {
+        *self.last_refusal.lock() = Some((target.to_string(), refusal));
+        // Nobody listens to a proxy that the daemon keeps.
+        let _ = self.refusals.send((target.to_string(), refusal));
+    }
+
+    async fn connect(&self, target: Target) -> Result<Opened, Refusal> {
+        let opened = self.dialer.open(&target, self.price).await;
+        opened.inspect_err(|&refusal| self.report(&target, refusal))
     }
 
     async fn serve(self: Arc<Self>, socket: TcpStream) -> Option<()> {
+        let _counted = self.connections.guard();
         let mut socket = BufReader::with_capacity(1024, socket);
-        let stream = match &self.mode {
+        let greeted = match &self.mode {
             Mode::Internet { password } => {
                 Some(handshake::greet(&self, &mut socket, password.as_deref()).await?)
             }
-            Mode::Forward(name) => self.connect(Target::Exposed(name.clone())).await.ok(),
+            Mode::Forward(name) => {
+                let opened = self.connect(Target::Exposed(name.clone())).await;
+                opened.ok().map(Greeted::from)
+            }
         };
         let mut local = Local {
             socket,
             is_complete: false,
         };
-        local.is_complete = self.carry(&mut local.socket, stream?).await;
+        let Greeted { opened, request } = greeted?;
+        let ending = match request {
+            None => self.carry(&mut local.socket, opened).await,
+            Some(request) => request
+                .forward(&self, &mut local.socket, opened)
+                .await
+                .ok()?,
+        };
+        local.is_complete = ending.is_complete;
+        if ending.has_answer {
+            linger(&mut local.socket).await;
+        }
         Some(())
     }
 
-    /// Returns whether both directions have ended in order.
+    /// Drives a tunnel to its end, and resumes it whenever its stream is lost.
     ///
     /// The last bytes that a socket has taken may lie unread in its buffers. They count once their
     /// program sends again, or closes: with unread bytes, that would be a reset.
-    async fn carry(&self, socket: &mut BufReader<TcpStream>, stream: BoxStream) -> bool {
+    async fn carry(&self, socket: &mut impl Stream, opened: Opened) -> Ending {
+        let Opened {
+            mut tunnel,
+            id,
+            target,
+        } = opened;
         let began = Instant::now();
-        let written = AtomicU64::new(0);
-        let confirmed = AtomicU64::new(0);
-        let confirm = |held_back| {
-            let read = written.load(Relaxed).saturating_sub(held_back);
-            if let more @ 1.. = read.saturating_sub(confirmed.fetch_max(read, Relaxed)) {
-                self.host.on_read(self.exit, more, self.price);
+        let mut delivered = 0;
+        let mut unconfirmed: u64 = 0;
+        let mut resuming = None;
+        loop {
+            tokio::select! {
+                event = tunnel.next(socket) => match event {
+                    Event::Progress { read, written } => {
+                        let in_buffers = if read.is_some() { written } else { UNREAD_BYTES_MAX };
+                        delivered += written;
+                        unconfirmed += written;
+                        if let confirmed @ 1.. = unconfirmed.saturating_sub(in_buffers) {
+                            unconfirmed -= confirmed;
+                            self.host.on_read(self.exit, confirmed, self.price);
+                        }
+                        self.activity.note(read.unwrap_or(0) + written);
+                    }
+                    Event::Interrupted => {
+                        resuming = Some(Box::pin(self.resume(id, tunnel.received())));
+                    }
+                    Event::Ended => break,
+                },
+                Some(answer) = OptionFuture::from(resuming.as_mut()) => {
+                    resuming = None;
+                    if let Err(refusal) = attach(&mut tunnel, answer) {
+                        self.report(&target, refusal);
+                        tunnel.abandon();
+                    }
+                }
             }
+        }
+        let ending = Ending {
+            is_complete: tunnel.is_complete(),
+            has_answer: delivered > 0,
         };
-        let (from_exit, to_exit) = tokio::io::split(stream);
-        let (from_program, to_program) = tokio::io::split(socket);
-        let up = tunnel::pack(from_program, to_exit, |_| {
-            confirm(0);
-            ready(Ok(()))
-        });
-        let down = tunnel::unpack(from_exit, to_program, |bytes| {
-            written.fetch_add(bytes, Relaxed);
-            confirm(UNREAD_BYTES_MAX);
-            ready(Ok(()))
-        });
-        let is_complete = tokio::try_join!(up, down).is_ok();
         self.host
-            .on_transfer(self.exit, written.into_inner(), began.elapsed())
+            .on_transfer(self.exit, delivered, began.elapsed())
             .await;
-        is_complete
+        tunnel.close().await;
+        ending
     }
+
+    async fn resume(&self, id: TunnelId, received: u64) -> Answer<u64> {
+        let _counted = self.interrupted.guard();
+        self.dialer.resume(id, received).await
+    }
+}
+
+fn attach(tunnel: &mut Tunnel, answer: Answer<u64>) -> Result<(), Refusal> {
+    let (received, stream) = answer?;
+    tunnel.resume(stream, received).map_err(|_| Refusal::Gone)
+}
+
+/// Lets a program finish an upload that was answered early. Many read only after they have sent
+/// all, and a reset would make them miss the answer.
+async fn linger(socket: &mut Socket) {
+    let mut discarded = vec![0; 16 << 10];
+    let drain = async {
+        while let Ok(Ok(1..)) = timeout(LINGER_QUIET, socket.read(&mut discarded)).await {}
+    };
+    let _ = timeout(LINGER_MAX, drain).await;
 }

@@ -1,18 +1,22 @@
 //! How a stream to an exit begins. specs/exit.md §3.
 
-use pocketmesh_io::{Framed, Framing, Stream, Width};
+use pocketmesh_io::{Framed, Framing, STALL_TIMEOUT, Stream, Width};
 use pocketmesh_types::{PerGib, site::Domain};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{fmt, io, time::Duration};
 
-/// The time for each step before a connection stands.
+/// The time for a step that involves no peer: a lookup, or the greeting of a local program.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-/// There is no common timeout, because the answer to `connect` waits for several steps.
+/// All steps of an exit before its answer take less than the timeout together.
 pub const FRAMING: Framing = Framing {
     width: Width::U16,
     bytes_max: u16::MAX as usize,
-    timeout: None,
+    timeout: Some(STALL_TIMEOUT),
 };
+
+/// Names a tunnel among those of its client. It is random, so that no restart repeats it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TunnelId(pub u64);
 
 /// The first message of each stream, which the client sends.
 #[derive(Serialize, Deserialize)]
@@ -22,6 +26,14 @@ pub enum Request {
     Terms(Option<String>),
     /// The answer is `Result<(), Refusal>`, and then the tunnel follows.
     Connect { target: Target, price_max: PerGib },
+    /// The same for a tunnel that can resume. An exit of release 2e11c86e hangs up.
+    Open {
+        id: TunnelId,
+        target: Target,
+        price_max: PerGib,
+    },
+    /// The answer is `Result<u64, Refusal>`: the number of segments that the exit has received.
+    Resume { id: TunnelId, received: u64 },
 }
 
 /// Where a client wants to go, before any check.
@@ -94,6 +106,9 @@ pub enum Refusal {
     NoAnswer,
     #[error("the exit does not answer")]
     Lost,
+    /// Only in answer to [`Request::Resume`].
+    #[error("the exit has ended the connection, or has restarted")]
+    Gone,
     /// The client's own refusal. No exit can send it.
     #[error("you have denied that peer: see `pocketmesh deny list`")]
     #[serde(skip)]

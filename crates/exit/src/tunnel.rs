@@ -1,60 +1,254 @@
-//! The bytes of a connection, in frames: four bytes of length, and the data. An empty frame ends a
-//! direction. Without it, a lost peer would look like the end of a download.
+//! Carries the bytes of one connection between a socket and a peer, on one stream after another.
+//! Both ends run the same code. specs/exit.md §3.
 
-use std::io;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+mod frame;
+mod incoming;
+mod link;
+mod memory;
+mod outgoing;
+#[cfg(test)]
+mod tests;
 
-const HEADER_BYTES: usize = 4;
-/// A buffer grows from the first to the second while reads fill it. Most connections carry little.
-const FRAME_BYTES_MIN: usize = 4 << 10;
-const FRAME_BYTES_MAX: usize = 128 << 10;
+pub use memory::Memory;
 
-/// Reads one frame into `data`.
-pub async fn read_frame(from: &mut (impl AsyncRead + Unpin), data: &mut Vec<u8>) -> io::Result<()> {
-    let len = from.read_u32().await? as usize;
-    if len > FRAME_BYTES_MAX {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    data.resize(len, 0);
-    from.read_exact(data).await.map(drop)
+use frame::{Frame, Segment};
+use incoming::{Incoming, Stage};
+use link::Link;
+use outgoing::Outgoing;
+use pocketmesh_io::{BoxStream, STALL_TIMEOUT, Stream};
+use std::{
+    future::poll_fn,
+    io::ErrorKind,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+use tokio::{task::coop, time::timeout};
+
+/// How long both ends keep a tunnel that has lost its stream.
+pub const RESUME_WITHIN: Duration = Duration::from_secs(300);
+
+/// What the two ends have agreed on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Resumable,
+    /// Release 2e11c86e knows neither acknowledgements nor resets.
+    SingleStream,
 }
 
-/// From a socket to a peer. `passed` follows each frame, also the last.
-pub async fn pack<F: Future<Output = io::Result<()>>>(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    passed: impl Fn(u64) -> F,
-) -> io::Result<()> {
-    let mut frame = vec![0; FRAME_BYTES_MIN];
-    loop {
-        let len = from.read(&mut frame[HEADER_BYTES..]).await?;
-        frame[..HEADER_BYTES].copy_from_slice(&(len as u32).to_be_bytes());
-        to.write_all(&frame[..HEADER_BYTES + len]).await?;
-        to.flush().await?;
-        passed(len as u64).await?;
-        if len == 0 {
-            // The peer may have all that it needs, and be gone.
-            let _ = to.shutdown().await;
-            return Ok(());
-        } else if HEADER_BYTES + len == frame.len() {
-            frame.resize(FRAME_BYTES_MAX.min(2 * frame.len()), 0);
+/// What [`Tunnel::next`] reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Event {
+    /// Each byte is reported once, however often it is retransmitted.
+    Progress {
+        /// The bytes that the socket has given. `Some(0)` is its orderly end.
+        read: Option<u64>,
+        /// The bytes that it has taken after that.
+        written: u64,
+    },
+    /// The stream is lost. Call [`Tunnel::resume`] or [`Tunnel::abandon`] in time.
+    Interrupted,
+    /// Nothing more will move. Call [`Tunnel::close`].
+    Ended,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the peer counts segments that were never sent, or lacks some that it has acknowledged")]
+pub struct BadCount;
+
+/// The state of the socket, as far as the peer has been told.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Open,
+    Ended,
+    Failed,
+}
+
+/// One end of a connection through an exit.
+///
+/// Its owner calls [`next`](Self::next) in a loop, also while there is no stream. All four
+/// transfers, from and to the socket and the stream, advance in that call and never wait for each
+/// other. A tunnel opens no stream itself, and delivers all that has arrived before it ends.
+pub struct Tunnel {
+    kind: Kind,
+    link: Option<Link>,
+    source: Source,
+    outgoing: Outgoing,
+    incoming: Incoming,
+}
+
+impl Tunnel {
+    pub fn new(stream: BoxStream, kind: Kind, memory: &Memory) -> Self {
+        Self {
+            kind,
+            link: Some(Link::new(stream)),
+            source: Source::Open,
+            outgoing: Outgoing::new(memory),
+            incoming: Incoming::new(memory),
+        }
+    }
+
+    /// Moves some bytes. It is safe to cancel.
+    pub async fn next(&mut self, socket: &mut impl Stream) -> Event {
+        coop::consume_budget().await;
+        let is_cut = self.incoming.reset() == Stage::Queued && self.incoming.end() == Stage::Absent;
+        let next = poll_fn(|cx| self.poll_next(cx, socket));
+        if is_cut {
+            // A program that only writes would never come to the reset.
+            timeout(STALL_TIMEOUT, next).await.unwrap_or(Event::Ended)
+        } else {
+            next.await
+        }
+    }
+
+    /// The number of segments that have arrived. The peer resumes after them.
+    pub fn received(&self) -> u64 {
+        self.incoming.received()
+    }
+
+    /// Continues on another stream, after the segments that the peer has `received`. A failure
+    /// changes nothing.
+    pub fn resume(&mut self, stream: BoxStream, received: u64) -> Result<(), BadCount> {
+        self.outgoing.rewind(received)?;
+        // The last acknowledgement may have been lost.
+        self.incoming.request_ack();
+        self.link = Some(Link::new(stream));
+        Ok(())
+    }
+
+    /// Gives the peer up. The tunnel ends once the socket has all that has arrived.
+    pub fn abandon(&mut self) {
+        self.link = None;
+        self.incoming.push(Segment::Reset);
+    }
+
+    /// Whether the peer's direction has reached the socket up to its orderly end.
+    pub fn is_complete(&self) -> bool {
+        self.incoming.end() == Stage::Delivered
+    }
+
+    /// Sends the last acknowledgement, and ends the stream.
+    pub async fn close(mut self) {
+        let closing = async {
+            poll_fn(|cx| self.poll_send(cx)).await;
+            self.link.take()?.close().await.ok()
+        };
+        // The peer may have all that it needs, and be gone.
+        let _ = timeout(STALL_TIMEOUT, closing).await;
+    }
+
+    fn has_ended(&self) -> bool {
+        self.incoming.reset() == Stage::Delivered
+            || (self.source == Source::Failed && self.outgoing.is_empty())
+            || (self.is_complete() && self.outgoing.is_end_acknowledged())
+    }
+
+    fn poll_next(&mut self, cx: &mut Context<'_>, socket: &mut impl Stream) -> Poll<Event> {
+        let _ = self.poll_send(cx);
+        if self.has_ended() {
+            return Poll::Ready(Event::Ended);
+        }
+        let received = self.poll_receive(cx);
+        if let Poll::Ready(Err(error)) = &received {
+            tracing::debug!(%error, "a tunnel has lost its stream");
+            if self.kind == Kind::Resumable {
+                self.link = None;
+                return Poll::Ready(Event::Interrupted);
+            }
+            self.abandon();
+        }
+        let read = self.poll_read(cx, socket);
+        let written = self.incoming.poll_write(cx, socket);
+        if received.is_pending() && read.is_pending() && written.is_pending() {
+            return Poll::Pending;
+        }
+        Poll::Ready(Event::Progress {
+            read: or_default(read),
+            written: or_default(written) as u64,
+        })
+    }
+
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(link) = &mut self.link else {
+            return Poll::Ready(());
+        };
+        if self.kind == Kind::Resumable {
+            return link.poll_send(cx, &mut self.outgoing, || self.incoming.take_ack());
+        }
+        let sent = link.poll_send(cx, &mut self.outgoing, || None);
+        self.outgoing.release_sent();
+        sent
+    }
+
+    /// Takes one frame from the stream.
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        let Some(link) = &mut self.link else {
+            return Poll::Pending;
+        };
+        let has_room = match self.kind {
+            Kind::Resumable => self.incoming.has_room(),
+            // Such a peer has no window but that of the stream.
+            Kind::SingleStream if self.incoming.end() == Stage::Absent => self.incoming.is_empty(),
+            // It closes its half of the stream after its end, so only a write can find it gone.
+            Kind::SingleStream if link.is_broken() => {
+                return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+            }
+            Kind::SingleStream => false,
+        };
+        if !has_room {
+            return Poll::Pending;
+        }
+        match ready!(link.poll_receive(cx))? {
+            Some(Frame::Segment(segment)) => self.incoming.push(segment),
+            Some(Frame::Ack(count)) if self.outgoing.on_ack(count).is_ok() => {}
+            _ => {
+                tracing::debug!("the peer has broken the protocol of a tunnel");
+                self.abandon();
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Queues one segment for the peer. Returns the bytes that it has read, unless it is a reset.
+    fn poll_read(&mut self, cx: &mut Context<'_>, socket: &mut impl Stream) -> Poll<Option<u64>> {
+        let failure = self.incoming.failure();
+        match self.source {
+            Source::Open if self.outgoing.has_room() => {
+                match ready!(self.outgoing.poll_read(cx, socket)) {
+                    Ok(len @ 1..) => return Poll::Ready(Some(len as u64)),
+                    // A socket reports a reset only once, and then looks as if it had ended. A
+                    // broken pipe means that a true end came before the reset.
+                    Ok(_) if matches!(failure, None | Some(ErrorKind::BrokenPipe)) => {
+                        self.outgoing.push(frame::END.into());
+                        self.source = Source::Ended;
+                        return Poll::Ready(failure.is_none().then_some(0));
+                    }
+                    _ => {}
+                }
+            }
+            Source::Ended if failure.is_some() => {}
+            _ => return Poll::Pending,
+        }
+        self.source = Source::Failed;
+        if self.kind == Kind::Resumable {
+            self.outgoing.push(frame::RESET.into());
+        }
+        Poll::Ready(None)
+    }
+}
+
+impl Drop for Tunnel {
+    fn drop(&mut self) {
+        if let Some(link) = self.link.take()
+            && self.kind == Kind::Resumable
+        {
+            link.abort();
         }
     }
 }
 
-/// From a peer to a socket.
-pub async fn unpack<F: Future<Output = io::Result<()>>>(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    passed: impl Fn(u64) -> F,
-) -> io::Result<()> {
-    let mut data = Vec::new();
-    loop {
-        read_frame(&mut from, &mut data).await?;
-        if data.is_empty() {
-            return to.shutdown().await;
-        }
-        to.write_all(&data).await?;
-        passed(data.len() as u64).await?;
+fn or_default<T: Default>(poll: Poll<T>) -> T {
+    match poll {
+        Poll::Ready(value) => value,
+        Poll::Pending => T::default(),
     }
 }

@@ -2,17 +2,17 @@
 
 use crate::{
     Refusal, Terms,
-    request::{self, Request, Target},
-    tunnel,
+    request::{self, Request, Target, TunnelId},
+    tunnel::{Event, Kind, Memory, Tunnel},
 };
-use futures::future::ready;
 use pocketmesh_types::PerGib;
 use pocketmesh_wire::cbor;
 use serde::{Serialize, de::DeserializeOwned};
 use std::io::Cursor;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const FILE: &str = "exit.txt";
-const REFUSALS: [Refusal; 16] = [
+const REFUSALS: [Refusal; 17] = [
     Refusal::Off,
     Refusal::Paused,
     Refusal::Forbidden,
@@ -29,6 +29,7 @@ const REFUSALS: [Refusal; 16] = [
     Refusal::NoName,
     Refusal::NoAnswer,
     Refusal::Lost,
+    Refusal::Gone,
 ];
 
 /// A line for each sample: its name, and its bytes in hex.
@@ -101,15 +102,43 @@ async fn the_stream_has_its_golden_bytes() {
         vectors.add(&name, &Err::<(), _>(refusal)).await;
     }
 
-    let mut frames = Vec::new();
-    tunnel::pack(&b"hello"[..], &mut frames, |_| ready(Ok(())))
-        .await
-        .unwrap();
+    let id = TunnelId(7);
+    let open = Request::Open {
+        id,
+        target: Target::Exposed("ssh".into()),
+        price_max: price,
+    };
+    vectors.add("open", &open).await;
+    vectors
+        .add("resume", &Request::Resume { id, received: 3 })
+        .await;
+    vectors.add("resumed", &Ok::<u64, Refusal>(2)).await;
+
+    let frames = frames_for_hello(Kind::SingleStream, b"\0\0\0\x02hi\0\0\0\0").await;
     vectors.push("tunnel", &frames);
-    let mut data = Vec::new();
-    tunnel::unpack(&frames[..], &mut data, |_| ready(Ok(())))
-        .await
-        .unwrap();
-    assert_eq!(data, b"hello");
+    let reset = b"\0\0\0\x02hi\x02\0\0\0";
+    vectors.push("tunnel-reset", reset);
+    vectors.push(
+        "tunnel-acknowledged",
+        &frames_for_hello(Kind::Resumable, reset).await,
+    );
     vectors.assert_golden();
+}
+
+/// All that a tunnel sends if its socket says "hello", and the peer then answers "hi".
+async fn frames_for_hello(kind: Kind, answer: &[u8]) -> Vec<u8> {
+    let (stream, mut peer) = tokio::io::duplex(1024);
+    let mut tunnel = Tunnel::new(Box::new(stream), kind, &Memory::default());
+    let mut socket = tokio::io::join(&b"hello"[..], Vec::new());
+    while !matches!(
+        tunnel.next(&mut socket).await,
+        Event::Progress { read: Some(0), .. }
+    ) {}
+    peer.write_all(answer).await.unwrap();
+    while tunnel.next(&mut socket).await != Event::Ended {}
+    tunnel.close().await;
+    assert_eq!(socket.writer(), b"hi");
+    let mut frames = Vec::new();
+    peer.read_to_end(&mut frames).await.unwrap();
+    frames
 }

@@ -25,12 +25,15 @@ pub struct Proxy {
     /// Make up a password; without one, every user and app of this device can use the port
     #[arg(long)]
     pub password: bool,
+    /// Return at once; the daemon keeps the port, also after a restart, until `proxy stop`
+    #[arg(long)]
+    pub keep: bool,
     #[command(subcommand)]
-    pub forward: Option<Forward>,
+    pub command: Option<ProxyCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Forward {
+pub enum ProxyCommand {
     /// Reach a port that a member of your fleet has exposed, until Ctrl-C
     Forward {
         /// The port on 127.0.0.1 of this device
@@ -38,6 +41,16 @@ pub enum Forward {
         /// The member, and the name or number of its port, e.g. nas:ssh
         #[arg(value_name = "MEMBER:PORT")]
         target: String,
+        /// Return at once; the daemon keeps the port, also after a restart, until `proxy stop`
+        #[arg(long)]
+        keep: bool,
+    },
+    /// Show the proxies and forwards, what they carry, and what they wait for
+    List,
+    /// Close a port that the daemon keeps, and end its connections
+    Stop {
+        /// As `proxy list` shows it
+        port: u16,
     },
 }
 

@@ -4,6 +4,7 @@
 pub mod entries;
 mod handlers;
 mod host;
+mod proxies;
 pub mod settings;
 
 use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
@@ -14,12 +15,13 @@ use pocketmesh_api::{Answer, Api, Finding, earnings::Engagement, exit::ExitStatu
 use pocketmesh_exit::{Consent, Exit, Policy, log};
 use pocketmesh_protocol::{Peer, services::exit::Effect};
 use pocketmesh_types::{Service as Metered, text::count};
+use proxies::Proxies;
 use std::{path::PathBuf, sync::Arc};
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
-/// The connections of a client, and a few more to be told that they are too many.
-const STREAMS_PER_PEER_MAX: usize = 224;
+/// The connections of a client, a stream that resumes each, and a few more to be refused.
+const STREAMS_PER_PEER_MAX: usize = 448;
 /// Exits that take strangers announce themselves under this key.
 pub const PUBLIC_EXITS: &[u8; 32] = b"pocketmesh exits with a domain 1";
 
@@ -27,6 +29,7 @@ pub const PUBLIC_EXITS: &[u8; 32] = b"pocketmesh exits with a domain 1";
 pub struct Exits {
     host: Arc<Host>,
     exit: Arc<Exit>,
+    proxies: Arc<Proxies>,
     folder: PathBuf,
     /// The day on which the log was last pruned.
     pruned: u64,
@@ -39,6 +42,7 @@ impl Exits {
         let host = Arc::new(Host::new(context));
         Self {
             exit: Arc::new(Exit::new(host.clone(), folder.clone())),
+            proxies: Arc::new(Proxies::new(Arc::clone(&host), folder.clone())),
             tasks: JoinSet::from_iter([Arc::clone(&host).report()]),
             host,
             folder,
@@ -73,7 +77,7 @@ impl Service for Exits {
     }
 
     fn register(&self, api: &mut Api) {
-        handlers::register(api, &self.host);
+        handlers::register(api, &self.proxies);
     }
 
     fn enforce(&mut self, rules: Rules<'_>) -> Option<pocketmesh_protocol::Input> {
@@ -106,14 +110,16 @@ impl Service for Exits {
     fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
         let exit = Arc::clone(&self.exit);
         Box::pin(async move {
-            // The client learns of a failure when the stream ends.
-            let _ = exit.serve(stream.peer(), Box::new(stream.compat())).await;
+            let client = stream.peer();
+            if let Err(error) = exit.serve(client, Box::new(stream.compat())).await {
+                tracing::debug!(client = %client.short(), %error, "a request to the exit failed");
+            }
         })
     }
 
     fn activity(&self) -> Activity {
         let clients = self.exit.active();
-        let exits = self.host.held();
+        let exits = self.proxies.exits();
         let engagements = clients.iter().map(|(&client, active)| Engagement {
             client,
             what: format!(
@@ -124,7 +130,7 @@ impl Service for Exits {
         });
         Activity {
             engagements: engagements.collect(),
-            needs_network: !exits.is_empty(),
+            needs_network: self.proxies.is_in_use(),
             partners: clients.into_keys().chain(exits).collect(),
             needs_seclusion: false,
         }
@@ -132,8 +138,9 @@ impl Service for Exits {
 
     fn health(&self) -> BoxFuture<'static, Answer<Health>> {
         let folder = self.folder.clone();
+        let proxies = Arc::clone(&self.proxies);
         let check = move || {
-            let mut health = Health::default();
+            let mut health = proxies.health();
             if Consent::check(&folder).is_err() {
                 health.warnings.push(Finding::new(
                     "consent_void",

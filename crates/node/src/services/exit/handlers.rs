@@ -1,30 +1,47 @@
-//! The request that chooses an exit, and serves a proxy through it.
+//! The requests for proxies, and the choice of an exit.
 
-use super::{Host, PUBLIC_EXITS};
-use futures::{StreamExt, future::join_all, stream};
+use super::{
+    Host, PUBLIC_EXITS,
+    proxies::{Plan, Proxies},
+};
+use futures::{
+    StreamExt,
+    future::{join_all, ready},
+    stream,
+};
 use pocketmesh_api::{
     Answer, Api, Code, Failure,
     endpoint::Items,
-    exit::{ProxyEvent, ProxyPort, RUN_PROXY, RunProxy},
+    exit::{
+        KEEP_PROXY, LIST_PROXIES, ProxyEvent, ProxyPort, RUN_PROXY, RunProxy, STOP_PROXY, StopProxy,
+    },
 };
-use pocketmesh_exit::{Mode, Proxy, Refusal, Terms, ask_terms};
+use pocketmesh_exit::{Refusal, Terms, ask_terms};
 use pocketmesh_network::Window;
 use pocketmesh_types::{PeerId, factors::Place};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
-    sync::mpsc,
-    task::JoinSet,
+    net::TcpListener,
     time::{Instant, sleep, timeout},
 };
 
-const REFUSALS_MAX: usize = 64;
 const QUIET_AFTER: Duration = Duration::from_secs(5);
 /// The time for an exit behind a router to be found and reached, and then to be connected directly.
 const CHOOSE: Window = Window::new(Duration::from_secs(15), 24);
 
-pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
-    let host = Arc::clone(host);
-    api.route(RUN_PROXY, move |request| run(Arc::clone(&host), request));
+pub(super) fn register(api: &mut Api, proxies: &Arc<Proxies>) {
+    let shared = Arc::clone(proxies);
+    api.route(RUN_PROXY, move |request| run(Arc::clone(&shared), request));
+    let shared = Arc::clone(proxies);
+    api.route(KEEP_PROXY, move |request| {
+        keep(Arc::clone(&shared), request)
+    });
+    let shared = Arc::clone(proxies);
+    api.route(STOP_PROXY, move |request| {
+        stop(Arc::clone(&shared), request)
+    });
+    let shared = Arc::clone(proxies);
+    api.route(LIST_PROXIES, move |()| ready(Ok(shared.list())));
 }
 
 struct Choice {
@@ -39,73 +56,68 @@ enum Unfit {
     Fails { why: String, is_unknown: bool },
 }
 
-async fn run(host: Arc<Host>, request: RunProxy) -> Answer<Items<ProxyEvent>> {
+async fn run(proxies: Arc<Proxies>, request: RunProxy) -> Answer<Items<ProxyEvent>> {
+    let (plan, listener) = prepare(&proxies, request).await?;
+    let first = ProxyEvent::Listening(plan.listening.clone());
+    let running = proxies.run(plan, listener);
+    let refusals = running.refusals();
+    let further = stream::unfold((refusals, running), |(mut refusals, running)| async move {
+        let event = match timeout(QUIET_AFTER, refusals.recv()).await {
+            Ok(Ok((to, refusal))) => ProxyEvent::Refused {
+                to,
+                reason: refusal.to_string(),
+            },
+            // A slow caller misses some refusals.
+            Ok(Err(_)) | Err(_) => ProxyEvent::Quiet,
+        };
+        Some((event, (refusals, running)))
+    });
+    Ok(stream::iter([first]).chain(further).map(Ok).boxed())
+}
+
+async fn keep(proxies: Arc<Proxies>, request: RunProxy) -> Answer<ProxyPort> {
+    let (plan, listener) = prepare(&proxies, request).await?;
+    let listening = plan.listening.clone();
+    uncancelled(async move { proxies.keep(plan, listener).await }).await?;
+    Ok(listening)
+}
+
+async fn stop(proxies: Arc<Proxies>, request: StopProxy) -> Answer<()> {
+    uncancelled(async move { proxies.stop(request.port).await }).await
+}
+
+/// A caller that hangs up must not leave the file different from what runs.
+async fn uncancelled(change: impl Future<Output = Answer<()>> + Send + 'static) -> Answer<()> {
+    tokio::spawn(change).await.map_err(Failure::internal)?
+}
+
+/// Takes the port, and chooses the exit.
+async fn prepare(proxies: &Proxies, request: RunProxy) -> Answer<(Plan, TcpListener)> {
     if request.via.is_none() && (request.forward.is_some() || request.require.is_empty()) {
         return Err(Failure::new(
             Code::Invalid,
             "name an exit with --via, or say what you need with --require",
         ));
     }
-    let listener = Proxy::bind(request.port).map_err(|error| {
-        Failure::new(
-            Code::Invalid,
-            format!(
-                "cannot listen on port {}: {error}; name another",
-                request.port
-            ),
-        )
-    })?;
+    let listener = proxies.bind(request.port).await?;
+    let host = &proxies.host;
     host.context.event_loop.go_online().await?;
-    let Choice { exit, terms, place } = choose(&host, &request).await?;
+    let Choice { exit, terms, place } = choose(host, &request).await?;
 
     let mut secret = [0; 12];
     getrandom::fill(&mut secret).map_err(Failure::internal)?;
     let password = (request.password && request.forward.is_none()).then(|| hex::encode(secret));
-    let mode = request.forward.map_or(
-        Mode::Internet {
-            password: password.clone(),
-        },
-        Mode::Forward,
-    );
-    let Terms {
-        price,
-        only,
-        log_days,
-    } = terms;
-    let port = listener.local_addr().map_err(Failure::internal)?.port();
-    let first = ProxyEvent::Listening(ProxyPort {
-        port,
+    let listening = ProxyPort {
+        port: listener.local_addr().map_err(Failure::internal)?.port(),
         password,
         exit,
         place,
-        price,
-        only,
-        log_days,
-    });
-
-    let (refusals, refused) = mpsc::channel(REFUSALS_MAX);
-    let running = (
-        host.hold(exit),
-        JoinSet::from_iter([Proxy {
-            host,
-            exit,
-            price,
-            mode,
-            refusals,
-        }
-        .run(listener)]),
-    );
-    let further = stream::unfold((refused, running), |(mut refused, running)| async move {
-        let event = match timeout(QUIET_AFTER, refused.recv()).await {
-            Ok(next) => next.map(|(to, refusal)| ProxyEvent::Refused {
-                to,
-                reason: refusal.to_string(),
-            })?,
-            Err(_) => ProxyEvent::Quiet,
-        };
-        Some((event, (refused, running)))
-    });
-    Ok(stream::iter([first]).chain(further).map(Ok).boxed())
+        price: terms.price,
+        only: terms.only,
+        log_days: terms.log_days,
+    };
+    let forward = request.forward;
+    Ok((Plan { listening, forward }, listener))
 }
 
 /// The same request gets the same exit while that is there: nothing rotates.
@@ -163,8 +175,11 @@ async fn choose(host: &Host, request: &RunProxy) -> Answer<Choice> {
 }
 
 async fn examine(host: &Host, request: &RunProxy, exit: PeerId) -> Result<Choice, Unfit> {
-    let terms = ask_terms(host, exit, request.forward.clone())
+    // One mute neighbour must not hold up the choice.
+    let asking = ask_terms(host, exit, request.forward.clone());
+    let terms = timeout(host.context.network.time(CHOOSE), asking)
         .await
+        .unwrap_or(Err(Refusal::Lost))
         .map_err(Unfit::Refuses)?;
     let factors = host
         .context

@@ -7,13 +7,7 @@ use pocketmesh_exit::Client;
 use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::{Peer, measures, services::exit::Input};
 use pocketmesh_types::{PeerId, PerGib};
-use std::{
-    collections::BTreeMap,
-    io,
-    net::IpAddr,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, net::IpAddr, sync::Arc, time::Duration};
 use tokio::{
     net::TcpStream,
     sync::Notify,
@@ -33,7 +27,6 @@ pub struct Host {
     counts: Mutex<BTreeMap<Tab, u64>>,
     has_any: Notify,
     has_many: Notify,
-    in_use: Mutex<Vec<Weak<PeerId>>>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -60,24 +53,7 @@ impl Host {
             counts: Mutex::default(),
             has_any: Notify::new(),
             has_many: Notify::new(),
-            in_use: Mutex::default(),
         }
-    }
-
-    /// The daemon stays connected with an exit until the result is dropped.
-    pub fn hold(&self, exit: PeerId) -> Arc<PeerId> {
-        let held = Arc::new(exit);
-        self.in_use.lock().push(Arc::downgrade(&held));
-        held
-    }
-
-    pub fn held(&self) -> Vec<PeerId> {
-        let mut in_use = self.in_use.lock();
-        in_use.retain(|exit| exit.strong_count() > 0);
-        in_use
-            .iter()
-            .filter_map(|exit| Some(*exit.upgrade()?))
-            .collect()
     }
 
     pub(super) async fn announce(self: Arc<Self>, is_sought: bool, is_public: bool) {
@@ -124,7 +100,23 @@ impl Host {
 #[async_trait::async_trait]
 impl pocketmesh_exit::Host for Host {
     async fn open(&self, exit: PeerId) -> io::Result<BoxStream> {
-        Ok(Box::new(self.context.directory.open(exit).await?.compat()))
+        let Context {
+            directory,
+            event_loop,
+            ..
+        } = &self.context;
+        if !directory.is_connected(exit) {
+            // The rules may have taken the device offline while a kept proxy was idle.
+            event_loop
+                .go_online()
+                .await
+                .map_err(|failure| io::Error::other(failure.message))?;
+        }
+        Ok(Box::new(directory.open(exit).await?.compat()))
+    }
+
+    async fn returned(&self, exit: PeerId) {
+        self.context.directory.returned(exit).await;
     }
 
     async fn client(&self, peer: PeerId) -> Option<Client> {
@@ -152,7 +144,9 @@ impl pocketmesh_exit::Host for Host {
     }
 
     fn on_read(&self, exit: PeerId, bytes: u64, price: PerGib) {
-        self.count(Tab::Read(exit, price), bytes);
+        if price.0 > 0 {
+            self.count(Tab::Read(exit, price), bytes);
+        }
     }
 
     async fn on_transfer(&self, from: PeerId, bytes: u64, took: Duration) {

@@ -1,32 +1,44 @@
-//! SOCKS5 and HTTP CONNECT on one port. Both only learn the target, and give the answer.
+//! SOCKS5 and HTTP on one port. Both only learn the target, and give the answer.
 
+use super::{
+    Proxy, Socket,
+    dialer::Opened,
+    plain_http::{self, HEADERS_MAX, read_head},
+};
 use crate::{
-    Proxy, Refusal,
+    Refusal,
     request::{STEP_TIMEOUT, Target},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use fast_socks5::{
     ReplyError, Socks5Command, server::Socks5ServerProtocol, util::target_addr::TargetAddr,
 };
-use pocketmesh_io::BoxStream;
 use pocketmesh_types::Hash;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
-    net::TcpStream,
+    io::{AsyncBufReadExt, AsyncWriteExt},
     time::timeout,
 };
 
 const SOCKS5: u8 = 5;
-const HEAD_BYTES_MAX: u64 = 16 << 10;
 
-type Socket = BufReader<TcpStream>;
+/// A connection that stands.
+pub struct Greeted {
+    pub opened: Opened,
+    /// The request for an `http://` link, which is still to be forwarded.
+    pub request: Option<plain_http::Request>,
+}
 
-/// Returns the tunnel, once the program has been told that it stands.
-pub async fn greet(
-    proxy: &Proxy,
-    socket: &mut Socket,
-    password: Option<&str>,
-) -> Option<BoxStream> {
+impl From<Opened> for Greeted {
+    fn from(opened: Opened) -> Self {
+        Self {
+            opened,
+            request: None,
+        }
+    }
+}
+
+/// Opens the tunnel that the program asks for, or tells it why there is none.
+pub async fn greet(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<Greeted> {
     match *timeout(STEP_TIMEOUT, socket.fill_buf())
         .await
         .ok()?
@@ -49,7 +61,7 @@ fn is_by_rule(refusal: Refusal) -> bool {
     !matches!(refusal, Refusal::NoName | Refusal::NoAnswer | Refusal::Lost)
 }
 
-async fn socks(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<BoxStream> {
+async fn socks(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<Greeted> {
     let request = async {
         let protocol = match password {
             None => Socks5ServerProtocol::accept_no_auth(socket).await?,
@@ -73,12 +85,12 @@ async fn socks(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Op
     };
     let error = match command {
         Socks5Command::TCPConnect => match proxy.connect(target).await {
-            Ok(stream) => {
+            Ok(opened) => {
                 return protocol
                     .reply_success(([0; 4], 0).into())
                     .await
                     .ok()
-                    .map(|_| stream);
+                    .map(|_| opened.into());
             }
             Err(refusal) if is_by_rule(refusal) => ReplyError::ConnectionNotAllowed,
             Err(_) => ReplyError::HostUnreachable,
@@ -86,19 +98,6 @@ async fn socks(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Op
         _ => ReplyError::CommandNotSupported,
     };
     protocol.reply_error(&error).await.ok().and(None)
-}
-
-async fn read_head(socket: &mut Socket) -> Option<Vec<u8>> {
-    let mut head = Vec::new();
-    let mut socket = socket.take(HEAD_BYTES_MAX);
-    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
-        socket
-            .read_until(b'\n', &mut head)
-            .await
-            .ok()
-            .filter(|&read| read > 0)?;
-    }
-    Some(head)
 }
 
 fn password_in(request: &httparse::Request<'_, '_>) -> Option<String> {
@@ -112,24 +111,32 @@ fn password_in(request: &httparse::Request<'_, '_>) -> Option<String> {
     Some(str::from_utf8(&pair).ok()?.split_once(':')?.1.into())
 }
 
-async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<BoxStream> {
-    let head = timeout(STEP_TIMEOUT, read_head(socket)).await.ok()??;
-    let mut headers = [httparse::EMPTY_HEADER; 64];
+fn target_of(request: &httparse::Request<'_, '_>) -> Option<(Target, Option<plain_http::Request>)> {
+    if request.method? != "CONNECT" {
+        let (target, request) = plain_http::Request::parse(request)?;
+        return Some((target, Some(request)));
+    }
+    let (host, port) = request.path?.rsplit_once(':')?;
+    let target = Target::Internet {
+        host: host.into(),
+        port: port.parse().ok()?,
+    };
+    Some((target, None))
+}
+
+async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<Greeted> {
+    let head = timeout(STEP_TIMEOUT, read_head(socket)).await.ok()?.ok()?;
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     request.parse(&head).ok()?;
-    let target = request
-        .path
-        .filter(|_| request.method == Some("CONNECT"))
-        .and_then(|path| path.rsplit_once(':'));
-    let (status, text) = match target.and_then(|(host, port)| {
-        Some(Target::Internet {
-            host: host.into(),
-            port: port.parse().ok()?,
-        })
-    }) {
-        None => (
+    let (status, text) = match target_of(&request) {
+        None if request.path?.starts_with('/') => (
             "405 Method Not Allowed\r\nAllow: CONNECT",
-            "this port takes CONNECT HOST:PORT; for http:// links, use it as SOCKS5".into(),
+            "this port is a proxy, and no web server".into(),
+        ),
+        None => (
+            "400 Bad Request",
+            "this port takes CONNECT HOST:PORT, and well-formed requests for http:// links".into(),
         ),
         _ if password.is_some_and(|password| {
             !is_same(&password_in(&request).unwrap_or_default(), password)
@@ -140,13 +147,12 @@ async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Opt
                 "give the password that `pocketmesh proxy` has printed".into(),
             )
         }
-        Some(target) => match proxy.connect(target).await {
-            Ok(stream) => {
-                return socket
-                    .write_all(b"HTTP/1.1 200 OK\r\n\r\n")
-                    .await
-                    .ok()
-                    .map(|()| stream);
+        Some((target, request)) => match proxy.connect(target).await {
+            Ok(opened) => {
+                if request.is_none() {
+                    socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.ok()?;
+                }
+                return Some(Greeted { opened, request });
             }
             Err(refusal) => (
                 if is_by_rule(refusal) {
@@ -161,5 +167,8 @@ async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Opt
     let len = text.len() + 1;
     let response =
         format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {len}\r\n\r\n{text}\n");
-    socket.write_all(response.as_bytes()).await.ok().and(None)
+    socket.write_all(response.as_bytes()).await.ok()?;
+    socket.shutdown().await.ok()?;
+    super::linger(socket).await;
+    None
 }

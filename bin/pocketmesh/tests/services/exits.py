@@ -10,14 +10,14 @@ from contextlib import suppress
 
 import dnslib
 import trustme
-from lab import MIB, until, write
+from lab import BINARY, MIB, until, write
 
 NAMES = ["www.example.org", "other.example.org"]
 ZEROS = bytes(MIB)
 
 
 class Page(http.server.BaseHTTPRequestHandler):
-    """`/` has the visitor's address, and `/N` has N MiB."""
+    """`/` has the visitor's address, and `/N` has N MiB. It echoes a PUT, and refuses a POST."""
 
     disable_nagle_algorithm = True
 
@@ -31,6 +31,15 @@ class Page(http.server.BaseHTTPRequestHandler):
                 [ZEROS] * int(size) if size.isdigit() else [self.client_address[0].encode()]
             ):
                 self.wfile.write(piece)
+
+    def do_PUT(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_POST(self):
+        self.send_error(413)
 
     def log_message(self, *_):
         pass
@@ -56,11 +65,12 @@ class Web(socketserver.ThreadingTCPServer):
 
 
 class Names(socketserver.UDPServer):
-    """Each name has a list of answers, of which the last one stays."""
+    """Each name has a list of answers, of which the last one stays. `ipv6` never changes."""
 
     def __init__(self, answers):
         super().__init__(("127.0.0.1", 53), None)
         self.answers = answers
+        self.ipv6 = {}
         self.asked = []
 
     def finish_request(self, request, address):
@@ -71,13 +81,16 @@ class Names(socketserver.UDPServer):
         if query.q.qtype == dnslib.QTYPE.A and (answers := self.answers.get(name)):
             for ip in (answers.pop(0) if answers[1:] else answers[0]).split():
                 reply.add_answer(dnslib.RR(name, rdata=dnslib.A(ip)))
+        if query.q.qtype == dnslib.QTYPE.AAAA:
+            for ip in self.ipv6.get(name, []):
+                reply.add_answer(dnslib.RR(name, dnslib.QTYPE.AAAA, rdata=dnslib.AAAA(ip)))
         request[1].sendto(reply.pack(), address)
 
 
 class Scene:
     """A relay, a web server, and an exit and its client, each with its own name server."""
 
-    def __init__(self, lab, exit_host, client_host):
+    def __init__(self, lab, exit_host, client_host, binaries=(BINARY, BINARY)):
         self.lab = lab
         write(lab.folder, {"resolv.conf": "nameserver 127.0.0.1\n"})
         lab.mount("--bind", lab.folder / "resolv.conf", "/etc/resolv.conf")
@@ -91,7 +104,8 @@ class Scene:
         self.answers = {name: [self.site.ip] for name in NAMES}
         self.names = [lab.serve(it, lambda: Names(self.answers)) for it in (exit_host, client_host)]
         lab.peer()
-        self.exit, self.client = lab.peer(exit_host), lab.peer(client_host)
+        self.exit = lab.peer(exit_host, binary=binaries[0])
+        self.client = lab.peer(client_host, binary=binaries[1])
         until(lambda: self.exit.json("status")["reach"]["nat"] != "unknown")
 
     def open(self, *flags, allow=None):

@@ -1,6 +1,7 @@
 """Exits and their clients. specs/exit.md."""
 
 import json
+import random
 import shutil
 import socket
 import time
@@ -8,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 from exits import Scene, Web, enable, proxy
-from lab import BINARY, MIB, PATIENCE_S, STRICT, run, until
+from lab import BINARY, MIB, PATIENCE_S, STRICT, run, sized, until
 from lab.hosts import Host
 
 HTTPS = "https://www.example.org/"
@@ -25,6 +26,11 @@ def tunnel(scene, target):
         connection = socket.create_connection(("127.0.0.1", 1080), PATIENCE_S)
     connection.sendall(f"CONNECT {target} HTTP/1.1\r\n\r\n".encode())
     return connection
+
+
+def status_of(scene, host):
+    with tunnel(scene, f"{host}:80") as connection:
+        return int(connection.recv(99).split()[1])
 
 
 def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
@@ -45,12 +51,9 @@ def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
         scene.site.ip,
     ]
 
-    # Its length is not stated, so only a reset tells curl that it is cut short.
     download = scene.lab.spawn(scene.client.host, *scene.command(HTTP + "999"))
     download.stdout.read(1)
     scene.exit.kill()
-    download.stdout.read()
-    assert download.wait() == 56
     until(lambda: not scene.site.sh("ss -Ht"))
     scene.site.sh(
         "nft 'table ip seen { chain in { type filter hook input priority 0; counter; }; }'"
@@ -61,6 +64,10 @@ def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
     assert "packets 0 " in scene.site.sh("nft list ruleset")
     assert set(scene.web.visitors + scene.secure.visitors) == {outer}
     assert scene.names[1].asked == []
+    # Its length is not stated, so only a reset tells curl that it is cut short.
+    scene.exit.start()
+    download.stdout.read()
+    assert download.wait() == 56
 
 
 def test_nothing_at_the_exits_home_is_reached(scene):
@@ -120,22 +127,18 @@ def test_the_exits_own_link_and_its_owners_ranges_are_refused(scene):
         for ip in on_link + beyond:
             socket.create_connection((ip.strip("[]"), 80), PATIENCE_S).close()
 
-    def status(host):
-        with tunnel(scene, f"{host}:80") as connection:
-            return int(connection.recv(99).split()[1])
-
     scene.exit.start()
     until(lambda: scene.exit.json("status")["reach"]["relays"])
     scene.open()
     scene.answers["inner.example.org"] = [on_link[0]]
     expected = dict.fromkeys([*on_link, "inner.example.org"], 403) | dict.fromkeys(beyond, 200)
-    assert {host: status(host) for host in expected} == expected
+    assert {host: status_of(scene, host) for host in expected} == expected
     with tunnel(scene, "15.1.1.1:80") as connection:
         assert b" 200 " in connection.recv(99)
         scene.exit.set("exit.refuse", ["15.1.0.0/16", "2a03::9"])
         with pytest.raises(ConnectionResetError):
             connection.recv(1)
-    assert [status(ip) for ip in beyond] == [403, 403, 200]
+    assert [status_of(scene, ip) for ip in beyond] == [403, 403, 200]
     scene.exit.cli("config", "set", "exit.refuse", '["15.1.*"]', code=2)
 
 
@@ -166,10 +169,10 @@ def test_a_stranger_reaches_only_a_listed_name_and_within_limits(scene):
         assert scene.curl(url) is None
     for url in ("https://other.example.org/", f"https://{scene.site.ip}/"):
         assert scene.curl(url, "--connect-to", "::www.example.org:443") is None
+    assert "strangers reach only" in scene.curl(HTTP, via="127.0.0.1:1080")
     assert scene.secure.visitors == scene.web.visitors == []
-    assert [it["refused"] for it in scene.exit.json("exit", "log")] == ["not_listed"] * 3 + [
-        "other_name"
-    ] * 3
+    refusals = [it["refused"] for it in scene.exit.json("exit", "log")]
+    assert refusals == ["not_listed"] * 3 + ["other_name"] * 3 + ["not_listed"]
     assert "listed" in json.loads(client.stdout.readline())["refused"]["reason"]
 
     with ExitStack() as held:
@@ -234,6 +237,8 @@ def test_a_proxy_takes_many_connections_and_may_ask_for_a_password(scene):
     with ExitStack() as held:
         connections = [held.enter_context(tunnel(scene, "www.example.org:80")) for _ in range(200)]
         assert all(b" 200 " in it.recv(99) for it in connections)
+        with tunnel(scene, "www.example.org:80") as further:
+            assert b"limit on connections" in further.recv(999)
     plain.kill()
     until(lambda: ":1080" not in scene.client.host.sh("ss -Htln"))
     password = scene.open("--password").terms["password"]
@@ -244,6 +249,7 @@ def test_a_proxy_takes_many_connections_and_may_ask_for_a_password(scene):
             False,
             True,
         ]
+    assert "give the password" in scene.curl(HTTP, via="127.0.0.1:1080")
 
 
 def test_only_a_person_at_the_device_turns_an_exit_on(lab, browser):
@@ -293,3 +299,116 @@ def test_an_exit_that_the_first_search_misses_is_found(scene):
     time.sleep(1)
     scene.exit.start()
     assert b"listening" in waiting.stdout.readline()
+
+
+def test_plain_links_early_answers_and_paused_downloads(scene):
+    scene.open()
+    outer = scene.exit.host.router.ip
+    with ExitStack() as held:
+        for _ in range(12):
+            paused = held.enter_context(tunnel(scene, "www.example.org:80"))
+            paused.sendall(b"GET /64 HTTP/1.0\r\n\r\n")
+            until(lambda it=paused: len(it.recv(MIB, socket.MSG_PEEK)) > 30_000)
+        assert scene.curl(HTTP, "http://other.example.org/", via="127.0.0.1:1080") == outer * 2
+    assert scene.curl(HTTP, "-XPUT", "-dhello", via="127.0.0.1:1080") == "hello"
+
+    upload = b" HTTP/1.1\r\nContent-Length: %d\r\n\r\n" % (8 * MIB) + bytes(8 * MIB)
+    for _ in range(sized(3, 60)):
+        with tunnel(scene, "www.example.org:80") as connection:
+            assert b" 200 " in connection.recv(99)
+            connection.sendall(b"POST /" + upload)
+            assert b" 413 " in connection.recv(99)
+        with scene.client.host.inside():
+            connection = socket.create_connection(("127.0.0.1", 1080), PATIENCE_S)
+        with connection:
+            connection.sendall(b"POST " + HTTP.encode() + upload)
+            assert b" 413 " in connection.recv(99)
+
+
+def test_a_broken_family_and_dns64_hide_no_site(lab):
+    # One host is the gateway for IPv6, and stands for all that is behind a translator.
+    home, translator = lab.home(), Host(lab)
+    translator.connect(home, "nat64")
+    translator.sh("""ip address add 2a01::1/64 dev eth0 nodad
+        ip link set lo up
+        ip route add local 64:ff9b::/96 dev lo
+        ip route add local 2a02:64::/96 dev lo""")
+    home.sh("""ip address add 2a01::2/64 dev nat64 nodad
+        ip route add 64:ff9b::/96 via 2a01::1
+        ip route add 2a02::/16 via 2a01::1
+        ip route add unreachable 13.0.0.0/8""")
+    with translator.inside():
+        lab.enter_context(socket.create_server(("", 80), family=socket.AF_INET6))
+    scene = Scene(lab, home, lab.server())
+    scene.names[0].ipv6 = {
+        "ipv4only.arpa": ["2a02:64::c000:aa"],
+        "www.example.org": [f"2a02:dead::{it}" for it in range(1, 9)],
+        "known.example.org": ["64:ff9b::d00:1"],
+        "own.example.org": ["2a02:64::d00:1"],
+        "inner.example.org": ["64:ff9b::a00:1"],
+        "hidden.example.org": ["2a02:64::a00:1"],
+    }
+    scene.open()
+    public = ["known.example.org", "own.example.org", "13.0.0.1"]
+    expected = dict.fromkeys([*public, "www.example.org"], 200)
+    expected |= dict.fromkeys(["inner.example.org", "hidden.example.org"], 403)
+    assert {host: status_of(scene, host) for host in expected} == expected
+    scene.exit.set("exit.refuse", ["13.0.0.1"])
+    assert [status_of(scene, host) for host in public] == [403] * 3
+
+
+def test_a_connection_outlasts_new_addresses_outages_and_sleep(scene):
+    scene.open()
+    host = scene.client.host
+
+    def pause(during):
+        with during:
+            time.sleep(180)
+
+    short = {"another network": lambda: scene.lab.router().plug(host)}
+    long = {
+        "a new address of the router": lambda: host.router.renumber(),
+        "an outage": lambda: pause(host.router.outage()),
+        "sleep": lambda: pause(scene.client.asleep()),
+    }
+    body = random.randbytes(12 * MIB)
+    for name, event in sized(short, short | long).items():
+        with tunnel(scene, "www.example.org:80") as connection:
+            assert b" 200 " in connection.recv(99)
+            connection.sendall(b"PUT / HTTP/1.0\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
+            connection.recv(1)
+            event()
+            began = time.monotonic()
+            with connection.makefile("rb") as answer:
+                is_intact = answer.read().partition(b"\r\n\r\n")[2] == body
+            assert is_intact, name
+            print(f"{name}: finished {time.monotonic() - began:.1f} s later")
+
+
+def test_the_daemon_keeps_a_proxy_and_a_forward(scene):
+    nas, laptop = scene.exit, scene.client
+    scene.lab.serve(nas.host, lambda: Web(8000))
+    nas.cli("exit", "expose", "web", 8000)
+    enable(nas)
+    until(lambda: nas.json("status")["reach"]["relays"])
+    laptop.cli("fleet", "join", nas.json("fleet", "invite")["code"])
+    url = laptop.cli("proxy", "--via", nas.id, "--port", 0, "--password", "--keep").stdout.strip()
+    laptop.cli("proxy", "forward", 9000, f"{nas.id}:web", "--keep")
+    assert "proxy stop" in laptop.cli("proxy", "--via", nas.id, "--port", 9000, code=2).stderr
+
+    laptop.kill()
+    with laptop.host.inside():
+        squatter = socket.create_server(("127.0.0.1", 9000))
+    with squatter:
+        laptop.start()
+        until(lambda: "cannot listen on port 9000" in laptop.cli("status").stdout)
+    until(lambda: scene.curl(HTTPS, via=url))
+    until(lambda: laptop.host.run("curl", "-s", "127.0.0.1:9000", code=None).stdout)
+    assert all(it["transfer"]["bytes_done"] for it in laptop.json("proxy", "list"))
+
+    laptop.cli("proxy", "stop", 9000)
+    assert ":9000" not in laptop.host.sh("ss -Htln")
+    laptop.stop()
+    laptop.start()
+    listed = laptop.cli("proxy", "list").stdout
+    assert url in listed and ":9000" not in listed

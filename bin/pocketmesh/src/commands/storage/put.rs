@@ -23,7 +23,6 @@ use plan::{Item, Plan, is_file};
 use pocketmesh_api::{
     Client,
     storage::{SURVEY_STORAGE, StorageTransfers, StoredFile},
-    transfer::Transfer,
 };
 use pocketmesh_node::Home;
 use pocketmesh_types::size::Size;
@@ -240,19 +239,17 @@ async fn send_all<'a>(
         Ok(taken)
     };
     let total = plan.bytes();
-    let describe = |now: StorageTransfers| {
-        format!(
-            "storing: {}",
-            progress::line(&overall(now.upload, read.position(), total))
-        )
+    let health = status::own(context).await?.health;
+    let copies = health
+        .and_then(|it| it.places.checked_div(it.needed))
+        .unwrap_or(1);
+    let describe = |StorageTransfers { upload, .. }| {
+        // The daemon knows only the files that it was handed so far.
+        let ahead = total.saturating_sub(read.position()) * u64::from(copies);
+        let transfer = sync::rescaled(upload, upload.bytes_done, upload.bytes_total + ahead);
+        format!("sending to the keepers: {}", progress::line(&transfer))
     };
     sync::showing(client, &activity, describe, work).await
-}
-
-/// The daemon's `upload` covers only what it was handed so far: `read` of `total` bytes.
-fn overall(upload: Transfer, read: u64, total: u64) -> Transfer {
-    let waiting = upload.bytes_total.saturating_sub(upload.bytes_done);
-    sync::rescaled(upload, read.saturating_sub(waiting), total)
 }
 
 /// Spares the next `put` from reading the files that this one has compared or sent.

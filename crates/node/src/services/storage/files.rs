@@ -17,8 +17,8 @@ use pocketmesh_storage::{
 use pocketmesh_types::limits;
 use std::{collections::HashSet, io, sync::Arc};
 
-/// The header of a folder's entry that has its source. That is in hex, since S3 may serve it.
-const SOURCE: &str = "x-amz-meta-pocketmesh-source";
+/// The header of a folder's entry that has its source. The colon keeps it out of S3.
+const SOURCE: &str = ":source";
 
 const _: () = assert!(api::RESUMABLE_BYTES == PART_BYTES);
 
@@ -61,17 +61,13 @@ fn entry_of(request: &PutStored) -> Answer<Entry> {
     if source.is_some_and(|it| it.len() > limits::STORED_PATH_BYTES_MAX) {
         return Err(Failure::malformed("source", "it is too long for a path"));
     }
-    let header = source.map(|source| (SOURCE.to_owned(), hex::encode(source)));
+    let header = source.map(|source| (SOURCE.to_owned(), source.clone()));
     Ok(Entry {
         mode: request.mode,
         modified,
         headers: header.into_iter().collect(),
         ..Entry::default()
     })
-}
-
-fn source_of(entry: &Entry) -> Option<String> {
-    String::from_utf8(hex::decode(entry.headers.get(SOURCE)?).ok()?).ok()
 }
 
 fn is_lost(entry: &Entry, lost_packs: &HashSet<u64>) -> bool {
@@ -110,7 +106,7 @@ async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
             path,
             len: entry.size(),
             stored: Some(stored),
-            source: source_of(&entry),
+            source: entry.headers.get(SOURCE).cloned(),
             is_lost: is_lost(&entry, &lost_packs),
             etag: entry.etag,
             mode: entry.mode,

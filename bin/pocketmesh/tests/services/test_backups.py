@@ -1,0 +1,102 @@
+"""A folder on DSL is backed up with no person at hand. The long forms print their figures."""
+
+import random
+import shlex
+
+import pytest
+from lab import CABLE, DSL, IS_LONG, MIB, get, run, sized, until, write
+from village import Village
+
+
+def rent(owner, keepers):
+    """Returns the words, once all keepers are in use."""
+    for keeper in keepers:
+        keeper.cli("keep", "space", "1GiB")
+        keeper.cli("keep", "allow", owner.id)
+    until(lambda: all(it.json("keep", "list")["space"] for it in keepers))
+    words = owner.cli("storage", "init", *(f"--with={it.id}" for it in keepers)).stdout
+    until(lambda: owner.json("storage", "status")["own"]["health"])
+    return words
+
+
+def noise(seed, size):
+    return random.Random(seed).randbytes(size)
+
+
+def backup(owner):
+    return owner.json("storage", "schedule")[0]
+
+
+def metric(peer, name):
+    url, token = ((peer.home / it).read_text().strip() for it in ("api.url", "metrics.token"))
+    with peer.host.inside():
+        page = get(f"{url.rstrip('/')}/metrics", Authorization=f"Bearer {token}").body.decode()
+    return float(page.split(f"\npocketmesh_{name} ")[1].split()[0])
+
+
+def sent_by(host, *command):
+    before = host.traffic().up
+    host.run(*command)
+    return host.traffic().up - before
+
+
+def test_a_backup_outlasts_an_outage_and_a_restart_and_comes_back(lab):
+    if IS_LONG:
+        village = Village(lab)
+        owner, keepers = village.homes[0], village.homes[1::2]
+    else:
+        keepers = [lab.install(lab.server()).start()]
+        owner = lab.install(lab.home(DSL)).start()
+    words = rent(owner, keepers)
+    size = sized(MIB // 8, 2 * MIB)
+    folder = write(lab.folder / "photos", {"old": noise(1, size), "gone": "x", "a.tmp": "y"})
+    alerts = lab.folder / "alerts"
+    options = ["--every", sized("4s", "30s"), "--delete", "--exclude", "*.tmp"]
+    command = f"echo $POCKETMESH_ALERT >> {alerts}"
+    owner.cli("storage", "schedule", folder, *options, "--on-alert", command)
+    until(lambda: backup(owner)["stored"])
+
+    with owner.host.router.outage():
+        write(folder, {"new/photo": noise(2, size)})
+        (folder / "gone").unlink()
+        until(lambda: metric(owner, "backups_overdue"))
+        until(lambda: alerts.exists() and "backup_overdue" in alerts.read_text())
+        assert "OVERDUE" in owner.cli("status").stdout
+        before = backup(owner)["stored"]
+        owner.kill()
+        owner.launch()
+        assert backup(owner)["stored"] == before
+    until(lambda: backup(owner)["stored"] != before)
+    owner.kill()
+
+    heir = lab.install(lab.home(sized(CABLE, DSL))).start()
+    heir.cli("storage", "restore", input=words)
+    heir.cli("storage", "get", "photos", lab.folder / "back")
+    (folder / "a.tmp").unlink()
+    run("diff", "--recursive", folder, lab.folder / "back")
+
+
+@pytest.mark.parametrize("tool", sized(["put"], ["put", "restic"]))
+def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
+    keeper, owner = (lab.install(lab.server()).start() for _ in range(2))
+    rent(owner, [keeper])
+    size = sized(6, 100) * MIB
+    folder = write(lab.folder / "home", {"before/film": noise(1, size)})
+    storage = shlex.join(map(str, owner.command("storage")))
+    script = f"{storage} put --delete {folder}"
+    if tool == "restic":
+        restic = f'eval "$({storage} s3)"; RESTIC_PASSWORD=lab restic --no-cache'
+        owner.host.sh(f"{restic} init")
+        script = f"{restic} backup {folder}; {storage} sync"
+    store = owner.host, "sh", "-ec", script
+    assert sent_by(*store) > size
+
+    (folder / "before").rename(folder / "after")
+    renamed = sent_by(*store)
+    with (folder / "after/film").open("r+b") as film:
+        film.seek(size // 2)
+        film.write(b"!")
+    changed = sent_by(*store)
+    print(f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB")
+    assert renamed < MIB
+    assert changed < size * 2 // 3

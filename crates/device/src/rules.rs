@@ -38,6 +38,8 @@ pub struct Rules {
     pub cpu_usage_limit: u8,
     /// Whether to stay off metered networks. A cable is as good as Wi-Fi.
     pub network_wifi_only: bool,
+    /// Whether uploads slow down when they delay others on the line.
+    pub yield_uplink: bool,
     pub max_bytes_sec_up: Option<Size>,
     pub max_bytes_sec_down: Option<Size>,
     /// For both directions together, from one local midnight to the next.
@@ -103,6 +105,7 @@ impl Default for Rules {
             day_prefs: BTreeMap::new(),
             cpu_usage_limit: 100,
             network_wifi_only: false,
+            yield_uplink: true,
             max_bytes_sec_up: None,
             max_bytes_sec_down: None,
             daily_xfer_limit: None,

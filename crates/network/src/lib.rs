@@ -56,6 +56,7 @@ mod outbox;
 mod peers;
 mod position;
 mod providers;
+mod quic;
 mod read_budget;
 mod redials;
 mod security;
@@ -63,9 +64,11 @@ mod self_report;
 mod session;
 mod start;
 mod streams;
+mod tcp;
 mod tls;
 mod traffic;
 mod transport;
+mod uplink;
 
 pub use address::{direct_ip, is_public};
 pub use config::{

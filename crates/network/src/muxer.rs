@@ -1,10 +1,14 @@
 //! Yamux with long frames, in a task of its own. The other peer sees plain Yamux.
-//! specs/network.md §1.
+//! specs/transport.md §2.
 //!
 //! libp2p's own adapter fixes frames at 16 KiB. Each frame costs a system call and two changes of
 //! tasks, which at that size take longer than its encryption. It also runs in the task of the
 //! connection, where each frame makes libp2p poll the handlers of all protocols.
 
+mod backlog;
+
+use crate::traffic::{Carrier, Pulse};
+use backlog::{Backlog, Outlet};
 use futures::{
     AsyncRead, AsyncWrite, FutureExt, StreamExt,
     channel::{
@@ -17,10 +21,12 @@ use libp2p::core::{
     muxing::{StreamMuxer, StreamMuxerEvent},
     upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo},
 };
+use parking_lot::Mutex;
 use std::{
     convert::Infallible,
     io::{self, IoSlice},
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 use tokio::task::JoinSet;
@@ -76,12 +82,17 @@ pub(crate) struct Muxer {
     open: Option<oneshot::Sender<Infallible>>,
     /// The task that moves the frames.
     driver: JoinSet<Result<(), ConnectionError>>,
+    backlog: Arc<Mutex<Backlog>>,
+    pulse: Pulse,
 }
 
 impl Muxer {
     fn new(socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, mode: Mode) -> Self {
         let mut config = Config::default();
         config.set_split_send_size(FRAME_BYTES);
+        let backlog = Arc::new(Mutex::new(Backlog::default()));
+        let pulse = Pulse::default();
+        let socket = Outlet::new(socket, Arc::clone(&backlog), pulse.clone());
         let connection = Connection::new(Joined::new(socket), config, mode);
         // Each channel has room for one more than it is asked for.
         let (accepted, inbound) = mpsc::channel(BACKLOG_MAX - 1);
@@ -94,7 +105,14 @@ impl Muxer {
             outbound,
             open: Some(open),
             driver,
+            backlog,
+            pulse,
         }
+    }
+
+    fn wrap(&self, stream: Option<Stream>) -> io::Result<backlog::Stream> {
+        let stream = stream.ok_or_else(closed)?;
+        Ok(backlog::Stream::new(stream, Arc::clone(&self.backlog)))
     }
 
     fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -103,18 +121,30 @@ impl Muxer {
     }
 }
 
+impl Carrier for Muxer {
+    fn pulse(&self) -> &Pulse {
+        &self.pulse
+    }
+}
+
 impl StreamMuxer for Muxer {
-    type Substream = Stream;
+    type Substream = backlog::Stream;
     type Error = io::Error;
 
-    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
+    fn poll_inbound(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Self::Substream>> {
         let next = self.inbound.poll_next_unpin(cx);
-        next.map(|stream| stream.ok_or_else(closed))
+        next.map(|stream| self.wrap(stream))
     }
 
-    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
+    fn poll_outbound(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Self::Substream>> {
         let next = self.outbound.poll_next_unpin(cx);
-        next.map(|stream| stream.ok_or_else(closed))
+        next.map(|stream| self.wrap(stream))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

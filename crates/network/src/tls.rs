@@ -16,10 +16,10 @@ use futures_rustls::{
             danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         },
         crypto::{
-            CryptoProvider,
+            CryptoProvider, SupportedKxGroup,
             aws_lc_rs::{
                 cipher_suite::{TLS13_AES_128_GCM_SHA256, TLS13_CHACHA20_POLY1305_SHA256},
-                kx_group::X25519,
+                kx_group::{X25519, X25519MLKEM768},
             },
         },
         pki_types::{CertificateDer, ServerName, UnixTime},
@@ -39,17 +39,27 @@ const UNSENT_BYTES_MAX: Option<usize> = Some(FRAME_BYTES + (1 << 10));
 /// The upgrade of a connection to TLS 1.3. It yields the id that the other peer has proved.
 #[derive(Clone)]
 pub(crate) struct Tls {
-    client: Arc<ClientConfig>,
-    server: Arc<ServerConfig>,
+    pub(crate) client: Arc<ClientConfig>,
+    pub(crate) server: Arc<ServerConfig>,
 }
 
 impl Tls {
     pub(crate) fn new(key: &Keypair) -> Result<Self, GenError> {
-        Self::with_cipher(key, has_aes_instructions())
+        // A post-quantum exchange would more than double the bytes of a handshake.
+        Self::with_cipher(key, has_aes_instructions(), &[X25519])
+    }
+
+    /// QUIC pads its first packets anyway, so a post-quantum exchange adds less.
+    pub(crate) fn for_quic(key: &Keypair) -> Result<Self, GenError> {
+        Self::with_cipher(key, has_aes_instructions(), &[X25519MLKEM768, X25519])
     }
 
     /// A connection uses AES only if both ends prefer it.
-    fn with_cipher(key: &Keypair, prefers_aes: bool) -> Result<Self, GenError> {
+    fn with_cipher(
+        key: &Keypair,
+        prefers_aes: bool,
+        exchanges: &[&'static dyn SupportedKxGroup],
+    ) -> Result<Self, GenError> {
         let mut server = libp2p::tls::make_server_config(key)?;
         server.ignore_client_order = !prefers_aes;
         server.send_tls13_tickets = 0;
@@ -61,8 +71,7 @@ impl Tls {
         if prefers_aes {
             provider.cipher_suites.reverse();
         }
-        // A post-quantum exchange would more than double the bytes of a handshake.
-        provider.kx_groups = vec![X25519];
+        provider.kx_groups = exchanges.to_vec();
         let mut client = ClientConfig::builder_with_provider(provider.into())
             .with_protocol_versions(&[&TLS13])
             .expect("both ciphers belong to TLS 1.3")
@@ -110,14 +119,18 @@ fn has_aes_instructions() -> bool {
     false
 }
 
-/// Reads the peer's id from its certificate. The swarm compares it with the one that was dialled.
 fn identify<S>(stream: TlsStream<S>) -> io::Result<(PeerId, TlsStream<S>)> {
     let (_, state) = stream.get_ref();
-    let Some([only]) = state.peer_certificates() else {
+    let peer = peer_of(state.peer_certificates().unwrap_or_default())?;
+    Ok((peer, stream))
+}
+
+/// Reads the peer's id from its certificate. The swarm compares it with the one that was dialled.
+pub(crate) fn peer_of(chain: &[CertificateDer<'_>]) -> io::Result<PeerId> {
+    let [only] = chain else {
         return Err(io::Error::other("the peer must send one certificate"));
     };
-    let peer = parse(only).map_err(io::Error::other)?.peer_id();
-    Ok((peer, stream))
+    Ok(parse(only).map_err(io::Error::other)?.peer_id())
 }
 
 /// Checks that a certificate is current, and signed both by its own key and by a peer's.
@@ -199,7 +212,8 @@ mod tests {
     async fn peers_learn_each_other_and_use_aes_only_if_both_prefer_it() {
         let keys = [(); 2].map(|()| Keypair::generate_ed25519());
         for prefers in [[true, true], [true, false], [false, true], [false, false]] {
-            let [client, server] = [0, 1].map(|at| Tls::with_cipher(&keys[at], prefers[at]));
+            let [client, server] =
+                [0, 1].map(|at| Tls::with_cipher(&keys[at], prefers[at], &[X25519]));
             let (dialled, accepted) = connect(client.unwrap(), server.unwrap()).await;
             let (server, stream) = dialled.unwrap();
             let proved = [accepted.unwrap().0, server];

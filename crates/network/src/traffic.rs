@@ -7,17 +7,23 @@ mod circuit;
 mod negotiation;
 mod paced;
 mod pacer;
+mod pulse;
 mod relayed;
+mod scheduler;
 mod stream;
 mod transfers;
 
 pub(crate) use circuit::Counted;
 pub use paced::Paced;
+pub(crate) use pulse::Pulse;
 pub use relayed::{RelayDay, RelayLimits, RelayMeter};
-pub(crate) use stream::Metered;
+pub(crate) use scheduler::{Prioritised, Priority};
+pub(crate) use stream::{Carrier, Metered};
 pub(crate) use transfers::Transfers;
 
-use pacer::Pacer;
+use crate::uplink::Uplink;
+use pacer::{Pacer, Queue};
+use pulse::Pulses;
 use std::sync::Arc;
 
 /// Bytes since the start, without the headers of packets.
@@ -34,6 +40,8 @@ pub(crate) struct Meters {
     pub(crate) download: Pacer,
     pub(crate) relayed: RelayMeter,
     pub(crate) transfers: Arc<Transfers>,
+    pub(crate) uplink: Arc<Uplink>,
+    pub(crate) pulses: Arc<Pulses>,
 }
 
 impl Meters {

@@ -205,6 +205,7 @@ impl Device {
         network::Rules {
             upload,
             download,
+            fills_uplink: !rules.yield_uplink,
             participation,
         }
     }

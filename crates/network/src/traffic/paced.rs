@@ -1,6 +1,7 @@
 //! Puts a connection outside the mesh under the owner's limits, and into the count of the day.
 
-use super::{Meters, Pacer};
+use super::{Meters, Pacer, Queue};
+use crate::uplink::Distance;
 use futures::FutureExt;
 use std::{
     io::{self, IoSlice},
@@ -22,31 +23,37 @@ pub struct Paced {
     writing: Pause,
 }
 
-#[derive(Default)]
-struct Pause(Option<Pin<Box<Sleep>>>);
+struct Pause {
+    queue: Queue,
+    timer: Option<Pin<Box<Sleep>>>,
+}
 
 impl Pause {
     fn poll_turn(&mut self, cx: &mut Context<'_>, pacer: &Pacer, wanted: usize) -> Poll<usize> {
-        if let Some(pause) = &mut self.0 {
+        if let Some(pause) = &mut self.timer {
             ready!(pause.poll_unpin(cx));
         }
-        Poll::Ready(pacer.turn(wanted as u64) as usize)
+        Poll::Ready(pacer.turn(wanted as u64, self.queue) as usize)
     }
 
     fn charge(&mut self, pacer: &Pacer, bytes: usize) {
-        self.0 = pacer
-            .charge(bytes as u64, true, Instant::now())
+        self.timer = pacer
+            .charge(bytes as u64, self.queue, Instant::now())
             .map(|at| Box::pin(sleep_until(at)));
     }
 }
 
 impl Paced {
     pub(crate) fn new(inner: TcpStream, meters: Arc<Meters>) -> Self {
+        let queue = match inner.peer_addr().map(|peer| Distance::to(peer.ip())) {
+            Ok(Distance::Home) => Queue::Exempt,
+            _ => Queue::Relayed,
+        };
         Self {
             inner,
             meters,
-            reading: Pause::default(),
-            writing: Pause::default(),
+            reading: Pause { queue, timer: None },
+            writing: Pause { queue, timer: None },
         }
     }
 }

@@ -10,6 +10,17 @@ const CATCH_UP: Duration = Duration::from_millis(50);
 const TURNS_PER_SECOND: u64 = 64;
 /// With smaller turns, most of the traffic would be headers.
 const TURN_BYTES_MIN: u64 = 512;
+/// The limit counts as the bottleneck for this long after it has delayed a stream.
+const LIMITING_FOR: Duration = Duration::from_secs(3);
+
+/// Where the bytes of a stream wait for their turn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Queue {
+    Own,
+    Relayed,
+    /// Nowhere, since they stay in the home network. They are still counted.
+    Exempt,
+}
 
 /// Gives streams their turns in the order in which they ask.
 ///
@@ -25,6 +36,13 @@ struct State {
     /// When all bytes so far would have passed at that rate: our own, and the relayed ones.
     busy_until: [Option<Instant>; 2],
     total: u64,
+    delayed_at: Option<Instant>,
+}
+
+impl State {
+    fn rate_of(&self, queue: Queue) -> Option<u64> {
+        self.rate.filter(|_| queue != Queue::Exempt)
+    }
 }
 
 impl Pacer {
@@ -38,22 +56,28 @@ impl Pacer {
         self.0.lock().total
     }
 
+    /// Whether the limit has lately held a stream back.
+    pub(crate) fn is_limiting(&self) -> bool {
+        let delayed_at = self.0.lock().delayed_at;
+        delayed_at.is_some_and(|at| at.elapsed() < LIMITING_FOR)
+    }
+
     /// How many of `wanted` bytes a stream may move in one turn.
-    pub(super) fn turn(&self, wanted: u64) -> u64 {
+    pub(super) fn turn(&self, wanted: u64, queue: Queue) -> u64 {
         let turn = |rate: u64| wanted.min((rate / TURNS_PER_SECOND).max(TURN_BYTES_MIN));
-        self.0.lock().rate.map_or(wanted, turn)
+        self.0.lock().rate_of(queue).map_or(wanted, turn)
     }
 
     /// Counts bytes that a stream has moved. Returns the time of its next turn, if it has to wait.
-    pub(super) fn charge(&self, bytes: u64, is_relayed: bool, now: Instant) -> Option<Instant> {
+    pub(super) fn charge(&self, bytes: u64, queue: Queue, now: Instant) -> Option<Instant> {
         let mut state = self.0.lock();
         state.total += bytes;
-        let takes = Duration::from_secs_f64(bytes as f64 / state.rate? as f64);
+        let takes = Duration::from_secs_f64(bytes as f64 / state.rate_of(queue)? as f64);
         let mut queues = state
             .busy_until
             .map(|until| until.map_or(now, |until| until.max(now)));
         let [own, relayed] = &mut queues;
-        let (this, other) = if is_relayed {
+        let (this, other) = if queue == Queue::Relayed {
             (relayed, own)
         } else {
             (own, relayed)
@@ -64,7 +88,9 @@ impl Pacer {
         *this += takes + shared;
         let until = *this;
         state.busy_until = queues.map(Some);
-        (until > now + CATCH_UP).then(|| until - CATCH_UP)
+        let next_turn = (until > now + CATCH_UP).then(|| until - CATCH_UP)?;
+        state.delayed_at = Some(now);
+        Some(next_turn)
     }
 }
 
@@ -81,14 +107,33 @@ mod tests {
         while let Some((at, moved, is_relayed)) = streams.iter_mut().min()
             && *at < start + Duration::from_secs(100)
         {
-            let bytes = pacer.turn(u64::MAX);
+            let queue = if *is_relayed {
+                Queue::Relayed
+            } else {
+                Queue::Own
+            };
+            let bytes = pacer.turn(u64::MAX, queue);
             *moved += bytes;
-            *at = pacer.charge(bytes, *is_relayed, *at).unwrap_or(*at);
+            *at = pacer.charge(bytes, queue, *at).unwrap_or(*at);
         }
         streams
             .iter()
             .map(|stream| (stream.1 + (1 << 19)) >> 20)
             .collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_home_network_is_counted_but_neither_waits_nor_delays_others() {
+        let pacer = Pacer::default();
+        pacer.set_rate(Some(1 << 20));
+        let now = Instant::now();
+        assert_eq!(pacer.turn(1 << 30, Queue::Exempt), 1 << 30);
+        assert_eq!(pacer.charge(1 << 30, Queue::Exempt, now), None);
+        assert_eq!(pacer.total(), 1 << 30);
+        assert_eq!(pacer.charge(1, Queue::Own, now), None);
+        assert!(!pacer.is_limiting());
+        assert!(pacer.charge(1 << 20, Queue::Own, now).is_some());
+        assert!(pacer.is_limiting());
     }
 
     #[test]

@@ -6,18 +6,22 @@
 use super::{
     Meters,
     negotiation::Negotiation,
-    pacer::Pacer,
+    pacer::{Pacer, Queue},
+    pulse::{Pulse, Pulses},
     relayed::{Remote, Role},
+    scheduler::{Prioritised, Scheduler, Writer},
 };
+use crate::{address, uplink::Distance};
 use futures::{
     AsyncRead, AsyncWrite, FutureExt,
     channel::oneshot,
     future::{FusedFuture, Shared},
 };
-use libp2p::core::muxing::{
-    StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox,
+use libp2p::core::{
+    ConnectedPoint,
+    muxing::{StreamMuxer, StreamMuxerEvent, StreamMuxerExt},
 };
-use pocketmesh_types::{Direction, PeerId, Prefix};
+use pocketmesh_types::{Direction, PeerId};
 use std::{
     io,
     pin::Pin,
@@ -38,9 +42,19 @@ const PAYMENT_PATIENCE: Duration = Duration::from_secs(10);
 /// Time for a peer to take our last bytes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A connection whose streams are counted and limited.
-pub(crate) struct Metered {
-    inner: StreamMuxerBox,
+/// A connection of any transport.
+pub(crate) trait Carrier:
+    StreamMuxer<Substream: Prioritised + Send + 'static, Error = io::Error> + Unpin + Send + 'static
+{
+    fn pulse(&self) -> &Pulse;
+}
+
+/// A connection whose streams are scheduled, counted and limited.
+pub(crate) struct Metered<C: Carrier> {
+    inner: C,
+    scheduler: Scheduler,
+    distance: Distance,
+    pulses: Arc<Pulses>,
     meters: Arc<Meters>,
     remote: Remote,
     /// Set when we can carry no more circuits to this peer. The connection then fails, which is the
@@ -54,17 +68,29 @@ pub(crate) struct Metered {
 
 type Closed = Shared<oneshot::Receiver<()>>;
 
-impl Metered {
+impl<C: Carrier> Metered<C> {
     pub(crate) fn new(
-        inner: StreamMuxerBox,
-        meters: Arc<Meters>,
+        inner: C,
+        mut meters: Arc<Meters>,
         peer: PeerId,
-        prefix: Option<Prefix>,
+        endpoint: &ConnectedPoint,
     ) -> Self {
+        let pulses = Arc::clone(&meters.pulses);
+        pulses.offer(peer, endpoint, inner.pulse().clone());
+        // The bytes of a circuit are counted on the connection with its relay.
+        if endpoint.is_relayed() {
+            meters = Meters::new(Arc::clone(&meters.transfers));
+        }
+        let address = endpoint.get_remote_address();
+        let distance = address::direct_ip(address).map_or(Distance::Internet, Distance::to);
+        let prefix = address::prefix(address);
         let remote = Remote { peer, prefix };
         let (open, closed) = oneshot::channel();
         Self {
             inner,
+            scheduler: Scheduler::new(distance),
+            distance,
+            pulses,
             meters,
             remote,
             is_exhausted: Arc::default(),
@@ -74,13 +100,15 @@ impl Metered {
         }
     }
 
-    fn wrap(&self, inner: SubstreamBox, direction: Direction) -> Stream {
+    fn wrap(&self, inner: C::Substream, direction: Direction) -> Stream<C::Substream> {
         Stream {
             inner,
+            writer: self.scheduler.writer(),
             negotiation: Some(Negotiation::default()),
             account: Account {
                 meters: Arc::clone(&self.meters),
                 remote: self.remote,
+                distance: self.distance,
                 role: None,
                 is_transfer: false,
                 direction,
@@ -92,22 +120,35 @@ impl Metered {
     }
 }
 
-impl StreamMuxer for Metered {
-    type Substream = Stream;
+impl<C: Carrier> Drop for Metered<C> {
+    fn drop(&mut self) {
+        self.pulses.withdraw(self.inner.pulse());
+    }
+}
+
+impl<C: Carrier> StreamMuxer for Metered<C> {
+    type Substream = Stream<C::Substream>;
     type Error = io::Error;
 
-    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
+    fn poll_inbound(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Self::Substream>> {
         let opened = self.inner.poll_inbound_unpin(cx);
         opened.map_ok(|stream| self.wrap(stream, Direction::Inbound))
     }
 
-    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
+    fn poll_outbound(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Self::Substream>> {
         let opened = self.inner.poll_outbound_unpin(cx);
         opened.map_ok(|stream| self.wrap(stream, Direction::Outbound))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.open = None;
+        self.pulses.withdraw(self.inner.pulse());
         let timeout = self
             .close_timeout
             .get_or_insert_with(|| Box::pin(sleep(CLOSE_TIMEOUT)));
@@ -126,8 +167,9 @@ impl StreamMuxer for Metered {
 }
 
 /// A stream of a [`Metered`] connection.
-pub(crate) struct Stream {
-    inner: SubstreamBox,
+pub(crate) struct Stream<S> {
+    inner: S,
+    writer: Writer,
     /// `None` once the protocol is known.
     negotiation: Option<Negotiation>,
     account: Account,
@@ -139,11 +181,30 @@ pub(crate) struct Stream {
 struct Account {
     meters: Arc<Meters>,
     remote: Remote,
+    distance: Distance,
     /// `None` unless the stream belongs to the relay protocol.
     role: Option<Role>,
     is_transfer: bool,
     direction: Direction,
     is_exhausted: Arc<AtomicBool>,
+}
+
+impl Account {
+    fn on_protocol(&mut self, protocol: &[u8]) {
+        let Meters {
+            relayed, transfers, ..
+        } = &*self.meters;
+        self.role = relayed.on_stream(self.remote.peer, protocol, self.direction);
+        self.is_transfer = transfers.watches(protocol);
+    }
+
+    fn queue(&self) -> Queue {
+        match (self.distance, self.role) {
+            (Distance::Home, _) => Queue::Exempt,
+            (_, Some(Role::Relay)) => Queue::Relayed,
+            _ => Queue::Own,
+        }
+    }
 }
 
 /// The reading or the writing half of a stream.
@@ -194,7 +255,8 @@ impl Half {
                 }
                 Some(bytes) => {
                     self.unpaid_since = None;
-                    let turn = (self.pacer)(&account.meters).turn(bytes.min(wanted as u64));
+                    let pacer = (self.pacer)(&account.meters);
+                    let turn = pacer.turn(bytes.min(wanted as u64), account.queue());
                     return Poll::Ready(Ok(turn as usize));
                 }
             }
@@ -222,10 +284,13 @@ impl Half {
     fn count(&mut self, account: &Account, bytes: usize) {
         let is_relayed = account.role == Some(Role::Relay);
         let next_turn =
-            (self.pacer)(&account.meters).charge(bytes as u64, is_relayed, Instant::now());
+            (self.pacer)(&account.meters).charge(bytes as u64, account.queue(), Instant::now());
         self.pause = next_turn.map(|at| Box::pin(sleep_until(at)));
         if account.is_transfer || is_relayed {
-            account.meters.transfers.note(account.remote.peer);
+            account
+                .meters
+                .transfers
+                .note(account.remote.peer, bytes as u64);
         }
         if let Some(role) = account.role {
             account
@@ -236,7 +301,7 @@ impl Half {
     }
 }
 
-impl AsyncRead for Stream {
+impl<S: Prioritised> AsyncRead for Stream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -251,7 +316,7 @@ impl AsyncRead for Stream {
     }
 }
 
-impl AsyncWrite for Stream {
+impl<S: Prioritised> AsyncWrite for Stream<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -259,21 +324,21 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let most = ready!(this.writing.poll_turn(cx, &this.account, bytes.len()))?;
-        let written = Pin::new(&mut this.inner).poll_write(cx, &bytes[..most]);
+        let written = this
+            .writer
+            .poll_write(cx, &bytes[..most], |cx, bytes, priority| {
+                this.inner.set_priority(priority);
+                Pin::new(&mut this.inner).poll_write(cx, bytes)
+            });
         let written = ready!(this.writing.unless_closed(cx, written))?;
         this.writing.count(&this.account, written);
         if let Some(negotiation) = &mut this.negotiation
             && let Some(protocol) = negotiation.feed(&bytes[..written])
         {
-            let Account {
-                meters,
-                remote,
-                role,
-                direction,
-                ..
-            } = &mut this.account;
-            *role = meters.relayed.on_stream(remote.peer, &protocol, *direction);
-            this.account.is_transfer = meters.transfers.watches(&protocol);
+            this.account.on_protocol(&protocol);
+            if this.account.is_transfer || this.account.role.is_some() {
+                this.writer.mark_as_bulk();
+            }
             this.negotiation = None;
         }
         Poll::Ready(Ok(written))

@@ -19,3 +19,4 @@ mod security;
 #[path = "../../../../.ci/skip.rs"]
 mod skip;
 mod starting;
+mod transport;

@@ -30,7 +30,7 @@ fn noise_swarm() -> Swarm<bare::Behaviour> {
 }
 
 /// Runs the swarm, and waits until the node has accepted it as a peer.
-async fn joins(mut swarm: Swarm<bare::Behaviour>, node: &mut Node) {
+pub async fn joins(mut swarm: Swarm<bare::Behaviour>, node: &mut Node) {
     let id = swarm.local_peer_id().to_string();
     tokio::spawn(async move { while swarm.next().await.is_some() {} });
     node.until(|event| match event {

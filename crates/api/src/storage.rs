@@ -3,6 +3,7 @@
 use crate::{
     Finding,
     endpoint::{Endpoint, Json, Lines, Query, Raw, Upload},
+    transfer::Transfer,
 };
 use pocketmesh_types::{Hash, LockerId, PeerId, UnixTime};
 use schemars::JsonSchema;
@@ -34,6 +35,13 @@ pub const CHECK_STORAGE: Endpoint<Json<CheckStorage>, Vec<PeerId>> =
 pub const SYNC_STORAGE: Endpoint<(), Lines<SyncUpdate, LINE_BYTES_MAX>> = Endpoint::post(
     "/v1/storage/sync",
     "Wait until the keepers have all that is stored",
+)
+.within(LONG);
+pub const SURVEY_STORAGE: Endpoint<(), ()> =
+    Endpoint::post("/v1/storage/survey", "Ask the keepers now what they hold").within(LONG);
+pub const GET_STORAGE_TRANSFERS: Endpoint<(), StorageTransfers> = Endpoint::get(
+    "/v1/storage/transfers",
+    "Show what moves to and from the keepers",
 )
 .within(LONG);
 pub const LIST_STORED: Endpoint<Json<ListStored>, Vec<StoredFile>> =
@@ -112,6 +120,11 @@ pub struct Locker {
     pub changed: Option<UnixTime>,
     /// What is on this disk and not safe at the keepers yet.
     pub waiting_bytes: u64,
+    /// The bytes of further files that the present keepers take. Absent until they have answered.
+    pub room: Option<u64>,
+    /// The files with bytes that are lost or damaged at the keepers.
+    #[serde(default)]
+    pub lost_files: u64,
     /// Absent until there are keepers.
     pub health: Option<LockerHealth>,
     pub keepers: Vec<Keeper>,
@@ -128,6 +141,8 @@ pub struct LockerHealth {
     pub needed: u32,
     /// Until when enough of them keep the data if nobody pays any more. Absent without an end.
     pub kept_until: Option<UnixTime>,
+    /// The time of the oldest answer on which `whole` rests.
+    pub confirmed: Option<UnixTime>,
 }
 
 /// A peer that holds shards of a locker.
@@ -137,6 +152,8 @@ pub struct Keeper {
     pub state: KeeperState,
     /// Why the last visit has failed.
     pub reason: Option<String>,
+    /// When it last said what it holds, since the daemon started.
+    pub confirmed: Option<UnixTime>,
     pub held: u64,
     pub lacking: u64,
     pub room: u64,
@@ -148,7 +165,7 @@ pub struct Keeper {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeeperState {
-    /// No visit has ended since the daemon started.
+    /// It has not answered yet: since the daemon started, or since it was last asked.
     Unasked,
     Whole,
     /// It lacks shards, and gets them from the custodian.
@@ -177,8 +194,11 @@ pub struct NewStorage {
 #[serde(deny_unknown_fields)]
 pub struct RestoreStorage {
     pub words: String,
-    /// Only reads the storage, as the keepers had it at the start of this hour.
+    /// Only reads the storage, as the keepers had it at this time.
     pub at: Option<UnixTime>,
+    /// Only reads the storage, and leaves its writer and its custodian as they are.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
 }
 
 /// What is absent stays as it is.
@@ -201,12 +221,34 @@ pub struct CheckStorage {
     pub replace: bool,
 }
 
-/// A line of [`SYNC_STORAGE`]. One comes at least every second, until all is safe.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+/// The traffic with the keepers. It counts the bytes for every keeper.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+pub struct StorageTransfers {
+    pub upload: Transfer,
+    /// All reads since the daemon started, without a total.
+    pub download: Transfer,
+}
+
+/// A line of [`SYNC_STORAGE`]. One comes at least every second, until all is safe or files are lost.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct SyncUpdate {
+    /// Whether a quorum of keepers has just confirmed the newest head, and each of its files.
     pub is_safe: bool,
     pub waiting_bytes: u64,
     pub obstacle: Option<Finding>,
+    /// Whether the obstacle ends as soon as the keepers can be reached.
+    #[serde(default)]
+    pub is_outage: bool,
+    #[serde(default)]
+    pub transfer: Transfer,
+    /// With `is_safe`: the keepers that have confirmed the head.
+    #[serde(default)]
+    pub keepers: u32,
+    #[serde(default)]
+    pub lost_files: u64,
+    /// The paths of the first 20 lost files.
+    #[serde(default)]
+    pub lost: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

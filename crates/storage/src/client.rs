@@ -1,37 +1,52 @@
 //! What the writer and the custodian of a locker have in common: its papers and its chain, which
 //! they keep in step with those of the keepers.
 
+mod adopt;
+pub mod census;
+mod chain;
+pub mod clock;
+pub mod exchange;
 pub mod export;
 pub mod fetch;
+pub mod history;
 pub mod links;
+mod merge;
+pub mod outbox;
 pub mod search;
+mod supply;
+pub mod survey;
 mod visit;
 
 use crate::{
     Error, Event, Result, blocking,
     disk::Folder,
     format::{
-        block,
-        commit::{Change, Commit},
-        keys::Secret,
+        keys::{Keys, Secret},
         pack::{Pack, PackId},
-        papers::{PAPERS, Papers, Roster, Signed},
+        papers::{Papers, Roster, Signed},
     },
     locker::index::Index,
-    request::Ask,
 };
-use links::{Fault, Links};
+use adopt::Adoption;
+use chain::Step;
+use clock::Clock;
+use exchange::Acquaintances;
+use history::{HISTORY, History};
+use links::{Fault, KeeperStatus, Links};
+use merge::Merged;
 use parking_lot::{Mutex, MutexGuard};
 use pocketmesh_types::{
-    Hash, LockerId, PeerId, limits,
+    Hash, LockerId, PeerId,
     rental::{Head, Outline, Quote, Set, Visit, Visited},
 };
 use pocketmesh_wire::Signer;
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::BTreeMap,
     io,
-    sync::Arc,
-    time::Instant,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 /// The client side of a locker, at its writer or its custodian.
@@ -40,12 +55,14 @@ pub struct Tenancy {
     pub(crate) folder: Folder,
     pub(crate) mask: Secret,
     /// `None` at a custodian without the words.
-    content: Option<Secret>,
+    keys: Option<Arc<Keys>>,
     state: Arc<Mutex<State>>,
     /// Held while the papers or the commits on the disk change.
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// When a read from each keeper has last failed or been slow.
-    slow: Mutex<HashMap<PeerId, Instant>>,
+    /// The protocol hears of no change before the locker is set up.
+    is_announced: AtomicBool,
+    pub(crate) acquaintances: Mutex<Acquaintances>,
+    pub(crate) census: census::Census,
 }
 
 /// The papers of a locker, and its chain of commits in memory.
@@ -57,18 +74,11 @@ pub struct State {
     pub commits: Vec<(Hash, u64)>,
     pub packs: BTreeMap<PackId, Pack>,
     pub index: Index,
+    pub history: History,
 }
 
 /// The lock that a caller must hold to change the papers.
 pub struct Turn(#[expect(dead_code, reason = "it is only held")] tokio::sync::OwnedMutexGuard<()>);
-
-/// One commit, decoded.
-struct Step {
-    hash: Hash,
-    len: u64,
-    commit: Commit,
-    changes: Vec<Change>,
-}
 
 impl Tenancy {
     /// Reads the chain, as far as it is here.
@@ -76,24 +86,29 @@ impl Tenancy {
         links: Links,
         folder: Folder,
         mask: Secret,
-        content: Option<Secret>,
+        keys: Option<Arc<Keys>>,
         papers: Papers,
     ) -> Result<Self> {
+        let mut index = Index::default();
+        index.clock = Clock::new(Arc::clone(&links.host));
         let state = State {
             papers,
             head: None,
             commits: Vec::new(),
             packs: BTreeMap::new(),
-            index: Index::default(),
+            index,
+            history: History::load(&folder, links.locker),
         };
         let tenancy = Self {
             links,
             folder,
             mask,
-            content,
+            keys,
             state: Arc::new(Mutex::new(state)),
             turn: Arc::default(),
-            slow: Mutex::default(),
+            is_announced: false.into(),
+            acquaintances: Mutex::default(),
+            census: census::Census::default(),
         };
         tenancy.folder.create()?;
         tenancy.folder.tidy()?;
@@ -126,6 +141,7 @@ impl Tenancy {
     /// Tells the protocol how the locker stands.
     pub(crate) async fn announce(&self) {
         let _turn = self.turn().await;
+        self.is_announced.store(true, Relaxed);
         let outline = self.outline();
         self.links
             .host
@@ -140,14 +156,19 @@ impl Tenancy {
     /// Takes what is newer in checked papers, and reports it. Its head is taken only if all its
     /// commits are here. It ends its work even if the caller is dropped.
     pub(crate) async fn adopt(&self, turn: Turn, shown: Papers) -> Result<()> {
-        let state = Arc::clone(&self.state);
-        let folder = self.folder.clone();
-        let content = self.content;
+        let adoption = Adoption {
+            me: self.me(),
+            folder: self.folder.clone(),
+            keys: self.keys.clone(),
+            state: Arc::clone(&self.state),
+        };
+        let is_announced = self.is_announced.load(Relaxed);
         let host = Arc::clone(&self.links.host);
         let id = self.id();
         let adopted = tokio::spawn(async move {
             let _turn = turn;
-            if let Some(outline) = blocking(move || adopt(&state, &folder, content, &shown)).await?
+            if let Some(outline) = blocking(move || adoption.run(&shown)).await?
+                && is_announced
             {
                 host.notify(Event::Outlined(id, outline)).await;
             }
@@ -156,92 +177,42 @@ impl Tenancy {
         adopted.await.map_err(io::Error::other)?
     }
 
-    /// Takes what is newer in the papers of a keeper, and fetches the commits of its head.
-    pub(crate) async fn learn(&self, keeper: PeerId, shown: &Papers) -> Result<(), Fault> {
-        let papers = self.papers();
-        let known = self.state().head;
-        let is_ahead = shown.head() > known && shown.head() >= papers.head();
-        if !is_ahead && papers.merged(shown) == papers {
+    /// What the owner should know of merges and restores.
+    pub fn history(&self) -> History {
+        let state = self.state();
+        let mut history = state.history.clone();
+        history.expire(state.index.clock.confirmed());
+        history
+    }
+
+    /// Changes the history durably.
+    pub(crate) async fn note(&self, change: impl FnOnce(&mut History)) -> Result<()> {
+        let turn = self.turn().await;
+        let mut history = self.state().history.clone();
+        change(&mut history);
+        if history == self.state().history {
             return Ok(());
         }
-        // A former custodian may no longer read commits, but has to learn that it is relieved.
-        if self.content.is_none() && !papers.merged(shown).empowers(self.me()) {
-            return Ok(self.adopt(self.turn().await, shown.clone()).await?);
-        }
-        let mut next = shown.head().map(|head| head.commit).filter(|_| is_ahead);
-        while let Some(hash) = next.filter(|&hash| Some(hash) != known.map(|head| head.commit)) {
-            let folder = self.folder.clone();
-            match blocking(move || Commit::read(&folder, hash))
-                .await
-                .map_err(Error::from)?
-            {
-                Some((commit, _)) => next = commit.previous,
-                None => {
-                    let all = block::groups_of(&(0..limits::COMMIT_BYTES_MAX));
-                    let bytes = self.links.read(keeper, hash, all).await?;
-                    let folder = self.folder.clone();
-                    if blocking(move || folder.put(&bytes))
-                        .await
-                        .map_err(Error::from)?
-                        != hash
-                    {
-                        return Err(Fault::Wrong);
-                    }
-                }
-            }
-        }
-        self.adopt(self.turn().await, shown.clone()).await?;
-        if is_ahead && self.state().head < shown.head() {
-            return Err(Error::Unreadable("the index has changed meanwhile".into()).into());
-        }
-        Ok(())
+        let folder = self.folder.clone();
+        let state = Arc::clone(&self.state);
+        let save = move || {
+            let _turn = turn;
+            folder.save(HISTORY, &history)?;
+            state.lock().history = history;
+            Ok(())
+        };
+        blocking(save).await
+    }
+
+    /// Places with the peers that have had them in any roster. After a merge, only a former keeper
+    /// may have a shard.
+    pub(crate) fn other_holders(&self) -> Vec<(usize, PeerId)> {
+        self.acquaintances.lock().holders.iter().copied().collect()
     }
 
     /// Exchanges papers and commits with a keeper, in both directions.
     pub(crate) async fn synchronise(&self, keeper: PeerId) -> Result<(), Fault> {
-        let show = async |papers: &Papers| {
-            let status = self
-                .links
-                .ask(keeper, Ask::Show(papers.clone().into()))
-                .await?;
-            status.papers.ok_or(Fault::Wrong)
-        };
-        let theirs = show(&self.papers()).await?;
-        self.learn(keeper, &theirs).await?;
-        let (papers, commits) = {
-            let state = self.state();
-            let has = theirs.head().map(|head| head.commit);
-            let newer = state
-                .commits
-                .iter()
-                .rev()
-                .take_while(|(hash, _)| Some(*hash) != has);
-            (state.papers.clone(), Vec::from_iter(newer.copied()))
-        };
-        if theirs == papers || !papers.empowers(self.me()) {
-            return Ok(());
-        }
-        for (block, len) in commits {
-            let bytes = self.commit_bytes(block).await?;
-            self.links
-                .order(
-                    keeper,
-                    Ask::Put {
-                        block,
-                        len,
-                        spare: 0,
-                    },
-                    &bytes,
-                )
-                .await?;
-        }
-        let theirs = show(&papers).await?;
-        self.learn(keeper, &theirs).await?;
-        if theirs.merged(&papers) == theirs {
-            Ok(())
-        } else {
-            Err(Fault::Wrong)
-        }
+        exchange::synchronise(self, keeper).await
     }
 
     async fn commit_bytes(&self, hash: Hash) -> Result<Vec<u8>> {
@@ -259,18 +230,47 @@ impl Tenancy {
 
     /// Returns the quotes of the peers that would keep the locker, and adopts their newer papers.
     pub async fn request_quotes(&self) -> Vec<(PeerId, Quote)> {
-        let found = search::run(&self.links, Some(self.papers()), None).await;
-        for (peer, status) in &found {
-            if let Some(papers) = &status.papers
-                && let Err(fault) = self.learn(*peer, papers).await
-            {
-                tracing::debug!("failed to fetch newer commits from {}", fault.at(*peer));
-            }
-        }
+        let found = self.search().await;
+        self.hear_all(&found).await;
         found
             .into_iter()
             .map(|(peer, status)| (peer, status.quote))
             .collect()
+    }
+
+    /// Asks for the locker, also at the keepers that a restore has not heard.
+    pub(crate) async fn search(&self) -> Vec<(PeerId, KeeperStatus)> {
+        let mut known = search::named_by(&self.papers());
+        known.extend(self.history().unheard.into_iter().flat_map(|it| it.keepers));
+        search::run(&self.links, Some(known), None).await
+    }
+
+    /// Learns the heads of all peers at which a search has found papers.
+    pub(crate) async fn hear_all(
+        &self,
+        found: &[(PeerId, KeeperStatus)],
+    ) -> Vec<(PeerId, Result<(), Fault>)> {
+        let mut outcomes = Vec::new();
+        for (peer, status) in found {
+            if status.papers.is_none() {
+                continue;
+            }
+            let mut heard = exchange::hear(self, *peer).await.map(drop);
+            if self.keys.is_none() && heard.is_ok() {
+                // A custodian has no pass, so a former keeper needs the deed to let it read.
+                let deed = Papers {
+                    roster: None,
+                    head: None,
+                    ..self.papers()
+                };
+                heard = exchange::show(self, *peer, deed).await.map(drop);
+            }
+            if let Err(fault) = &heard {
+                tracing::debug!("failed to fetch commits from {}", fault.at(*peer));
+            }
+            outcomes.push((*peer, heard));
+        }
+        outcomes
     }
 
     /// Signs `sets` as the roster, if this device is the custodian and the roster still is `before`.
@@ -310,7 +310,7 @@ impl State {
         let deed = self.papers.deed.body.clone();
         let sets = self.papers.sets().to_vec();
         let mut bytes = vec![0; sets.len()];
-        for pack in self.packs.values().filter(|pack| pack.dropped.is_none()) {
+        for pack in self.packs.values().filter(|pack| census::is_kept(pack)) {
             if let Some(bytes) = bytes.get_mut(pack.set) {
                 *bytes += pack.cost();
             }
@@ -331,89 +331,32 @@ impl State {
         }
     }
 
-    fn apply(&mut self, steps: Vec<Step>) {
-        for step in steps.into_iter().rev() {
-            if step.commit.previous.is_none() {
+    /// Whether the index has all that `head` says.
+    fn knows(&self, head: Option<Head>) -> bool {
+        head.is_none_or(|head| self.index.lineage.contains(head.commit))
+    }
+
+    /// Applies the commits of the papers' head, then a merge, and last the changes that wait.
+    fn apply(&mut self, steps: Vec<Step>, merged: Option<Merged>) {
+        for step in steps {
+            if step.begins_chain {
                 self.commits.clear();
                 self.packs.clear();
                 self.index.clear();
             }
             self.commits.push((step.hash, step.len));
+            step.apply(&mut self.packs, &mut self.index);
+        }
+        if let Some(merged) = merged {
             self.packs
-                .extend(step.commit.packs.into_iter().map(|pack| (pack.id, pack)));
-            step.changes
+                .extend(merged.packs.into_iter().map(|pack| (pack.id, pack)));
+            merged
+                .changes
                 .into_iter()
                 .for_each(|change| self.index.apply(change));
+            self.index.lineage.extend(&merged.lineage);
         }
         self.index.apply_pending();
         self.head = self.papers.head();
     }
-}
-
-/// Returns the new outline, if the papers have changed.
-fn adopt(
-    state: &Mutex<State>,
-    folder: &Folder,
-    content: Option<Secret>,
-    shown: &Papers,
-) -> io::Result<Option<Outline>> {
-    let before = state.lock().papers.clone();
-    let known = state.lock().head;
-    let mut papers = before.merged(shown);
-    let steps = steps(folder, content, known, papers.head())?;
-    if steps.is_none() {
-        papers.head = before.head.clone();
-    }
-    let is_news = papers != before;
-    if is_news {
-        folder.save(PAPERS, &papers)?;
-    }
-    let mut state = state.lock();
-    state.papers = papers;
-    let steps = steps.filter(|_| state.head != state.papers.head());
-    let is_new_chain = steps
-        .iter()
-        .flatten()
-        .any(|step| step.commit.previous.is_none());
-    if let Some(steps) = steps {
-        state.apply(steps);
-    }
-    let outline = is_news.then(|| state.outline());
-    if is_new_chain {
-        let chain: HashSet<_> = state.commits.iter().map(|&(hash, _)| hash).collect();
-        drop(state);
-        for hash in folder.list::<Hash>().unwrap_or_default() {
-            if !chain.contains(&hash) {
-                // The next start tries again.
-                let _ = folder.remove(hash);
-            }
-        }
-    }
-    Ok(outline)
-}
-
-/// The commits that lead from `known`, or from nothing, to `head`; the newest first. `None` if one
-/// is missing.
-fn steps(
-    folder: &Folder,
-    content: Option<Secret>,
-    known: Option<Head>,
-    head: Option<Head>,
-) -> io::Result<Option<Vec<Step>>> {
-    let mut steps = Vec::new();
-    let mut next = head.map(|head| head.commit);
-    while let Some(hash) = next.filter(|_| next != known.map(|head| head.commit)) {
-        let Some((mut commit, len)) = Commit::read(folder, hash)? else {
-            return Ok(None);
-        };
-        next = commit.previous;
-        let changes = content.map_or(Ok(Vec::new()), |content| commit.open(&content))?;
-        steps.push(Step {
-            hash,
-            len,
-            commit,
-            changes,
-        });
-    }
-    Ok(Some(steps))
 }

@@ -13,6 +13,7 @@
 
 pub mod check;
 mod client;
+mod contacts;
 mod disk;
 mod error;
 mod format;
@@ -23,7 +24,13 @@ mod service;
 #[cfg(test)]
 mod vectors;
 
-pub use client::{Tenancy, export::Block};
+pub use client::{
+    Tenancy,
+    census::Heard,
+    export::Block,
+    history::{History, Unheard},
+};
+pub use contacts::Contacts;
 pub use disk::Folder;
 pub use error::{Error, Result};
 pub use format::{
@@ -35,10 +42,11 @@ pub use locker::{
     Backlog, Locker, check_path,
     draft::Draft,
     index::{File, Index, Listed, Query},
+    progress::Traffic,
     retention::Retention,
     uploads::{PART_BYTES, Upload},
 };
-pub use service::{Storage, saved_words};
+pub use service::{Access, Storage, saved_words};
 
 use pocketmesh_io::BoxStream;
 use pocketmesh_types::{
@@ -46,7 +54,10 @@ use pocketmesh_types::{
     rental::{Holding, Outline, Quote, Refusal},
 };
 use pocketmesh_wire::Key;
-use std::{io, time::SystemTime};
+use std::{
+    io,
+    time::{Duration, SystemTime},
+};
 
 /// The folder of this crate in a data folder.
 pub const FOLDER: &str = "storage";
@@ -60,11 +71,31 @@ pub trait Host: Send + Sync + 'static {
     /// Whether a stream to `peer` would open without dialling.
     fn is_connected(&self, peer: PeerId) -> bool;
 
+    /// Ends when `peer` is connected. A host that can dial does so meanwhile.
+    async fn returned(&self, peer: PeerId) {
+        while !self.is_connected(peer) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
     /// Opens a stream that [`Storage::serve`] answers, at another peer or at this one.
     async fn open(&self, peer: PeerId) -> io::Result<BoxStream>;
 
     /// Peers that keep a locker, or might.
     async fn search(&self, locker: LockerId) -> Vec<PeerId>;
+
+    /// The addresses at which this peer and its recent neighbours can be dialled.
+    async fn contacts(&self) -> Contacts {
+        Contacts::default()
+    }
+
+    /// Begins to dial peers at addresses that a keeper has given.
+    async fn dial(&self, _: Contacts) {}
+
+    /// This device's wall clock.
+    fn now(&self) -> UnixTime {
+        now()
+    }
 
     /// What this device offers `client` for keeping a locker.
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal>;

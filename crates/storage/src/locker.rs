@@ -1,5 +1,6 @@
 //! The files of a locker, at a device that has its words.
 
+mod cancel;
 mod chunks;
 mod compact;
 pub mod draft;
@@ -20,6 +21,7 @@ use crate::{
         block::{self, GROUP_BYTES},
         commit::{Change, Extent},
         keys::Keys,
+        pack::PackId,
     },
 };
 use bytes::Bytes;
@@ -33,6 +35,7 @@ use parking_lot::Mutex;
 use pocketmesh_types::{limits, rental::Head, size::Size};
 use spool::Spool;
 use std::{
+    collections::HashSet,
     fs::File,
     ops::Range,
     os::unix::fs::FileExt,
@@ -67,6 +70,8 @@ pub struct Locker {
     spool: Mutex<Spool>,
     backlog: watch::Sender<Backlog>,
     progress: progress::Progress,
+    /// The packs in the spool whose changes the owner has taken back.
+    cancelled: watch::Sender<HashSet<PackId>>,
     hurry: Notify,
     safe: watch::Sender<Option<Head>>,
     /// After a failed sync, the system may have thrown away what it reports as written.
@@ -117,6 +122,7 @@ impl Locker {
             spool: Mutex::new(spool),
             backlog: watch::Sender::default(),
             progress: progress::Progress::default(),
+            cancelled: watch::Sender::default(),
             hurry: Notify::new(),
             safe: watch::Sender::default(),
             broken: OnceLock::new(),
@@ -227,7 +233,7 @@ impl Locker {
             if changes.is_empty() {
                 return Ok(changes);
             }
-            logged.extend_from_slice(&changes);
+            logged.extend(this.view(|index| index.with_dates(&changes))?);
             let log = spool.log(&logged).map_err(Error::from)?;
             let mut state = this.tenancy.state();
             for change in logged {

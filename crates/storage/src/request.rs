@@ -1,26 +1,35 @@
 //! What a client asks of a keeper, over a stream. specs/storage.md §3.
 
-use crate::format::{
-    keys::Secret,
-    papers::{Papers, Pass, Signed},
+use crate::{
+    contacts::Contacts,
+    format::{
+        keys::Secret,
+        papers::{Papers, Pass, Signed},
+    },
 };
-use pocketmesh_io::{Framing, Width};
+use pocketmesh_io::{Framing, STALL_TIMEOUT, Width};
 use pocketmesh_types::{
     Hash, LockerId, UnixTime,
-    rental::{Quote, Refusal},
+    rental::{Head, Quote, Refusal},
 };
 use serde::{Deserialize, Serialize};
-use std::{ops::Range, time::Duration};
+use std::ops::Range;
 
 /// The most groups in one read: 1 MiB.
 pub const GROUPS_MAX: u32 = 64;
 /// The requests that a client has under way at one keeper.
 pub const CALLS_MAX: usize = 8;
+/// The most displaced heads that a keeper holds for one locker.
+pub const BRANCHES_MAX: usize = 8;
+/// The most blocks that a client names in one request.
+pub const BLOCKS_MAX: usize = 1024;
+/// A keeper writes a block in steps of 8 groups. A broken upload resumes after the last whole one.
+pub const UPLOAD_STEP_BYTES: usize = 128 << 10;
 /// The framing of requests and answers. The longest roster has 52 KiB.
 pub const FRAMING: Framing = Framing {
     width: Width::U32,
     bytes_max: 64 << 10,
-    timeout: Some(Duration::from_secs(30)),
+    timeout: Some(STALL_TIMEOUT),
 };
 
 /// A client's message. A stream carries any number of them, each after the last answer.
@@ -31,7 +40,7 @@ pub struct Request {
 }
 
 /// The operation that a client requests.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
     /// Returns the keeper's quote and papers. With `at`, it returns the papers of that time.
@@ -48,10 +57,49 @@ pub enum Ask {
         groups: Range<u32>,
         pass: Option<Signed<Pass>>,
     },
-    /// Removes a block if it is damaged.
+    /// Like [`Ask::Inspect`], but a keeper without the extensions deletes a damaged block.
     Verify { block: Hash },
     /// Makes a member of the fleet the custodian.
     Appoint { papers: Box<Papers>, mask: Secret },
+    /// Like [`Ask::Put`], but it continues a broken upload. A *draft* is for the next head.
+    Upload {
+        block: Hash,
+        len: u64,
+        spare: u64,
+        is_draft: bool,
+    },
+    /// Deletes those of these blocks that have come as drafts since the keeper's last head.
+    Discard { blocks: Vec<Hash> },
+    /// Has a block count as lacking if it is damaged. It stays readable until it is replaced.
+    Inspect { block: Hash },
+    /// Asks which of these blocks the keeper lacks, whether or not the head names them.
+    Find {
+        blocks: Vec<Hash>,
+        pass: Option<Signed<Pass>>,
+    },
+    /// Returns all heads that the keeper holds. The writer may release some with `merges`.
+    Heads { merges: Option<Merges> },
+    /// Returns the addresses of the locker's keepers, and saves the `known` ones.
+    Contacts {
+        pass: Option<Signed<Pass>>,
+        known: Contacts,
+    },
+}
+
+impl Ask {
+    /// Whether the first release lacks it. Such a keeper hangs up instead of answering.
+    pub fn is_extension(&self) -> bool {
+        !matches!(
+            self,
+            Self::Look { .. }
+                | Self::Show(_)
+                | Self::Lacks { .. }
+                | Self::Put { .. }
+                | Self::Read { .. }
+                | Self::Verify { .. }
+                | Self::Appoint { .. }
+        )
+    }
 }
 
 /// A keeper's message. Where it has `bulk`, that number of raw bytes follows.
@@ -63,6 +111,14 @@ pub enum Answer {
     Done,
     /// The keeper is ready for the block's raw bytes, and answers again when it has them.
     Send,
+    /// The same after [`Ask::Upload`]. The keeper has the bytes before `offset`.
+    SendFrom {
+        offset: u64,
+    },
+    /// A sign of life between [`Answer::SendFrom`] and the last answer, at most one for each step.
+    Receiving,
+    /// Answers [`Ask::Find`].
+    Absent(Vec<Hash>),
     /// After [`Ask::Lacks`], the bulk has the first 8 bytes of the name of each shard.
     Standing {
         papers: Option<Box<Papers>>,
@@ -74,4 +130,25 @@ pub enum Answer {
         len: u64,
         bulk: usize,
     },
+    Heads(Heads),
+    Contacts(Contacts),
+}
+
+/// The writer's word that `head` contains `branches`. It counts only at a keeper with that head.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Merges {
+    pub head: Head,
+    pub branches: Vec<Head>,
+}
+
+/// All that a keeper knows of a locker's history.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Heads {
+    pub papers: Option<Box<Papers>>,
+    /// Heads that the one in `papers` may not contain.
+    pub branches: Vec<Signed<Head>>,
+    /// Each place that it has ever had.
+    pub places: Vec<usize>,
+    /// Its wall clock.
+    pub time: Option<UnixTime>,
 }

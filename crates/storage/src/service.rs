@@ -1,8 +1,10 @@
 //! All storage of one daemon: its own locker, those in its custody, and those that it keeps.
 
+mod restore;
+
 use crate::{
     Error, Host, Locker, Result, Tenancy, Words,
-    client::{links::Links, search},
+    client::{history::HISTORY, links::Links, search},
     disk::{Folder, damaged},
     format::{
         VERSION,
@@ -10,7 +12,6 @@ use crate::{
         papers::{Deed, PAPERS, Papers, Pass, Signed},
     },
     keeper::Keeper,
-    now,
     request::{Answer, Ask, FRAMING, Request},
 };
 use parking_lot::Mutex;
@@ -39,6 +40,17 @@ pub struct OwnKey {
     pub is_frozen: bool,
 }
 
+/// What a restored device may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// It becomes the writer and the custodian.
+    Write,
+    /// It follows the writer, and changes nothing at the keepers.
+    Read,
+    /// It reads the locker as the keepers had it at this time.
+    ReadAt(UnixTime),
+}
+
 /// The storage service of a daemon. The daemon passes incoming streams to [`serve`](Self::serve),
 /// and carries out the protocol's decisions through the keeper and the tenancies.
 pub struct Storage {
@@ -57,7 +69,7 @@ impl Storage {
     pub async fn open(host: Arc<dyn Host>, folder: PathBuf) -> Result<Self> {
         let folder = Folder::new(folder);
         let storage = Self {
-            keeper: Keeper::open(Arc::clone(&host), folder.child(KEPT)).await?,
+            keeper: Keeper::open(Arc::clone(&host), folder.child(KEPT)).await,
             host,
             folder,
             locker: Mutex::new(Err(Error::NoLocker)),
@@ -105,12 +117,13 @@ impl Storage {
         Links::new(Arc::clone(&self.host), keys.locker(), Some(pass))
     }
 
-    async fn own_tenancy(&self, keys: &Keys, papers: Papers) -> Result<Tenancy> {
+    async fn own_tenancy(&self, words: &Words, papers: Papers) -> Result<Tenancy> {
+        let keys = words.keys();
         Tenancy::open(
-            self.links(keys),
+            self.links(&keys),
             self.folder.child(OWN),
             keys.mask,
-            Some(keys.content),
+            Some(Arc::new(keys)),
             papers,
         )
         .await
@@ -123,7 +136,7 @@ impl Storage {
         };
         let keys = key.words.keys();
         let tenancy = self
-            .own_tenancy(&keys, load_papers(&folder, keys.locker())?)
+            .own_tenancy(&key.words, load_papers(&folder, keys.locker())?)
             .await?;
         self.start(tenancy, &key).await
     }
@@ -166,7 +179,7 @@ impl Storage {
                 limits::PLACES_MAX
             )));
         }
-        let term = now().0.max(after.saturating_add(1));
+        let term = self.host.now().0.max(after.saturating_add(1));
         Ok(Signed::new(
             Deed {
                 v: VERSION,
@@ -192,7 +205,7 @@ impl Storage {
             head: None,
         };
         self.set_up(
-            self.own_tenancy(&keys, papers).await?,
+            self.own_tenancy(&words, papers).await?,
             OwnKey {
                 words,
                 is_frozen: false,
@@ -201,58 +214,55 @@ impl Storage {
         .await
     }
 
-    /// Fetches the index of a locker, and makes this device its writer and its custodian. With `at`,
-    /// it only reads the locker as the keepers had it then.
-    pub async fn restore(&self, words: Words, at: Option<UnixTime>) -> Result<()> {
+    /// Fetches the index of a locker from all keepers in reach. [`Tenancy::history`] tells if they
+    /// were no quorum.
+    pub async fn restore(&self, words: Words, access: Access) -> Result<()> {
         let _setup = self.setup.lock().await;
-        let keys = words.keys();
-        let saved = self.folder.child(OWN).load::<OwnKey>(KEY).ok().flatten();
-        if saved.is_some_and(|key| !key.is_frozen && (key.words != words || at.is_some())) {
+        let at = match access {
+            Access::ReadAt(at) => Some(at),
+            Access::Write | Access::Read => None,
+        };
+        let folder = self.folder.child(OWN);
+        let saved = folder.load::<OwnKey>(KEY).ok().flatten();
+        if saved
+            .as_ref()
+            .is_some_and(|key| !key.is_frozen && (key.words != words || at.is_some()))
+        {
             return Err(taken());
         }
         if let Some(locker) = self.locker().ok().filter(|locker| !locker.is_frozen()) {
-            locker.tenancy().request_quotes().await;
-            return self.amend(&locker, Some(self.me()), None).await;
+            let found = locker.tenancy().search().await;
+            // This device has an index already, so it can do without any keeper's.
+            if let Err(error) = restore::latest(locker.tenancy(), &found).await {
+                tracing::debug!(%error, "the restore has heard no keeper");
+            }
+            if access == Access::Write {
+                self.amend(&locker, Some(self.me()), None).await?;
+            }
+            return Ok(());
         }
-        let found = search::run(&self.links(&keys), None, at).await.into_iter();
-        let found: Vec<_> = found
-            .filter_map(|(peer, it)| Some((peer, it.papers?)))
-            .collect();
-        // A keeper that was hired later knows no earlier time, so the one in the middle decides.
-        let Some((_, first)) = found.get(if at.is_some() { found.len() / 2 } else { 0 }) else {
-            return Err(Error::NotKept);
-        };
-        let mut papers = first.clone();
-        if at.is_none() {
-            papers = found
-                .iter()
-                .fold(papers, |papers, (_, other)| papers.merged(other));
+        let keys = words.keys();
+        let found = search::run(&self.links(&keys), None, at).await;
+        let papers = restore::first_papers(&found, at).ok_or(Error::NotKept)?;
+        if saved.is_none_or(|key| key.is_frozen) {
+            // If this restore fails, its papers must not pass for those of an earlier one.
+            *self.locker.lock() = Err(Error::NoLocker);
+            folder.remove(KEY)?;
+            folder.remove(HISTORY)?;
+        }
+        let tenancy = self.own_tenancy(&words, papers).await?;
+        match at {
+            Some(_) => restore::earlier(&tenancy, &found).await?,
+            None => restore::latest(&tenancy, &found).await?,
+        }
+        if access == Access::Write {
+            let mut papers = tenancy.papers();
             let Deed { term, chosen, .. } = papers.deed.body;
             papers.deed = self.deed(&keys, term, self.me(), chosen)?;
+            tenancy.adopt(tenancy.turn().await, papers).await?;
         }
-        let mut reason = String::new();
-        // A keeper may show a head and withhold its commits. Then the next newest has to do.
-        for (keeper, shown) in &found {
-            if at.is_none() {
-                papers.head.clone_from(&shown.head);
-            }
-            let tenancy = self.own_tenancy(&keys, papers.clone()).await?;
-            match tenancy.learn(*keeper, &papers).await {
-                Ok(()) => {
-                    return self
-                        .set_up(
-                            tenancy,
-                            OwnKey {
-                                words,
-                                is_frozen: at.is_some(),
-                            },
-                        )
-                        .await;
-                }
-                Err(fault) => reason = fault.at(*keeper),
-            }
-        }
-        Err(Error::Unreadable(reason))
+        let is_frozen = at.is_some();
+        self.set_up(tenancy, OwnKey { words, is_frozen }).await
     }
 
     /// Names another custodian, or other chosen keepers.

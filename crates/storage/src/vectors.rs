@@ -1,12 +1,12 @@
 //! Pins the bytes of every request and answer, with its framing: specs/vectors/storage.txt.
 
 use crate::{
-    Words,
+    Contacts, Words,
     format::{
         keys::Keys,
         papers::{Deed, Papers, Pass, Roster, Signed},
     },
-    request::{Answer, Ask, FRAMING, Request},
+    request::{Answer, Ask, FRAMING, Heads, Merges, Request},
 };
 use pocketmesh_io::Framed;
 use pocketmesh_types::{
@@ -40,6 +40,8 @@ async fn the_stream_has_its_golden_bytes() {
         Vectors("# The frames of specs/storage.md §3: a name, and the bytes.\n".into());
     add_requests(&mut vectors).await;
     add_answers(&mut vectors).await;
+    add_transfers(&mut vectors).await;
+    add_history(&mut vectors).await;
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../specs/vectors/storage.txt"
@@ -191,5 +193,67 @@ async fn add_answers(vectors: &mut Vectors) {
         ("disk", Answer::Refused(Refusal::Disk)),
     ] {
         vectors.add(&format!("answer-{name}"), answer).await;
+    }
+}
+
+async fn add_history(vectors: &mut Vectors) {
+    let locker = keys().locker();
+    let head = papers().head.unwrap();
+    let merges = Some(Merges {
+        head: head.body,
+        branches: vec![head.body],
+    });
+    let address = vec![4, 192, 0, 2, 1, 6, 15, 161];
+    let contacts = Contacts([(key(2).peer(), vec![address.into()])].into());
+    let known = contacts.clone();
+    for (name, ask) in [
+        ("request-heads", Ask::Heads { merges }),
+        ("request-contacts", Ask::Contacts { pass: None, known }),
+    ] {
+        vectors.add(name, Request { locker, ask }).await;
+    }
+    let heads = Heads {
+        papers: Some(papers()),
+        branches: vec![head],
+        places: vec![0, 2],
+        time: Some(UnixTime(1_700_000_000_002)),
+    };
+    vectors.add("answer-heads", Answer::Heads(heads)).await;
+    vectors
+        .add("answer-contacts", Answer::Contacts(contacts))
+        .await;
+}
+
+/// The extensions that move and find blocks.
+async fn add_transfers(vectors: &mut Vectors) {
+    let locker = keys().locker();
+    let block = Hash([9; 32]);
+    let upload = Ask::Upload {
+        block,
+        len: 300,
+        spare: 1 << 20,
+        is_draft: true,
+    };
+    let discard = Ask::Discard {
+        blocks: vec![block],
+    };
+    let find = Ask::Find {
+        blocks: vec![block],
+        pass: None,
+    };
+    for (name, ask) in [
+        ("request-upload", upload),
+        ("request-discard", discard),
+        ("request-inspect", Ask::Inspect { block }),
+        ("request-find", find),
+    ] {
+        vectors.add(name, Request { locker, ask }).await;
+    }
+    for (name, answer) in [
+        ("answer-send-from", Answer::SendFrom { offset: 1 << 17 }),
+        ("answer-receiving", Answer::Receiving),
+        ("answer-absent", Answer::Absent(vec![block])),
+    ] {
+        vectors.add(name, answer).await;
     }
 }

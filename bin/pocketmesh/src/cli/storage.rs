@@ -77,8 +77,12 @@ pub enum Storage {
     },
     /// Bring a storage to this device; reads the twelve words from standard input
     ///
-    /// This device then writes and pays, and the one before it only reads.
+    /// This device then writes and pays, and the one before it only reads. If too few keepers answer,
+    /// it warns, and merges what the others have when they return.
     Restore {
+        /// Only read, and let the other device go on writing: for a second device, or a rehearsal
+        #[arg(long)]
+        read_only: bool,
         /// The address of a keeper, if none is found without it
         #[arg(long, value_name = "MULTIADDR")]
         from: Option<String>,

@@ -86,7 +86,11 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
         }
         Storage::Status => status::show(context).await,
         Storage::Check { all, replace } => status::check(context, all, replace).await,
-        Storage::Restore { from, at } => words::restore(context, from, at).await,
+        Storage::Restore {
+            read_only,
+            from,
+            at,
+        } => words::restore(context, from, at, read_only).await,
         Storage::Export { dir } => jobs::interruptible(export::run(context, &dir), CONTINUES).await,
         Storage::S3 { port, off } => s3::run(context, port, off).await,
         Storage::Custodian { member } => appoint(context, member).await,

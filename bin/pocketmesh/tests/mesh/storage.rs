@@ -3,6 +3,7 @@
 mod backups;
 mod denial;
 mod files;
+mod history;
 mod keepers;
 mod kills;
 mod released;

@@ -6,6 +6,7 @@ mod disk;
 pub mod entries;
 mod files;
 mod handlers;
+mod history;
 mod host;
 mod retention;
 mod s3;

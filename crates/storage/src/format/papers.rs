@@ -96,6 +96,14 @@ pub struct Papers {
 impl Papers {
     /// Checks all signatures and bounds.
     pub fn are_of(&self, locker: LockerId) -> bool {
+        self.are_of_given(locker, None)
+    }
+
+    /// Like [`are_of`](Self::are_of), but skips the signatures that `checked` papers have too.
+    pub fn are_of_given(&self, locker: LockerId, checked: Option<&Self>) -> bool {
+        let knows_deed = checked.is_some_and(|it| it.deed == self.deed);
+        let knows_roster = checked.is_some_and(|it| it.roster == self.roster);
+        let knows_head = checked.is_some_and(|it| it.head == self.head);
         let deed = &self.deed.body;
         let is_set = |set: &Set| {
             (1..=limits::PLACES_MAX / EXPANSION).contains(&set.needed)
@@ -107,19 +115,19 @@ impl Papers {
             } = &roster.body;
             let fits =
                 its.body <= *deed && sets.len() <= limits::SETS_MAX && sets.iter().all(is_set);
-            fits && its.is_of(locker) && roster.is_by(its.body.custodian)
+            fits && (knows_roster || (its.is_of(locker) && roster.is_by(its.body.custodian)))
         };
         deed.v == VERSION
             && deed.chosen.len() <= limits::PLACES_MAX
-            && self.deed.is_of(locker)
+            && (knows_deed || self.deed.is_of(locker))
             && self.roster.iter().all(is_roster)
             && self
                 .head
                 .iter()
-                .all(|head| head.body.term <= deed.term && head.is_of(locker))
+                .all(|head| head.body.term <= deed.term && (knows_head || head.is_of(locker)))
     }
 
-    /// The newer statement of each kind.
+    /// The greater statement of each kind. The lesser head need not be an ancestor of the greater.
     #[must_use]
     pub fn merged(&self, other: &Self) -> Self {
         let newer = |is_ours| if is_ours { self } else { other };

@@ -1,6 +1,10 @@
 //! What a keeper has of one locker. All calls block.
 
+mod branches;
+mod earlier;
+
 use crate::{
+    contacts::Contacts,
     disk::Folder,
     format::{
         block,
@@ -8,10 +12,13 @@ use crate::{
         pack::PackId,
         papers::{PAPERS, Papers},
     },
+    request::{BRANCHES_MAX, Heads, Merges},
 };
+use branches::Branches;
+use earlier::Earlier;
 use pocketmesh_types::{
     Hash, LockerId, PeerId, UnixTime,
-    rental::{HOUR, Head, Holding, RETENTION},
+    rental::{Head, Holding, RETENTION},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -20,8 +27,7 @@ use std::{
 };
 
 const NOTES: &str = "notes";
-/// The folder with the papers as they were at the start of each hour in which they changed.
-const EARLIER: &str = "earlier";
+const CONTACTS: &str = "contacts";
 /// A chain may name this many packs, and one more for each [`BYTES_PER_PACK`] of its room. That
 /// bounds the memory which a client can take.
 const PACKS_FREE: u64 = 16_384;
@@ -39,6 +45,7 @@ pub struct Shelf {
     /// The part of `used` that costs rent, as of the last visit.
     rented: u64,
     named: Named,
+    branches: Branches,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -79,6 +86,7 @@ impl Shelf {
             .extend(papers.iter().flat_map(|papers| places_in(papers, me)));
         let mut shelf = Self {
             me,
+            branches: Branches::open(folder.clone(), locker),
             folder,
             notes,
             used: blocks.values().copied().map(block::cost).sum(),
@@ -152,17 +160,63 @@ impl Shelf {
         Some(papers)
     }
 
-    /// The papers at the start of an hour. They outlast whatever a thief of the words signs.
+    /// The papers that this keeper had at an earlier time.
     pub fn papers_at(&self, at: UnixTime) -> io::Result<Option<Papers>> {
-        let earlier = self.folder.child(EARLIER);
-        match earlier
-            .list::<u64>()?
-            .into_iter()
-            .find(|&hour| hour >= hour_of(at))
+        Ok(Earlier::of(&self.folder)
+            .papers_at(at)?
+            .or_else(|| self.papers()))
+    }
+
+    /// Returns all heads. First it releases the branches that the writer has merged into our head.
+    pub fn heads(&mut self, from: PeerId, merges: Option<Merges>) -> Heads {
+        if self
+            .papers
+            .as_ref()
+            .is_some_and(|papers| papers.deed.body.writer == from)
         {
-            Some(hour) => earlier.load(hour),
-            None => Ok(self.papers()),
+            let merges = merges.filter(|it| Some(it.head) == self.named.head);
+            // A keeper with a full disk must still answer.
+            if let Err(error) = self
+                .branches
+                .release(&merges.map_or(Vec::new(), |it| it.branches))
+            {
+                tracing::debug!(%error, "failed to release branches");
+            }
         }
+        let Some(papers) = &self.papers else {
+            return Heads::default();
+        };
+        // Another keeper may have the commit that our head lacks.
+        let incomplete = papers.head.iter().filter(|_| !self.is_sure());
+        let branches = incomplete.chain(self.branches.heads());
+        let branches = branches.filter(|head| head.body.term <= papers.deed.body.term);
+        let places: BTreeSet<_> = self.notes.places.iter().map(|&(_, place)| place).collect();
+        Heads {
+            papers: self.papers().map(Box::new),
+            branches: branches.take(BRANCHES_MAX).cloned().collect(),
+            places: places.into_iter().collect(),
+            time: None,
+        }
+    }
+
+    /// Saves the addresses that a client has `told`. Returns all, after those that we have `seen`.
+    pub fn contacts(&self, mut told: Contacts, mut seen: Contacts) -> io::Result<Contacts> {
+        let Some(papers) = &self.papers else {
+            return Ok(Contacts::default());
+        };
+        let saved: Contacts = self
+            .folder
+            .load(CONTACTS)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        let is_query = told.0.is_empty();
+        told.fill(&saved, papers);
+        if !is_query && told != saved {
+            self.folder.save(CONTACTS, &told)?;
+        }
+        seen.fill(&told, papers);
+        Ok(seen)
     }
 
     pub fn empowers(&self, peer: PeerId) -> bool {
@@ -192,12 +246,30 @@ impl Shelf {
             self.notes = notes;
             self.named = Named::default();
         }
-        let walked = self.walk(papers.head(), room)?;
-        if walked.is_none() {
-            papers.head = self.papers.as_ref().and_then(|own| own.head.clone());
+        // The greatest head counts whose commits are all here.
+        let own = self.papers.as_ref().and_then(|own| own.head.clone());
+        let mut heads = Vec::from_iter(own.iter().chain(&shown.head).cloned());
+        heads.sort_by_key(|head| head.body);
+        heads.dedup();
+        papers.head.clone_from(&own);
+        let mut walked = None;
+        while walked.is_none()
+            && let Some(head) = heads.pop()
+        {
+            walked = self.walk(Some(head.body), room)?;
+            if walked.is_some() {
+                papers.head = Some(head);
+            }
+        }
+        if let Some((named, false)) = &walked
+            && let Some(displaced) = own.filter(|own| !named.commits.contains(&own.body.commit))
+        {
+            self.branches.hold(displaced)?;
         }
         if self.papers.as_ref() != Some(&papers) {
-            self.set_aside(now)?;
+            if let Some(before) = &self.papers {
+                Earlier::of(&self.folder).record(now, before, &papers)?;
+            }
             self.folder.save(PAPERS, &papers)?;
             self.papers = Some(papers);
         }
@@ -215,23 +287,6 @@ impl Shelf {
             }
         }
         Ok(())
-    }
-
-    fn set_aside(&self, now: UnixTime) -> io::Result<()> {
-        let earlier = self.folder.child(EARLIER);
-        let Some(papers) = self
-            .papers
-            .as_ref()
-            .filter(|_| !earlier.path(hour_of(now)).exists())
-        else {
-            return Ok(());
-        };
-        earlier.create()?;
-        let kept = (RETENTION.as_secs() / HOUR.as_secs()) as usize;
-        for hour in earlier.list::<u64>()?.into_iter().rev().skip(kept) {
-            earlier.remove(hour)?;
-        }
-        earlier.save(hour_of(now), papers)
     }
 
     /// Returns the missing shards of this keeper's places, and recounts the rented bytes.
@@ -280,6 +335,20 @@ impl Shelf {
         self.used += block::cost(len);
     }
 
+    pub fn has(&self, hash: Hash) -> bool {
+        self.blocks.contains_key(&hash)
+    }
+
+    /// Forgets the blocks that have vanished from the disk.
+    pub fn rescan(&mut self) -> io::Result<()> {
+        let present = self.folder.list::<Hash>()?;
+        let known = self.blocks.keys().copied();
+        for hash in Vec::from_iter(known.filter(|hash| present.binary_search(hash).is_err())) {
+            self.on_gone(hash);
+        }
+        Ok(())
+    }
+
     /// Forgets a block if it is gone or damaged.
     pub fn verify(&mut self, hash: Hash) -> io::Result<()> {
         if self.folder.get(hash)?.is_none() {
@@ -300,7 +369,13 @@ impl Shelf {
         if !self.is_sure() {
             return Ok(());
         }
-        let named: HashSet<_> = self.named.blocks().collect();
+        let mut named: HashSet<_> = self.named.blocks().collect();
+        let branches = self.branches.heads().to_vec();
+        for head in branches {
+            if let Some((branch, _)) = self.walk(Some(head.body), 0)? {
+                named.extend(branch.blocks());
+            }
+        }
         let mut unnamed = BTreeMap::new();
         for hash in Vec::from_iter(
             self.blocks
@@ -344,10 +419,6 @@ pub fn places_in(papers: &Papers, keeper: PeerId) -> BTreeSet<(usize, usize)> {
     let sets = papers.sets().iter().enumerate();
     sets.filter_map(|(at, set)| Some((at, set.place_of(keeper)?)))
         .collect()
-}
-
-fn hour_of(time: UnixTime) -> u64 {
-    time.0 / HOUR.as_millis() as u64
 }
 
 #[cfg(test)]

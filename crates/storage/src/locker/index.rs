@@ -1,17 +1,29 @@
 //! The paths of a locker, each with what it has held lately.
 
-use crate::format::{
-    commit::{Change, Entry, Extent},
-    pack::PackId,
+pub(crate) mod lineage;
+pub(crate) mod version;
+
+use super::{chunks::Chunks, retention::Retention};
+use crate::{
+    client::clock::Clock,
+    format::{
+        commit::{Change, Entry, Extent},
+        pack::PackId,
+    },
 };
-use pocketmesh_types::{UnixTime, rental::RETENTION};
+use lineage::Lineage;
+use pocketmesh_types::UnixTime;
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     ops::Bound,
+    time::Duration,
 };
+use version::{DATE_PREFIX, Version, dated};
 
 /// Paths that begin with this hold unfinished uploads. No file's path can.
 pub const HIDDEN: char = '\0';
+/// A version may be this far ahead of the clock before its date counts as wrong.
+const DATE_SLACK: Duration = Duration::from_secs(1);
 
 /// The commits and the changes that wait for one, in memory.
 #[derive(Debug, Default)]
@@ -21,19 +33,18 @@ pub struct Index {
     /// The bytes of each pack that present entries and drafts use.
     live: HashMap<PackId, u64>,
     /// Changes that are not safe yet, in their order.
-    pub(super) pending: VecDeque<Change>,
-}
-
-#[derive(Debug)]
-struct Version {
-    at: UnixTime,
-    entry: Option<Entry>,
+    pub(crate) pending: VecDeque<Change>,
+    pub(super) chunks: Chunks,
+    /// The commits whose changes this index has taken. It outlasts a new chain.
+    pub(crate) lineage: Lineage,
+    pub(crate) clock: Clock,
 }
 
 /// An entry with its path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct File {
     pub path: String,
+    /// The date for people. [`Index::get`] finds this version by it.
     pub stored: UnixTime,
     pub entry: Entry,
 }
@@ -67,13 +78,15 @@ impl Listed {
 }
 
 fn file(path: &str, versions: &[Version], at: Option<UnixTime>) -> Option<File> {
-    let version = versions
-        .iter()
-        .rfind(|version| at.is_none_or(|at| version.at <= at))?;
+    let found = dated(versions).find(|&(date, _)| at.is_none_or(|at| date <= at))?;
+    file_of(path, found)
+}
+
+fn file_of(path: &str, (stored, version): (UnixTime, &Version)) -> Option<File> {
     Some(File {
         entry: version.entry.clone()?,
         path: path.into(),
-        stored: version.at,
+        stored,
     })
 }
 
@@ -144,7 +157,7 @@ impl Index {
         prefix: &'a str,
         after: &'a str,
     ) -> impl Iterator<Item = impl Iterator<Item = File>> {
-        let now = crate::now();
+        let horizon = Retention::of(self).horizon(self.clock.confirmed());
         let paths = self
             .paths
             .range::<str, _>((Bound::Included(prefix.max(after)), Bound::Unbounded));
@@ -152,13 +165,8 @@ impl Index {
         paths
             .filter(move |(path, _)| *path != after && !path.starts_with(HIDDEN))
             .map(move |(path, versions)| {
-                let oldest = versions
-                    .iter()
-                    .rposition(|it| it.at + RETENTION < now)
-                    .unwrap_or(0);
-                versions[oldest..]
-                    .rchunks(1)
-                    .filter_map(|one| file(path, one, None))
+                let oldest = versions.iter().rposition(|it| it.at < horizon).unwrap_or(0);
+                dated(&versions[oldest..]).filter_map(|found| file_of(path, found))
             })
     }
 
@@ -183,22 +191,86 @@ impl Index {
         files.filter_map(|(_, versions)| present(versions).map(Entry::size))
     }
 
-    /// The time of the latest change.
+    /// The date of the latest change. Dates in the future count only if there is no other.
     pub fn changed(&self) -> Option<UnixTime> {
-        self.paths
-            .values()
-            .filter_map(|versions| Some(versions.last()?.at))
-            .max()
+        let now = self.clock.now();
+        let visible = self
+            .paths
+            .iter()
+            .filter(|(path, _)| !path.starts_with(HIDDEN));
+        let dates = visible.flat_map(|(_, versions)| dated(versions).map(|(date, _)| date));
+        let latest = dates.max_by_key(|&date| (date <= now + DATE_SLACK, date))?;
+        Some(latest.min(now))
     }
 
     /// The change that gives a path this entry from now on, even if the clock was set back.
     pub fn change(&self, path: String, entry: Option<Entry>) -> Change {
         let last = self.paths.get(&path).and_then(|versions| versions.last());
-        let at = crate::now().max(UnixTime(last.map_or(0, |last| last.at.0 + 1)));
+        let at = self
+            .clock
+            .now()
+            .max(UnixTime(last.map_or(0, |last| last.at.0 + 1)));
         Change { path, at, entry }
     }
 
+    /// Returns `changes`, and the date of each new version that is ahead of the clock.
+    pub(super) fn with_dates(&self, changes: &[Change]) -> Vec<Change> {
+        let now = self.clock.now();
+        let ahead = changes
+            .iter()
+            .filter(|it| it.at > now + DATE_SLACK && self.version(&it.path, it.at).is_none());
+        let dates = ahead.map(|it| version::date_record(&it.path, it.at, now));
+        changes.iter().cloned().chain(dates).collect()
+    }
+
+    pub(crate) fn version(&self, path: &str, at: UnixTime) -> Option<&Version> {
+        let versions = self.paths.get(path)?;
+        versions.get(versions.binary_search_by_key(&at, |it| it.at).ok()?)
+    }
+
+    /// The last change of a path, which may be its removal.
+    pub(crate) fn last_change(&self, path: &str) -> Option<Change> {
+        let last = self.paths.get(path)?.last()?;
+        Some(Change {
+            path: path.into(),
+            at: last.at,
+            entry: last.entry.clone(),
+        })
+    }
+
+    /// Postpones each change that would replace another writer's version with the same `at`.
+    /// The changes of a path keep their order.
+    pub(crate) fn make_way<'a>(&self, changes: impl IntoIterator<Item = &'a mut Change>) {
+        let mut postponed = HashMap::<String, UnixTime>::new();
+        for change in changes {
+            let earliest = postponed.get(&change.path).map_or(0, |at| at.0 + 1);
+            let mut at = change.at.max(UnixTime(earliest));
+            while let Some(taken) = self.version(&change.path, at)
+                && !version::is_same(taken.entry.as_ref(), change.entry.as_ref())
+            {
+                at.0 += 1;
+            }
+            if at != change.at {
+                change.at = at;
+                postponed.insert(change.path.clone(), at);
+            }
+        }
+    }
+
     pub(crate) fn apply(&mut self, Change { path, at, entry }: Change) {
+        if self.chunks.learn(&path, entry.as_ref()) {
+            return;
+        }
+        if path == lineage::PATH {
+            return self.lineage.read(&entry.unwrap_or_default());
+        }
+        if let Some(path) = path.strip_prefix(DATE_PREFIX) {
+            let mut versions = self.paths.get_mut(path).into_iter().flatten();
+            if let Some(version) = versions.rfind(|version| version.at == at) {
+                version.clock = entry.and_then(|entry| entry.etag.parse().ok().map(UnixTime));
+            }
+            return;
+        }
         let versions = self
             .paths
             .entry(path)
@@ -206,19 +278,28 @@ impl Index {
         release(&mut self.live, extents(versions));
         match versions.binary_search_by_key(&at, |version| version.at) {
             Ok(same) => versions[same].entry = entry,
-            Err(next) => versions.insert(next, Version { at, entry }),
+            Err(next) => versions.insert(
+                next,
+                Version {
+                    at,
+                    clock: None,
+                    entry,
+                },
+            ),
         }
         hold(&mut self.live, extents(versions));
     }
 
     pub(crate) fn apply_pending(&mut self) {
-        for at in 0..self.pending.len() {
-            self.apply(self.pending[at].clone());
-        }
+        let mut pending = std::mem::take(&mut self.pending);
+        self.make_way(&mut pending);
+        pending.iter().for_each(|change| self.apply(change.clone()));
+        self.pending = pending;
     }
 
     /// Forgets all paths, before a new chain is applied.
     pub(crate) fn clear(&mut self) {
+        self.chunks = Chunks::default();
         for versions in std::mem::take(&mut self.paths).values() {
             release(&mut self.live, extents(versions));
         }
@@ -237,22 +318,24 @@ impl Index {
         release(&mut self.live, extents);
     }
 
-    /// The present entries with any such extent, also hidden ones.
-    pub(super) fn using(&self, is_meant: impl Fn(&Extent) -> bool) -> Vec<File> {
-        let users = self
-            .paths
-            .iter()
-            .filter(|(_, versions)| extents(versions).iter().any(&is_meant));
-        users
-            .filter_map(|(path, versions)| file(path, versions, None))
-            .collect()
+    /// The present entries, also hidden ones, and the versions of files that ended after `since`.
+    /// Each comes with its path and the `at` of its change.
+    pub(super) fn entries_since(
+        &self,
+        since: UnixTime,
+    ) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
+        self.paths.iter().flat_map(move |(path, versions)| {
+            let is_old = |version: &Version| version.at <= since || path.starts_with(HIDDEN);
+            let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
+            kept.filter_map(move |it| Some((path.as_str(), it.at, it.entry.as_ref()?)))
+        })
     }
 
     /// All that was present at any time of the retention.
     fn recent(&self, now: UnixTime) -> impl Iterator<Item = (&String, &Version)> {
+        let horizon = Retention::of(self).horizon(now);
         self.paths.iter().flat_map(move |(path, versions)| {
-            let is_old =
-                |version: &Version| version.at + RETENTION < now || path.starts_with(HIDDEN);
+            let is_old = |version: &Version| version.at < horizon || path.starts_with(HIDDEN);
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
             kept.skip_while(|version| version.entry.is_none())
                 .map(move |version| (path, version))
@@ -261,14 +344,20 @@ impl Index {
 
     /// The changes with which a new chain begins: all versions within the retention.
     pub(super) fn lasting(&self, now: UnixTime) -> Vec<Change> {
-        let recent = self.recent(now);
-        recent
-            .map(|(path, it)| Change {
+        let mut changes = Vec::from_iter(self.lineage.record(&Lineage::default()));
+        for (path, it) in self.recent(now) {
+            changes.push(Change {
                 path: path.clone(),
                 at: it.at,
                 entry: it.entry.clone(),
-            })
-            .collect()
+            });
+            changes.extend(
+                it.clock
+                    .map(|clock| version::date_record(path, it.at, clock)),
+            );
+        }
+        changes.extend(self.chunks.lists(|pack| self.live(pack) > 0));
+        changes
     }
 
     /// Estimates the encoded length of [`lasting`](Self::lasting).
@@ -282,7 +371,8 @@ impl Index {
         };
         self.recent(now)
             .map(|(path, it)| 30 + path.len() + it.entry.as_ref().map_or(0, of_entry))
-            .sum()
+            .sum::<usize>()
+            + self.chunks.listed_bytes(|pack| self.live(pack) > 0)
     }
 }
 

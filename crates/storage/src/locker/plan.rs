@@ -8,7 +8,6 @@ use crate::{
         commit::Change,
         pack::{Pack, PackId},
     },
-    now,
 };
 use pocketmesh_types::rental::{Head, RETENTION};
 
@@ -32,7 +31,7 @@ pub struct Plan {
 
 impl Plan {
     pub fn new(state: &State, batch: Batch, is_last: bool) -> Self {
-        let now = now();
+        let now = state.index.clock.confirmed();
         let index = &state.index;
         let mut changes: Vec<_> = index.pending.iter().take(batch.changes).cloned().collect();
         let cost: u64 = state
@@ -46,11 +45,11 @@ impl Plan {
             changes = index.lasting(now);
         }
         let serial = state.head.map_or(1, |head| head.serial + 1);
-        let retained = retained_packs(index, index.clock.confirmed());
+        let retained = retained_packs(index, now);
         let is_used = |pack| index.live(pack) > 0 || retained.contains(&pack);
         let revised = |pack: &Pack| match (pack.dropped, is_used(pack.id)) {
             (None, false) => Some(Pack {
-                dropped: Some(now),
+                dropped: Some(index.clock.now()),
                 ..pack.clone()
             }),
             (Some(_), true) => Some(Pack {
@@ -86,7 +85,7 @@ impl Plan {
 
 /// About the length of a new chain.
 fn content_bytes(state: &State) -> u64 {
-    let now = now();
+    let now = state.index.clock.confirmed();
     let packs = state
         .packs
         .values()

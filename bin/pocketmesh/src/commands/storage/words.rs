@@ -143,7 +143,12 @@ pub fn read() -> Result<String, Error> {
         .map_err(|fault| Error::usage(format!("cannot read the words: {fault}")))
 }
 
-pub async fn restore(context: &Context, from: Option<String>, at: Option<UnixTime>) -> Outcome {
+pub async fn restore(
+    context: &Context,
+    from: Option<String>,
+    at: Option<UnixTime>,
+    read_only: bool,
+) -> Outcome {
     let client = context.client();
     // Nobody should type twelve words only to hear that no daemon runs.
     match from {
@@ -153,7 +158,11 @@ pub async fn restore(context: &Context, from: Option<String>, at: Option<UnixTim
         }
         None => drop(client.call(pocketmesh_api::peer::LIST_PEERS, ()).await?),
     }
-    let request = RestoreStorage { words: read()?, at };
+    let request = RestoreStorage {
+        words: read()?,
+        at,
+        read_only,
+    };
     let activity = Activity::new(context, &[]);
     activity.show("looking for the keepers, and fetching the index");
     activity
@@ -161,6 +170,14 @@ pub async fn restore(context: &Context, from: Option<String>, at: Option<UnixTim
         .await?;
     drop(activity);
     let exit = status::show(context).await;
+    let findings = status::own(context).await?.findings;
+    if findings.iter().any(|it| it.code == "restore_no_quorum") {
+        // Also with `--quiet`, and for a script that discards the status.
+        output::note("warning: no quorum of keepers has answered, so newer files may be missing");
+    }
+    if at.is_some() {
+        context.note("\nKeepers of an earlier release go back to the start of that hour.");
+    }
     context.note(format!(
         "\nKeepers could show an old state, so check the date above. `{} storage get / DIR` \
          fetches all.",

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::services::storage::Input;
-use pocketmesh_storage::{Event, Offer, Result, Storage};
+use pocketmesh_storage::{Contacts, Event, Offer, Result, Storage};
 use pocketmesh_types::{LockerId, PeerId, rental::Refusal};
 use pocketmesh_wire::Key;
 use std::{
@@ -146,6 +146,10 @@ impl pocketmesh_storage::Host for Host {
         peer == self.context.me() || self.context.directory.is_connected(peer)
     }
 
+    async fn returned(&self, peer: PeerId) {
+        self.context.directory.returned(peer).await;
+    }
+
     async fn open(&self, peer: PeerId) -> io::Result<BoxStream> {
         // A custodian may be a keeper too.
         if peer == self.context.me() {
@@ -162,6 +166,29 @@ impl pocketmesh_storage::Host for Host {
         join_all(keys.map(|key| self.context.directory.search(key)))
             .await
             .concat()
+    }
+
+    async fn contacts(&self) -> Contacts {
+        let network = &self.context.network;
+        let mut own = network.reachability().addresses;
+        own.extend(network.listen_addrs());
+        let known = network.known_addresses().await.unwrap_or_default();
+        let mut contacts = Contacts::default();
+        for (peer, addresses) in known.into_iter().chain([(self.context.me(), own)]) {
+            let encoded = addresses.iter().map(|address| address.to_vec().into());
+            contacts.0.insert(peer, encoded.collect());
+        }
+        contacts
+    }
+
+    async fn dial(&self, contacts: Contacts) {
+        for (peer, addresses) in contacts.0 {
+            if !self.context.directory.is_denied(peer) {
+                let addresses = addresses.into_iter().map(|address| address.0).collect();
+                // It fails only while the daemon stops.
+                let _ = self.context.network.reach(peer, addresses).await;
+            }
+        }
     }
 
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal> {

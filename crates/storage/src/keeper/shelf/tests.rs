@@ -182,3 +182,33 @@ fn papers_with_any_statement_changed_are_refused() {
         assert!(!papers.are_of(scene.keys.locker()));
     }
 }
+
+#[test]
+fn a_displaced_head_keeps_its_shards_until_the_writer_has_merged_it() {
+    let mut scene = Scene::new();
+    let writer = scene.device.peer();
+    let first = scene.papers.head().unwrap();
+    scene.shelf.heads(writer, None);
+    scene.commit(2, &[]);
+    assert!(scene.has_shard_at(0) && scene.has_shard_at(2 * WEEK));
+    let second = scene.papers.head().unwrap();
+    for (from, head, left) in [(OTHER, second, 1), (writer, first, 1), (writer, second, 0)] {
+        let merges = Merges {
+            head,
+            branches: vec![first],
+        };
+        assert_eq!(scene.shelf.heads(from, Some(merges)).branches.len(), left);
+    }
+    assert!(scene.has_shard_at(2 * WEEK) && !scene.has_shard_at(3 * WEEK));
+}
+
+#[test]
+fn earlier_papers_include_the_changes_within_their_hour() {
+    let mut scene = Scene::new();
+    scene.commit(5, &[]);
+    scene.commit(6, &[]);
+    for (at, serial) in [(5 * 3_600_000 - 1, 1), (5 * 3_600_000 + 1, 5)] {
+        let papers = scene.shelf.papers_at(UnixTime(at)).unwrap().unwrap();
+        assert_eq!(papers.head().unwrap().serial, serial);
+    }
+}

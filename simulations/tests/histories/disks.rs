@@ -1,0 +1,96 @@
+//! Reads and damages the keepers' disks by specs/storage.md §1, without the code under test.
+//!
+//! Each version is a pack of its own, with a length of its own. So a shard's length tells its version.
+
+use pocketmesh_types::Hash;
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
+
+pub const GROUP_BYTES: usize = 16 << 10;
+/// Each shard has two groups, so that two damaged copies can complete each other.
+const GROUPS: usize = 2;
+const HASH_BYTES: usize = 32;
+const RUN_STEP: usize = 64;
+
+pub fn shard_len(version: usize) -> usize {
+    GROUP_BYTES + RUN_STEP * (version + 1)
+}
+
+/// A block on a keeper's disk.
+pub struct Block {
+    pub keeper: usize,
+    /// `None` for a commit.
+    pub version: Option<usize>,
+    path: PathBuf,
+    is_intact: [bool; GROUPS],
+}
+
+impl Block {
+    pub fn is_whole(&self) -> bool {
+        self.is_intact == [true; GROUPS]
+    }
+
+    /// Flips a bit in a group that is intact.
+    pub fn damage(&self, group: usize) {
+        let mut bytes = fs::read(&self.path).unwrap();
+        bytes[group * GROUP_BYTES] ^= u8::from(self.is_intact[group]);
+        fs::write(&self.path, bytes).unwrap();
+    }
+}
+
+fn entries(folder: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+    fs::read_dir(folder).into_iter().flatten().flatten()
+}
+
+pub fn blocks(keeper: usize, folder: &Path) -> Vec<Block> {
+    let files = entries(&folder.join("kept")).flat_map(|locker| entries(&locker.path()));
+    let blocks = files.filter(|file| file.file_name().len() >= 2 * HASH_BYTES);
+    blocks
+        .filter_map(|file| inspect(keeper, file.path()))
+        .collect()
+}
+
+fn inspect(keeper: usize, path: PathBuf) -> Option<Block> {
+    let mut block = Block {
+        keeper,
+        version: None,
+        path,
+        is_intact: [true; GROUPS],
+    };
+    if fs::metadata(&block.path).ok()?.len() > GROUP_BYTES as u64 {
+        let bytes = fs::read(&block.path).ok()?;
+        let (data, list) = bytes.split_at(bytes.len() - GROUPS * HASH_BYTES);
+        block.version = Some((data.len() - shard_len(0)) / RUN_STEP);
+        for (at, (group, hash)) in data
+            .chunks(GROUP_BYTES)
+            .zip(list.chunks(HASH_BYTES))
+            .enumerate()
+        {
+            block.is_intact[at] = Hash::of(group).0 == hash;
+        }
+    }
+    Some(block)
+}
+
+/// Whether each group is intact in `needed` different shards.
+pub fn suffice<'a>(shards: impl Iterator<Item = &'a Block> + Clone, needed: usize) -> bool {
+    (0..GROUPS).all(|group| {
+        let intact = shards.clone().filter(|shard| shard.is_intact[group]);
+        BTreeSet::from_iter(intact.map(|shard| shard.path.file_stem())).len() >= needed
+    })
+}
+
+pub fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in entries(from) {
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}

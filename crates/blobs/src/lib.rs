@@ -11,18 +11,21 @@
 mod buffers;
 mod exchange;
 mod offload;
+mod recent;
 pub mod store;
 mod tree;
 mod write_back;
 
 pub use exchange::{
     fetch::{
-        Connect, Fault, FetchError, Fetched, Liveness, Options, Progress, Providers, Sharing,
-        Wanted, fetch, read,
+        Connect, Fault, FetchError, Fetched, Options, Progress, Providers, Sharing, Wanted, fetch,
+        own_order, read,
     },
+    line::Line,
     serve::{ServeError, Served, serve},
     uplink::{Rates, Strangers, Uplink},
 };
+pub use recent::Recent;
 pub use store::{Durability, Store};
 pub use tree::{GROUP_BYTES, PART_BYTES, groups_of_part};
 pub use write_back::WriteBack;

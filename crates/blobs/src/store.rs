@@ -7,6 +7,7 @@
 
 mod catalogue;
 mod excerpts;
+mod expected;
 mod files;
 mod inspection;
 mod keeping;
@@ -24,7 +25,7 @@ pub use inspection::Inspection;
 pub use keeping::{Blob, Freed, Scrubbed};
 pub use notes::Notes;
 use partials::Partials;
-use pocketmesh_types::{BlobId, Hash};
+use pocketmesh_types::{BlobId, Hash, Output};
 use std::{
     fs::File,
     io::{self, Read},
@@ -63,6 +64,8 @@ struct Inner {
     partials: Mutex<Partials>,
     /// The same.
     excerpts: Mutex<Excerpts>,
+    /// One entry for each running fetch.
+    expected: Mutex<Vec<Output>>,
     buffers: Buffers,
 }
 
@@ -185,6 +188,7 @@ impl Store {
             catalogue: Mutex::new(catalogue),
             partials: Mutex::default(),
             excerpts: Mutex::default(),
+            expected: Mutex::default(),
             buffers: Buffers::default(),
         }));
         store.load_partials()?;

@@ -5,6 +5,7 @@ pub mod access;
 mod announcements;
 pub mod builtins;
 mod fault;
+pub mod flows;
 mod holders;
 #[cfg(test)]
 mod hostile_tests;
@@ -25,16 +26,18 @@ use crate::admission::{Admitted, Gate};
 use access::AccessControl;
 use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
 use fault::ItemFault;
+use flows::Flows;
 use futures::{
-    future::{self, OptionFuture},
+    AsyncWriteExt, future,
     stream::{self, StreamExt, TryStreamExt},
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
-    serve, store::PutError,
+    own_order, serve, store::PutError,
 };
-use pocketmesh_network::{Event, Handle};
+use pocketmesh_io::STALL_TIMEOUT;
+use pocketmesh_network::{Event, Handle, Window};
 use pocketmesh_protocol::{Input, Item, measures};
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, Prefix, Tree, limits};
 use queue::{Cause, FetchQueue, FetchRequest};
@@ -57,9 +60,10 @@ const OWN_FETCHES_MAX: usize = 16;
 const SILENT_MAX: usize = 1024;
 /// Files of one tree that are fetched at once, so that one tree does not take all fetches.
 const FILES_AT_ONCE: usize = 4;
-/// How long a search for other providers may delay a request to the only known provider of a large
-/// blob.
-const SEARCH_FIRST: Duration = Duration::from_millis(500);
+/// The same for a job's shared files, of which some only wait for another worker.
+const SHARED_FILES_AT_ONCE: usize = 8;
+/// How long the fetch of a job waits for a peer that is not connected. Its work can go to others.
+const ABSENCE: Window = Window::new(Duration::from_secs(20), 24);
 /// Ended fetches that wait for the event loop. When this many wait, further fetches wait to end.
 const FETCHED_MAX: usize = 4096;
 /// The end of a fetch.
@@ -95,6 +99,7 @@ pub struct Exchange {
     /// The longest transfer from each peer since the last report: its bytes and its time.
     transfers: Arc<Mutex<BTreeMap<PeerId, (u64, Duration)>>>,
     pub(crate) announcements: Arc<Announcements>,
+    pub(crate) flows: Arc<Flows>,
 }
 
 impl From<PutError> for ItemFault {
@@ -118,6 +123,7 @@ impl Exchange {
         let (fetched, receiver) = mpsc::channel(FETCHED_MAX);
         let announcements = Announcements::new(store.clone(), network.clone());
         let exchange = Self {
+            flows: Arc::new(Flows::new(store.clone(), uplink.clone())),
             store,
             streams: Streams::new(network.clone(), gate),
             network,
@@ -149,17 +155,18 @@ impl Exchange {
         let this = self.clone();
         tokio::spawn(async move {
             let admits = |blob| this.admits(peer, blob);
-            if let Err(error) = serve(
+            let serving = serve(
                 &mut stream,
                 peer,
                 &this.store,
                 &this.uplink,
                 admits,
-                streams::STALL_TIMEOUT,
-            )
-            .await
-            {
-                tracing::debug!(%peer, %error, "a blob stream ended early");
+                STALL_TIMEOUT,
+            );
+            match serving.await {
+                // The end of the last answer may still be on its way.
+                Ok(_) => drop(timeout(STALL_TIMEOUT, stream.close()).await),
+                Err(error) => tracing::debug!(%peer, %error, "a blob stream ended early"),
             }
             drop(slot);
         });
@@ -203,6 +210,13 @@ impl Exchange {
         self.start_queued();
     }
 
+    /// How to share what all workers of a job need. A member of our fleet on the local network has
+    /// no uplink to spare.
+    pub fn sharing(&self, requester: PeerId, is_member: bool) -> Option<Sharing> {
+        let is_remote = self.prefixes.lock().contains_key(&requester);
+        (is_remote || !is_member).then(|| Sharing::new(self.network.peer_id(), requester))
+    }
+
     /// Stops all fetches of items that are no longer needed.
     pub fn retain(&self, needed: &BTreeSet<Item>) {
         self.queue.lock().retain(needed);
@@ -241,7 +255,10 @@ impl Exchange {
         } = request;
         self.sort_silent_last(&mut from.from);
         let fetched = match item {
-            Item::Blob(id) => self.fetch_blob(Output { id, len }, &from).await,
+            Item::Blob(id) => {
+                self.fetch_blob(Output { id, len }, &from.for_bytes(len))
+                    .await
+            }
             Item::Tree(id) => self.fetch_tree(Output { id, len }, files_max, &from).await,
         };
         if let Err(ItemFault::NoRoom(bytes)) = fetched
@@ -335,7 +352,7 @@ impl Exchange {
             return Err(ItemFault::LongList(list));
         }
         let was_here = self.store.contains(list.id);
-        self.fetch_blob(list, from).await?;
+        self.fetch_blob(list, &from.for_bytes(list.len)).await?;
         let tree = match self.read_tree(list, files_max).await {
             Ok(tree) => tree,
             Err(fault) => {
@@ -353,10 +370,16 @@ impl Exchange {
         });
         // Each fetch is created only when its turn comes: it takes kilobytes, and a tree may have
         // thousands of files.
-        let contents: Vec<Output> = tree.files().iter().map(|file| file.content).collect();
+        let contents = own_order(tree.files().iter().map(|file| file.content));
+        let from = &from.for_bytes(tree.bytes());
+        let at_once = if from.sharing.is_some() {
+            SHARED_FILES_AT_ONCE
+        } else {
+            FILES_AT_ONCE
+        };
         let fetches = stream::iter(contents).map(|content| self.fetch_file(content, from));
         fetches
-            .buffer_unordered(FILES_AT_ONCE)
+            .buffer_unordered(at_once)
             .try_for_each(|()| future::ready(Ok(())))
             .await
     }
@@ -471,6 +494,7 @@ impl Exchange {
             }
             Event::Disconnected { peer } => {
                 self.streams.forget(peer);
+                self.uplink.forget_taker(*peer);
                 self.prefixes.lock().remove(peer);
             }
             _ => {}
@@ -495,13 +519,15 @@ impl Exchange {
         progress: Arc<Progress>,
     ) -> Result<Fetched, FetchError> {
         let _permit = self.own_fetches.acquire().await;
-        self.fetch_from(wanted, sources, progress).await
+        self.fetch_from(wanted, sources, Options::default(), progress)
+            .await
     }
 
     async fn fetch_from(
         &self,
         wanted: Wanted,
         sources: Holders,
+        options: Options,
         progress: Arc<Progress>,
     ) -> Result<Fetched, FetchError> {
         let me = self.network.peer_id();
@@ -509,40 +535,23 @@ impl Exchange {
             from,
             co_fetchers,
             is_private,
+            sharing,
             ..
         } = sources;
         let mut known: Vec<PeerId> = from.into_iter().filter(|peer| *peer != me).collect();
-        // The peer that named a small blob sends it sooner than a search, or the other fetchers,
-        // could.
+        // A small blob has arrived before a search would end.
         let small = wanted.len.is_some_and(|len| len < ANNOUNCED_BYTES_MIN) && !known.is_empty();
-        // If only one peer has a large blob, the fetchers share its uplink and exchange parts among
-        // themselves.
-        let sharing = known.first().filter(|_| !small && known.len() == 1);
-        let sharing = sharing.map(|&source| Sharing {
-            me,
-            source,
-            co_fetchers: co_fetchers.clone(),
-        });
-        let mut more = if small || is_private {
+        let more = if small || is_private {
             None
         } else {
             search::search(&self.network, wanted.id).await
         };
         if sharing.is_some() {
-            known.extend(co_fetchers);
-            // A short search first finds the peers that have the whole blob by now.
-            let found = more.as_mut().map(|more| timeout(SEARCH_FIRST, more.recv()));
-            known.extend(
-                OptionFuture::from(found)
-                    .await
-                    .and_then(Result::ok)
-                    .flatten(),
-            );
+            self.streams.announce().await;
         }
-        let options = Options {
-            patience: streams::STALL_TIMEOUT,
-            ..Options::default()
-        };
+        if !small {
+            known.extend(co_fetchers);
+        }
         let id = wanted.id;
         let providers = Providers {
             known,
@@ -579,7 +588,17 @@ impl Exchange {
             return builtins::supply(builtin, self.store.clone()).await;
         }
         let wanted = Wanted::new(blob.id, Some(blob.len), limits::SHARED_FILE_BYTES_MAX);
-        match self.fetch_from(wanted, from.clone(), Arc::default()).await {
+        let absence = self.network.time(ABSENCE);
+        let options = Options {
+            reach: absence,
+            absence,
+            ..Options::default()
+        };
+        let progress = Arc::new(Progress::with_activity(from.activity.clone()));
+        match self
+            .fetch_from(wanted, from.clone(), options, progress)
+            .await
+        {
             Ok(fetched) => {
                 let gave = |peer: &PeerId| fetched.from.contains_key(peer);
                 fetched

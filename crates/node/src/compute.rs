@@ -231,6 +231,7 @@ impl Compute {
     /// A message is about to be sent, as the bytes `sealed`.
     pub fn on_sent(&mut self, to: PeerId, message: &Message, sealed: &[u8], peer: &Peer) {
         self.exchange.promise(to, bytes_announced(message));
+        self.exchange.flows.on_sent(message, peer.jobs());
         if let Message::Void(void) = message {
             self.prove(to, void, sealed, peer);
         }

@@ -27,7 +27,7 @@ use futures::future::BoxFuture;
 use gossip::RawGossip;
 use mesh::Mesh;
 use pocketmesh_network::{Event, Events};
-use pocketmesh_protocol::{self as protocol, Effect, Input, Peer, Record, RecordId, compute};
+use pocketmesh_protocol::{self as protocol, Effect, Input, Item, Peer, Record, RecordId, compute};
 use pocketmesh_store::journal;
 use pocketmesh_types::{Bytes, PeerId};
 use pocketmesh_wire::{Message, OpenError};
@@ -214,13 +214,11 @@ impl Driver {
                     is_of_task,
                 } => {
                     let holders = Holders {
-                        is_private: is_of_task || from.iter().any(|peer| self.peer.is_member(peer)),
-                        from,
                         co_fetchers,
-                        // A worker of ours has delivered. If there is no room, it is not to blame.
-                        waits_for_room: self.peer.jobs().awaits(&item),
+                        is_private: is_of_task,
+                        ..from.into()
                     };
-                    self.services.blobs.fetch(item, len, files_max, holders);
+                    self.fetch(item, len, files_max, holders);
                 }
                 Effect::Compute(effect) => {
                     self.observer.on_effect(&self.peer, &effect);
@@ -254,6 +252,26 @@ impl Driver {
             }
         }
         self.disk.push_waiting();
+    }
+
+    /// Begins a fetch. `holders` is private if the item belongs to a single task.
+    fn fetch(&self, item: Item, len: u64, files_max: u64, mut holders: Holders) {
+        let blobs = &self.services.blobs;
+        let is_of_member = holders.from.iter().any(|peer| self.peer.is_member(peer));
+        if let Some(job) = self.peer.jobs().awaiting(&item) {
+            // A worker of ours has delivered. If there is no room, it is not to blame.
+            holders.waits_for_room = true;
+            if let Some(flows) = blobs.flows.of(&job) {
+                flows.outputs.grow(len.saturating_add(files_max));
+                holders.activity = flows.outputs.activity.clone();
+            }
+        } else if let [requester] = holders.from[..]
+            && !holders.is_private
+        {
+            holders.sharing = blobs.sharing(requester, is_of_member);
+        }
+        holders.is_private |= is_of_member;
+        blobs.fetch(item, len, files_max, holders);
     }
 
     fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
@@ -423,7 +441,7 @@ impl Driver {
     /// Tells the protocol how a fetch has ended, unless a full disk has lost a worker's output.
     async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
         let FetchEnded { item, found, .. } = ended;
-        if !found && self.peer.jobs().awaits(&item) && self.is_out_of_space().await? {
+        if !found && self.peer.jobs().awaiting(&item).is_some() && self.is_out_of_space().await? {
             return Ok(());
         }
         if ended.lacks_room {

@@ -4,6 +4,7 @@ pub mod detail;
 pub mod earnings;
 pub mod estimate;
 pub mod event_log;
+mod job_transfer;
 pub mod owner_log;
 pub mod promise;
 pub mod reasons;

@@ -10,6 +10,7 @@ use crate::{
     links::{self, Links},
     publisher::Publisher,
     stage::Stage,
+    supply::Supply,
     version::Version,
 };
 use bytes::Bytes;
@@ -180,7 +181,7 @@ impl Gateway {
                 .is_none_or(|known| it.body.follows(&known.body))
         });
         let head = newer.clone().or(known).ok_or(Error::NotServed)?;
-        let from = site.sources.adopt(&head.body);
+        let from = Supply::for_reader(site.sources.adopt(&head.body));
         let version = match (&head.body.content, site.stage.version()) {
             (None, _) => None,
             (Some(content), Some(version)) if version.content == *content => Some(version),

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `head`, `version` | what a name signs, and the files that this stands for |
 //! | `publisher`, `visit` | the own sites, and the challenge of their edges |
+//! | `upload`, `supply` | the way of the files to the edges, seen from its two ends |
 //! | `edge` | the sites of others that this device serves in public |
 //! | `gateway` | the sites that its owner reads, with every byte verified |
 //! | `http` | the server of the last two |
@@ -24,7 +25,9 @@ pub mod request;
 mod service;
 mod shelf;
 mod stage;
+mod supply;
 mod tls;
+mod upload;
 #[cfg(test)]
 mod vectors;
 mod version;
@@ -36,6 +39,7 @@ pub use head::{Content, Head};
 pub use publisher::{Draft, Own, saved_words};
 pub use service::Sites;
 pub use tls::{Certificate, CertificateError};
+pub use upload::Upload;
 
 use pocketmesh_io::BoxStream;
 use pocketmesh_types::{

@@ -6,8 +6,8 @@ use crate::{
 };
 use futures::{Stream, StreamExt, future::ready, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use pocketmesh_blobs::{Connect, Liveness};
-use pocketmesh_io::{BoxStream, Framed, Pool};
+use pocketmesh_blobs::{Connect, Line};
+use pocketmesh_io::{BoxStream, Framed, Pool, STALL_TIMEOUT};
 use pocketmesh_storage::Signed;
 use pocketmesh_types::{
     PeerId,
@@ -19,12 +19,11 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::time::timeout;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
-/// Time for a peer to be found, dialled and heard.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-const IDLE_STREAMS_MAX: usize = 8;
+/// How long one of many peers may keep us waiting for its answer.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(20);
+const IDLE_STREAMS_MAX: usize = 16;
 
 /// Why a peer has given no usable answer.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +43,7 @@ pub struct Links {
     pub name: SiteName,
     /// Streams that have switched to the exchange of blobs.
     idle: Arc<Pool<PeerId, Compat<BoxStream>>>,
-    liveness: Arc<Mutex<BTreeMap<PeerId, Liveness>>>,
+    lines: Arc<Mutex<BTreeMap<PeerId, Line>>>,
 }
 
 impl Links {
@@ -53,7 +52,7 @@ impl Links {
             host: Arc::clone(host),
             name,
             idle: Arc::new(Pool::new(IDLE_STREAMS_MAX, None)),
-            liveness: Arc::default(),
+            lines: Arc::default(),
         }
     }
 
@@ -70,13 +69,23 @@ impl Links {
 
     /// Sends one request, and verifies the head in the answer.
     pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<EdgeStatus, AskError> {
+        self.ask_with(peer, ask, STALL_TIMEOUT).await
+    }
+
+    async fn ask_with(
+        &self,
+        peer: PeerId,
+        ask: Ask,
+        patience: Duration,
+    ) -> Result<EdgeStatus, AskError> {
         let call = async {
             self.send(peer, ask)
                 .await?
                 .receive::<Option<EdgeStatus>>()
                 .await
         };
-        match timeout(ANSWER_TIMEOUT, call).await {
+        let line = self.lines.lock().get(&peer).cloned().unwrap_or_default();
+        match line.while_moving(patience, call).await {
             Ok(Ok(Some(it))) if it.head.iter().all(|head| head::is_of(head, self.name)) => Ok(it),
             Ok(Ok(Some(_))) => Err(AskError::Forged),
             Ok(Ok(None)) => Err(AskError::NotAccepted),
@@ -90,7 +99,14 @@ impl Links {
         peers: BTreeSet<PeerId>,
         ask: &Ask,
     ) -> impl Stream<Item = (PeerId, EdgeStatus)> + Unpin {
-        let call = |peer| async move { Some((peer, self.ask(peer, ask.clone()).await.ok()?)) };
+        let call = |peer| async move {
+            Some((
+                peer,
+                self.ask_with(peer, ask.clone(), SURVEY_TIMEOUT)
+                    .await
+                    .ok()?,
+            ))
+        };
         FuturesUnordered::from_iter(peers.into_iter().map(call)).filter_map(ready)
     }
 
@@ -140,7 +156,7 @@ impl Connect for Links {
         self.idle.put(peer, stream);
     }
 
-    fn liveness(&self, peer: PeerId) -> Liveness {
-        self.liveness.lock().entry(peer).or_default().clone()
+    fn line(&self, peer: PeerId) -> Line {
+        self.lines.lock().entry(peer).or_default().clone()
     }
 }

@@ -1,10 +1,11 @@
 //! The own sites: their keys, their heads, and the versions to which they can roll back.
 
 use crate::{
-    Content, Error, Event, Head, Host, Result, head,
+    Content, Error, Event, Head, Host, Result, Upload, head,
     links::{self, Links},
     request::Ask,
     shelf::{Pin, Shelf},
+    supply::Supply,
     version::Version,
 };
 use futures::StreamExt;
@@ -63,6 +64,7 @@ pub struct Own {
     pub head: Signed<Head>,
     /// The oldest first.
     versions: Vec<Arc<Version>>,
+    pub upload: Arc<Upload>,
 }
 
 impl Own {
@@ -174,6 +176,7 @@ impl Publisher {
                     seed: saved.seed,
                     head: saved.head,
                     versions,
+                    upload: Arc::default(),
                 })
                 .await;
         }
@@ -211,6 +214,7 @@ impl Publisher {
                 seed,
                 head,
                 versions,
+                ..
             } = own.clone();
             let saved = Saved {
                 label,
@@ -282,6 +286,7 @@ impl Publisher {
                     seed,
                     head: Signed::new(head, &Key::from_seed(&seed.0)),
                     versions: Vec::new(),
+                    upload: Arc::default(),
                 }
             }))
     }
@@ -399,7 +404,7 @@ impl Publisher {
             .collect()
             .await;
         let head = links::newest(&answers).ok_or(Error::NotServed)?;
-        let from = Vec::from_iter(head.body.edges());
+        let from = Supply::for_owner(&head.body);
         let content = head.body.content.as_ref().ok_or(Error::Removed)?;
         let version = Version::fetch(&self.shelf, &links, content, &from).await?;
         let lacking = self.stage(version.lacking(&self.shelf));

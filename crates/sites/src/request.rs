@@ -1,17 +1,16 @@
 //! What a peer asks about a site, over a stream. specs/sites.md §2.
 
 use crate::Head;
-use pocketmesh_io::{Framing, Width};
+use pocketmesh_io::{Framing, STALL_TIMEOUT, Width};
 use pocketmesh_storage::Signed;
 use pocketmesh_types::site::{Offer, SiteName};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 /// The framing of the request and its answer.
 pub const FRAMING: Framing = Framing {
     width: Width::U32,
     bytes_max: 64 << 10,
-    timeout: Some(Duration::from_secs(30)),
+    timeout: Some(STALL_TIMEOUT),
 };
 
 /// The first message of a stream, and its only request.

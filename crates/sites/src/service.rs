@@ -10,8 +10,8 @@ use crate::{
     shelf::Shelf,
     visit,
 };
-use pocketmesh_blobs::{Options, Rates, Store, Uplink};
-use pocketmesh_io::{BoxStream, Framed};
+use pocketmesh_blobs::{Store, Uplink};
+use pocketmesh_io::{BoxStream, Framed, STALL_TIMEOUT};
 use pocketmesh_storage::{Folder, blocking};
 use pocketmesh_types::{
     BlobId, Hash, PeerId,
@@ -107,7 +107,7 @@ impl Sites {
                 }
             }
             Ask::Blobs => {
-                let uplink = Uplink::new(Rates::default());
+                let uplink = self.uplink(name, from);
                 let gives = |blob| self.gives(name, from, blob);
                 let mut exchange = stream.get_mut().compat();
                 let serving = pocketmesh_blobs::serve(
@@ -116,7 +116,7 @@ impl Sites {
                     self.store(),
                     &uplink,
                     gives,
-                    Options::default().patience,
+                    STALL_TIMEOUT,
                 );
                 serving.await.map_err(io::Error::other)?;
             }
@@ -124,10 +124,18 @@ impl Sites {
         stream.close().await
     }
 
+    /// The edges of an own site share one uplink, and so are referred only to each other.
+    fn uplink(&self, name: SiteName, to: PeerId) -> Uplink {
+        match self.publisher.get(name) {
+            Ok(own) if own.head.body.has_edge(to) => own.upload.uplink.clone(),
+            _ => Uplink::default(),
+        }
+    }
+
     /// An edge gives its sites to anybody. A publisher may be a phone, and gives only to its edges.
     fn gives(&self, name: SiteName, to: PeerId, blob: BlobId) -> bool {
         let is_served = self.edge.admit(name, blob).is_ok()
-            && self.edge.site(name).is_some_and(|it| it.stage.names(blob));
+            && self.edge.site(name).is_some_and(|it| it.names(blob));
         is_served
             || self.publisher.get(name).is_ok_and(|own| {
                 own.head.body.has_edge(to) && own.version().is_some_and(|it| it.names(blob))

@@ -1,10 +1,10 @@
 //! The files of all sites: on the disk, and the parts that are read most in memory.
 
-use crate::{Result, links::Links};
+use crate::{Result, links::Links, supply::Supply};
 use bytes::Bytes;
-use pocketmesh_blobs::{Durability, Options, PART_BYTES, Progress, Store, Wanted};
+use pocketmesh_blobs::{Durability, PART_BYTES, Progress, Store, Wanted};
 use pocketmesh_storage::blocking;
-use pocketmesh_types::{BlobId, Hash, Output, PeerId, limits};
+use pocketmesh_types::{BlobId, Hash, Output, limits};
 use quick_cache::{Weighter, sync::Cache};
 use std::{
     io,
@@ -132,7 +132,7 @@ impl Shelf {
         &self,
         links: &Links,
         blob: Output,
-        from: &[PeerId],
+        from: &Supply,
         progress: Arc<Progress>,
     ) -> Result<()> {
         if !self.has(blob) && links.host.is_disk_full() {
@@ -146,8 +146,8 @@ impl Shelf {
             &self.store,
             links,
             wanted,
-            from.to_vec(),
-            Options::default(),
+            from.providers(),
+            from.options,
             progress,
         )
         .await?;

@@ -4,15 +4,17 @@ use crate::{
     Content, Error, Result,
     links::Links,
     shelf::{Pin, Shelf},
+    supply::Supply,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_blobs::{Progress, Store};
+use pocketmesh_blobs::{Progress, Store, own_order};
 use pocketmesh_storage::blocking;
-use pocketmesh_types::{BlobId, Output, PeerId, Tree, limits};
+use pocketmesh_types::{BlobId, Output, Tree, limits};
 use std::{collections::BTreeMap, sync::Arc};
 
-const FETCHES_AT_ONCE: usize = 8;
+/// The line to each provider admits fewer requests if it is slow.
+const FETCHES_AT_ONCE: usize = 16;
 /// What a file system gives to the smallest file.
 const PAGE_BYTES: u64 = 4096;
 
@@ -81,7 +83,7 @@ impl Version {
         shelf: &Shelf,
         links: &Links,
         content: &Content,
-        from: &[PeerId],
+        from: &Supply,
     ) -> Result<Arc<Self>> {
         let pin = shelf.pin();
         for &tree in &content.trees {
@@ -119,7 +121,9 @@ impl Version {
             .iter()
             .map(|blob| blob.len.max(PAGE_BYTES))
             .sum();
-        all.saturating_sub(self.arriving.lock().values().map(|it| it.held()).sum())
+        let arrived: u64 = self.arriving.lock().values().map(|it| it.arrived()).sum();
+        // Zero would say that all files are stored.
+        all.saturating_sub(arrived).max(all.min(1))
     }
 
     /// Fetches these files. Those that have arrived stay, even if it fails or is cancelled.
@@ -128,11 +132,13 @@ impl Version {
         shelf: &Shelf,
         links: &Links,
         files: Vec<Output>,
-        from: &[PeerId],
+        from: &Supply,
     ) -> Result<()> {
+        self.arriving.lock().clear();
         let fetch = |file: Output| async move {
             self.pin.add(file.id);
-            let progress = Arc::clone(self.arriving.lock().entry(file.id).or_default());
+            let progress = Arc::<Progress>::default();
+            self.arriving.lock().insert(file.id, Arc::clone(&progress));
             shelf.fetch(links, file, from, progress).await?;
             self.arriving.lock().remove(&file.id);
             if shelf.has(file) {
@@ -141,7 +147,7 @@ impl Version {
                 Err(invalid("a file has another length"))
             }
         };
-        stream::iter(files)
+        stream::iter(own_order(files))
             .map(fetch)
             .buffer_unordered(FETCHES_AT_ONCE)
             .try_collect()

@@ -2,9 +2,9 @@
 
 use crate::{
     http::{EDGE, path},
-    links::Links,
-    publisher::Publisher,
-    request::Ask,
+    links::{AskError, Links},
+    publisher::{Own, Publisher},
+    request::{Ask, EdgeStatus},
     shelf::Shelf,
     tls,
     version::Version,
@@ -14,20 +14,28 @@ use futures::future::join_all;
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper::{
     Request,
+    body::Frame,
     client::conn::http1,
     header::{HOST, RANGE},
 };
 use hyper_util::rt::TokioIo;
-use pocketmesh_blobs::{Fault, GROUP_BYTES};
+use pocketmesh_blobs::{Connect, Fault, GROUP_BYTES};
+use pocketmesh_io::STALL_TIMEOUT;
 use pocketmesh_types::{
     Hash, Output, PeerId,
     site::{Address, SiteName, Verdict},
 };
 use std::{collections::BTreeSet, error::Error, sync::Arc, time::Duration};
-use tokio::{net::TcpStream, time::timeout};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, sleep},
+};
 
 const DRAWS: u8 = 7;
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the web server of an edge may make no progress.
+const HTTP_PATIENCE: Duration = Duration::from_secs(20);
+/// The pause before an edge that waits for our line is asked again.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// One group of one file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,19 +62,15 @@ pub async fn run(
     let own = publisher.get(name).map_err(|error| error.to_string())?;
     let serial = own.head.body.serial;
     let links = &Links::new(&publisher.host, name);
-    let status = links
-        .ask(edge, Ask::Show(own.head.clone().into()))
+    let status = show(links, &own, edge)
         .await
         .map_err(|error| error.to_string())?;
-    let is_in_step = status
-        .head
-        .as_ref()
-        .is_some_and(|it| it.body.serial == serial);
+    let is_behind = is_fetching(&status, serial);
     publisher.learn(name, status.head).await;
     if let Some(obstacle) = status.obstacle {
         return Err(format!("it says: {obstacle:.300}"));
     }
-    if !is_in_step || status.left > 0 {
+    if is_behind {
         return Ok(Verdict::Fetching(status.left));
     }
     let offer = links
@@ -102,6 +106,42 @@ pub async fn run(
     } else {
         fault
     })
+}
+
+/// Shows an edge the head. While it only waits for our own line, its answer is no verdict.
+async fn show(links: &Links, own: &Own, edge: PeerId) -> Result<EdgeStatus, AskError> {
+    let upload = &own.upload;
+    let serial = own.head.body.serial;
+    let lacked = upload.fetching(serial).remove(&edge).unwrap_or(u64::MAX);
+    let began = Instant::now();
+    let mut answer = links.ask(edge, Ask::Show(own.head.clone().into())).await;
+    while let Ok(status) = &answer
+        && is_fetching(status, serial)
+        && status.left > 0
+    {
+        upload.on_fetching(edge, serial, status.left);
+        if lacked.saturating_sub(status.left) >= GROUP_BYTES
+            || upload.uplink.activity().rate() == 0
+            || began.elapsed() >= STALL_TIMEOUT
+        {
+            return answer;
+        }
+        sleep(LOOK_EVERY).await;
+        answer = links.ask(edge, Ask::Look).await;
+    }
+    // After an outage, it will go on.
+    if !matches!(answer, Err(AskError::Silent)) {
+        upload.on_ended(edge);
+    }
+    answer
+}
+
+fn is_fetching(status: &EdgeStatus, serial: u64) -> bool {
+    let is_in_step = status
+        .head
+        .as_ref()
+        .is_some_and(|it| it.body.serial == serial);
+    status.obstacle.is_none() && (!is_in_step || status.left > 0)
 }
 
 /// The front page, and files by their number and by their length in turn: a small script can harm
@@ -158,7 +198,9 @@ impl Challenge<'_> {
             _ if fault.is_silence() => Verdict::Failing(format!("it {fault}")),
             _ => Verdict::Altered,
         })?;
-        match timeout(ANSWER_TIMEOUT, self.get(sample, signed.len()))
+        let line = self.links.line(self.edge);
+        match line
+            .while_moving(HTTP_PATIENCE, self.get(sample, signed.len()))
             .await
             .unwrap_or(Err("no answer".into()))
         {
@@ -203,10 +245,14 @@ impl Challenge<'_> {
             if response.status() != hyper::StatusCode::PARTIAL_CONTENT {
                 return Err(response.status().to_string().into());
             }
-            Ok(Limited::new(response.into_body(), len)
-                .collect()
-                .await?
-                .to_bytes())
+            let line = self.links.line(self.edge);
+            let body =
+                Limited::new(response.into_body(), len).map_frame(move |frame: Frame<Bytes>| {
+                    line.activity()
+                        .note(frame.data_ref().map_or(0, Bytes::len) as u64);
+                    frame
+                });
+            Ok(body.collect().await?.to_bytes())
         };
         tokio::join!(exchange, connection).0
     }

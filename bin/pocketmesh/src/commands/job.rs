@@ -333,6 +333,9 @@ fn description(detail: &JobDetail) -> String {
         job.voided,
         quantity::span(wait::since(job.created)),
     );
+    if let Some(transfer) = &job.transfer {
+        text += &format!("transfer    {}\n", run::progress::transfer_line(transfer));
+    }
     if let Some(files) = detail.files {
         text += &format!("files       {files} under /out\n");
     }

@@ -12,7 +12,7 @@ use crate::{
     cli::site::{self as cli, name_in},
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, quantity,
+    output, progress, quantity,
     table::{self, Table},
     terminal::one_line,
 };
@@ -21,9 +21,10 @@ use pocketmesh_types::{site::SiteName, size::Size};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-const POLL: Duration = Duration::from_millis(25);
-/// How long a command waits for edges that fetch nothing.
-const PATIENCE: Duration = Duration::from_secs(45);
+const POLL_FIRST: Duration = Duration::from_millis(25);
+const POLL_LAST: Duration = Duration::from_millis(250);
+/// How long a command waits for edges, without a transfer to them.
+const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
@@ -123,7 +124,7 @@ fn serving(site: &Site) -> usize {
 }
 
 fn is_settled(site: &Site) -> bool {
-    !site.is_visiting && !has(site, EdgeState::Fetching)
+    !site.is_visiting && !has(site, EdgeState::Fetching) && site.transfer.is_none()
 }
 
 /// Waits for the edges of a site, and shows it.
@@ -131,8 +132,8 @@ async fn follow(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bo
     let activity = Activity::new(context, &[]);
     activity.show("asking the edges");
     let wait = async {
-        let mut moved = Instant::now();
-        let mut shown = 0;
+        let began = Instant::now();
+        let mut moved = began;
         loop {
             let site = context
                 .client()
@@ -147,16 +148,14 @@ async fn follow(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bo
             else {
                 return Ok::<_, Error>(site);
             };
-            let left = busy
-                .edges
-                .iter()
-                .map(|edge| edge.left)
-                .fold(0, u64::saturating_add);
-            if std::mem::replace(&mut shown, left) != left {
+            // The daemon ends a transfer that makes no progress.
+            if let Some(transfer) = &busy.transfer {
                 moved = Instant::now();
-                activity.show(format!("the edges are fetching: {} left", Size(left)));
+                activity.show(format!("sending the site: {}", progress::line(transfer)));
+            } else {
+                activity.show("asking the edges");
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep((began.elapsed() / 20).clamp(POLL_FIRST, POLL_LAST)).await;
         }
     };
     let site = activity.wait_for(wait).await?;
@@ -203,6 +202,9 @@ fn page(site: &Site) -> String {
         .min_by_key(|edge| edge.url.starts_with("http:"))
     {
         page += &format!("link  {}\n", edge.near_url);
+    }
+    if let Some(transfer) = &site.transfer {
+        page += &format!("sent  {}\n", progress::line(transfer));
     }
     for edge in &site.edges {
         let state = match (edge.state, edge.prices.unwrap_or_default()) {

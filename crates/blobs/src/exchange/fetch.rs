@@ -7,8 +7,8 @@
 mod client;
 mod fault;
 mod length;
-mod liveness;
 mod picker;
+mod provider;
 mod read;
 mod share;
 mod supervisor;
@@ -16,7 +16,7 @@ mod target;
 mod worker;
 
 use crate::{
-    Durability, Store,
+    Durability, Line, Store,
     buffers::Buffers,
     offload::blocking,
     store::PutError,
@@ -25,13 +25,13 @@ use crate::{
 use client::Subject;
 pub use fault::{Fault, FetchError};
 use futures::io::{AsyncRead, AsyncWrite};
-pub use liveness::Liveness;
 use picker::PartPicker;
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_io::{Activity, STALL_TIMEOUT};
+use pocketmesh_types::{BlobId, Output, PeerId};
 pub use read::read;
-pub use share::Sharing;
+pub use share::{Sharing, own_order};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher, Hasher, RandomState},
     io,
     ops::Range,
@@ -78,8 +78,8 @@ pub trait Connect: Clone + Send + Sync + 'static {
     /// A stream that carries the exchange protocol.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
 
-    /// Opens a stream to `peer`. May return an idle stream of an earlier fetch, unless `fresh` is
-    /// set.
+    /// Opens a stream to `peer`, and dials it if necessary. May return an idle stream of an earlier
+    /// fetch, unless `fresh` is set.
     fn open(
         &self,
         peer: PeerId,
@@ -89,10 +89,9 @@ pub trait Connect: Clone + Send + Sync + 'static {
     /// Takes back a stream without pending requests, for reuse.
     fn keep(&self, peer: PeerId, stream: Self::Stream);
 
-    /// When we last received anything from `peer`. Fetches that share this do not give up a
-    /// provider that is busy answering another one.
-    fn liveness(&self, _peer: PeerId) -> Liveness {
-        Liveness::default()
+    /// The line to `peer`, which all fetches should share.
+    fn line(&self, _peer: PeerId) -> Line {
+        Line::default()
     }
 }
 
@@ -104,7 +103,7 @@ pub struct Providers {
     /// Yields further providers as they are found. The fetch waits for more only while this is
     /// open.
     pub more: Option<mpsc::Receiver<PeerId>>,
-    /// Set if other peers fetch the same blob from the same source at the same time.
+    /// Set if other peers may need the same blob from the same source.
     pub sharing: Option<Sharing>,
 }
 
@@ -121,16 +120,19 @@ impl From<Vec<PeerId>> for Providers {
 /// Timeouts and intervals of a fetch.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// Time for a provider to send 64 KiB.
+    /// How long a connected provider may make no progress, on all of its streams together.
     pub patience: Duration,
-    /// Time until the first byte of an answer, counted while the provider sends nothing else
-    /// either.
+    /// The same for a provider that has never answered.
     pub silence: Duration,
-    /// Time until a part that was requested from one provider is requested from a second one.
+    /// How long a provider may pause before its parts are requested from a second one.
     pub overdue: Duration,
+    /// How long we try to reach a provider.
+    pub reach: Duration,
+    /// The same for one that has sent us data before.
+    pub absence: Duration,
     /// How often we ask a provider that has only some parts which ones it has now.
     pub refresh: Duration,
-    /// The fetch fails after this time without new data from any provider.
+    /// The fetch fails after this time without progress, unless it waits for an absent provider.
     pub give_up: Duration,
 }
 
@@ -138,11 +140,14 @@ impl Default for Options {
     fn default() -> Self {
         // Guesses.
         Self {
-            patience: Duration::from_secs(20),
-            silence: Duration::from_secs(5),
+            patience: STALL_TIMEOUT,
+            // The network finds a dead connection before that.
+            silence: Duration::from_secs(15),
             overdue: Duration::from_secs(3),
+            reach: Duration::from_secs(3),
+            absence: Duration::from_secs(300),
             refresh: Duration::from_millis(200),
-            give_up: Duration::from_secs(60),
+            give_up: STALL_TIMEOUT,
         }
     }
 }
@@ -153,9 +158,36 @@ pub struct Progress {
     len: AtomicU64,
     held: AtomicU64,
     received: AtomicU64,
+    /// What earlier fetches had left on disk.
+    resumed: AtomicU64,
+    activity: Activity,
+    senders: Mutex<BTreeSet<PeerId>>,
 }
 
 impl Progress {
+    /// The progress of a fetch that counts its data into `activity`.
+    pub fn with_activity(activity: Activity) -> Self {
+        Self {
+            activity,
+            ..Self::default()
+        }
+    }
+
+    /// Counts each byte of data as it arrives.
+    pub fn activity(&self) -> &Activity {
+        &self.activity
+    }
+
+    /// About how many bytes are here, verified or not. On a slow line, a part takes long.
+    pub fn arrived(&self) -> u64 {
+        (self.resumed.load(Ordering::Relaxed) + self.activity.bytes()).min(self.len())
+    }
+
+    /// The peers that have sent a part.
+    pub fn senders(&self) -> BTreeSet<PeerId> {
+        lock(&self.senders).clone()
+    }
+
     /// The length of the blob, or 0 while it is unknown.
     pub fn len(&self) -> u64 {
         self.len.load(Ordering::Relaxed)
@@ -206,13 +238,15 @@ struct Job {
     storing: Arc<RwLock<()>>,
     /// Wakes idle workers when there may be something new to request.
     wake: Notify,
+    /// Wakes the supervisor when the source has named a peer.
+    referred: Notify,
     progress: Arc<Progress>,
     from: Mutex<BTreeMap<PeerId, u64>>,
 }
 
 impl Job {
     fn picker(&self) -> MutexGuard<'_, PartPicker> {
-        self.picker.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.picker)
     }
 
     fn part_done(&self, part: u32) {
@@ -228,12 +262,8 @@ impl Job {
         self.progress
             .received
             .fetch_add(bytes as u64, Ordering::Relaxed);
-        *self
-            .from
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry(peer)
-            .or_default() += bytes as u64;
+        lock(&self.progress.senders).insert(peer);
+        *lock(&self.from).entry(peer).or_default() += bytes as u64;
     }
 }
 
@@ -242,8 +272,7 @@ impl Job {
 ///
 /// If the fetch fails or is cancelled, the verified parts of a blob of more than 256 KiB stay on
 /// disk, and the next fetch continues from there. If nothing was verified, nothing stays. Meanwhile
-/// we serve what we have to other peers. Uses memory for two parts per provider, with at most
-/// sixteen providers.
+/// we serve what we have to other peers. Uses memory for two parts per provider.
 pub async fn fetch<C: Connect>(
     store: &Store,
     connect: &C,
@@ -273,6 +302,7 @@ pub async fn fetch<C: Connect>(
             max_bytes: wanted.max_bytes,
         });
     }
+    let _expected = store.await_blob(Output { id: wanted.id, len });
     let sharing = providers.sharing.take();
     let job = Arc::new(prepare(store, &wanted, len, options, progress, sharing).await?);
     let ended = Supervisor::new(Arc::clone(&job), connect.clone(), providers, faults)
@@ -295,7 +325,7 @@ pub async fn fetch<C: Connect>(
     blocking(move || finished.target.finish(&finisher, durability))
         .await
         .map_err(PutError::from)??;
-    let from = std::mem::take(&mut *job.from.lock().unwrap_or_else(PoisonError::into_inner));
+    let from = std::mem::take(&mut *lock(&job.from));
     Ok(Fetched { len, from, faults })
 }
 
@@ -325,14 +355,16 @@ async fn prepare(
         RandomState::new().build_hasher().finish(),
         options.overdue,
     )
-    .with_sharing(sharing.as_ref());
+    .with_sharing(sharing);
     progress.len.store(len, Ordering::Relaxed);
     progress.held.store(target.held_bytes(), Ordering::Relaxed);
+    progress.resumed.store(progress.held(), Ordering::Relaxed);
     Ok(Job {
         subject: Subject {
             id,
             len: Some(len),
             max_bytes: wanted.max_bytes,
+            activity: progress.activity.clone(),
         },
         options,
         target,
@@ -340,6 +372,7 @@ async fn prepare(
         picker: Mutex::new(picker),
         storing: Arc::default(),
         wake: Notify::new(),
+        referred: Notify::new(),
         progress,
         from: Mutex::default(),
     })
@@ -350,4 +383,8 @@ fn part_at(byte: u64, len: u64) -> u32 {
     u32::try_from(part)
         .unwrap_or(u32::MAX)
         .min(tree::parts_of(len) - 1)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -19,6 +19,22 @@ const GIVEN: u8 = 0;
 const NOT_HERE: u8 = 1;
 const TOO_LONG: u8 = 2;
 const HELD: u8 = 3;
+const ELSEWHERE: u8 = 4;
+
+/// The mode is the highest byte of `max`. A server that knows no modes reads a very large bound,
+/// and answers as to a plain request.
+const MODE_SHIFT: u32 = 56;
+const MAX_MASK: u64 = (1 << MODE_SHIFT) - 1;
+
+/// Whether the fetcher shares the blob with others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    Plain = 0,
+    /// It passes on what it gets, and accepts a referral to a peer that does the same.
+    Referable = 1,
+    /// It passes on what it gets, but wants it from this server, and will wait for it.
+    Direct = 2,
+}
 
 /// Requests a part of a blob, unless the blob is longer than `max_bytes`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +42,7 @@ pub struct Request {
     pub id: BlobId,
     pub max_bytes: u64,
     pub selection: Selection,
+    pub mode: Mode,
 }
 
 /// The header of an answer. The number is the length of the blob.
@@ -41,6 +58,8 @@ pub enum Answer {
     /// One bit per part that is here follows: not all requested groups are here, or none were
     /// requested.
     Held(u64),
+    /// The id of a peer follows, to which the server has handed this part.
+    Elsewhere(u64),
 }
 
 impl Request {
@@ -50,11 +69,12 @@ impl Request {
             Selection::Groups { first, count } => (GROUPS, first, count),
             Selection::Last => (LAST, 0, 0),
         };
+        let max = ((self.mode as u64) << MODE_SHIFT) | self.max_bytes.min(MAX_MASK);
         let mut bytes = [0; REQUEST_BYTES];
         bytes[..4].copy_from_slice(&MAGIC);
         bytes[4] = kind;
         bytes[5..37].copy_from_slice(self.id.as_bytes());
-        bytes[37..45].copy_from_slice(&self.max_bytes.to_le_bytes());
+        bytes[37..45].copy_from_slice(&max.to_le_bytes());
         bytes[45..49].copy_from_slice(&first.to_le_bytes());
         bytes[49..].copy_from_slice(&count.to_le_bytes());
         bytes
@@ -76,10 +96,17 @@ impl Request {
             (LAST, 0, 0) => Selection::Last,
             _ => return None,
         };
+        let max = u64::from_le_bytes(*max_bytes);
+        let mode = match max >> MODE_SHIFT {
+            1 => Mode::Referable,
+            2 => Mode::Direct,
+            _ => Mode::Plain,
+        };
         let request = Self {
             id: BlobId(Hash(*id)),
-            max_bytes: u64::from_le_bytes(*max_bytes),
+            max_bytes: max & MAX_MASK,
             selection,
+            mode,
         };
         (*magic == MAGIC).then_some(request)
     }
@@ -92,6 +119,7 @@ impl Answer {
             Self::NotHere => (NOT_HERE, 0),
             Self::TooLong(len) => (TOO_LONG, len),
             Self::Held(len) => (HELD, len),
+            Self::Elsewhere(len) => (ELSEWHERE, len),
         };
         let mut bytes = [status; ANSWER_BYTES];
         bytes[1..].copy_from_slice(&len.to_le_bytes());
@@ -106,6 +134,7 @@ impl Answer {
             NOT_HERE if len == 0 => Some(Self::NotHere),
             TOO_LONG => Some(Self::TooLong(len)),
             HELD => Some(Self::Held(len)),
+            ELSEWHERE => Some(Self::Elsewhere(len)),
             _ => None,
         }
     }
@@ -138,7 +167,7 @@ mod tests {
     fn request_of(meaning: &str) -> Request {
         let selection = match meaning {
             "parts" => Selection::Parts,
-            "groups-258-16" => Selection::Groups {
+            "groups-258-16" | "referable" | "direct" => Selection::Groups {
                 first: 258,
                 count: 16,
             },
@@ -149,6 +178,11 @@ mod tests {
             id: id(),
             max_bytes: 0x0102_0304,
             selection,
+            mode: match meaning {
+                "referable" => Mode::Referable,
+                "direct" => Mode::Direct,
+                _ => Mode::Plain,
+            },
         }
     }
 
@@ -158,6 +192,7 @@ mod tests {
             "not-here" => Answer::NotHere,
             "too-long-66051" => Answer::TooLong(66_051),
             "held-66051" => Answer::Held(66_051),
+            "elsewhere-66051" => Answer::Elsewhere(66_051),
             other => panic!("no such answer: {other}"),
         }
     }
@@ -191,6 +226,6 @@ mod tests {
                 other => panic!("no such kind: {other}"),
             }
         }
-        assert_eq!(seen, 14);
+        assert_eq!(seen, 17);
     }
 }

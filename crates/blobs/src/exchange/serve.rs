@@ -2,15 +2,17 @@
 
 use super::{
     STEP_BYTES,
-    frames::{Answer, REQUEST_BYTES, Request},
-    read_full,
+    frames::{Answer, Mode, REQUEST_BYTES, Request},
     uplink::{Recipient, Uplink},
-    within, write_through,
 };
-use crate::{Store, offload::blocking, store::response::Response};
+use crate::{Store, offload::blocking, store::response::Response, tree::PART_GROUPS};
 use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use pocketmesh_io::Activity;
 use pocketmesh_types::{BlobId, PeerId};
-use std::{io, time::Duration};
+use std::{io, sync::Arc, time::Duration};
+
+/// A stream without requests holds one of a few places, so it ends sooner than a stalled one.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What was sent over a stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -26,7 +28,7 @@ pub struct Served {
 pub enum ServeError {
     #[error("the peer sent an invalid blob request")]
     Malformed,
-    /// The peer took too long to complete a request or to receive data.
+    /// The peer neither completes its request nor takes any data.
     #[error("the peer stalled")]
     Stalled,
     #[error("the stream to the peer broke: {0}")]
@@ -35,11 +37,11 @@ pub enum ServeError {
     Disk(#[source] io::Error),
 }
 
-/// Answers the requests of a peer until it closes the stream or sends no request for `patience`.
+/// Answers the requests of a peer until it closes the stream or leaves it idle.
 ///
 /// `authorise` decides about each blob; a refusal looks to the peer as if the blob were not here.
-/// `patience` is also the time limit for each 64 KiB, not counting waits for the uplink. While one
-/// answer is being sent the next is read from disk, so two parts are held in memory.
+/// An answer fails if the peer takes no byte for `patience`, on any stream. While one answer is
+/// being sent the next is read from disk, so two parts are held in memory.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     peer: PeerId,
@@ -48,99 +50,146 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     authorise: impl Fn(BlobId) -> bool,
     patience: Duration,
 ) -> Result<Served, ServeError> {
-    let (mut reader, mut writer) = stream.split();
-    let recipient = uplink.recipient(peer);
+    let server = Server {
+        peer,
+        store,
+        uplink,
+        recipient: uplink.recipient(peer),
+        authorise,
+        patience,
+        stream: Activity::default(),
+    };
+    let (mut reader, writer) = server.stream.watch(stream).split();
+    let mut writer = server.recipient.activity.watch(writer);
     let mut served = Served::default();
-    let mut next = prepare(&mut reader, store, &authorise, patience).await?;
-    while let Some(response) = next {
+    let mut next = server.prepare(&mut reader).await?;
+    while let Some((id, response)) = next {
         served.requests += 1;
-        let sending = send(&mut writer, response, uplink, &recipient, patience);
-        let (sent, following) =
-            futures::try_join!(sending, prepare(&mut reader, store, &authorise, patience))?;
+        let sending = server.send(&mut writer, id, response);
+        let (sent, following) = futures::try_join!(sending, server.prepare(&mut reader))?;
         served.bytes += sent;
         next = following;
     }
     Ok(served)
 }
 
-/// Reads a request and prepares the answer. `None` if the peer sends no more requests.
-async fn prepare(
-    reader: &mut (impl AsyncRead + Unpin),
-    store: &Store,
-    authorise: &impl Fn(BlobId) -> bool,
+/// The server of one stream.
+struct Server<'a, A> {
+    peer: PeerId,
+    store: &'a Store,
+    uplink: &'a Uplink,
+    recipient: Arc<Recipient>,
+    authorise: A,
     patience: Duration,
-) -> Result<Option<Response>, ServeError> {
-    let Some(request) = next_request(reader, patience).await? else {
-        return Ok(None);
-    };
-    if !authorise(request.id) {
-        return Ok(Some(Response::NotHere));
-    }
-    let store = store.clone();
-    let response =
-        blocking(move || store.respond(request.id, request.max_bytes, request.selection)).await;
-    response
-        .and_then(|response| response)
-        .map(Some)
-        .map_err(ServeError::Disk)
+    /// What moves on this stream.
+    stream: Activity,
 }
 
-async fn next_request(
-    reader: &mut (impl AsyncRead + Unpin),
-    patience: Duration,
-) -> Result<Option<Request>, ServeError> {
-    let mut bytes = [0; REQUEST_BYTES];
-    // A timeout between requests ends an idle stream. A timeout within a request is a fault.
-    let first = match read_full(reader, &mut bytes[..1], patience).await {
-        Err(error) if error.kind() == io::ErrorKind::TimedOut => 0,
-        result => result.map_err(broken)?,
-    };
-    if first == 0 {
-        return Ok(None);
+impl<A: Fn(BlobId) -> bool> Server<'_, A> {
+    /// Reads a request and prepares the answer. `None` if the peer sends no more requests.
+    async fn prepare(
+        &self,
+        reader: &mut (impl AsyncRead + Unpin),
+    ) -> Result<Option<(BlobId, Response)>, ServeError> {
+        let Some(request) = self.next_request(reader).await? else {
+            return Ok(None);
+        };
+        let response = self.respond(request).await.map_err(ServeError::Disk)?;
+        Ok(Some((request.id, response)))
     }
-    if read_full(reader, &mut bytes[1..], patience)
-        .await
-        .map_err(broken)?
-        < REQUEST_BYTES - 1
-    {
-        return Err(ServeError::Malformed);
-    }
-    Request::decode(&bytes)
-        .map(Some)
-        .ok_or(ServeError::Malformed)
-}
 
-/// Sends one answer, and returns the length of its body.
-async fn send(
-    writer: &mut (impl AsyncWrite + Unpin),
-    response: Response,
-    uplink: &Uplink,
-    recipient: &Recipient,
-    patience: Duration,
-) -> Result<u64, ServeError> {
-    let (answer, body): (_, &[u8]) = match &response {
-        Response::Given { len, encoded } => (Answer::Given(*len), encoded),
-        Response::Held { len, parts } => (Answer::Held(*len), parts),
-        Response::TooLong(len) => (Answer::TooLong(*len), &[]),
-        Response::NotHere => (Answer::NotHere, &[]),
-    };
-    within(patience, writer.write_all(&answer.encode()))
-        .await
-        .map_err(broken)?;
-    for step in body.chunks(STEP_BYTES) {
-        uplink.take(recipient, step.len()).await;
-        within(patience, writer.write_all(step))
-            .await
-            .map_err(broken)?;
+    async fn next_request(
+        &self,
+        reader: &mut (impl AsyncRead + Unpin),
+    ) -> Result<Option<Request>, ServeError> {
+        let mut bytes = [0; REQUEST_BYTES];
+        // A timeout between requests ends an idle stream. A timeout within a request is a fault.
+        let idle_timeout = self.patience.min(IDLE_TIMEOUT);
+        let first = self
+            .stream
+            .unless_stalled(idle_timeout, reader.read(&mut bytes));
+        let count = first.await.unwrap_or(Ok(0)).map_err(ServeError::Stream)?;
+        if count == 0 {
+            return Ok(None);
+        }
+        let rest = reader.read_exact(&mut bytes[count..]);
+        match self.stream.unless_stalled(self.patience, rest).await {
+            Ok(Ok(())) => Request::decode(&bytes)
+                .map(Some)
+                .ok_or(ServeError::Malformed),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Err(ServeError::Malformed)
+            }
+            Ok(Err(error)) => Err(ServeError::Stream(error)),
+            Err(_) => Err(ServeError::Stalled),
+        }
     }
-    write_through(writer, &[], patience).await.map_err(broken)?;
-    Ok(body.len() as u64)
-}
 
-fn broken(error: io::Error) -> ServeError {
-    if error.kind() == io::ErrorKind::TimedOut {
-        ServeError::Stalled
-    } else {
-        ServeError::Stream(error)
+    async fn respond(&self, request: Request) -> io::Result<Response> {
+        let Request {
+            id,
+            max_bytes,
+            selection,
+            mode,
+        } = request;
+        if !(self.authorise)(id) {
+            return Ok(Response::NotHere);
+        }
+        if mode != Mode::Plain
+            && let Some(len) = self.store.len(id).filter(|&len| len <= max_bytes)
+            && let Some(groups) = selection.groups(len)
+        {
+            let part = groups.start / PART_GROUPS;
+            let peer = self.uplink.taker(id, part, self.peer, mode == Mode::Direct);
+            if peer != self.peer {
+                return Ok(Response::Elsewhere { len, peer });
+            }
+        }
+        let store = self.store.clone();
+        blocking(move || match mode {
+            Mode::Direct => store.respond_to_waiting(id, max_bytes, selection),
+            Mode::Plain | Mode::Referable => store.respond(id, max_bytes, selection),
+        })
+        .await?
+    }
+
+    /// Sends one answer, and returns the length of its body.
+    async fn send(
+        &self,
+        writer: &mut (impl AsyncWrite + Unpin),
+        id: BlobId,
+        response: Response,
+    ) -> Result<u64, ServeError> {
+        let (answer, body): (_, &[u8]) = match &response {
+            Response::Given { len, encoded } => (Answer::Given(*len), encoded),
+            Response::Held { len, parts } => (Answer::Held(*len), parts),
+            Response::Elsewhere { len, peer } => (Answer::Elsewhere(*len), &peer.0),
+            Response::TooLong(len) => (Answer::TooLong(*len), &[]),
+            Response::NotHere => (Answer::NotHere, &[]),
+        };
+        self.unless_stalled(writer.write_all(&answer.encode()))
+            .await?;
+        let writer = self.uplink.activity().watch(writer);
+        let mut writer = self.uplink.activity_of(id).watch(writer);
+        for step in body.chunks(STEP_BYTES) {
+            self.uplink.take(&self.recipient, step.len()).await;
+            self.unless_stalled(writer.write_all(step)).await?;
+        }
+        self.unless_stalled(writer.flush()).await?;
+        Ok(body.len() as u64)
+    }
+
+    async fn unless_stalled(
+        &self,
+        write: impl Future<Output = io::Result<()>>,
+    ) -> Result<(), ServeError> {
+        let written = self
+            .recipient
+            .activity
+            .unless_stalled(self.patience, write)
+            .await;
+        written
+            .map_err(|_| ServeError::Stalled)?
+            .map_err(ServeError::Stream)
     }
 }

@@ -9,8 +9,10 @@
 //! half of the budget. So nobody can use up a data plan just by asking.
 
 use super::STEP_BYTES;
+use crate::Recent;
+use pocketmesh_io::Activity;
 use pocketmesh_types::{
-    self as types, PeerId,
+    self as types, BlobId, PeerId,
     fairness::{self, Buckets},
 };
 use std::{
@@ -29,6 +31,10 @@ const PEERS_MAX: usize = 4096;
 /// notice.
 const BURST: Duration = Duration::from_millis(50);
 const DAY_SECONDS: u64 = 86_400;
+/// Parts whose taker is remembered: 32 GiB, or the files of the largest site.
+const HANDED_OUT_MAX: usize = 1 << 17;
+/// Blobs whose bytes are counted for their jobs: more than the inputs of a few full leases.
+const WATCHED_MAX: usize = 1 << 14;
 
 /// Limits on the upload rate, in bytes per second.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -58,6 +64,10 @@ struct Inner {
     total: Option<Bucket>,
     strangers: Option<Budget>,
     recipients: Mutex<BTreeMap<PeerId, Arc<Recipient>>>,
+    /// The peer that passes each part on to other fetchers.
+    handed_out: Mutex<Recent<(BlobId, u32), PeerId>>,
+    activity: Activity,
+    watched: Mutex<Recent<BlobId, Activity>>,
 }
 
 /// Upload state of one peer.
@@ -65,6 +75,8 @@ struct Inner {
 pub(super) struct Recipient {
     peer: PeerId,
     sent: AtomicU64,
+    /// What moves on all streams of the peer.
+    pub(super) activity: Activity,
     /// Bytes that we promised to the peer and have not sent yet.
     promised: AtomicU64,
     bucket: Option<Bucket>,
@@ -196,6 +208,9 @@ impl Uplink {
             total,
             strangers,
             recipients: Mutex::default(),
+            handed_out: Mutex::new(Recent::new(HANDED_OUT_MAX)),
+            activity: Activity::default(),
+            watched: Mutex::new(Recent::new(WATCHED_MAX)),
         }))
     }
 
@@ -239,6 +254,39 @@ impl Uplink {
             .collect()
     }
 
+    /// The data that leaves, for all peers together.
+    pub fn activity(&self) -> &Activity {
+        &self.0.activity
+    }
+
+    /// From now on, counts what leaves of `blob` into `activity` too.
+    pub fn watch(&self, blob: BlobId, activity: &Activity) {
+        lock(&self.0.watched).insert(blob, activity.clone());
+    }
+
+    pub(super) fn activity_of(&self, blob: BlobId) -> Activity {
+        lock(&self.0.watched)
+            .get(&blob)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// Refers no further fetcher to a peer that has left.
+    pub fn forget_taker(&self, peer: PeerId) {
+        if self.sent_to(&peer) > 0 {
+            lock(&self.0.handed_out).retain(|&taker| taker != peer);
+        }
+    }
+
+    /// The peer that is to pass a part on. That is `asker`, if it is the first or if it `insists`.
+    pub(super) fn taker(&self, blob: BlobId, part: u32, asker: PeerId, insists: bool) -> PeerId {
+        let mut handed_out = lock(&self.0.handed_out);
+        let earlier = handed_out.get(&(blob, part)).filter(|_| !insists);
+        let taker = earlier.copied().unwrap_or(asker);
+        handed_out.insert((blob, part), taker);
+        taker
+    }
+
     pub(super) fn recipient(&self, peer: PeerId) -> Arc<Recipient> {
         let mut recipients = lock(&self.0.recipients);
         if recipients.len() >= PEERS_MAX && !recipients.contains_key(&peer) {
@@ -263,6 +311,7 @@ impl Uplink {
             Arc::new(Recipient {
                 peer,
                 sent,
+                activity: Activity::default(),
                 promised,
                 bucket,
                 turn: tokio::sync::Mutex::default(),

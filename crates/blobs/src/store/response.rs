@@ -6,7 +6,7 @@ use crate::{
     tree::{self, Builder},
 };
 use bao_tree::io::outboard::PostOrderMemOutboard;
-use pocketmesh_types::{BlobId, Output};
+use pocketmesh_types::{BlobId, Output, PeerId};
 use std::{
     fs::File,
     io::{self, Read, Write},
@@ -41,6 +41,11 @@ pub enum Response {
     },
     /// The blob is longer than the peer accepts. The number is its length.
     TooLong(u64),
+    /// Another fetcher has got the part, and passes it on.
+    Elsewhere {
+        len: u64,
+        peer: PeerId,
+    },
     NotHere,
 }
 
@@ -108,6 +113,26 @@ impl Store {
             Err(GetError::Io(error)) => Err(error),
             Err(_) => Ok(Response::NotHere),
         }
+    }
+
+    /// Like [`respond`](Self::respond), for a peer that will wait for what is missing. It gets a
+    /// list of parts exactly if the rest is on its way.
+    pub(crate) fn respond_to_waiting(
+        &self,
+        id: BlobId,
+        max_bytes: u64,
+        selection: Selection,
+    ) -> io::Result<Response> {
+        // In the other order, a blob that arrives just now would be neither here nor expected.
+        let expected = self.expected_len(id).filter(|&len| len <= max_bytes);
+        Ok(match (self.respond(id, max_bytes, selection)?, expected) {
+            (Response::NotHere, Some(len)) => Response::Held {
+                len,
+                parts: vec![0; tree::parts_of(len).div_ceil(8) as usize],
+            },
+            (Response::Held { .. }, None) if !self.contains(id) => Response::NotHere,
+            (response, _) => response,
+        })
     }
 
     fn respond_from_partial(

@@ -248,18 +248,16 @@ async fn with_dishonest_providers_alone_no_wrong_byte_becomes_readable() {
     assert!(fetcher.store.get(id, 4 * MIB).unwrap() == bytes);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn eight_fetchers_take_little_more_than_one_copy_from_the_first_provider() {
     let swarm = Swarm::default();
     let bytes = noise(48 * MIB, 8);
-    // This provider is slow compared with the fetchers on any machine. The test asserts bytes, not
-    // times.
-    let (first, id) = slow_holder(&swarm, 8 * MIB, &bytes);
+    let (first, id) = slow_holder(&swarm, MIB, &bytes);
     let fetchers: Vec<Peer> = (11..19).map(|number| swarm.join(number)).collect();
     let fetching = fetchers.iter().map(|fetcher| {
         let mut others = vec![1];
         others.extend((11..19).filter(|other| peer_id(*other) != fetcher.id));
-        tokio::spawn(fetcher.fetch(wanted(id, 48 * MIB), &others))
+        tokio::spawn(fetcher.fetch_with(wanted(id, 48 * MIB), &others, Options::default()))
     });
     for fetched in futures::future::join_all(fetching).await {
         fetched.unwrap().unwrap();

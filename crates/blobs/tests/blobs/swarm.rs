@@ -7,7 +7,8 @@ use crate::{
 };
 use futures::{AsyncReadExt, AsyncWriteExt, future::BoxFuture};
 use pocketmesh_blobs::{
-    Connect, FetchError, Fetched, Options, Progress, Rates, Store, Uplink, Wanted, fetch, serve,
+    Connect, FetchError, Fetched, Line, Options, Progress, Providers, Rates, Sharing, Store,
+    Uplink, Wanted, fetch, serve,
 };
 use pocketmesh_types::{BlobId, PeerId};
 use std::{
@@ -42,17 +43,18 @@ pub struct Peer {
     pub home: TempDir,
     /// Of its fetches.
     pub progress: Arc<Progress>,
-    swarm: Swarm,
+    dialler: Dialler,
 }
 
 /// Opens streams from one peer to the others.
 #[derive(Clone)]
-struct Line {
+struct Dialler {
     me: PeerId,
+    lines: Arc<Mutex<BTreeMap<PeerId, Line>>>,
     swarm: Swarm,
 }
 
-impl Connect for Line {
+impl Connect for Dialler {
     type Stream = End;
 
     async fn open(&self, peer: PeerId, _fresh: bool) -> io::Result<End> {
@@ -66,6 +68,10 @@ impl Connect for Line {
     }
 
     fn keep(&self, _: PeerId, _: End) {}
+
+    fn line(&self, peer: PeerId) -> Line {
+        self.lines.lock().unwrap().entry(peer).or_default().clone()
+    }
 }
 
 pub fn peer_id(number: u8) -> PeerId {
@@ -81,6 +87,8 @@ pub fn options() -> Options {
         patience: PATIENT,
         silence: PATIENT,
         overdue: PATIENT,
+        reach: Duration::ZERO,
+        absence: Duration::ZERO,
         refresh: Duration::from_millis(5),
         give_up: PATIENT * 2,
     }
@@ -125,7 +133,11 @@ impl Swarm {
             uplink,
             home,
             progress: Arc::default(),
-            swarm: self.clone(),
+            dialler: Dialler {
+                me: peer_id(number),
+                lines: Arc::default(),
+                swarm: self.clone(),
+            },
         }
     }
 
@@ -202,12 +214,22 @@ impl Peer {
 
     pub fn fetch_with(&self, wanted: Wanted, from: &[u8], options: Options) -> Fetching {
         let known: Vec<PeerId> = from.iter().copied().map(peer_id).collect();
+        self.fetch_from(wanted, known.into(), options)
+    }
+
+    /// Fetches from peer 1, and from the peers to which it refers.
+    pub fn fetch_shared(&self, wanted: Wanted, sharing: &Sharing) -> Fetching {
+        let providers = Providers {
+            sharing: Some(sharing.clone()),
+            ..vec![peer_id(1)].into()
+        };
+        self.fetch_from(wanted, providers, Options::default())
+    }
+
+    fn fetch_from(&self, wanted: Wanted, providers: Providers, options: Options) -> Fetching {
         let store = self.store.clone();
         let progress = Arc::clone(&self.progress);
-        let line = Line {
-            me: self.id,
-            swarm: self.swarm.clone(),
-        };
-        Box::pin(async move { fetch(&store, &line, wanted, known, options, progress).await })
+        let dialler = self.dialler.clone();
+        Box::pin(async move { fetch(&store, &dialler, wanted, providers, options, progress).await })
     }
 }

@@ -171,6 +171,8 @@ fn fetch_from(fixture: &Fixture, answers: &[u8], content: &[u8]) {
         patience: TIMEOUT,
         overdue: TIMEOUT,
         silence: TIMEOUT,
+        reach: Duration::ZERO,
+        absence: Duration::ZERO,
         refresh: Duration::ZERO,
         give_up: Duration::ZERO,
     };

@@ -8,13 +8,10 @@
 //! 4. Every other peer is a stranger. Strangers share a small part of the uplink.
 //! 5. While the owner's rules pause this device, co-fetchers and strangers get nothing more.
 
-use pocketmesh_blobs::Uplink;
+use pocketmesh_blobs::{Recent, Uplink};
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, TaskInput};
 use pocketmesh_wire::{Message, message::NativeLease};
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 /// Outputs whose requester is remembered, more than a worker has open under all its leases. The
 /// oldest are forgotten first.
@@ -28,8 +25,8 @@ const PORTION_BYTES: u64 = 2 << 20;
 /// The rules of this module, with what they have to remember.
 #[derive(Debug)]
 pub struct AccessControl {
-    results: Recent<PeerId>,
-    shared: Recent<Shared>,
+    results: Recent<BlobId, PeerId>,
+    shared: Recent<BlobId, Shared>,
     serves_strangers: bool,
 }
 
@@ -54,14 +51,14 @@ impl AccessControl {
     /// Restricts an output of a task to its requester. An output that co-fetchers share already is
     /// no secret.
     pub fn restrict(&mut self, output: &Output, requester: PeerId) {
-        if output.len > 0 && !self.shared.values.contains_key(&output.id) {
+        if output.len > 0 && self.shared.get(&output.id).is_none() {
             self.results.insert(output.id, requester);
         }
     }
 
     /// Notes the peers that fetch a blob at the same time as we do.
     pub fn share(&mut self, blob: BlobId, len: u64, co_fetchers: &Arc<[PeerId]>) {
-        if !co_fetchers.is_empty() && !self.shared.values.contains_key(&blob) {
+        if !co_fetchers.is_empty() && self.shared.get(&blob).is_none() {
             self.shared.insert(
                 blob,
                 Shared {
@@ -89,7 +86,6 @@ impl AccessControl {
         // Rule 1: an output is for its requester alone, unless this peer needs the blob itself.
         if self
             .results
-            .values
             .get(&blob)
             .is_some_and(|&requester| requester != peer)
             && !is_ours()
@@ -101,7 +97,7 @@ impl AccessControl {
             return uplink.promised_to(&peer) > 0;
         }
         // Rule 3: co-fetchers get their share in portions, before the previous one is used up.
-        if let Some(shared) = self.shared.values.get_mut(&blob)
+        if let Some(shared) = self.shared.get_mut(&blob)
             && shared.left > 0
             && uplink.promised_to(&peer) < PORTION_BYTES / 2
             && shared.co_fetchers.contains(&peer)
@@ -163,35 +159,6 @@ pub fn bytes_announced(message: &Message) -> u64 {
     }
 }
 
-/// The latest values noted for a number of blobs.
-#[derive(Debug)]
-struct Recent<V> {
-    values: BTreeMap<BlobId, V>,
-    order: VecDeque<BlobId>,
-    most: usize,
-}
-
-impl<V> Recent<V> {
-    fn new(most: usize) -> Self {
-        Self {
-            values: BTreeMap::new(),
-            order: VecDeque::new(),
-            most,
-        }
-    }
-
-    fn insert(&mut self, blob: BlobId, value: V) {
-        if self.values.insert(blob, value).is_none() {
-            self.order.push_back(blob);
-        }
-        if self.order.len() > self.most
-            && let Some(oldest) = self.order.pop_front()
-        {
-            self.values.remove(&oldest);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,21 +204,11 @@ mod tests {
         assert!(access.admits(CO_FETCHER, program, || true, &uplink));
         assert!(uplink.promised_to(&CO_FETCHER) == 200_000);
         // The whole share of the co-fetchers is promised to the first one, and nothing is left.
-        assert_eq!(access.shared.values[&program].left, 0);
+        assert_eq!(access.shared.get(&program).unwrap().left, 0);
         access.share(program, 100_000, &[CO_FETCHER, STRANGER].into());
         assert!(
             !access.admits(STRANGER, program, || true, &uplink),
             "a second list of co-fetchers adds nothing"
         );
-    }
-
-    #[test]
-    fn the_oldest_notes_are_forgotten_first() {
-        let mut recent = Recent::new(2);
-        let blobs = [b"1", b"2", b"3"].map(|bytes| BlobId::of(bytes));
-        blobs.iter().for_each(|&blob| recent.insert(blob, ()));
-        assert!(!recent.values.contains_key(&blobs[0]));
-        assert_eq!(recent.values.len(), 2);
-        assert_eq!(recent.order.len(), 2);
     }
 }

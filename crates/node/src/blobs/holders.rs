@@ -1,6 +1,11 @@
 //! The peers from which a blob can be fetched.
 
+use pocketmesh_blobs::Sharing;
+use pocketmesh_io::Activity;
 use pocketmesh_types::PeerId;
+
+/// The source sends fewer bytes sooner than its fetchers could find each other.
+const SHARED_BYTES_MIN: u64 = 512 << 10;
 
 /// The peers from which a blob can be fetched.
 #[derive(Debug, Clone, Default)]
@@ -15,6 +20,20 @@ pub struct Holders {
     /// it or told of it: a stranger who poses as a provider would learn its id, and could download
     /// it.
     pub is_private: bool,
+    /// Set if other workers need the same from the first peer.
+    pub sharing: Option<Sharing>,
+    /// Counts the data that arrives.
+    pub activity: Activity,
+}
+
+impl Holders {
+    /// The holders of a blob or of files with so many bytes in all.
+    pub fn for_bytes(&self, bytes: u64) -> Self {
+        Self {
+            sharing: self.sharing.clone().filter(|_| bytes >= SHARED_BYTES_MIN),
+            ..self.clone()
+        }
+    }
 }
 
 impl From<Vec<PeerId>> for Holders {

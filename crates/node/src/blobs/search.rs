@@ -3,11 +3,17 @@
 
 use super::announcements::record_key;
 use pocketmesh_network::{Handle, Multiaddr, Provider};
-use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_types::{BlobId, Hash, PeerId};
 use tokio::sync::mpsc;
 
 /// Connected providers that wait to be asked.
 const FOUND_MAX: usize = 32;
+
+/// A peer that passes parts on announces itself as the provider of this. The hash table does not
+/// know the addresses of a peer behind a router otherwise.
+pub fn topic_of(peer: PeerId) -> BlobId {
+    BlobId(Hash::of_parts("pocketmesh taker 1", &[&peer.0]))
+}
 
 /// Searches the mesh for providers of a blob. Returns them as soon as there is a connection to
 /// them.

@@ -4,6 +4,7 @@ use super::{ControlServer, damage, models, pieces};
 use crate::{
     answers::{on_disk, put_into},
     compute::pins,
+    transfer,
 };
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
@@ -18,6 +19,7 @@ use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
     store::{Blob, GetError, PutError},
 };
+use pocketmesh_network::Handle;
 use pocketmesh_types::{BlobId, PeerId, limits};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::task::JoinHandle;
@@ -129,6 +131,7 @@ async fn fetch(
         task: Some(Task(task)),
         progress,
         store: server.store.clone(),
+        network: server.network.clone(),
         id,
     };
     Ok(stream::unfold(fetch, Fetch::next).map(Ok).boxed())
@@ -196,6 +199,7 @@ struct Fetch {
     task: Option<Task>,
     progress: Arc<Progress>,
     store: pocketmesh_blobs::Store,
+    network: Handle,
     id: BlobId,
 }
 
@@ -221,6 +225,13 @@ impl Fetch {
             len: progress.len(),
             held: progress.held(),
             received: progress.received(),
+            transfer: transfer::view(
+                &self.network,
+                progress.activity(),
+                progress.arrived(),
+                progress.len(),
+                progress.senders(),
+            ),
         }
     }
 

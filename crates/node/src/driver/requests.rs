@@ -201,6 +201,7 @@ impl Driver {
     pub fn job_facts(&self) -> JobFacts<'_> {
         JobFacts {
             peer: &self.peer,
+            flows: &self.services.blobs.flows,
             compute: &self.compute,
             network: self.network(),
             space: self.disk.space(),

@@ -18,7 +18,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
-/// A fetch, a challenge and a reader each take up to 8 for a site.
+/// For each site, a fetch takes up to 16, and a challenge or a reader up to 8.
 const STREAMS_PER_PEER_MAX: usize = 48;
 
 /// This device as a publisher, as an edge and as a reader.

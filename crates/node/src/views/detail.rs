@@ -1,10 +1,11 @@
 //! Describes jobs for the control API, from the protocol's state and the daemon's notes.
 
 use crate::{
+    blobs::flows::Flows,
     clock::wall,
     compute::Compute,
     disk::space::DiskMonitor,
-    views::{estimate::estimate, promise, reasons, wallet},
+    views::{estimate::estimate, job_transfer, promise, reasons, wallet},
 };
 use pocketmesh_api::{
     Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
@@ -31,6 +32,7 @@ const LISTED_MAX: TaskIndex = 1000;
 #[derive(Clone, Copy)]
 pub struct JobFacts<'a> {
     pub peer: &'a Peer,
+    pub flows: &'a Flows,
     /// For the notes on a job, and for whether its outputs find room.
     pub compute: &'a Compute,
     /// For why no peer is connected.
@@ -68,6 +70,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     };
     let current = current(jobs, view);
     let wait = wait_of(facts, current);
+    let flows = facts.flows.of(&current.id());
     Some(JobSummary {
         id: *id,
         name: view.spec().name.clone(),
@@ -91,7 +94,10 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         },
         disk: None,
         waits_for: wait.map(|wait| wait.code),
-        estimate: estimate(view, facts.now, facts.cores),
+        estimate: estimate(view, facts.now, facts.cores, facts.flows),
+        transfer: flows
+            .as_ref()
+            .and_then(|flows| job_transfer::current(facts.network, current, flows)),
         paused: current.is_running() && current.is_paused(),
         ending: !current.is_over() && (current.is_ending() || !current.is_running()),
     })
@@ -367,7 +373,11 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
 
 /// What a job has cost so far in credits, and its expected total.
 pub fn spending(facts: JobFacts<'_>, view: JobView<'_>) -> Spending {
-    wallet::spending(facts.peer, view, estimate(view, facts.now, facts.cores))
+    wallet::spending(
+        facts.peer,
+        view,
+        estimate(view, facts.now, facts.cores, facts.flows),
+    )
 }
 
 fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {

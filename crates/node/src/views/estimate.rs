@@ -3,7 +3,7 @@
 //! The estimate is for the job's owner, and decides nothing. It follows from the first tasks of the
 //! same job, because others may burn far more or less fuel, even with the same program.
 
-use crate::clock::wall;
+use crate::{blobs::flows::Flows, clock::wall};
 use pocketmesh_api::Estimate;
 use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{Instant, Regime};
@@ -15,7 +15,7 @@ const AGE_MIN: Duration = Duration::from_secs(1);
 
 /// How long a job takes. `None` while that is unknown, and when the job has ended. `cores` are
 /// those that the owner allows for own jobs.
-pub fn estimate(view: JobView<'_>, now: Instant, cores: u16) -> Option<Estimate> {
+pub fn estimate(view: JobView<'_>, now: Instant, cores: u16, flows: &Flows) -> Option<Estimate> {
     let is_young = wall() < view.submitted_at() + AGE_MIN;
     // The first auction decides who works for the job.
     let is_first_auction = view.is_offered() && view.auctioned().is_empty();
@@ -24,7 +24,9 @@ pub fn estimate(view: JobView<'_>, now: Instant, cores: u16) -> Option<Estimate>
     }
     let runs = view.own_runs();
     let usual = runs.usual().map(|usual| usual.as_secs_f64());
-    let task = usual.or_else(|| usual_elsewhere(view, now))?.max(1e-6);
+    let task = usual
+        .or_else(|| usual_elsewhere(view, now, flows))?
+        .max(1e-6);
     let tasks = f64::from(view.spec().tasks);
     let cores = match view.own_slots() {
         0 => cores.max(1),
@@ -67,12 +69,17 @@ fn slots(view: JobView<'_>, are_members: bool) -> f64 {
 
 /// The seconds that others need for a task on one core, as their pace suggests. `None` before they
 /// have finished one.
-fn usual_elsewhere(view: JobView<'_>, now: Instant) -> Option<f64> {
+fn usual_elsewhere(view: JobView<'_>, now: Instant, flows: &Flows) -> Option<f64> {
+    // The wait for the files is no work. The pace counts from when the last of them has left.
+    let sent = flows
+        .of(&view.id())
+        .filter(|job| job.files.activity.bytes() > 0);
+    let working_for = sent.map_or(Duration::MAX, |job| job.files.activity.idle());
     let mut spent = 0.0;
     let mut begun = 0;
     let mut done = 0;
     for (_, granted) in view.live() {
-        spent += granted.age(now).as_secs_f64() * f64::from(granted.slots());
+        spent += granted.age(now).min(working_for).as_secs_f64() * f64::from(granted.slots());
         begun += granted.begun();
         done += granted.service().done;
     }

@@ -165,9 +165,9 @@ impl Jobs {
         self.runs.len().saturating_sub(queued) + self.reductions.runs().len()
     }
 
-    /// Whether a job of ours waits for this output.
-    pub fn awaits(&self, item: &Item) -> bool {
-        self.table.open().any(|job| job.outputs().awaits(item))
+    /// A job of ours that waits for this output.
+    pub fn awaiting(&self, item: &Item) -> Option<JobId> {
+        self.table.find(|job| job.outputs().awaits(item))
     }
 
     /// The outputs that are being fetched.

@@ -6,12 +6,14 @@ use crate::{
     links::{self, Links},
     request::Ask,
     stage::Stage,
+    supply::Supply,
     version::Version,
 };
 use futures::StreamExt;
 use parking_lot::Mutex;
+use pocketmesh_blobs::{Fault, FetchError};
 use pocketmesh_storage::{Folder, Signed, blocking};
-use pocketmesh_types::{PeerId, site::SiteName, size::Size};
+use pocketmesh_types::{BlobId, PeerId, site::SiteName, size::Size};
 use serde::{Deserialize, Serialize};
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
@@ -113,6 +115,23 @@ impl Site {
         publishers.any(|peer| settings.denied_publishers.contains(&peer))
     }
 
+    /// Whether a blob belongs to a version that readers get, or to the one that is being fetched.
+    pub fn names(&self, blob: BlobId) -> bool {
+        let is_next_tree = self
+            .newest
+            .borrow()
+            .iter()
+            .filter_map(|head| head.body.content.as_ref())
+            .any(|content| content.trees.iter().any(|tree| tree.id == blob));
+        is_next_tree
+            || self.stage.names(blob)
+            || self
+                .next
+                .lock()
+                .as_ref()
+                .is_some_and(|next| next.names(blob))
+    }
+
     /// Unpins denied files, and the former version once it has expired.
     pub(super) fn review(&self, edge: &Edge, has_new_settings: bool) {
         self.stage.tidy();
@@ -212,8 +231,11 @@ impl Site {
                     continue;
                 }
                 self.report(edge, &head.body).await;
+                let failure = attempt
+                    .err()
+                    .filter(|error| !is_silence_of(head.body.publisher, error));
                 self.failure
-                    .send_replace(attempt.err().map(|error| error.to_string()));
+                    .send_replace(failure.map(|error| error.to_string()));
             }
             tokio::select! {
                 _ = heads.changed() => {}
@@ -255,10 +277,7 @@ impl Site {
         }
         self.reserve(edge, content.bytes)?;
         let links = Links::new(&edge.host, self.name);
-        let others = head
-            .edges()
-            .filter(|&it| it != edge.host.me() && it != head.publisher);
-        let from = Vec::from_iter([head.publisher].into_iter().chain(others));
+        let from = Supply::for_edge(edge.host.me(), head);
         let known = self
             .stage
             .version()
@@ -354,4 +373,10 @@ fn content_to_serve<'a>(edge: &Edge, head: &'a Head) -> Option<&'a Content> {
     head.content
         .as_ref()
         .filter(|_| head.has_edge(edge.host.me()))
+}
+
+/// The publisher's silence is no obstacle to report: once it asks, it is back.
+fn is_silence_of(publisher: PeerId, error: &Error) -> bool {
+    matches!(error, Error::Fetch(FetchError::NotHere { faults, .. })
+        if faults.get(&publisher).is_none_or(Fault::is_silence))
 }

@@ -8,6 +8,7 @@ use crate::{
 };
 use futures::{StreamExt, future::ready, stream::FuturesUnordered};
 use parking_lot::Mutex;
+use pocketmesh_blobs::Connect;
 use pocketmesh_types::{Output, PeerId};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{
@@ -17,7 +18,7 @@ use tokio::{
 
 /// The time for other edges to show a newer head than the first that answers.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
-/// After this time the next edge is asked for the same part.
+/// If an edge pauses for this long, the next one is asked for the same part.
 const HEDGE_AFTER: Duration = Duration::from_secs(2);
 /// Concurrent reads. Each takes a stream at an edge.
 const READS_MAX: usize = 8;
@@ -26,6 +27,8 @@ pub struct Sources {
     pub links: Links,
     order: Mutex<Vec<PeerId>>,
     liars: Mutex<BTreeSet<PeerId>>,
+    /// The edges that have had their chance to outrun one that was sending.
+    raced: Mutex<BTreeSet<PeerId>>,
     reads: Semaphore,
 }
 
@@ -35,6 +38,7 @@ impl Sources {
             links,
             order: Mutex::default(),
             liars: Mutex::default(),
+            raced: Mutex::default(),
             reads: Semaphore::new(READS_MAX),
         }
     }
@@ -76,6 +80,15 @@ impl Sources {
         edges
     }
 
+    /// Whether `next` should get a request that the `asked` edges have not answered yet. One race
+    /// shows whether it is faster. More would only fill our own line.
+    fn is_worth_asking(&self, next: PeerId, asked: &[PeerId]) -> bool {
+        asked
+            .iter()
+            .all(|&edge| self.links.line(edge).lags(HEDGE_AFTER))
+            || self.raced.lock().insert(next)
+    }
+
     /// A verified part. The edge that gives it is asked first from then on.
     pub async fn read(&self, shelf: &Shelf, file: Output, part: u32) -> Option<Vec<u8>> {
         let _turn = self.reads.acquire().await;
@@ -86,19 +99,25 @@ impl Sources {
                 pocketmesh_blobs::read(&shelf.store, &self.links, edge, file, groups).await,
             )
         };
-        let mut waiting = self.order.lock().clone().into_iter();
+        let mut waiting = self.order.lock().clone().into_iter().peekable();
+        let mut asked = Vec::new();
         let mut reads = FuturesUnordered::new();
         loop {
-            reads.extend(waiting.next().map(read));
+            if let Some(edge) = waiting.next_if(|&next| self.is_worth_asking(next, &asked)) {
+                asked.push(edge);
+                reads.push(read(edge));
+            }
             let Ok(ended) = timeout(HEDGE_AFTER, reads.next()).await else {
                 continue;
             };
-            match ended? {
-                (edge, Ok(bytes)) => {
+            let (edge, outcome) = ended?;
+            asked.retain(|&it| it != edge);
+            match outcome {
+                Ok(bytes) => {
                     self.order.lock().sort_by_key(|it| *it != edge);
                     return Some(bytes);
                 }
-                (edge, Err(fault)) if fault.is_lie() => {
+                Err(fault) if fault.is_lie() => {
                     tracing::warn!(site = %self.links.name, %edge,
                         "an edge {fault}, and is not asked again");
                     self.liars.lock().insert(edge);

@@ -33,12 +33,6 @@ impl Bar {
         Self(bar)
     }
 
-    /// Sets the progress: `held` of `len` bytes have arrived.
-    pub fn set(&self, held: u64, len: u64) {
-        self.0.set_length(len);
-        self.0.set_position(held);
-    }
-
     /// The bar that counts the bytes.
     pub fn bytes(&self) -> &ProgressBar {
         &self.0

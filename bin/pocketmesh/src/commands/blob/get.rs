@@ -4,7 +4,7 @@ use super::bar::Bar;
 use super::target::Target;
 use crate::context::Context;
 use crate::exit::Error;
-use crate::{output, wait};
+use crate::{activity::Activity, output, progress, wait};
 use futures::StreamExt;
 use pocketmesh_api::blob::GET_BLOB;
 use pocketmesh_api::held::{DESCRIBE_BLOB, FETCH_BLOB};
@@ -53,7 +53,13 @@ async fn get(
             from: Vec::new(),
             liars: Vec::new(),
         },
-        None => fetch(context, &client, id, from).await?,
+        None => {
+            let activity = Activity::new(context, &[]);
+            activity.show_unlogged("looking for the blob");
+            activity
+                .wait_for(fetch(&activity, &client, id, from))
+                .await?
+        }
     };
     report_senders(context, &got);
     match target {
@@ -81,16 +87,18 @@ async fn stored(client: &Client, id: BlobId) -> Result<Option<HeldBlob>, Error> 
 }
 
 async fn fetch(
-    context: &Context,
+    activity: &Activity,
     client: &Client,
     id: BlobId,
     from: Vec<PeerId>,
 ) -> Result<Got, Error> {
-    let bar = Bar::new(context, "fetched", 0);
     let mut updates = client.call(FETCH_BLOB, (id, &FetchBlob { from })).await?;
     while let Some(update) = updates.next().await {
         match update? {
-            FetchUpdate::Progress { len, held, .. } => bar.set(held, len),
+            FetchUpdate::Progress { len: 0, .. } => {}
+            FetchUpdate::Progress { transfer, .. } => {
+                activity.show(format!("fetching: {}", progress::line(&transfer)));
+            }
             FetchUpdate::Done { blob, from, liars } => return Ok(Got { blob, from, liars }),
             FetchUpdate::Failed(failure) => return Err(ClientError::Failed(failure).into()),
         }

@@ -1,6 +1,8 @@
 //! Downloads files of a model hub. A download continues after a break, also in a later run.
 
-use crate::exit::Error;
+use crate::{exit::Error, progress};
+use pocketmesh_api::transfer::Transfer;
+use pocketmesh_io::Activity;
 use pocketmesh_node::home::Size;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -14,7 +16,11 @@ use ureq::{Agent, Body, http::Response};
 
 const DEFAULT_HUB: &str = "https://huggingface.co";
 const CONNECT_WITHIN: Duration = Duration::from_secs(20);
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// After an outage, a new connection brings data sooner than the old one. Nothing is fetched twice.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a download that has begun waits for a hub that cannot be reached.
+const OUTAGE_MAX: Duration = Duration::from_secs(600);
+const OUTAGE_PAUSE_SECONDS: u64 = 2;
 /// The seconds between attempts that bring no further byte.
 const PAUSES: [u64; 4] = [0, 1, 2, 4];
 /// The hub counts requests in windows of five minutes.
@@ -28,12 +34,15 @@ pub struct Repository {
     pub folder: PathBuf,
     /// What to show a person.
     progress: watch::Sender<String>,
+    activity: Activity,
 }
 
 enum Setback {
     Final(Error),
     /// Worth another attempt, perhaps after the seconds that the hub has named.
     Passing(String, Option<u64>),
+    /// The hub has not answered at all.
+    Unreachable(String),
 }
 
 impl From<io::Error> for Setback {
@@ -78,6 +87,7 @@ impl Repository {
             token: token(),
             folder,
             progress,
+            activity: Activity::default(),
         }
     }
 
@@ -91,6 +101,11 @@ impl Repository {
                 Ok(len) => return Ok(len),
                 Err(Setback::Final(error)) => return Err(error),
                 Err(Setback::Passing(why, wish)) => (why, wish),
+                Err(Setback::Unreachable(why)) if self.is_in_outage() => {
+                    pauses = PAUSES.into_iter();
+                    (why, Some(OUTAGE_PAUSE_SECONDS))
+                }
+                Err(Setback::Unreachable(why)) => (why, None),
             };
             if len_of(&path) > best {
                 best = len_of(&path);
@@ -111,6 +126,24 @@ impl Repository {
             )]
             std::thread::sleep(Duration::from_secs(pause));
         }
+    }
+
+    fn is_in_outage(&self) -> bool {
+        self.activity.bytes() > 0 && self.activity.idle() < OUTAGE_MAX
+    }
+
+    fn show(&self, name: &str, done: u64, total: u64) {
+        let bytes_per_s = self.activity.rate();
+        let left = total.checked_sub(done);
+        let transfer = Transfer {
+            bytes_done: done,
+            bytes_total: left.map_or(0, |_| total),
+            bytes_per_s,
+            left_ms: left.and_then(|left| (left * 1000).checked_div(bytes_per_s)),
+            wait: None,
+        };
+        self.progress
+            .send_replace(format!("downloading {name}: {}", progress::line(&transfer)));
     }
 
     fn attempt(&self, name: &str, path: &Path, max: u64) -> Result<Option<u64>, Setback> {
@@ -155,17 +188,14 @@ impl Repository {
         let mut body = response.into_body().into_reader();
         let mut buffer = vec![0; 1 << 20];
         while len <= max {
-            self.progress.send_replace(format!(
-                "downloading {name}: {} of {}",
-                Size(len),
-                Size(total.max(len))
-            ));
+            self.show(name, len, total);
             let read = body.read(&mut buffer).map_err(passing)?;
             if read == 0 {
                 return Ok(Some(len));
             }
             file.write_all(&buffer[..read])?;
             len += read as u64;
+            self.activity.note(read as u64);
         }
         Err(too_large())
     }
@@ -178,7 +208,17 @@ impl Repository {
         if start > 0 {
             request = request.header("range", format!("bytes={start}-"));
         }
-        request.call().map_err(passing)
+        request.call().map_err(|error| match &error {
+            // A refusal is an answer, so the line works.
+            ureq::Error::Io(cause) if cause.kind() == io::ErrorKind::ConnectionRefused => {
+                passing(error)
+            }
+            ureq::Error::Io(_)
+            | ureq::Error::Timeout(_)
+            | ureq::Error::HostNotFound
+            | ureq::Error::ConnectionFailed => Setback::Unreachable(error.to_string()),
+            _ => passing(error),
+        })
     }
 }
 

@@ -5,7 +5,10 @@ use crate::context::Context;
 use crate::quantity;
 use crate::terminal::one_line;
 use indicatif::{ProgressBar, ProgressStyle};
-use pocketmesh_api::{JobState, JobSummary};
+use pocketmesh_api::{
+    JobState, JobSummary,
+    job::{JobData, JobTransfer},
+};
 use pocketmesh_types::Credits;
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -59,15 +62,24 @@ impl Progress {
     pub fn update(&mut self, job: &JobSummary) {
         let now = Instant::now();
         let with_result = job.done + job.held;
+        // The wait for the files says nothing about the pace of the tasks.
+        if with_result == 0 && job.transfer.is_some_and(|it| it.of == JobData::Files) {
+            self.pace = Pace::default();
+        }
         self.pace.record(now, with_result);
         match &mut self.display {
             Display::Bar(bar) => {
                 // The terminal may have changed its width.
-                bar.set_style(style());
+                let width = if holdup(job).is_some() {
+                    0
+                } else {
+                    bar_columns()
+                };
+                bar.set_style(style(width));
                 bar.set_length(u64::from(job.tasks));
                 bar.set_position(u64::from(with_result));
                 // The spinner, the slash and three spaces take five columns.
-                let used = bar_columns() + 2 * job.tasks.to_string().len() + 5;
+                let used = width + 2 * job.tasks.to_string().len() + 5;
                 let text = describe(job, &self.pace, now);
                 bar.set_message(shorten(&text, columns().saturating_sub(used)).to_owned());
                 self.explain_wait(job, now);
@@ -115,14 +127,14 @@ impl Drop for Progress {
 }
 
 fn bar() -> ProgressBar {
-    let bar = ProgressBar::new(0).with_style(style());
+    let bar = ProgressBar::new(0).with_style(style(bar_columns()));
     bar.enable_steady_tick(TICK);
     bar
 }
 
 /// One line, which is cut at the terminal's edge. On a narrow one, the bar gives way to the text.
-fn style() -> ProgressStyle {
-    let bar = match bar_columns() {
+fn style(bar_width: usize) -> ProgressStyle {
+    let bar = match bar_width {
         0 => String::new(),
         width => format!("{{bar:{width}.cyan/blue}} "),
     };
@@ -149,11 +161,34 @@ fn shorten(mut text: &str, width: usize) -> &str {
     text
 }
 
+/// Which data of a job is on its way, and how far it is.
+pub fn transfer_line(transfer: &JobTransfer) -> String {
+    let what = match transfer.of {
+        JobData::Files => "sending files",
+        JobData::Inputs => "sending inputs",
+        JobData::Outputs => "fetching outputs",
+    };
+    format!("{what}: {}", crate::progress::line(&transfer.progress))
+}
+
+/// The job's transfer, unless it merely keeps up with the tasks.
+fn holdup(job: &JobSummary) -> Option<JobTransfer> {
+    job.transfer.filter(|JobTransfer { of, progress }| {
+        let is_long = progress
+            .left_ms
+            .is_none_or(|left| Duration::from_millis(left) >= EXPLAIN_AFTER);
+        job.done + job.held == 0 || progress.wait.is_some() || (is_long && *of != JobData::Inputs)
+    })
+}
+
 /// The most important parts come first, because the end may be cut off.
 fn describe(job: &JobSummary, pace: &Pace, now: Instant) -> String {
     let mut parts = Vec::new();
     let with_result = job.done + job.held;
-    if job.state != JobState::Running || job.paused || job.ending || job.waits_for.is_some() {
+    if let Some(transfer) = holdup(job).filter(|_| !job.paused && !job.ending) {
+        parts.push(transfer_line(&transfer));
+    } else if job.state != JobState::Running || job.paused || job.ending || job.waits_for.is_some()
+    {
         parts.push(one_line(&job.message));
     } else if let Some(rate) = pace.rate(now, with_result) {
         let places = usize::from(rate < 100.0);
@@ -243,6 +278,7 @@ mod tests {
             waits_for: None,
             paused: false,
             ending: false,
+            transfer: None,
             estimate: None,
         }
     }

@@ -50,6 +50,7 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         waits_for: None,
         paused: false,
         ending: false,
+        transfer: None,
         estimate: Some(estimate),
     }
 }

@@ -1,23 +1,18 @@
 //! The client side of one stream to a provider. It sends requests and reads answers, and checks the
 //! frames but not the data.
 
-use super::{Fault, Liveness, liveness::Tracked};
+use super::{Fault, Options};
 use crate::{
+    Line,
     buffers::{Buffer, Buffers},
-    exchange::{
-        frames::{ANSWER_BYTES, Answer, Request},
-        read_full, write_through,
-    },
+    exchange::frames::{ANSWER_BYTES, Answer, Mode, Request},
     store::response::Selection,
     tree,
 };
-use futures::{
-    AsyncReadExt,
-    io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf},
-};
-use pocketmesh_types::BlobId;
-use std::{io, pin::pin, time::Duration};
-use tokio::time::{Instant, sleep_until};
+use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use pocketmesh_io::Activity;
+use pocketmesh_types::{BlobId, PeerId};
+use std::io;
 
 /// The answer of a provider. The length in it matches the one wanted, or the bound if the length is
 /// unknown.
@@ -27,122 +22,132 @@ pub enum Reply {
     Given { len: u64, encoded: Buffer },
     /// The parts that the provider has, one bit each.
     Held { parts: Vec<u8> },
+    /// The peer to which the provider has handed the part.
+    Elsewhere(PeerId),
 }
 
 /// The blob that is requested over a stream.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Subject {
     pub id: BlobId,
     pub len: Option<u64>,
     pub max_bytes: u64,
-}
-
-/// Timeouts for one provider.
-#[derive(Debug, Clone)]
-pub struct Timeouts {
-    /// Time to transfer 64 KiB.
-    pub patience: Duration,
-    /// Time until the first byte of an answer, counted while the provider sends nothing else
-    /// either.
-    pub silence: Duration,
-    /// When we last received anything from the provider.
-    pub liveness: Liveness,
+    /// Counts its data as it arrives.
+    pub activity: Activity,
 }
 
 /// Sends requests and reads their answers, in the same order.
 #[derive(Debug)]
 pub struct Client<S> {
-    reader: Tracked<ReadHalf<S>>,
-    writer: WriteHalf<S>,
+    stream: S,
     subject: Subject,
-    timeouts: Timeouts,
+    options: Options,
+    line: Line,
     buffers: Buffers,
     /// Whether the provider has answered at least once on this stream.
     pub answered: bool,
+    /// The buffer of an answer that broke off. Its first groups may be whole.
+    pub remains: Option<Buffer>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
-    pub fn new(stream: S, subject: Subject, timeouts: Timeouts, buffers: Buffers) -> Self {
-        let (reader, writer) = stream.split();
-        let reader = Tracked {
-            reader,
-            liveness: timeouts.liveness.clone(),
-        };
+    pub fn new(
+        stream: S,
+        subject: Subject,
+        options: Options,
+        line: Line,
+        buffers: Buffers,
+    ) -> Self {
         Self {
-            reader,
-            writer,
+            stream,
             subject,
-            timeouts,
+            options,
+            line,
             buffers,
             answered: false,
+            remains: None,
         }
     }
 
     /// Returns the stream for reuse. Call this only when every answer has been read.
-    pub fn into_stream(self) -> Option<S> {
-        self.reader.reader.reunite(self.writer).ok()
+    pub fn into_stream(self) -> S {
+        self.stream
     }
 
-    pub async fn request(&mut self, selection: Selection) -> Result<(), Fault> {
+    pub async fn request(&mut self, selection: Selection, mode: Mode) -> Result<(), Fault> {
         let request = Request {
             id: self.subject.id,
             max_bytes: self.bound(),
             selection,
+            mode,
         };
-        write_through(&mut self.writer, &request.encode(), self.timeouts.patience)
-            .await
-            .map_err(stream_fault)
+        let writing = async {
+            self.stream.write_all(&request.encode()).await?;
+            self.stream.flush().await
+        };
+        outcome(self.line.while_moving(self.options.patience, writing).await)
     }
 
     /// Reads the answer to the oldest pending request, which was `selection`.
     pub async fn answer(&mut self, selection: Selection) -> Result<Reply, Fault> {
         let mut bytes = [0; ANSWER_BYTES];
-        if self.read_header(&mut bytes).await? < ANSWER_BYTES {
-            return Err(Fault::CutShort);
-        }
+        self.read_header(&mut bytes).await?;
         self.answered = true;
         let answer = Answer::decode(&bytes).ok_or(Fault::Malformed)?;
         match answer {
             Answer::NotHere => Err(Fault::NotHere),
-            Answer::Given(len) | Answer::Held(len) | Answer::TooLong(len) if !self.fits(len) => {
+            Answer::Given(len)
+            | Answer::Held(len)
+            | Answer::TooLong(len)
+            | Answer::Elsewhere(len)
+                if !self.fits(len) =>
+            {
                 Err(self.wrong_length(len))
             }
             Answer::TooLong(_) => Err(Fault::Malformed),
             Answer::Given(len) => {
                 let groups = selection.groups(len).ok_or(Fault::Malformed)?;
                 let mut encoded = self.buffers.take(tree::encoded_bytes(len, &groups));
-                self.read_body(&mut encoded).await?;
+                if let Err(fault) = self.read_data(&mut encoded).await {
+                    self.remains = Some(encoded);
+                    return Err(fault);
+                }
                 Ok(Reply::Given { len, encoded })
             }
             Answer::Held(len) => {
                 let mut parts = vec![0; tree::parts_of(len).div_ceil(8) as usize];
-                self.read_body(&mut parts).await?;
+                self.read(&mut parts).await?;
                 Ok(Reply::Held { parts })
+            }
+            Answer::Elsewhere(_) => {
+                let mut peer = [0; 32];
+                self.read(&mut peer).await?;
+                Ok(Reply::Elsewhere(PeerId(peer)))
             }
         }
     }
 
-    /// Reads the header of an answer. We give up soon on a provider that sends nothing at all, on
-    /// this stream or another, but not on one that is busy with other answers.
-    async fn read_header(&mut self, bytes: &mut [u8]) -> Result<usize, Fault> {
-        let Timeouts {
-            patience,
-            silence,
-            liveness,
-        } = self.timeouts.clone();
-        let started = Instant::now();
-        let mut reading = pin!(read_full(&mut self.reader, bytes, patience));
-        loop {
-            let until = liveness.last_received().max(started) + silence;
-            tokio::select! {
-                biased;
-                count = &mut reading => return count.map_err(stream_fault),
-                () = sleep_until(until) => {}
-            }
-            if liveness.last_received().max(started) + silence <= Instant::now() {
-                return Err(Fault::Unresponsive);
-            }
+    /// We give up sooner on a provider that has never sent anything.
+    async fn read_header(&mut self, bytes: &mut [u8]) -> Result<(), Fault> {
+        let activity = self.line.activity().clone();
+        if self.answered || activity.bytes() > 0 {
+            return self.read(bytes).await;
         }
+        let silence = self.options.silence;
+        let read = activity.unless_stalled(silence, self.read(bytes)).await;
+        read.unwrap_or(Err(Fault::Unresponsive))
+    }
+
+    async fn read(&mut self, bytes: &mut [u8]) -> Result<(), Fault> {
+        let reading = self.stream.read_exact(bytes);
+        outcome(self.line.while_moving(self.options.patience, reading).await)
+    }
+
+    async fn read_data(&mut self, data: &mut [u8]) -> Result<(), Fault> {
+        let stream = self.line.activity().watch(&mut self.stream);
+        let mut stream = self.subject.activity.watch(stream);
+        let reading = stream.read_exact(data);
+        outcome(self.line.while_moving(self.options.patience, reading).await)
     }
 
     /// The greatest length that an answer may announce.
@@ -166,23 +171,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
             },
         }
     }
-
-    async fn read_body(&mut self, body: &mut [u8]) -> Result<(), Fault> {
-        if read_full(&mut self.reader, body, self.timeouts.patience)
-            .await
-            .map_err(stream_fault)?
-            < body.len()
-        {
-            return Err(Fault::CutShort);
-        }
-        Ok(())
-    }
 }
 
-fn stream_fault(error: io::Error) -> Fault {
-    if error.kind() == io::ErrorKind::TimedOut {
-        Fault::Stalled
-    } else {
-        Fault::Stream(error)
-    }
+/// The outer error is that of the timeout, and the inner one that of the stream.
+fn outcome(step: io::Result<io::Result<()>>) -> Result<(), Fault> {
+    step.map_err(|_| Fault::Stalled)?
+        .map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => Fault::CutShort,
+            _ => Fault::Stream(error),
+        })
 }

@@ -26,7 +26,7 @@ pub enum Fault {
     Malformed,
     #[error("closed the stream")]
     CutShort,
-    /// It took too long to send 64 KiB.
+    /// It has stopped sending, on all of its streams.
     #[error("stalled")]
     Stalled,
     #[error("does not answer")]
@@ -43,7 +43,11 @@ impl Fault {
 
     /// Whether a retry may succeed.
     pub(super) fn is_transient(&self) -> bool {
-        self.is_silence() || matches!(self, Self::NotHere)
+        match self {
+            Self::Unreachable(error) => error.kind() != io::ErrorKind::PermissionDenied,
+            Self::NotHere => true,
+            _ => self.is_silence(),
+        }
     }
 
     /// Whether the provider gave no usable answer, for whatever reason.

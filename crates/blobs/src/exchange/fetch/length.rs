@@ -6,13 +6,14 @@
 
 use super::{
     Connect, Fault, FetchError, Options, Providers, Wanted,
-    client::{Client, Reply, Subject, Timeouts},
+    client::{Client, Reply, Subject},
     target::Target,
 };
 use crate::{
-    buffers::Buffers, offload::blocking, store::partial::AcceptError, store::response::Selection,
-    tree,
+    buffers::Buffers, exchange::frames::Mode, offload::blocking, store::partial::AcceptError,
+    store::response::Selection, tree,
 };
+use pocketmesh_io::Activity;
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeMap, io, sync::Mutex, time::Duration};
 
@@ -73,15 +74,17 @@ async fn ask<C: Connect>(
         id: wanted.id,
         len: None,
         max_bytes: wanted.max_bytes,
+        activity: Activity::default(),
     };
     let stream = connect.open(peer, true).await.map_err(Fault::Unreachable)?;
-    let timeouts = Timeouts {
-        patience: options.patience,
-        silence: options.silence,
-        liveness: connect.liveness(peer),
-    };
-    let mut client = Client::new(stream, subject, timeouts, Buffers::default());
-    client.request(Selection::Last).await?;
+    let mut client = Client::new(
+        stream,
+        subject,
+        *options,
+        connect.line(peer),
+        Buffers::default(),
+    );
+    client.request(Selection::Last, Mode::Plain).await?;
     let Reply::Given { len, encoded } = client.answer(Selection::Last).await? else {
         // It has some parts of the blob, but not the last one.
         return Err(Fault::NotHere);
@@ -100,9 +103,7 @@ async fn ask<C: Connect>(
     });
     match checked.await.map_err(Fault::Stream)? {
         Ok(()) => {
-            if let Some(stream) = client.into_stream() {
-                connect.keep(peer, stream);
-            }
+            connect.keep(peer, client.into_stream());
             Ok(len)
         }
         Err(AcceptError::Mismatch(mismatch)) => Err(Fault::WrongBytes {

@@ -4,10 +4,11 @@
 //!    exchange.
 //! 2. A part is not requested from a slow provider if a much faster one has it. So a slow origin
 //!    sends each part about once.
-//! 3. When every part has been requested, an overdue part is requested from a second provider.
+//! 3. When every part has been requested, those of a provider that lags are requested from a second
+//!    one. If our own line is the bottleneck, nobody lags.
 
 use super::share::{Share, Sharing};
-use crate::tree::PART_BYTES;
+use crate::{Line, PART_BYTES};
 use pocketmesh_types::PeerId;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,11 +20,10 @@ use tokio::time::Instant;
 const MUCH_FASTER: f64 = 2.0;
 /// Providers from which one part is requested at the same time.
 const REQUESTS_PER_PART_MAX: usize = 2;
-/// How far ahead we request parts from a provider, in time. A slow one gets one request at a time,
-/// so that other providers can take over the rest.
-const PIPELINE: Duration = Duration::from_millis(250);
-/// A part is overdue after this many times the usual time per part of its provider.
-const OVERDUE_FACTOR: f64 = 3.0;
+/// A provider lags if another one is this many times faster.
+const LAG_FACTOR: f64 = 4.0;
+/// With fewer missing parts, it does not pay to measure a source that we spare.
+const SAMPLE_FROM_PARTS: usize = 16;
 /// Weight of the latest measurement in the average rate of a provider.
 const RATE_WEIGHT: f64 = 0.3;
 
@@ -57,6 +57,7 @@ struct Source {
     parts: Option<Vec<u8>>,
     /// Bytes per second; 0 before the first measurement.
     rate: f64,
+    line: Line,
 }
 
 impl Source {
@@ -87,11 +88,14 @@ impl PartPicker {
         }
     }
 
-    /// Requests only our own share of the parts from the common source.
-    pub fn with_sharing(mut self, sharing: Option<&Sharing>) -> Self {
-        self.share = sharing
-            .map(|sharing| Share::of(sharing, self.unrequested.iter().copied(), Instant::now()));
+    /// Spares the source that other fetchers need too.
+    pub fn with_sharing(mut self, sharing: Option<Sharing>) -> Self {
+        self.share = sharing.map(Share::new);
         self
+    }
+
+    pub fn share(&mut self) -> Option<&mut Share> {
+        self.share.as_mut()
     }
 
     /// Whether every part is stored.
@@ -106,8 +110,8 @@ impl PartPicker {
     }
 
     /// Adds a provider. It is assumed to have all parts.
-    pub fn add_provider(&mut self, peer: PeerId) {
-        self.sources.entry(peer).or_default();
+    pub fn add_provider(&mut self, peer: PeerId, line: Line) {
+        self.sources.entry(peer).or_default().line = line;
     }
 
     /// Removes a provider. Its pending requests are void.
@@ -137,6 +141,9 @@ impl PartPicker {
 
     /// Updates the rate of a provider that sent `bytes` in `span`.
     pub fn record_rate(&mut self, peer: PeerId, bytes: usize, span: Duration) {
+        if let Some(share) = &self.share {
+            share.on_received(peer, bytes, span);
+        }
         if let Some(source) = self.sources.get_mut(&peer) {
             let rate = bytes as f64 / span.as_secs_f64().max(1e-6);
             let weight = if source.rate == 0.0 { 1.0 } else { RATE_WEIGHT };
@@ -144,17 +151,10 @@ impl PartPicker {
         }
     }
 
-    /// How many requests a provider should have pending, at most `max`.
-    pub fn pipeline_depth(&self, peer: PeerId, max: usize) -> usize {
-        let rate = self.sources.get(&peer).map_or(0.0, |source| source.rate);
-        let parts = rate * PIPELINE.as_secs_f64() / PART_BYTES as f64;
-        1 + (parts as usize).min(max - 1)
-    }
-
     /// `part` is stored.
     pub fn done(&mut self, part: u32) {
         if let Some(share) = &mut self.share {
-            share.done(part, Instant::now());
+            share.on_stored(part);
         }
         self.missing.remove(&part);
         self.unrequested.remove(&part);
@@ -172,8 +172,8 @@ impl PartPicker {
 
     /// The part to request from `peer` now, or `None`. It counts as requested.
     pub fn next(&mut self, peer: PeerId, now: Instant) -> Option<u32> {
-        if let Some(share) = &mut self.share {
-            share.update(now);
+        if self.spares(peer) {
+            self.review_share(peer);
         }
         let part = self.rarest(peer).or_else(|| self.overdue(peer, now))?;
         self.unrequested.remove(&part);
@@ -181,23 +181,36 @@ impl PartPicker {
         Some(part)
     }
 
+    fn spares(&self, peer: PeerId) -> bool {
+        self.share.as_ref().is_some_and(|share| share.spares(peer))
+    }
+
+    fn review_share(&mut self, source: PeerId) {
+        let others = self.sources.iter().filter(|(peer, _)| **peer != source);
+        let others_rate = others.map(|(_, other)| other.line.activity().rate()).sum();
+        let sample = self.unrequested.iter().nth(SAMPLE_FROM_PARTS).copied();
+        if let Some((share, source)) = self.share.as_mut().zip(self.sources.get(&source)) {
+            share.review(source.line.activity().idle(), others_rate, sample);
+        }
+    }
+
+    /// The providers that have a part. Only one that has already sent something is believed.
+    fn holders(&self, part: u32) -> impl Iterator<Item = PeerId> {
+        self.sources
+            .iter()
+            .filter(move |(_, source)| source.rate > 0.0 && source.has(part))
+            .map(|(&peer, _)| peer)
+    }
+
     /// The rarest part that is not requested from anybody yet and that `peer` should send.
     fn rarest(&self, peer: PeerId) -> Option<u32> {
         let me = self.sources.get(&peer)?;
-        // Only a provider that has already sent something counts as an alternative.
-        let given_elsewhere = |part: u32| {
-            let mut others = self
-                .sources
-                .iter()
-                .filter(|(other, source)| **other != peer && source.rate > 0.0);
-            others.any(|(_, source)| source.has(part))
-        };
         let may_be_asked = |part: &u32| {
             me.has(*part)
                 && self
                     .share
                     .as_ref()
-                    .is_none_or(|share| share.allows(peer, *part, given_elsewhere(*part)))
+                    .is_none_or(|share| share.allows(peer, *part, self.holders(*part)))
         };
         if self.sources.len() == 1 {
             // There is no other peer to exchange parts with, so we go in order, which suits disks
@@ -205,16 +218,11 @@ impl PartPicker {
             return self.unrequested.iter().copied().find(may_be_asked);
         }
         let others = || self.sources.iter().filter(|(other, _)| **other != peer);
-        let is_spared = |other: &PeerId| {
-            self.share
-                .as_ref()
-                .is_some_and(|share| share.spares(*other))
-        };
         // Much faster providers get the parts that both have. A source that we spare does not:
         // leaving parts to it would only delay them.
         let faster: Vec<&Source> = others()
             .filter(|(other, source)| {
-                me.rate > 0.0 && source.rate > MUCH_FASTER * me.rate && !is_spared(other)
+                me.rate > 0.0 && source.rate > MUCH_FASTER * me.rate && !self.spares(**other)
             })
             .map(|(_, source)| source)
             .collect();
@@ -239,24 +247,27 @@ impl PartPicker {
         let late = self.missing.iter().filter_map(|(&part, missing)| {
             let (first, since) = missing.requests.first()?;
             let free = *first != peer && missing.requests.len() < REQUESTS_PER_PART_MAX;
-            (free && me.has(part) && now.duration_since(*since) >= self.patience_with(*first))
-                .then_some((*since, part))
+            let is_late = self
+                .share
+                .as_ref()
+                .is_some_and(|share| share.distrusts(*first))
+                || (!self.spares(peer) && self.lags(*first, me, now.duration_since(*since)));
+            (free && me.has(part) && is_late).then_some((*since, part))
         });
         late.min().map(|(_, part)| part)
     }
 
-    /// The time after which a part of this provider is overdue. A slow provider gets more time,
-    /// since it is not a dead one.
-    fn patience_with(&self, peer: PeerId) -> Duration {
-        let rate = self.sources.get(&peer).map_or(0.0, |source| source.rate);
-        let usual = if rate > 0.0 {
-            PART_BYTES as f64 / rate
-        } else {
-            0.0
-        };
-        self.overdue_after.max(Duration::from_secs_f64(
-            (OVERDUE_FACTOR * usual).min(3600.0),
-        ))
+    /// Whether `peer` is the bottleneck for a part that `other` could send instead.
+    fn lags(&self, peer: PeerId, other: &Source, waited: Duration) -> bool {
+        let source = self
+            .sources
+            .get(&peer)
+            .filter(|_| waited >= self.overdue_after);
+        source.is_some_and(|Source { line, .. }| {
+            let is_outrun = other.rate > LAG_FACTOR * line.activity().rate() as f64
+                && other.rate * waited.as_secs_f64() > PART_BYTES as f64;
+            is_outrun || line.lags(self.overdue_after)
+        })
     }
 
     fn mixed(&self, part: u32) -> u64 {
@@ -266,7 +277,7 @@ impl PartPicker {
 
 /// The finaliser of SplitMix64. Any permutation would do, as long as different salts give different
 /// orders.
-pub fn mix(salt: u64, part: u32) -> u64 {
+fn mix(salt: u64, part: u32) -> u64 {
     let mut mixed = salt ^ (u64::from(part) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -285,7 +296,7 @@ mod tests {
 
     fn picker(parts: u32, peers: u8) -> PartPicker {
         let mut picker = PartPicker::new(0..parts, 7, LATE);
-        (1..=peers).for_each(|number| picker.add_provider(peer(number)));
+        (1..=peers).for_each(|number| picker.add_provider(peer(number), Line::default()));
         picker
     }
 
@@ -315,8 +326,8 @@ mod tests {
     fn two_fetches_ask_in_different_orders() {
         let order = |salt| {
             let mut picker = PartPicker::new(0..64, salt, LATE);
-            picker.add_provider(peer(1));
-            picker.add_provider(peer(2));
+            picker.add_provider(peer(1), Line::default());
+            picker.add_provider(peer(2), Line::default());
             std::iter::from_fn(|| picker.next(peer(1), Instant::now())).collect::<Vec<_>>()
         };
         assert_ne!(order(1), order(2));
@@ -338,32 +349,15 @@ mod tests {
 
     #[test]
     fn co_fetchers_are_asked_for_their_parts_even_if_the_source_is_much_faster() {
-        let sharing = Sharing {
-            me: peer(3),
-            source: peer(1),
-            co_fetchers: vec![peer(2)],
-        };
-        let mut picker = PartPicker::new(0..8, 7, LATE).with_sharing(Some(&sharing));
+        let mut picker = picker(8, 2).with_sharing(Some(Sharing::new(peer(3), peer(1))));
         let now = Instant::now();
-        (1..=2).for_each(|number| picker.add_provider(peer(number)));
-        let mine: BTreeSet<_> = std::iter::from_fn(|| picker.next(peer(1), now)).collect();
-        assert!((1..8).contains(&mine.len()), "{mine:?}");
         picker.record_rate(peer(1), 1_000_000, Duration::from_secs(1));
         picker.record_rate(peer(2), 1000, Duration::from_secs(1));
-        picker.set_parts(peer(2), vec![0xff]);
+        picker.set_parts(peer(2), vec![0x0f]);
+        let mine: BTreeSet<_> = std::iter::from_fn(|| picker.next(peer(1), now)).collect();
+        assert_eq!(mine, (4..8).collect());
         let theirs: BTreeSet<_> = std::iter::from_fn(|| picker.next(peer(2), now)).collect();
-        assert_eq!(&mine | &theirs, (0..8).collect());
-    }
-
-    #[test]
-    fn a_fast_peer_is_asked_further_ahead_than_a_slow_one() {
-        let mut picker = picker(8, 3);
-        picker.record_rate(peer(1), PART_BYTES as usize, Duration::from_secs(1));
-        picker.record_rate(peer(2), PART_BYTES as usize, Duration::from_millis(1));
-        assert_eq!(
-            [1, 2, 3].map(|number| picker.pipeline_depth(peer(number), 4)),
-            [1, 4, 1]
-        );
+        assert_eq!(theirs, (0..4).collect());
     }
 
     #[test]
@@ -380,14 +374,16 @@ mod tests {
         assert!(picker.is_done());
     }
 
-    #[test]
-    fn a_slow_provider_gets_the_time_that_it_needs() {
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_provider_keeps_its_part_until_another_is_far_faster() {
         let mut picker = picker(1, 2);
-        let now = Instant::now();
-        picker.record_rate(peer(1), PART_BYTES as usize, LATE * 2);
-        assert_eq!(picker.next(peer(1), now), Some(0));
-        assert_eq!(picker.next(peer(2), now + LATE * 2), None);
-        assert_eq!(picker.next(peer(2), now + LATE * 7), Some(0));
+        let later = Instant::now() + LATE * 100;
+        assert_eq!(picker.next(peer(1), Instant::now()), Some(0));
+        picker.sources[&peer(1)].line.activity().note(5000);
+        picker.record_rate(peer(2), 10_000, Duration::from_secs(1));
+        assert_eq!(picker.next(peer(2), later), None);
+        picker.record_rate(peer(2), 100_000, Duration::from_secs(1));
+        assert_eq!(picker.next(peer(2), later), Some(0));
     }
 
     #[test]

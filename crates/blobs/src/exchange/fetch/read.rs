@@ -2,9 +2,10 @@
 
 use super::{
     Connect, Fault, Options,
-    client::{Client, Reply, Subject, Timeouts},
+    client::{Client, Reply, Subject},
 };
-use crate::{Store, store::response::Selection, tree};
+use crate::{Store, exchange::frames::Mode, store::response::Selection, tree};
+use pocketmesh_io::Activity;
 use pocketmesh_types::{Output, PeerId};
 use std::ops::Range;
 
@@ -28,29 +29,26 @@ pub async fn read(
             .open(peer, is_fresh)
             .await
             .map_err(Fault::Unreachable)?;
-        let Options {
-            patience, silence, ..
-        } = Options::default();
-        let timeouts = Timeouts {
-            patience,
-            silence,
-            liveness: connect.liveness(peer),
-        };
         let subject = Subject {
             id,
             len: Some(len),
             max_bytes: len,
+            activity: Activity::default(),
         };
-        let mut client = Client::new(stream, subject, timeouts, store.buffers().clone());
-        client.request(selection).await?;
+        let mut client = Client::new(
+            stream,
+            subject,
+            Options::default(),
+            connect.line(peer),
+            store.buffers().clone(),
+        );
+        client.request(selection, Mode::Plain).await?;
         let Reply::Given { encoded, .. } = client.answer(selection).await? else {
             return Err(Fault::NotHere);
         };
         tree::check(id, len, &groups, &encoded, &mut ())
             .map_err(|wrong| Fault::WrongBytes { group: wrong.group })?;
-        if let Some(stream) = client.into_stream() {
-            connect.keep(peer, stream);
-        }
+        connect.keep(peer, client.into_stream());
         Ok(tree::data_of(len, &groups, &encoded))
     };
     match attempt(false).await {

@@ -1,163 +1,234 @@
-//! Shares the load of a single source between peers that fetch the same blob at the same time.
+//! Spares the one source of a blob that several peers need. specs/blobs.md §4.
 //!
-//! Each part has one of the fetchers as its *home*; all of them compute the same one. A fetcher
-//! requests only its own parts from the source, and the others from its co-fetchers. It does not
-//! even request its own part from the source if somebody else has it already. So the source sends
-//! each part about once, however fast it is. If no part arrives for too long, we request everything
-//! that is missing from the source.
+//! The source hands each part to the first fetcher that asks, its *taker*, and refers all others to
+//! that one. So it sends each part once, whenever the fetchers begin and however slow its line is.
+//! We insist on the source only if a taker fails, or if the takers are the bottleneck.
 
-use super::picker::mix;
-use pocketmesh_types::PeerId;
-use std::{collections::BTreeSet, time::Duration};
+use super::lock;
+use crate::{PART_BYTES, exchange::frames::Mode};
+use pocketmesh_types::{Output, PeerId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{BuildHasher, RandomState},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::time::Instant;
 
-/// The least time without a new part after which we stop relying on the co-fetchers.
-const QUIET_MIN: Duration = Duration::from_secs(2);
-/// Co-fetchers may take this many times as long for a part as the source took for one of ours.
-const QUIET_FACTOR: u32 = 3;
+/// A shorter delay is not worth a second copy, and may be that of a busy processor.
+const DELAY_MIN: Duration = Duration::from_secs(15);
+/// The source has to be asked before the whole fetch counts as stalled.
+const DELAY_MAX: Duration = Duration::from_secs(45);
+/// A taker may still have to receive this many parts before it has one for us.
+const PARTS_AHEAD: f64 = 3.0;
+/// We do not rely on a peer if the source is this many times faster.
+const FAR_SLOWER: f64 = 8.0;
+/// Bytes a second of a source that has sent us nothing yet.
+const ASSUMED_RATE: f64 = 16_384.0;
 
-/// Peers that fetch the same blob at the same time from one source.
-#[derive(Debug, Clone)]
-pub struct Sharing {
-    pub me: PeerId,
-    /// The peer that has the whole blob.
-    pub source: PeerId,
-    pub co_fetchers: Vec<PeerId>,
+/// Each of these files once, in an order that differs between fetchers. In the same order, all but
+/// one of them would wait for each file.
+pub fn own_order(files: impl IntoIterator<Item = Output>) -> Vec<Output> {
+    let salt = RandomState::new();
+    let mut files = Vec::from_iter(BTreeSet::from_iter(files));
+    files.sort_by_cached_key(|file| salt.hash_one(file.id.as_bytes()));
+    files
 }
 
-/// Our share in a common fetch.
+/// What we know of the peers that need the same files from one source. Clones share it, so that a
+/// peer that has failed with one file does not delay the next.
+#[derive(Debug, Clone)]
+pub struct Sharing {
+    me: PeerId,
+    source: PeerId,
+    peers: Arc<Mutex<BTreeMap<PeerId, Record>>>,
+}
+
+#[derive(Debug, Default)]
+struct Record {
+    bytes: u64,
+    /// The time that these bytes took.
+    span: Duration,
+    has_failed: bool,
+}
+
+impl Record {
+    fn rate(&self) -> f64 {
+        self.bytes as f64 / self.span.as_secs_f64().max(1e-6)
+    }
+}
+
+impl Sharing {
+    /// `source` has all files. The caller must serve them to others while it fetches them.
+    pub fn new(me: PeerId, source: PeerId) -> Self {
+        Self {
+            me,
+            source,
+            peers: Arc::default(),
+        }
+    }
+
+    fn source_rate(&self) -> Option<f64> {
+        let peers = lock(&self.peers);
+        peers
+            .get(&self.source)
+            .filter(|record| record.bytes > 0)
+            .map(Record::rate)
+    }
+
+    fn unreliable(&self) -> BTreeSet<PeerId> {
+        let rate_min = self.source_rate().unwrap_or(0.0) / FAR_SLOWER;
+        let peers = lock(&self.peers);
+        let bad = peers.iter().filter(|(_, record)| {
+            record.has_failed || (record.span >= DELAY_MIN && record.rate() < rate_min)
+        });
+        bad.map(|(&peer, _)| peer)
+            .chain([self.me, self.source])
+            .collect()
+    }
+}
+
+/// Decides for one blob what may be requested from the source.
 #[derive(Debug)]
 pub struct Share {
-    source: PeerId,
-    /// The parts whose home we are.
-    mine: BTreeSet<u32>,
-    /// How many of our own parts have arrived, and when the last one did.
-    arrived: u32,
-    latest: Instant,
-    started: Instant,
-    /// When any part last arrived.
-    last: Instant,
-    given_up: bool,
+    sharing: Sharing,
+    /// The taker of each missing part that the source has refused us.
+    referrals: BTreeMap<u32, PeerId>,
+    takers: BTreeSet<PeerId>,
+    /// The parts that only the source can help with.
+    insisted: BTreeSet<u32>,
+    /// As of the last review.
+    unreliable: BTreeSet<PeerId>,
+    /// When the fetch began, or the source last referred us.
+    since: Instant,
+    is_given_up: bool,
 }
 
 impl Share {
-    /// Computes the share of `sharing.me` in `parts`.
-    pub fn of(sharing: &Sharing, parts: impl Iterator<Item = u32>, now: Instant) -> Self {
-        let mine = parts
-            .filter(|&part| home(sharing, part) == sharing.me)
-            .collect();
+    pub fn new(sharing: Sharing) -> Self {
         Self {
-            source: sharing.source,
-            mine,
-            arrived: 0,
-            latest: now,
-            started: now,
-            last: now,
-            given_up: false,
+            unreliable: sharing.unreliable(),
+            sharing,
+            referrals: BTreeMap::new(),
+            takers: BTreeSet::new(),
+            insisted: BTreeSet::new(),
+            since: Instant::now(),
+            is_given_up: false,
         }
     }
 
-    /// `part` has arrived.
-    pub fn done(&mut self, part: u32, now: Instant) {
-        self.last = now;
-        if self.mine.contains(&part) {
-            self.arrived += 1;
-            self.latest = now;
-        }
-    }
-
-    /// Gives up on the co-fetchers if no part has arrived for longer than it should take.
-    pub fn update(&mut self, now: Instant) {
-        let usual = self.latest.duration_since(self.started) / self.arrived.max(1);
-        self.given_up |= now.duration_since(self.last) >= QUIET_MIN.max(usual * QUIET_FACTOR);
+    /// The peers for whose parts we wait.
+    pub fn takers(&self) -> Vec<PeerId> {
+        self.takers.iter().copied().collect()
     }
 
     /// Whether we request as little as possible from `peer`, however fast it is.
     pub fn spares(&self, peer: PeerId) -> bool {
-        peer == self.source && !self.given_up
+        peer == self.sharing.source && !self.is_given_up
     }
 
-    /// Whether `part` may be requested from `peer`. `elsewhere` tells whether another peer is known
-    /// to have it.
-    pub fn allows(&self, peer: PeerId, part: u32, elsewhere: bool) -> bool {
-        !self.spares(peer) || (self.mine.contains(&part) && !elsewhere)
-    }
-}
-
-/// The fetcher with the highest hash for this part (rendezvous hashing).
-fn home(sharing: &Sharing, part: u32) -> PeerId {
-    let draw = |peer: &PeerId| {
-        mix(
-            u64::from_be_bytes(std::array::from_fn(|at| peer.0[at])),
-            part,
-        )
-    };
-    let fetchers = sharing.co_fetchers.iter().chain([&sharing.me]);
-    fetchers
-        .copied()
-        .max_by_key(|peer| (draw(peer), *peer))
-        .unwrap_or(sharing.me)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SOURCE: PeerId = PeerId([9; 32]);
-
-    fn peer(number: u8) -> PeerId {
-        PeerId([number; 32])
+    /// Whether a peer has failed, or is far slower than the source.
+    pub fn distrusts(&self, peer: PeerId) -> bool {
+        peer != self.sharing.source && self.unreliable.contains(&peer)
     }
 
-    fn share(me: u8, parts: u32, now: Instant) -> Share {
-        let sharing = Sharing {
-            me: peer(me),
-            source: SOURCE,
-            co_fetchers: (1..=4).filter(|&number| number != me).map(peer).collect(),
-        };
-        Share::of(&sharing, 0..parts, now)
+    /// Whether `part` may be requested from `peer`. The `holders` are known to have it.
+    pub fn allows(&self, peer: PeerId, part: u32, holders: impl Iterator<Item = PeerId>) -> bool {
+        let mut others = holders.chain(self.referrals.get(&part).copied());
+        !self.spares(peer)
+            || self.insisted.contains(&part)
+            || others.all(|other| self.unreliable.contains(&other))
     }
 
-    #[test]
-    fn every_part_has_the_same_home_for_all_fetchers() {
-        let now = Instant::now();
-        let shares: Vec<Share> = (1..=4).map(|me| share(me, 400, now)).collect();
-        for part in 0..400 {
-            let is_home = |share: &&Share| share.allows(SOURCE, part, false);
-            assert_eq!(shares.iter().filter(is_home).count(), 1, "part {part}");
+    /// How to ask `peer` for a part, or for the list of its parts.
+    pub fn mode(&self, peer: PeerId, part: Option<u32>) -> Mode {
+        let is_first_try = part.is_some_and(|part| {
+            !self.referrals.contains_key(&part) && !self.insisted.contains(&part)
+        });
+        if self.spares(peer) && is_first_try {
+            Mode::Referable
+        } else if peer == self.sharing.source || self.takers.contains(&peer) {
+            Mode::Direct
+        } else {
+            Mode::Plain
         }
-        for share in &shares {
-            assert!((60..140).contains(&share.mine.len()), "{share:?}");
-        }
-        assert!(
-            (0..400).all(|part| shares[0].allows(peer(2), part, false)),
-            "co-fetchers may be asked for any part"
-        );
-        assert!(
-            (0..400).all(|part| !shares[0].allows(SOURCE, part, true)),
-            "the source is not asked for parts that others have"
-        );
     }
 
-    #[test]
-    fn the_source_is_asked_for_everything_when_no_part_arrives() {
-        let now = Instant::now();
-        let mut share = share(1, 8, now);
-        let (mine, others): (Vec<u32>, Vec<u32>) =
-            (0..8).partition(|&part| share.allows(SOURCE, part, false));
-        let arrived = now + Duration::from_secs(2) * mine.len() as u32;
-        mine.iter().for_each(|&part| share.done(part, arrived));
-        share.update(arrived + Duration::from_secs(5));
-        assert!(
-            !share.allows(SOURCE, others[0], false),
-            "co-fetchers of a slow source get more time"
-        );
-        share.update(arrived + Duration::from_secs(6));
-        assert!(share.allows(SOURCE, others[0], true));
-        share.done(others[0], arrived + Duration::from_secs(6));
-        assert!(
-            share.allows(SOURCE, others[1], true),
-            "co-fetchers are given up for the whole fetch"
-        );
+    /// Gives up if the source has been idle for long, and the others together send less than half
+    /// of what it would. `sample` is a part with which an unknown source may be measured.
+    pub fn review(&mut self, source_idle: Duration, others_rate: u64, sample: Option<u32>) {
+        self.unreliable = self.sharing.unreliable();
+        let idle = source_idle.min(self.since.elapsed());
+        if idle < DELAY_MIN {
+            return;
+        }
+        let measured = self.sharing.source_rate();
+        if measured.is_none() && self.insisted.is_empty() {
+            self.insisted.extend(sample);
+        }
+        let rate = measured.unwrap_or(ASSUMED_RATE);
+        let is_due =
+            idle >= DELAY_MAX || idle.as_secs_f64() * rate >= PARTS_AHEAD * PART_BYTES as f64;
+        if is_due && 2.0 * (others_rate as f64) < rate {
+            tracing::debug!(?idle, rate, others_rate, "the takers are the bottleneck");
+            self.is_given_up = true;
+            for taker in BTreeSet::from_iter(self.referrals.values().copied()) {
+                self.on_failed(taker);
+            }
+            self.unreliable = self.sharing.unreliable();
+        }
+    }
+
+    pub fn on_referred(&mut self, part: u32, taker: PeerId) {
+        self.since = Instant::now();
+        self.referrals.insert(part, taker);
+        if self.unreliable.contains(&taker) {
+            self.insisted.insert(part);
+        } else {
+            self.takers.insert(taker);
+        }
+    }
+
+    pub fn on_received(&self, peer: PeerId, bytes: usize, span: Duration) {
+        let mut peers = lock(&self.sharing.peers);
+        let record = peers.entry(peer).or_default();
+        record.bytes += bytes as u64;
+        record.span += span;
+    }
+
+    pub fn on_stored(&mut self, part: u32) {
+        self.referrals.remove(&part);
+    }
+
+    /// A taker will not pass on the parts that we know of. It may still do so with others.
+    pub fn on_refused(&mut self, peer: PeerId) {
+        self.takers.remove(&peer);
+        let parts = self.referrals.extract_if(.., |_, taker| *taker == peer);
+        self.insisted.extend(parts.map(|(part, _)| part));
+    }
+
+    /// A peer cannot be reached, or is of no use.
+    pub fn on_failed(&mut self, peer: PeerId) {
+        if self.takers.contains(&peer) {
+            tracing::debug!(%peer, "a taker has failed");
+            lock(&self.sharing.peers)
+                .entry(peer)
+                .or_default()
+                .has_failed = true;
+            self.on_refused(peer);
+        }
+    }
+
+    /// If the source cannot be reached, its line or ours is down. Then no taker is to blame.
+    /// Returns whether that is so.
+    pub fn excuses_others(&mut self, unreachable: PeerId) -> bool {
+        if unreachable != self.sharing.source {
+            return false;
+        }
+        for record in lock(&self.sharing.peers).values_mut() {
+            record.has_failed = false;
+        }
+        *self = Self::new(self.sharing.clone());
+        true
     }
 }

@@ -3,12 +3,13 @@
 
 use super::{
     Connect, Fault, FetchError, Job, Providers,
-    worker::{End, Worker},
+    provider::{Provider, Stage},
+    worker::{self, End},
 };
-use crate::{Store, store::PutError, tree};
+use crate::{Store, exchange::line::PROGRESS_BYTES, store::PutError, tree};
 use pocketmesh_types::PeerId;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -18,47 +19,31 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-/// Providers that are used at the same time.
+/// Providers that are used at the same time, besides those to which the source refers us.
 const WORKERS_MAX: usize = 16;
 /// Providers that a fetch remembers.
 const PROVIDERS_MAX: usize = 64;
-/// Delay before a failed provider is tried again. Doubled each time.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Retries of a provider that failed.
-const RETRIES_MAX: u32 = 8;
-/// The same before any data has arrived: three seconds in all.
-const EARLY_RETRIES_MAX: u32 = 4;
-/// Retries of a provider that has no part of the blob yet.
-const NOT_HERE_RETRIES_MAX: u32 = 50;
 /// After success, the time that the other workers get to return their streams.
 const RETURN_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// Supervises the workers of one fetch.
-///
-/// [`run`](Self::run) drives the fetch to its end. A provider is in one of three states: it has a
-/// running worker, it waits for a free slot, or it waits for its next retry.
 pub struct Supervisor<C: Connect> {
     job: Arc<Job>,
     connect: C,
     running: JoinSet<(PeerId, End)>,
-    /// Providers that wait for a free slot.
+    providers: BTreeMap<PeerId, Provider>,
+    /// The order of those that wait for a free place.
     waiting: VecDeque<PeerId>,
-    /// Failed providers, and when to try them again.
-    retries: Vec<(Instant, PeerId)>,
     more: Option<mpsc::Receiver<PeerId>>,
-    known: BTreeSet<PeerId>,
-    attempts: BTreeMap<PeerId, u32>,
     faults: BTreeMap<PeerId, Fault>,
     /// How many workers may run. One per part at first; one more whenever no data has arrived for a
     /// while.
     workers_max: usize,
-    last_progress: LastProgress,
-}
-
-/// When data last arrived, and the total received by then.
-struct LastProgress {
-    at: Instant,
-    received: u64,
+    /// When the providers last made progress, and the bytes that they have sent since.
+    progress_at: Instant,
+    moved: u64,
+    /// When a provider was last found absent.
+    absent_at: Instant,
 }
 
 impl<C: Connect> Supervisor<C> {
@@ -68,38 +53,24 @@ impl<C: Connect> Supervisor<C> {
         providers: Providers,
         faults: BTreeMap<PeerId, Fault>,
     ) -> Self {
-        let known: BTreeSet<PeerId> = providers
-            .known
-            .iter()
-            .copied()
-            .take(PROVIDERS_MAX)
-            .collect();
-        let mut seen = BTreeSet::new();
-        let untried = |peer: &PeerId| {
-            known.contains(peer) && faults.get(peer).is_none_or(|fault| !fault.is_lie())
-        };
-        let waiting = providers
-            .known
-            .into_iter()
-            .filter(|peer| untried(peer) && seen.insert(*peer))
-            .collect();
         let parts = job.subject.len.map_or(1, tree::parts_of) as usize;
-        Self {
+        let mut supervisor = Self {
             job,
             connect,
             running: JoinSet::new(),
-            waiting,
-            retries: Vec::new(),
+            providers: BTreeMap::new(),
+            waiting: VecDeque::new(),
             more: providers.more,
-            known,
-            attempts: BTreeMap::new(),
             faults,
             workers_max: parts.min(WORKERS_MAX),
-            last_progress: LastProgress {
-                at: Instant::now(),
-                received: 0,
-            },
+            progress_at: Instant::now(),
+            moved: 0,
+            absent_at: Instant::now(),
+        };
+        for peer in providers.known {
+            supervisor.add(peer);
         }
+        supervisor
     }
 
     /// Runs until every part is stored, and returns the faults of the providers. No worker is left
@@ -119,6 +90,7 @@ impl<C: Connect> Supervisor<C> {
     async fn work(&mut self, store: &Store) -> Result<(), FetchError> {
         while !self.job.picker().is_done() {
             self.start_waiting();
+            self.start_takers();
             if self.has_no_provider_left() {
                 return Err(self.not_here());
             }
@@ -129,23 +101,70 @@ impl<C: Connect> Supervisor<C> {
                     Ok((peer, end)) => self.on_end(peer, end, store)?,
                     Err(error) => return Err(PutError::from(std::io::Error::other(error)).into()),
                 },
-                found = next(&mut self.more), if expects_more => self.on_found(found),
+                found = next(&mut self.more), if expects_more => match found {
+                    Some(peer) => self.add(peer),
+                    None => self.more = None,
+                },
+                () = self.job.referred.notified() => {}
                 () = sleep_until(wake_at) => self.on_tick(),
             }
-            if self.has_stalled() {
+            if self.has_stalled() && !self.job.picker().is_done() {
                 return Err(self.not_here());
             }
         }
         Ok(())
     }
 
+    fn add(&mut self, peer: PeerId) {
+        let is_new = !self.providers.contains_key(&peer) && !self.has_lied(peer);
+        if is_new && self.providers.len() < PROVIDERS_MAX {
+            self.providers.insert(peer, Provider::default());
+            self.waiting.push_back(peer);
+        }
+    }
+
+    fn has_lied(&self, peer: PeerId) -> bool {
+        self.faults.get(&peer).is_some_and(Fault::is_lie)
+    }
+
     fn start_waiting(&mut self) {
         while self.running.len() < self.workers_max
             && let Some(peer) = self.waiting.pop_front()
         {
-            self.running
-                .spawn(Worker::new(Arc::clone(&self.job), self.connect.clone(), peer).run());
+            self.start(peer);
         }
+    }
+
+    /// Nobody else may have the parts of a taker, so it does not wait for a place.
+    fn start_takers(&mut self) {
+        let takers = self.job.picker().share().map(|share| share.takers());
+        for peer in takers.unwrap_or_default() {
+            self.add(peer);
+            let is_honest = !self.has_lied(peer);
+            match self.providers.get(&peer).filter(|_| is_honest) {
+                Some(provider) if matches!(provider.stage, Stage::Waiting | Stage::Dropped) => {
+                    self.waiting.retain(|&other| other != peer);
+                    self.start(peer);
+                }
+                Some(_) => {}
+                None => self.stop_relying_on(peer),
+            }
+        }
+    }
+
+    fn stop_relying_on(&self, peer: PeerId) {
+        if let Some(share) = self.job.picker().share() {
+            share.on_failed(peer);
+        }
+        self.job.wake.notify_waiters();
+    }
+
+    fn start(&mut self, peer: PeerId) {
+        let line = self.connect.line(peer);
+        let provider = self.providers.entry(peer).or_default();
+        provider.start(line.clone(), self.job.target.held_bytes());
+        let worker = worker::run(Arc::clone(&self.job), self.connect.clone(), peer, line);
+        self.running.spawn(async move { (peer, worker.await) });
     }
 
     fn on_end(&mut self, peer: PeerId, end: End, store: &Store) -> Result<(), FetchError> {
@@ -154,86 +173,107 @@ impl<C: Connect> Supervisor<C> {
             // Another fetch of the same blob finished first.
             End::Store(PutError::Removed(id)) if store.contains(id) => self.job.picker().clear(),
             End::Store(error) => return Err(error.into()),
-            End::Failed(fault) => {
-                if fault.is_lie() {
-                    let blob = self.job.subject.id;
-                    tracing::warn!(%peer, %blob, %fault, "a peer sent wrong data for a blob");
-                }
-                let attempts = self.attempts.entry(peer).or_default();
-                *attempts += 1;
-                // A provider without the blob may be about to fetch it, as we are, so we ask again
-                // often. After other faults the delay grows. Before any data has arrived we give up
-                // early, since the caller may have better things to do than to wait for an
-                // unresponsive provider.
-                let is_fresh = self.job.progress.received() == 0;
-                let (retries, wait) = match fault {
-                    Fault::NotHere => (NOT_HERE_RETRIES_MAX, self.job.options.refresh),
-                    Fault::Unresponsive | Fault::Stalled if is_fresh => (0, Duration::ZERO),
-                    _ if is_fresh => (EARLY_RETRIES_MAX, RETRY_AFTER * (1 << *attempts)),
-                    _ => (
-                        RETRIES_MAX,
-                        RETRY_AFTER * (1 << (*attempts - 1).min(RETRIES_MAX)),
-                    ),
-                };
-                if fault.is_transient() && *attempts <= retries {
-                    self.retries.push((Instant::now() + wait, peer));
-                }
-                self.faults.insert(peer, fault);
-            }
+            End::Failed(fault) => self.on_failed(peer, fault),
         }
         Ok(())
     }
 
-    fn on_found(&mut self, found: Option<PeerId>) {
-        match found {
-            Some(peer) if self.known.len() < PROVIDERS_MAX && self.known.insert(peer) => {
-                self.waiting.push_back(peer)
-            }
-            Some(_) => {}
-            None => self.more = None,
+    fn on_failed(&mut self, peer: PeerId, fault: Fault) {
+        let blob = self.job.subject.id;
+        if fault.is_lie() {
+            tracing::warn!(%peer, %blob, %fault, "a peer sent wrong data for a blob");
+        } else if fault.is_silence() {
+            tracing::debug!(%peer, %blob, %fault, "lost a provider");
+        }
+        let options = self.job.options;
+        self.count_progress();
+        let provider = self.providers.entry(peer).or_default();
+        provider.on_failed(&fault, self.job.target.held_bytes(), &options);
+        // A peer that had nothing may have become a taker since.
+        let is_hopeless = !matches!(fault, Fault::NotHere)
+            && (provider.stage == Stage::Dropped || provider.failing_for() >= options.reach);
+        if provider.is_absent() {
+            self.on_absent(peer);
+        }
+        if is_hopeless {
+            self.stop_relying_on(peer);
+        }
+        self.faults.insert(peer, fault);
+    }
+
+    fn on_absent(&mut self, peer: PeerId) {
+        // The wait for its return has a limit of its own.
+        self.absent_at = Instant::now();
+        if self
+            .job
+            .picker()
+            .share()
+            .is_some_and(|share| share.excuses_others(peer))
+        {
+            let others = self
+                .providers
+                .iter_mut()
+                .filter(|(other, _)| **other != peer);
+            others.for_each(|(_, other)| other.excuse());
         }
     }
 
     fn on_tick(&mut self) {
         let now = Instant::now();
-        let due = self.retries.extract_if(.., |(at, _)| *at <= now);
-        self.waiting.extend(due.map(|(_, peer)| peer));
-        let quiet_for = now.duration_since(self.last_progress.at);
-        if self.workers_max < WORKERS_MAX && quiet_for >= self.job.options.overdue {
+        for (&peer, provider) in &mut self.providers {
+            if matches!(provider.stage, Stage::RetryAt(at) if at <= now) {
+                provider.stage = Stage::Waiting;
+                self.waiting.push_back(peer);
+            }
+        }
+        self.count_progress();
+        if self.workers_max < WORKERS_MAX && self.progress_at.elapsed() >= self.job.options.overdue
+        {
             self.workers_max += 1;
         }
     }
 
+    fn retries(&self) -> impl Iterator<Item = (PeerId, Instant)> {
+        self.providers
+            .iter()
+            .filter_map(|(&peer, provider)| match provider.stage {
+                Stage::RetryAt(at) => Some((peer, at)),
+                _ => None,
+            })
+    }
+
     fn wake_at(&self) -> Instant {
-        let retry = self.retries.iter().map(|&(at, _)| at).min();
         let next_check = Instant::now() + self.job.options.overdue.max(Duration::from_millis(1));
-        retry.map_or(next_check, |at| at.min(next_check))
+        self.retries().map(|(_, at)| at).fold(next_check, Ord::min)
     }
 
     /// Whether no provider is left: none is running or waiting, no more will be found, and the
     /// pending retries are only for providers that have nothing.
     fn has_no_provider_left(&self) -> bool {
-        let lost = |peer| {
-            self.faults
-                .get(peer)
-                .is_some_and(|fault| !matches!(fault, Fault::NotHere))
-        };
         self.running.is_empty()
             && self.waiting.is_empty()
             && self.more.is_none()
-            && !self.retries.iter().any(|(_, peer)| lost(peer))
+            && self
+                .retries()
+                .all(|(peer, _)| matches!(self.faults.get(&peer), Some(Fault::NotHere)))
     }
 
-    /// Whether no data has arrived from any provider for too long.
-    fn has_stalled(&mut self) -> bool {
-        let received = self.job.progress.received();
-        if received != self.last_progress.received {
-            self.last_progress = LastProgress {
-                at: Instant::now(),
-                received,
-            };
+    fn count_progress(&mut self) {
+        self.moved += self
+            .providers
+            .values_mut()
+            .map(Provider::take_moved)
+            .sum::<u64>();
+        if self.moved >= PROGRESS_BYTES {
+            self.moved = 0;
+            self.progress_at = Instant::now();
         }
-        self.last_progress.at.elapsed() >= self.job.options.give_up
+    }
+
+    /// Whether no provider has made progress for too long.
+    fn has_stalled(&mut self) -> bool {
+        self.count_progress();
+        self.progress_at.max(self.absent_at).elapsed() >= self.job.options.give_up
     }
 
     fn not_here(&mut self) -> FetchError {

@@ -1,18 +1,24 @@
-//! Fetches parts from one provider. Requests run a few parts ahead, and storing one part overlaps
-//! with receiving the next.
+//! Fetches parts from one provider. Requests run as far ahead as its line needs, and storing one
+//! part overlaps with receiving the next.
 
 use super::{
     Connect, Fault, Job,
-    client::{Client, Reply, Timeouts},
+    client::{Client, Reply},
 };
-use crate::store::{PutError, partial::AcceptError, response::Selection};
+use crate::{
+    Line, PART_BYTES,
+    buffers::Buffer,
+    exchange::frames::Mode,
+    store::{PutError, partial::AcceptError, response::Selection},
+};
+use futures::FutureExt;
+use pocketmesh_io::Permit;
 use pocketmesh_types::PeerId;
-use std::{collections::VecDeque, ops::Range, sync::Arc};
+use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 use tokio::{task::JoinHandle, time::Instant};
 
-/// Parts that are requested from a provider but not stored yet. Enough to keep a connection busy,
-/// and the most that is fetched again after a crash.
-const PENDING_MAX: usize = 4;
+/// A taker may have a small file in a moment. The pause doubles with each question.
+const FIRST_REFRESH: Duration = Duration::from_millis(10);
 
 /// How a worker ended.
 #[derive(Debug)]
@@ -24,18 +30,30 @@ pub enum End {
     Store(PutError),
 }
 
+impl From<Fault> for End {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault)
+    }
+}
+
 /// A request that has not been answered yet.
-#[derive(Debug, Clone)]
-enum Pending {
-    Parts,
-    Part(u32, Range<u32>),
+struct Pending {
+    mode: Mode,
+    /// `None` if it asks which parts the provider has.
+    data: Option<Data>,
+}
+
+struct Data {
+    part: u32,
+    groups: Range<u32>,
+    _permit: Permit,
 }
 
 impl Pending {
     fn selection(&self) -> Selection {
-        match self {
-            Self::Parts => Selection::Parts,
-            Self::Part(_, groups) => Selection::Groups {
+        match &self.data {
+            None => Selection::Parts,
+            Some(Data { groups, .. }) => Selection::Groups {
                 first: groups.start,
                 count: groups.end - groups.start,
             },
@@ -49,29 +67,64 @@ struct Storing {
     task: JoinHandle<Result<(), AcceptError>>,
 }
 
-/// The worker for one provider.
-pub struct Worker<C: Connect> {
+/// Runs until the fetch is complete or the provider has failed.
+pub async fn run<C: Connect>(job: Arc<Job>, connect: C, peer: PeerId, line: Line) -> End {
+    let mut is_fresh = false;
+    loop {
+        let stream = match connect.open(peer, is_fresh).await {
+            Ok(stream) => stream,
+            Err(error) => return Fault::Unreachable(error).into(),
+        };
+        let mut worker = Worker::<C>::new(Arc::clone(&job), peer, line.clone(), stream);
+        let ended = worker.work().await;
+        worker.abandon().await;
+        match ended {
+            Ok(()) => {
+                connect.keep(peer, worker.client.into_stream());
+                return End::Done;
+            }
+            // A reused stream may have died in the meantime. That says nothing about the peer.
+            Err(End::Failed(Fault::Stream(_) | Fault::CutShort))
+                if !is_fresh && !worker.client.answered =>
+            {
+                is_fresh = true
+            }
+            Err(end) => return end,
+        }
+    }
+}
+
+/// The worker on one stream.
+struct Worker<C: Connect> {
     job: Arc<Job>,
-    connect: C,
     peer: PeerId,
-    client: Option<Client<C::Stream>>,
+    line: Line,
+    client: Client<C::Stream>,
     pending: VecDeque<Pending>,
     storing: Option<Storing>,
-    /// When the provider last reported which parts it has.
+    /// When the provider last reported which parts it has, and how long that holds.
     parts_known_at: Instant,
+    refresh: Duration,
     /// When the provider probably began to work on the oldest pending request. Its rate is measured
     /// from here.
     busy_since: Instant,
 }
 
 impl<C: Connect> Worker<C> {
-    pub fn new(job: Arc<Job>, connect: C, peer: PeerId) -> Self {
+    fn new(job: Arc<Job>, peer: PeerId, line: Line, stream: C::Stream) -> Self {
         let now = Instant::now();
         Self {
+            client: Client::new(
+                stream,
+                job.subject.clone(),
+                job.options,
+                line.clone(),
+                job.buffers.clone(),
+            ),
+            refresh: FIRST_REFRESH.min(job.options.refresh),
             job,
-            connect,
             peer,
-            client: None,
+            line,
             pending: VecDeque::new(),
             storing: None,
             parts_known_at: now,
@@ -79,44 +132,19 @@ impl<C: Connect> Worker<C> {
         }
     }
 
-    /// Runs until the fetch is complete or the provider has failed.
-    pub async fn run(mut self) -> (PeerId, End) {
-        self.job.picker().add_provider(self.peer);
-        let mut end = self.work(false).await;
-        // A reused stream may have died in the meantime. That says nothing about the peer, so we
-        // try once more on a new stream.
-        if let Err(End::Failed(Fault::Stream(_) | Fault::CutShort)) = &end
-            && self.client.take().is_some_and(|client| !client.answered)
-        {
-            self.abandon().await;
-            self.job.picker().add_provider(self.peer);
-            end = self.work(true).await;
-        }
-        self.abandon().await;
-        let end = end.err().unwrap_or(End::Done);
-        if matches!(end, End::Done)
-            && let Some(stream) = self.client.take().and_then(Client::into_stream)
-        {
-            self.connect.keep(self.peer, stream);
-        }
-        (self.peer, end)
-    }
-
     /// Returns pending requests to the picker, and waits until the part being stored is done.
     async fn abandon(&mut self) {
         self.pending.clear();
-        if let Some(Storing { part, task }) = self.storing.take()
-            && matches!(task.await, Ok(Ok(())))
-        {
-            self.job.part_done(part);
-        }
+        // The remains of a broken answer end in a mismatch, which is no lie.
+        let _ = self.finish_storing().await;
         self.job.picker().remove_provider(self.peer);
         self.job.wake.notify_waiters();
     }
 
-    async fn work(&mut self, fresh: bool) -> Result<(), End> {
+    async fn work(&mut self) -> Result<(), End> {
+        self.job.picker().add_provider(self.peer, self.line.clone());
         loop {
-            self.request_ahead(fresh).await?;
+            self.request_ahead().await?;
             if let Some(pending) = self.pending.pop_front() {
                 self.take_answer(pending).await?;
                 continue;
@@ -125,52 +153,49 @@ impl<C: Connect> Worker<C> {
             if self.job.picker().is_done() {
                 return Ok(());
             }
-            self.wait_for_work(fresh).await?;
+            self.wait_for_work().await?;
         }
     }
 
-    /// Requests parts until enough are pending or this provider has none that we need.
-    async fn request_ahead(&mut self, fresh: bool) -> Result<(), End> {
-        let depth = self.job.picker().pipeline_depth(self.peer, PENDING_MAX);
-        while self.pending.is_empty()
-            || self.pending.len() + usize::from(self.storing.is_some()) < depth
-        {
+    /// Requests parts until the line is full or this provider has none that we need.
+    async fn request_ahead(&mut self) -> Result<(), End> {
+        let bytes = self.job.subject.len.unwrap_or(PART_BYTES).min(PART_BYTES);
+        loop {
+            let permit = self.line.admit(bytes).now_or_never();
+            // The line may be full of our own requests, so only a worker without any may wait.
+            if permit.is_none() && !self.pending.is_empty() {
+                return Ok(());
+            }
             let Some(part) = self.job.picker().next(self.peer, Instant::now()) else {
                 return Ok(());
             };
+            let _permit = match permit {
+                Some(permit) => permit,
+                None => self.line.admit(bytes).await,
+            };
             match self.job.target.missing(part) {
-                Some(groups) => self.request(Pending::Part(part, groups), fresh).await?,
+                Some(groups) => {
+                    self.request(Some(Data {
+                        part,
+                        groups,
+                        _permit,
+                    }))
+                    .await?
+                }
                 None => self.job.part_done(part),
             }
         }
-        Ok(())
     }
 
-    async fn request(&mut self, pending: Pending, fresh: bool) -> Result<(), End> {
-        if self.client.is_none() {
-            let stream = self
-                .connect
-                .open(self.peer, fresh)
-                .await
-                .map_err(|error| failed(Fault::Unreachable(error)))?;
-            let options = &self.job.options;
-            let liveness = self.connect.liveness(self.peer);
-            let timeouts = Timeouts {
-                patience: options.patience,
-                silence: options.silence,
-                liveness,
-            };
-            self.client = Some(Client::new(
-                stream,
-                self.job.subject,
-                timeouts,
-                self.job.buffers.clone(),
-            ));
-        }
-        let Some(client) = &mut self.client else {
-            return Ok(());
-        };
-        client.request(pending.selection()).await.map_err(failed)?;
+    async fn request(&mut self, data: Option<Data>) -> Result<(), End> {
+        let part = data.as_ref().map(|data| data.part);
+        let mode = self
+            .job
+            .picker()
+            .share()
+            .map_or(Mode::Plain, |share| share.mode(self.peer, part));
+        let pending = Pending { mode, data };
+        self.client.request(pending.selection(), mode).await?;
         if self.pending.is_empty() {
             self.busy_since = Instant::now();
         }
@@ -179,45 +204,66 @@ impl<C: Connect> Worker<C> {
     }
 
     async fn take_answer(&mut self, pending: Pending) -> Result<(), End> {
-        let Some(client) = &mut self.client else {
-            return Ok(());
-        };
-        let reply = client.answer(pending.selection()).await.map_err(failed)?;
-        let now = Instant::now();
-        match (reply, pending) {
-            (Reply::Given { encoded, .. }, Pending::Part(part, groups)) => {
-                self.job.received(
-                    self.peer,
-                    encoded.len(),
-                    now.duration_since(self.busy_since),
-                );
-                self.busy_since = now;
-                self.finish_storing().await?;
-                let job = Arc::clone(&self.job);
-                let guard = Arc::clone(&job.storing).read_owned().await;
-                let storing = move || {
-                    let accepted = job.target.accept(&groups, &encoded);
-                    drop(guard);
-                    accepted
-                };
-                self.storing = Some(Storing {
-                    part,
-                    task: tokio::task::spawn_blocking(storing),
-                });
+        let reply = self.client.answer(pending.selection()).await;
+        let span = std::mem::replace(&mut self.busy_since, Instant::now()).elapsed();
+        match (reply, pending.data) {
+            (Ok(Reply::Given { encoded, .. }), Some(data)) => {
+                self.job.received(self.peer, encoded.len(), span);
+                self.store(data, encoded).await?;
             }
-            (Reply::Held { parts }, pending) => {
-                self.busy_since = now;
-                self.parts_known_at = now;
-                let mut picker = self.job.picker();
-                picker.set_parts(self.peer, parts);
-                if let Pending::Part(part, _) = pending {
-                    picker.put_back(self.peer, part);
+            (Ok(Reply::Held { parts }), data) => self.on_held(parts, data),
+            (Ok(Reply::Elsewhere(taker)), Some(data)) if pending.mode == Mode::Referable => {
+                self.on_referred(data.part, taker);
+            }
+            (Ok(_), _) => return Err(Fault::Malformed.into()),
+            (Err(Fault::NotHere), _) if pending.mode == Mode::Direct => {
+                if let Some(share) = self.job.picker().share() {
+                    share.on_refused(self.peer);
                 }
-                drop(picker);
-                self.job.wake.notify_waiters();
+                return Err(Fault::NotHere.into());
             }
-            (Reply::Given { .. }, Pending::Parts) => return Err(failed(Fault::Malformed)),
+            (Err(fault), data) => {
+                if let Some((data, remains)) = data.zip(self.client.remains.take()) {
+                    self.store(data, remains).await?;
+                }
+                return Err(fault.into());
+            }
         }
+        Ok(())
+    }
+
+    fn on_held(&mut self, parts: Vec<u8>, refused: Option<Data>) {
+        self.parts_known_at = Instant::now();
+        let mut picker = self.job.picker();
+        picker.set_parts(self.peer, parts);
+        if let Some(data) = refused {
+            picker.put_back(self.peer, data.part);
+            self.job.wake.notify_waiters();
+        }
+    }
+
+    fn on_referred(&self, part: u32, taker: PeerId) {
+        let mut picker = self.job.picker();
+        if let Some(share) = picker.share() {
+            share.on_referred(part, taker);
+        }
+        picker.put_back(self.peer, part);
+        self.job.referred.notify_one();
+        self.job.wake.notify_waiters();
+    }
+
+    /// Begins to verify and store a part, once the one before it is done.
+    async fn store(&mut self, data: Data, encoded: Buffer) -> Result<(), End> {
+        let Data { part, groups, .. } = data;
+        self.finish_storing().await?;
+        let job = Arc::clone(&self.job);
+        let guard = Arc::clone(&job.storing).read_owned().await;
+        let task = tokio::task::spawn_blocking(move || {
+            let accepted = job.target.accept(&groups, &encoded);
+            drop(guard);
+            accepted
+        });
+        self.storing = Some(Storing { part, task });
         Ok(())
     }
 
@@ -229,9 +275,8 @@ impl<C: Connect> Worker<C> {
         match task.await {
             Ok(Ok(())) => self.job.part_done(part),
             Ok(Err(AcceptError::Mismatch(mismatch))) => {
-                return Err(failed(Fault::WrongBytes {
-                    group: mismatch.group,
-                }));
+                let group = mismatch.group;
+                return Err(Fault::WrongBytes { group }.into());
             }
             Ok(Err(AcceptError::Put(error))) => return Err(End::Store(error)),
             Err(error) => return Err(End::Store(std::io::Error::other(error).into())),
@@ -241,20 +286,20 @@ impl<C: Connect> Worker<C> {
 
     /// Waits while there is nothing to request from this provider. That can change: another
     /// provider may fail, this one may get more parts, or a part may become overdue.
-    async fn wait_for_work(&mut self, fresh: bool) -> Result<(), End> {
-        let refresh = self.job.options.refresh;
-        if self.job.picker().is_partial(self.peer) && self.parts_known_at.elapsed() >= refresh {
-            return self.request(Pending::Parts, fresh).await;
+    async fn wait_for_work(&mut self) -> Result<(), End> {
+        let mut pause = self.job.options.refresh;
+        if self.job.picker().is_partial(self.peer) {
+            if self.parts_known_at.elapsed() >= self.refresh {
+                self.refresh = pause.min(2 * self.refresh);
+                return self.request(None).await;
+            }
+            pause = self.refresh;
         }
         let woken = self.job.wake.notified();
         if !self.job.picker().is_done() {
             // The caller checks again in either case.
-            let _ = tokio::time::timeout(refresh, woken).await;
+            let _ = tokio::time::timeout(pause, woken).await;
         }
         Ok(())
     }
-}
-
-fn failed(fault: Fault) -> End {
-    End::Failed(fault)
 }

@@ -46,10 +46,17 @@ async fn list(host: &Host, (): ()) -> Answer<api::Sites> {
     }
     let sites = sites(host).await?;
     let enrolments = Arc::clone(&host.enrolments);
-    host.context
+    let publisher = Arc::clone(&sites.publisher);
+    let mut list = host
+        .context
         .event_loop
         .ask(move |view| views::sites(view, &sites, enrolments.load(Relaxed) > 0))
-        .await
+        .await?;
+    for site in &mut list.own {
+        let own = publisher.get(site.name).ok();
+        site.transfer = own.and_then(|own| views::upload(&host.context.network, &own));
+    }
+    Ok(list)
 }
 
 async fn stage(host: &Host, blobs: Vec<Output>) -> Answer<Vec<Output>> {

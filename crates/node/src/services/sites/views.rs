@@ -4,11 +4,14 @@ use super::Host;
 use crate::{
     clock::wall,
     services::{Health, View},
+    transfer,
 };
 use pocketmesh_api::{
     Answer, Finding,
     site::{self as api, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
+    transfer::Transfer,
 };
+use pocketmesh_network::Handle;
 use pocketmesh_protocol::services::sites::Publisher;
 use pocketmesh_sites::{Hosted, Own, Sites};
 use pocketmesh_types::{
@@ -63,8 +66,25 @@ fn site(view: View<'_>, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
         findings: publisher
             .map(|publisher| findings(view, name, own, publisher, &edges))
             .unwrap_or_default(),
+        transfer: None,
         edges,
     }
+}
+
+/// How much of a site its slowest edge has, while any is fetching it.
+pub fn upload(network: &Handle, own: &Own) -> Option<Transfer> {
+    let head = &own.head.body;
+    let mut fetching = own.upload.fetching(head.serial);
+    fetching.retain(|&edge, _| head.has_edge(edge));
+    let total = head.content.as_ref()?.bytes;
+    let done = total.saturating_sub(*fetching.values().max()?);
+    Some(transfer::view(
+        network,
+        own.upload.uplink.activity(),
+        done,
+        total,
+        fetching.into_keys(),
+    ))
 }
 
 fn site_edge(

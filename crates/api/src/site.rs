@@ -45,6 +45,9 @@ pub const GET_EDGE: Endpoint<(), EdgeStatus> =
 pub struct Sites {
     pub own: Vec<Site>,
     pub opened: Vec<OpenedSite>,
+    /// Absent unless a site is being restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restoring: Option<Transfer>,
 }
 
 /// An own site, as the last visits have found its edges.

@@ -362,6 +362,7 @@ impl Exchange {
                 return Err(fault);
             }
         };
+        from.flow.grow(tree.bytes());
         let co_fetchers: Arc<[PeerId]> = from.co_fetchers.as_slice().into();
         tree.files().iter().for_each(|file| {
             self.access
@@ -594,7 +595,7 @@ impl Exchange {
             absence,
             ..Options::default()
         };
-        let progress = Arc::new(Progress::with_activity(from.activity.clone()));
+        let progress = Arc::new(Progress::with_activity(from.flow.activity.clone()));
         match self
             .fetch_from(wanted, from.clone(), options, progress)
             .await

@@ -262,8 +262,8 @@ impl Driver {
             // A worker of ours has delivered. If there is no room, it is not to blame.
             holders.waits_for_room = true;
             if let Some(flows) = blobs.flows.of(&job) {
-                flows.outputs.grow(len.saturating_add(files_max));
-                holders.activity = flows.outputs.activity.clone();
+                flows.outputs.grow(len);
+                holders.flow = flows.outputs.clone();
             }
         } else if let [requester] = holders.from[..]
             && !holders.is_private

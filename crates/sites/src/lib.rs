@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `head`, `version` | what a name signs, and the files that this stands for |
 //! | `publisher`, `visit` | the own sites, and the challenge of their edges |
-//! | `upload`, `supply` | the way of the files to the edges, seen from its two ends |
+//! | `supply`, `upload`, `download` | where files come from, and how far they have got |
 //! | `edge` | the sites of others that this device serves in public |
 //! | `gateway` | the sites that its owner reads, with every byte verified |
 //! | `http` | the server of the last two |
@@ -14,6 +14,7 @@
 //! paid, and the daemon carries both ways through a [`Host`].
 
 pub mod check;
+mod download;
 mod edge;
 mod error;
 mod gateway;
@@ -33,6 +34,7 @@ mod vectors;
 mod version;
 mod visit;
 
+pub use download::Download;
 pub use edge::{Hosted, Settings};
 pub use error::{Error, Result};
 pub use head::{Content, Head};

@@ -7,7 +7,7 @@ use crate::{
 use futures::{Stream, StreamExt, future::ready, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Line};
-use pocketmesh_io::{BoxStream, Framed, Pool, STALL_TIMEOUT};
+use pocketmesh_io::{Activity, BoxStream, Framed, Pool, STALL_TIMEOUT};
 use pocketmesh_storage::Signed;
 use pocketmesh_types::{
     PeerId,
@@ -41,6 +41,8 @@ pub enum AskError {
 pub struct Links {
     pub host: Arc<dyn Host>,
     pub name: SiteName,
+    /// What moves on all of its streams.
+    pub activity: Activity,
     /// Streams that have switched to the exchange of blobs.
     idle: Arc<Pool<PeerId, Compat<BoxStream>>>,
     lines: Arc<Mutex<BTreeMap<PeerId, Line>>>,
@@ -51,13 +53,15 @@ impl Links {
         Self {
             host: Arc::clone(host),
             name,
+            activity: Activity::default(),
             idle: Arc::new(Pool::new(IDLE_STREAMS_MAX, None)),
             lines: Arc::default(),
         }
     }
 
     async fn send(&self, peer: PeerId, ask: Ask) -> io::Result<Framed> {
-        let mut stream = Framed::new(self.host.open(peer).await?, FRAMING);
+        let stream: BoxStream = Box::new(self.activity.watch(self.host.open(peer).await?));
+        let mut stream = Framed::new(stream, FRAMING);
         stream
             .send(&Request {
                 name: self.name,

@@ -1,7 +1,7 @@
 //! The own sites: their keys, their heads, and the versions to which they can roll back.
 
 use crate::{
-    Content, Error, Event, Head, Host, Result, Upload, head,
+    Content, Download, Error, Event, Head, Host, Result, Upload, head,
     links::{self, Links},
     request::Ask,
     shelf::{Pin, Shelf},
@@ -19,7 +19,12 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{Key, Signer};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, io, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::Path,
+    sync::{Arc, Weak},
+};
 
 pub const FOLDER: &str = "own";
 /// The file with the words from which the keys of new sites follow.
@@ -125,6 +130,7 @@ pub struct Publisher {
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Uploads that no head names yet.
     staged: Pin,
+    restoring: Mutex<Weak<Download>>,
     /// Whether a site could not be read, so that nobody knows which blobs it needs.
     pub(crate) has_unreadable_site: bool,
 }
@@ -151,6 +157,7 @@ impl Publisher {
     ) -> Result<Arc<Self>> {
         let mut publisher = Self {
             staged: shelf.pin(),
+            restoring: Mutex::default(),
             host,
             shelf,
             folder,
@@ -189,6 +196,11 @@ impl Publisher {
 
     pub fn get(&self, name: SiteName) -> Result<Own> {
         self.sites.lock().get(&name).cloned().ok_or(Error::NotFound)
+    }
+
+    /// The latest restore, while it runs.
+    pub fn restoring(&self) -> Option<Arc<Download>> {
+        self.restoring.lock().upgrade()
     }
 
     async fn turn(&self) -> Turn {
@@ -408,6 +420,13 @@ impl Publisher {
         let content = head.body.content.as_ref().ok_or(Error::Removed)?;
         let version = Version::fetch(&self.shelf, &links, content, &from).await?;
         let lacking = self.stage(version.lacking(&self.shelf));
+        let download = Arc::new(Download {
+            activity: links.activity.clone(),
+            edges: head.body.edges().collect(),
+            version: Arc::clone(&version),
+            shelf: Arc::clone(&self.shelf),
+        });
+        *self.restoring.lock() = Arc::downgrade(&download);
         version.fill(&self.shelf, &links, lacking, &from).await?;
         version.blobs().for_each(|blob| self.staged.remove(blob.id));
 

@@ -75,9 +75,10 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             };
             let activity = Activity::new(context, &[]);
             activity.show("fetching the site from its edges");
-            let name = activity
-                .wait_for(client.call(api::RESTORE_SITE, &request))
-                .await?;
+            let name = tokio::select! {
+                name = activity.wait_for(client.call(api::RESTORE_SITE, &request)) => name?,
+                never = show_restore(context, &activity) => never,
+            };
             drop(activity);
             follow(context, name, is_settled).await
         }
@@ -87,6 +88,17 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
                 Error::usage("there are no words yet: the first `site publish` makes them")
             })?;
             words::print(context, &saved).map(|()| Exit::Complete)
+        }
+    }
+}
+
+async fn show_restore(context: &Context, activity: &Activity) -> ! {
+    loop {
+        tokio::time::sleep(POLL_LAST).await;
+        // The restore itself reports a daemon that has failed.
+        let sites = context.client().call(api::GET_SITES, ()).await;
+        if let Some(transfer) = sites.ok().and_then(|sites| sites.restoring) {
+            activity.show(format!("fetching the site: {}", progress::line(&transfer)));
         }
     }
 }

@@ -24,11 +24,11 @@ pub struct JobFlows {
     pub outputs: Flow,
 }
 
-/// What has moved of some blobs, and their length.
-#[derive(Debug, Default)]
+/// What has moved of some blobs, and their length. Clones share both.
+#[derive(Debug, Clone, Default)]
 pub struct Flow {
     pub activity: Activity,
-    total: AtomicU64,
+    total: Arc<AtomicU64>,
 }
 
 impl Flow {

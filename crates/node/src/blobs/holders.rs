@@ -1,7 +1,7 @@
 //! The peers from which a blob can be fetched.
 
+use super::flows::Flow;
 use pocketmesh_blobs::Sharing;
-use pocketmesh_io::Activity;
 use pocketmesh_types::PeerId;
 
 /// The source sends fewer bytes sooner than its fetchers could find each other.
@@ -23,7 +23,7 @@ pub struct Holders {
     /// Set if other workers need the same from the first peer.
     pub sharing: Option<Sharing>,
     /// Counts the data that arrives.
-    pub activity: Activity,
+    pub flow: Flow,
 }
 
 impl Holders {

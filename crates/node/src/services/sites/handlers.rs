@@ -56,6 +56,9 @@ async fn list(host: &Host, (): ()) -> Answer<api::Sites> {
         let own = publisher.get(site.name).ok();
         site.transfer = own.and_then(|own| views::upload(&host.context.network, &own));
     }
+    list.restoring = publisher
+        .restoring()
+        .map(|download| views::download(&host.context.network, &download));
     Ok(list)
 }
 

@@ -13,7 +13,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::services::sites::Publisher;
-use pocketmesh_sites::{Hosted, Own, Sites};
+use pocketmesh_sites::{Download, Hosted, Own, Sites};
 use pocketmesh_types::{
     UnixTime,
     site::{Edge, SiteName, Verdict},
@@ -32,6 +32,7 @@ pub fn sites(view: View<'_>, sites: &Sites, is_enrolling: bool) -> api::Sites {
     let opened = sites.gateway.opened().into_iter();
     api::Sites {
         own,
+        restoring: None,
         opened: opened
             .map(|(name, liars)| OpenedSite {
                 name,
@@ -85,6 +86,17 @@ pub fn upload(network: &Handle, own: &Own) -> Option<Transfer> {
         total,
         fetching.into_keys(),
     ))
+}
+
+/// How far a restore is.
+pub fn download(network: &Handle, download: &Download) -> Transfer {
+    transfer::view(
+        network,
+        &download.activity,
+        download.bytes_done(),
+        download.bytes_total(),
+        download.edges.iter().copied(),
+    )
 }
 
 fn site_edge(

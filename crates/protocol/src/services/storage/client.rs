@@ -91,20 +91,22 @@ impl Client {
         self.is_requesting_quotes || self.contacts.values().any(Contact::is_in_visit)
     }
 
-    /// Whether a keeper that answers is still to get the newest head.
-    pub fn has_stragglers(&self) -> bool {
-        let is_behind = |it: &Contact| {
-            it.last()
-                .is_none_or(|last| last.as_ref().is_ok_and(|it| it.head < self.outline.head))
-        };
-        self.contacts.values().any(is_behind)
+    /// Whether a keeper has confirmed all its shards of the safe head. The writer still has the data
+    /// of any later one.
+    pub fn is_whole(&self, keeper: PeerId) -> bool {
+        self.is(keeper, |it| it.is_whole_at(self.safe))
     }
 
     /// `None` until there is a set.
     pub fn health(&self) -> Option<Health> {
+        self.health_without(&BTreeSet::new())
+    }
+
+    /// The health if the last reports of these keepers no longer hold.
+    pub fn health_without(&self, doubted: &BTreeSet<PeerId>) -> Option<Health> {
         let all: Vec<_> = self
             .sets_in_use()
-            .map(|(_, set)| self.health_of(set))
+            .map(|(_, set)| self.health_of(set, doubted))
             .collect();
         let weakest = all
             .iter()
@@ -116,13 +118,12 @@ impl Client {
         })
     }
 
-    fn health_of(&self, set: &Set) -> Health {
+    fn health_of(&self, set: &Set, doubted: &BTreeSet<PeerId>) -> Health {
         let keeps_for = |place: &Place| {
-            let contacts = place.holders().filter_map(|peer| self.contacts.get(&peer));
-            let reports = contacts
-                .filter(|it| it.is_whole())
-                .filter_map(Contact::report);
-            reports
+            place
+                .holders()
+                .filter(|peer| self.is_whole(*peer) && !doubted.contains(peer))
+                .filter_map(|peer| self.contacts.get(&peer)?.report())
                 .map(|report| report.quote.keeps_for.unwrap_or(u64::MAX))
                 .max()
         };
@@ -298,7 +299,9 @@ impl Client {
     fn tidy_roster(&self, context: &mut Context) {
         let mut sets = self.outline.sets.clone();
         for place in sets.iter_mut().flat_map(|set| &mut set.places) {
-            if self.is(place.keeper, |it| it.is_proved) {
+            if self.is(place.keeper, |it| {
+                it.is_proved && it.is_whole_at(self.outline.head)
+            }) {
                 place.before = None;
             }
         }

@@ -3,7 +3,7 @@
 use crate::services::{RETRY_AFTER, backoff};
 use pocketmesh_types::{
     Instant,
-    rental::{Depth, HOUR, Report, Visited},
+    rental::{Depth, HOUR, Head, Report, Visited},
 };
 
 /// One keeper, as a client sees it.
@@ -20,6 +20,8 @@ pub struct Contact {
     failures: u32,
     /// The most bytes that it has held since it last had all.
     best: Option<u64>,
+    /// The fewest that it has lacked since then. Shards for undo count only here.
+    least_lacking: u64,
     /// Whether it had all shards of its places at its last challenge, and has passed that.
     pub(super) is_proved: bool,
     /// How its last challenge has ended.
@@ -43,6 +45,11 @@ impl Contact {
     pub fn is_whole(&self) -> bool {
         let has_all = self.report().is_some_and(|report| report.lacking == 0);
         has_all && !self.was_stale && self.has_passed != Some(false)
+    }
+
+    /// Whether it is whole by a report about this head, or about a later one.
+    pub fn is_whole_at(&self, head: Option<Head>) -> bool {
+        self.is_whole() && self.report().is_some_and(|report| report.head >= head)
     }
 
     pub fn is_in_visit(&self) -> bool {
@@ -85,16 +92,25 @@ impl Contact {
         self.is_in_visit = false;
         self.was_stale = self.is_stale;
         let report = visited.as_ref().ok().copied();
+        let was_starved = self.report().is_some_and(|report| report.is_starved);
         self.last = Some(visited);
         let failures = core::mem::take(&mut self.failures);
         match report {
             Some(report) if report.lacking == 0 => {
                 self.best = None;
                 self.visit_by(now + HOUR);
+                // The shards at which it failed were beyond repair, and no file needs them now.
+                if was_starved && self.has_passed == Some(false) && report.has_passed.is_none() {
+                    self.wanted = self.wanted.max(Some(Depth::Sample));
+                    self.visit_now();
+                }
             }
             // A keeper that takes shards and never has more would drain our uplink.
-            Some(report) if Some(report.held) > self.best => {
-                self.best = Some(report.held);
+            Some(report)
+                if Some(report.held) > self.best || report.lacking < self.least_lacking =>
+            {
+                self.best = self.best.max(Some(report.held));
+                self.least_lacking = report.lacking;
                 self.visit_now();
             }
             _ => {
@@ -108,5 +124,46 @@ impl Contact {
             // By then it is paid, and says anew how long it keeps the data.
             self.visit_by(now + RETRY_AFTER);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pocketmesh_types::Hash;
+
+    fn after(reports: &[Report]) -> Contact {
+        let mut contact = Contact::default();
+        for &report in reports {
+            contact.begin();
+            contact.end(Instant::default(), Ok(report));
+        }
+        contact
+    }
+
+    #[test]
+    fn a_report_says_nothing_about_a_later_head() {
+        let head = |serial| {
+            Some(Head {
+                term: 1,
+                serial,
+                commit: Hash::default(),
+            })
+        };
+        let contact = after(&[Report {
+            head: head(1),
+            ..Report::default()
+        }]);
+        assert!(contact.is_whole_at(head(1)) && !contact.is_whole_at(head(2)));
+    }
+
+    #[test]
+    fn taking_shards_that_cost_no_rent_is_progress() {
+        let lacking = |lacking| Report {
+            lacking,
+            ..Report::default()
+        };
+        assert!(!after(&[3, 2, 1].map(lacking)).is_failing());
+        assert!(after(&[2, 3, 2].map(lacking)).is_failing());
     }
 }

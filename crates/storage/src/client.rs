@@ -310,7 +310,7 @@ impl State {
         let deed = self.papers.deed.body.clone();
         let sets = self.papers.sets().to_vec();
         let mut bytes = vec![0; sets.len()];
-        for pack in self.packs.values().filter(|pack| census::is_kept(pack)) {
+        for pack in census::kept_packs(self) {
             if let Some(bytes) = bytes.get_mut(pack.set) {
                 *bytes += pack.cost();
             }

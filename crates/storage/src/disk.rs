@@ -140,17 +140,23 @@ impl Folder {
         Ok(hash)
     }
 
-    /// Reads and verifies a block. One that is damaged is removed, so that it is sent again.
+    /// Reads and verifies a block. A damaged one is `None`, but stays: its other groups may be
+    /// the last of their kind.
     pub fn get(&self, hash: Hash) -> io::Result<Option<Vec<u8>>> {
         let Some(mut bytes) = unless_absent(fs::read(self.path(hash)))? else {
             return Ok(None);
         };
         let list = bytes.split_off(block::len_in(bytes.len() as u64) as usize);
-        if Hash::of(&list) == hash && block::list(&bytes) == list {
-            return Ok(Some(bytes));
+        let computed = block::list(&bytes);
+        if Hash::of(&computed) != hash {
+            tracing::warn!("{}", damaged(&self.path(hash)));
+            return Ok(None);
         }
-        tracing::warn!("{}: it is removed", damaged(&self.path(hash)));
-        self.remove(hash).map(|()| None)
+        // Damage to the list alone would fail every read, and the bytes give it back.
+        if computed != list {
+            self.put(&bytes)?;
+        }
+        Ok(Some(bytes))
     }
 
     /// Returns a block's length, and these groups followed by its list. It verifies nothing.

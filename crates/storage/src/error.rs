@@ -31,6 +31,24 @@ pub enum Error {
         needed: usize,
         reason: String,
     },
+    /// Enough keepers would take the data if they could be reached.
+    #[error(
+        "only {able} of the {needed} keepers that are needed can be reached ({reason}): it goes on when they are back; `pocketmesh storage status` shows them"
+    )]
+    KeepersAway {
+        able: usize,
+        needed: usize,
+        reason: String,
+    },
+    #[error(
+        "too few keepers have confirmed {0}: keep the custodian online for the repair, and see `pocketmesh storage status`"
+    )]
+    Unconfirmed(String),
+    /// The keepers have answered, so waiting does not help.
+    #[error(
+        "data is lost or damaged at the keepers ({0}): send the files again with `pocketmesh storage put`, or remove them"
+    )]
+    Lost(String),
     #[error(
         "too few keepers give the data ({0}): `pocketmesh storage status` shows which must come back"
     )]
@@ -60,7 +78,9 @@ impl Error {
             Self::Invalid(_) => "invalid",
             Self::ReadOnly => "read_only",
             Self::NoKeepers => "no_keepers",
-            Self::NoQuorum { .. } => "no_quorum",
+            Self::NoQuorum { .. } | Self::KeepersAway { .. } => "no_quorum",
+            Self::Unconfirmed(_) => "unconfirmed",
+            Self::Lost(_) => "lost",
             Self::Unreadable(_) => "unreadable",
             Self::NotKept => "not_kept",
             Self::NoCustodian(_) => "custodian_silent",

@@ -1,23 +1,26 @@
 //! A keeper's answers. specs/storage.md §3.
 
+mod arrivals;
+mod blocks;
 mod mount;
 mod presence;
 mod shelf;
 
 use crate::{
-    Event, Host, Offer, blocking,
+    Contacts, Event, Host, Offer, blocking,
     disk::Folder,
     format::{
-        block::{self, GROUP_BYTES},
+        block::GROUP_BYTES,
         papers::{Papers, Pass, Signed},
     },
-    now,
-    request::{Answer, Ask, GROUPS_MAX},
+    request::{Answer, Ask, GROUPS_MAX, Heads, Merges},
 };
+use arrivals::Arrivals;
+use blocks::Drafts;
 use parking_lot::Mutex;
 use pocketmesh_io::{Framed, files::unless_absent};
 use pocketmesh_types::{
-    Hash, LockerId, PeerId, limits,
+    Hash, LockerId, PeerId,
     rental::{GRACE_MIN, Refusal},
 };
 use pocketmesh_wire::Signer;
@@ -25,7 +28,7 @@ use presence::Presence;
 use shelf::{Shelf, places_in};
 use std::{
     collections::{BTreeMap, btree_map},
-    io::{self, Write},
+    io,
     ops::Range,
     sync::Arc,
     time::{Duration, Instant},
@@ -52,8 +55,8 @@ struct Kept {
     shelf: Arc<tokio::sync::Mutex<Shelf>>,
     /// When its month began, and the bytes that were read in it.
     reads: tokio::sync::Mutex<(Instant, u64)>,
-    /// The room that blocks on their way will take.
-    arriving: Mutex<u64>,
+    arrivals: Arrivals,
+    drafts: Arc<Mutex<Drafts>>,
 }
 
 impl Kept {
@@ -63,7 +66,8 @@ impl Kept {
             folder,
             shelf: Arc::new(shelf.into()),
             reads: (Instant::now(), 0).into(),
-            arriving: Mutex::default(),
+            arrivals: Arrivals::default(),
+            drafts: Arc::default(),
         })
     }
 
@@ -126,6 +130,8 @@ impl Keeper {
             match blocking(move || Shelf::open(me, id, folder)).await {
                 Ok(shelf) => {
                     let kept = Kept::new(id, self.folder.child(id), shelf);
+                    // A failure is logged, and a read finds the damage again.
+                    let _ = blocks::inspect_damaged(&kept).await;
                     self.report(&kept).await;
                     self.kept.lock().insert(id, kept);
                 }
@@ -164,6 +170,7 @@ impl Keeper {
         };
         let all: Vec<_> = self.kept.lock().values().cloned().collect();
         for kept in all {
+            kept.arrivals.tidy();
             // A failure is logged, and the next sweep tries again.
             let _ = kept.with(move |shelf| shelf.sweep(age)).await;
             self.report(&kept).await;
@@ -203,6 +210,11 @@ impl Keeper {
                 };
                 standing(kept.with(look).await?, Vec::new())
             }
+            (Ask::Heads { merges }, kept) => self.heads(kept, from, merges).await,
+            (Ask::Contacts { pass, known }, Some(kept)) => {
+                authorise(&kept, from, pass).await?;
+                self.contacts(&kept, known).await
+            }
             (_, None) => Err(Refusal::Missing),
             (
                 Ask::Read {
@@ -218,7 +230,7 @@ impl Keeper {
             (Ask::Lacks { pass }, Some(kept)) => {
                 authorise(&kept, from, pass).await?;
                 let (papers, lacking) = kept
-                    .with(|shelf| Ok((shelf.papers(), shelf.lacking())))
+                    .with(|shelf| shelf.rescan().map(|()| (shelf.papers(), shelf.lacking())))
                     .await?;
                 self.report(&kept).await;
                 self.host.notify(Event::Asked(id, from)).await;
@@ -230,26 +242,39 @@ impl Keeper {
                         .collect(),
                 )
             }
-            (Ask::Put { block, len, spare }, Some(kept)) => {
+            (Ask::Find { blocks, pass }, Some(kept)) => {
+                authorise(&kept, from, pass).await?;
+                Ok((blocks::find(&kept, blocks).await, Vec::new()))
+            }
+            (ask, Some(kept)) => {
                 authorise(&kept, from, None).await?;
-                self.put(
-                    &kept,
-                    block,
-                    len,
-                    offer.quote.room.saturating_sub(spare),
-                    stream,
-                )
-                .await?;
+                blocks::change(self, &kept, ask, offer, stream).await?;
                 Ok((Answer::Done, Vec::new()))
             }
-            (Ask::Verify { block }, Some(kept)) => {
-                authorise(&kept, from, None).await?;
-                let _turn = self.turn(offer).await;
-                kept.with(move |shelf| shelf.verify(block)).await?;
-                Ok((Answer::Done, Vec::new()))
-            }
-            (Ask::Appoint { .. }, _) => Err(Refusal::Invalid),
         }
+    }
+
+    async fn heads(
+        &self,
+        kept: Option<Arc<Kept>>,
+        from: PeerId,
+        merges: Option<Merges>,
+    ) -> Result<(Answer, Vec<u8>), Refusal> {
+        let mut heads = match kept {
+            Some(kept) => {
+                kept.with(move |shelf| Ok(shelf.heads(from, merges)))
+                    .await?
+            }
+            None => Heads::default(),
+        };
+        heads.time = Some(self.host.now());
+        Ok((Answer::Heads(heads), Vec::new()))
+    }
+
+    async fn contacts(&self, kept: &Kept, told: Contacts) -> Result<(Answer, Vec<u8>), Refusal> {
+        let seen = self.host.contacts().await;
+        let all = kept.with(move |shelf| shelf.contacts(told, seen)).await?;
+        Ok((Answer::Contacts(all), Vec::new()))
     }
 
     /// Makes a stranger wait until no other stranger does expensive work.
@@ -269,7 +294,12 @@ impl Keeper {
         offer: Offer,
     ) -> Result<Option<Papers>, Refusal> {
         let _turn = self.turn(offer).await;
-        if !papers.are_of(id) {
+        let kept = self.kept.lock().get(&id).cloned();
+        let checked = match kept {
+            Some(kept) => kept.shelf.lock().await.papers(),
+            None => None,
+        };
+        if !papers.are_of_given(id, checked.as_ref()) {
             return Err(Refusal::Invalid);
         }
         // Others may have been admitted while this one waited for its turn.
@@ -287,45 +317,15 @@ impl Keeper {
                 Arc::clone(new.insert(Kept::new(id, folder, shelf)))
             }
         };
+        let now = self.host.now();
         let show = move |shelf: &mut Shelf| {
             shelf
-                .show(from, &papers, room, now())
+                .show(from, &papers, room, now)
                 .map(|()| shelf.papers())
         };
         let papers = kept.with(show).await?;
         self.report(&kept).await;
         Ok(papers)
-    }
-
-    async fn put(
-        &self,
-        kept: &Kept,
-        hash: Hash,
-        len: u64,
-        room: u64,
-        stream: &mut Framed,
-    ) -> Result<(), Refusal> {
-        if len > limits::COMMIT_BYTES_MAX {
-            return Err(Refusal::Invalid);
-        }
-        if kept.with(move |shelf| shelf.renew(hash)).await? {
-            return Ok(());
-        }
-        let cost = block::cost(len);
-        {
-            let mut arriving = kept.arriving.lock();
-            if *arriving + cost > room {
-                return Err(Refusal::NoRoom);
-            }
-            *arriving += cost;
-        }
-        let received = receive(&kept.folder, hash, len, stream).await;
-        if received.is_ok() {
-            kept.shelf.lock().await.on_stored(hash, len);
-            self.report(kept).await;
-        }
-        *kept.arriving.lock() -= cost;
-        received
     }
 }
 
@@ -361,40 +361,4 @@ async fn read(
         },
         bulk,
     ))
-}
-
-/// Writes a block to the disk as it arrives. It reads all of it even if the disk fails, so that the
-/// client gets to hear the refusal.
-async fn receive(
-    folder: &Folder,
-    hash: Hash,
-    len: u64,
-    stream: &mut Framed,
-) -> Result<(), Refusal> {
-    const PIECE_BYTES: usize = GROUPS_MAX as usize * GROUP_BYTES as usize;
-    stream
-        .send(&Answer::Send)
-        .await
-        .map_err(|_| Refusal::Invalid)?;
-    let mut written = folder.begin().map(|file| (file, Vec::new()));
-    for at in (0..len as usize).step_by(PIECE_BYTES) {
-        let piece = stream
-            .read(PIECE_BYTES.min(len as usize - at), PIECE_BYTES)
-            .await;
-        let piece = piece.map_err(|_| Refusal::Invalid)?;
-        let append = move || {
-            let (mut file, mut list) = written?;
-            list.extend(block::list(&piece));
-            file.write_all(&piece).map(|()| (file, list))
-        };
-        written = blocking(append).await;
-    }
-    let (file, list) = written.map_err(refusal)?;
-    if Hash::of(&list) != hash {
-        return Err(Refusal::Invalid);
-    }
-    let folder = folder.clone();
-    blocking(move || folder.finish(file, &list, hash))
-        .await
-        .map_err(refusal)
 }

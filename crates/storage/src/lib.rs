@@ -22,6 +22,8 @@ mod locker;
 pub mod request;
 mod service;
 #[cfg(test)]
+mod tests;
+#[cfg(test)]
 mod vectors;
 
 pub use client::{

@@ -46,7 +46,7 @@ impl Tenancy {
             pack.and_then(|pack| Some((pack.shards.iter().position(|it| *it == hash)?, pack)));
         let is_commit = self.state().commits.iter().any(|(it, _)| *it == hash);
         let mut bytes = match shard {
-            Some((place, pack)) => fetch::shard(self, &pack, place, None).await?,
+            Some((place, pack)) => fetch::shard(self, &pack, place).await?,
             None if is_commit => self.commit_bytes(hash).await?,
             None => {
                 return Err(Error::Invalid(

@@ -1,27 +1,35 @@
 //! Calls to the keepers of one locker, over streams that stay open between them.
 
+mod link;
+
 use crate::{
     Host,
     format::{
         block::{self, GROUP_BYTES},
         papers::{Papers, Pass, Signed},
     },
-    request::{Answer, Ask, CALLS_MAX, FRAMING, GROUPS_MAX, Request},
+    request::{
+        Answer, Ask, BLOCKS_MAX, CALLS_MAX, FRAMING, GROUPS_MAX, Request, UPLOAD_STEP_BYTES,
+    },
 };
+use link::{DAMAGED_FOR, Link};
 use parking_lot::Mutex;
-use pocketmesh_io::{Framed, Pool};
+use pocketmesh_io::{Activity, BoxStream, Framed, InFlight, Pool, Stream};
 use pocketmesh_types::{
     Hash, LockerId, PeerId, limits,
     rental::{Quote, Refusal},
 };
 use std::{collections::HashMap, io, ops::Range, sync::Arc, time::Duration};
-use tokio::sync::Semaphore;
 
-/// A keeper closes a stream after 30 s without a request.
+/// A keeper may close a stream after 30 s without a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The groups of a read with their list, or the names of four million lacking shards.
 const GROUPS_BYTES_MAX: usize = 2 * GROUPS_MAX as usize * GROUP_BYTES as usize;
 const LACKING_BYTES_MAX: usize = 32 << 20;
+/// The most reads of files and shards at once, on a line that is fast enough.
+const READS_MAX: usize = 24;
+/// A shard leaves this much room for commits, so that a full locker can still delete.
+pub const SPARE_BYTES: u64 = limits::SHARD_BYTES_MAX / 2;
 
 /// Why a call has failed.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +40,8 @@ pub enum Fault {
     Refused(Refusal),
     #[error("its answer is wrong")]
     Wrong,
+    #[error("its release does not know the request")]
+    Unsupported,
     /// The fault is not the keeper's.
     #[error(transparent)]
     Here(#[from] crate::Error),
@@ -42,6 +52,19 @@ impl Fault {
     pub fn at(&self, peer: PeerId) -> String {
         format!("{}: {self}", peer.short())
     }
+
+    /// Whether the keeper cannot be reached, so that waiting may help.
+    pub fn is_outage(&self) -> bool {
+        matches!(self, Self::Silent(error) if error.kind() != io::ErrorKind::PermissionDenied)
+    }
+
+    /// Whether the keeper has answered a read, and does not have the right bytes.
+    pub fn is_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::Wrong | Self::Refused(Refusal::Missing | Refusal::Disk)
+        )
+    }
 }
 
 /// A keeper's answer about a locker, with verified papers.
@@ -51,87 +74,161 @@ pub struct KeeperStatus {
     pub bulk: Vec<u8>,
 }
 
+/// A block on its way to a keeper.
+#[derive(Clone, Copy)]
+pub struct Outgoing<'a> {
+    pub block: Hash,
+    pub bytes: &'a [u8],
+    /// Whether no head names it yet.
+    pub is_draft: bool,
+    /// Gets the number of its bytes that have left so far.
+    pub on_progress: &'a (dyn Fn(u64) + Sync),
+}
+
+impl<'a> Outgoing<'a> {
+    /// A block that a head names, and whose progress nobody follows.
+    pub fn new(block: Hash, bytes: &'a [u8]) -> Self {
+        Self {
+            block,
+            bytes,
+            is_draft: false,
+            on_progress: &drop::<u64>,
+        }
+    }
+}
+
 /// The client side of the protocol, for one locker.
 pub struct Links {
     pub host: Arc<dyn Host>,
     pub locker: LockerId,
     /// `None` without the words.
     pub pass: Option<Signed<Pass>>,
-    /// Bounds the calls in flight to each keeper.
-    permits: Mutex<HashMap<PeerId, Arc<Semaphore>>>,
-    idle: Pool<PeerId, Framed>,
+    /// The bytes of blocks, to and from all keepers.
+    pub uploads: Activity,
+    pub downloads: Activity,
+    pub reads: InFlight,
+    links: Mutex<HashMap<PeerId, Arc<Link>>>,
+    idle: Pool<PeerId, BoxStream>,
+    /// The last valid papers. Most answers repeat their signatures.
+    checked: Mutex<Option<Papers>>,
 }
 
 impl Links {
     pub fn new(host: Arc<dyn Host>, locker: LockerId, pass: Option<Signed<Pass>>) -> Self {
+        let downloads = Activity::default();
         Self {
             host,
             locker,
             pass,
-            permits: Mutex::default(),
+            uploads: Activity::default(),
+            reads: InFlight::new(downloads.clone(), READS_MAX),
+            downloads,
+            links: Mutex::default(),
+            checked: Mutex::default(),
             idle: Pool::new(CALLS_MAX, Some(IDLE_TIMEOUT)),
         }
     }
 
-    fn permits(&self, peer: PeerId) -> Arc<Semaphore> {
-        let mut all = self.permits.lock();
-        all.retain(|_, permits| Arc::strong_count(permits) > 1);
-        Arc::clone(
-            all.entry(peer)
-                .or_insert_with(|| Arc::new(Semaphore::new(CALLS_MAX))),
-        )
+    pub fn link(&self, peer: PeerId) -> Arc<Link> {
+        let mut links = self.links.lock();
+        if !links.contains_key(&peer) {
+            links.retain(|_, it| Arc::strong_count(it) > 1 || it.activity.idle() < DAMAGED_FOR);
+        }
+        Arc::clone(links.entry(peer).or_default())
     }
 
-    async fn call(&self, peer: PeerId, ask: Ask, block: &[u8]) -> Result<(Answer, Vec<u8>), Fault> {
+    fn frame<S: Stream>(&self, peer: PeerId, stream: S) -> Framed<S> {
+        Framed::new(stream, FRAMING).with_activity(self.link(peer).activity.clone())
+    }
+
+    /// Sends a request, and receives the first answer. `None` if the keeper hangs up instead.
+    async fn send(&self, peer: PeerId, ask: Ask) -> Result<Option<(BoxStream, Answer)>, Fault> {
         let request = Request {
             locker: self.locker,
             ask,
         };
-        let _permit = self.permits(peer).acquire_owned().await;
         loop {
             let idle = self.idle.take(&peer);
             let is_fresh = idle.is_none();
             let mut stream = match idle {
                 Some(stream) => stream,
-                None => Framed::new(self.host.open(peer).await?, FRAMING),
+                None => self.host.open(peer).await?,
             };
-            match exchange(&mut stream, &request, block).await {
-                Ok((Answer::Refused(refusal), _)) => return Err(Fault::Refused(refusal)),
-                Ok(answer) => {
-                    self.idle.put(peer, stream);
-                    return Ok(answer);
+            let exchange = async {
+                let mut stream = self.frame(peer, &mut stream);
+                stream.send(&request).await?;
+                stream.receive::<Answer>().await
+            };
+            let answer = exchange.await;
+            match answer {
+                Ok(Answer::Refused(refusal)) => return Err(Fault::Refused(refusal)),
+                Ok(answer) => return Ok(Some((stream, answer))),
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(error.into()),
+                Err(error) if is_fresh => {
+                    tracing::debug!(keeper = %peer.short(), %error, "a request got no answer");
+                    return Ok(None);
                 }
                 // The keeper may have restarted. Every request can be repeated.
-                Err(error) if !is_fresh && error.kind() != io::ErrorKind::TimedOut => {}
-                Err(error) => return Err(error.into()),
+                Err(_) => {}
             }
         }
     }
 
-    /// Sends a request whose answer is [`Answer::Done`]. `block` is empty except for [`Ask::Put`].
-    pub async fn order(&self, peer: PeerId, ask: Ask, block: &[u8]) -> Result<(), Fault> {
-        match self.call(peer, ask, block).await? {
+    /// Like [`send`](Self::send), but finds out why the keeper hangs up.
+    async fn begin(&self, peer: PeerId, ask: Ask) -> Result<(BoxStream, Answer), Fault> {
+        let link = self.link(peer);
+        if ask.is_extension() && link.is_basic() {
+            return Err(Fault::Unsupported);
+        }
+        if let Some(begun) = self.send(peer, ask.clone()).await? {
+            return Ok(begun);
+        }
+        // A broken connection looks like an unknown request, but it breaks known ones too.
+        if !ask.is_extension() || self.send(peer, Ask::Look { at: None }).await?.is_none() {
+            return Err(Fault::Silent(io::ErrorKind::ConnectionReset.into()));
+        }
+        self.send(peer, ask).await?.ok_or_else(|| {
+            link.note_basic();
+            Fault::Unsupported
+        })
+    }
+
+    /// Sends a request that carries no block. Returns the answer, and its bulk.
+    pub async fn call(&self, peer: PeerId, ask: Ask) -> Result<(Answer, Vec<u8>), Fault> {
+        let link = self.link(peer);
+        let _permit = link.begin_call().await;
+        let bulk_max = match ask {
+            Ask::Read { .. } => GROUPS_BYTES_MAX,
+            Ask::Lacks { .. } => LACKING_BYTES_MAX,
+            _ => 0,
+        };
+        let (mut stream, answer) = self.begin(peer, ask).await?;
+        let bulk = match answer {
+            Answer::Groups { bulk, .. } | Answer::Standing { bulk, .. } => {
+                let mut stream = self.frame(peer, self.downloads.watch(&mut stream));
+                stream.read(bulk, bulk_max).await?
+            }
+            _ => Vec::new(),
+        };
+        self.idle.put(peer, stream);
+        Ok((answer, bulk))
+    }
+
+    /// Sends a request whose answer is [`Answer::Done`].
+    pub async fn order(&self, peer: PeerId, ask: Ask) -> Result<(), Fault> {
+        match self.call(peer, ask).await? {
             (Answer::Done, _) => Ok(()),
             _ => Err(Fault::Wrong),
         }
     }
 
-    /// Sends a shard. It leaves room for commits, so that a full locker can still delete.
-    pub async fn put_shard(&self, peer: PeerId, block: Hash, shard: &[u8]) -> Result<(), Fault> {
-        let ask = Ask::Put {
-            block,
-            len: shard.len() as u64,
-            spare: limits::SHARD_BYTES_MAX / 2,
-        };
-        self.order(peer, ask, shard).await
-    }
-
     /// Sends a request whose answer is [`Answer::Standing`].
     pub async fn ask(&self, peer: PeerId, ask: Ask) -> Result<KeeperStatus, Fault> {
-        match self.call(peer, ask, &[]).await? {
+        match self.call(peer, ask).await? {
             (Answer::Standing { papers, quote, .. }, bulk)
-                if papers.iter().all(|it| it.are_of(self.locker)) =>
+                if papers.iter().all(|it| self.are_valid(it)) =>
             {
+                self.link(peer).note_room(quote.room);
                 Ok(KeeperStatus {
                     papers: papers.map(|papers| *papers),
                     quote,
@@ -139,6 +236,123 @@ impl Links {
                 })
             }
             _ => Err(Fault::Wrong),
+        }
+    }
+
+    /// Checks the papers in an answer.
+    pub fn are_valid(&self, papers: &Papers) -> bool {
+        let mut checked = self.checked.lock();
+        let are_valid = papers.are_of_given(self.locker, checked.as_ref());
+        if are_valid {
+            *checked = Some(papers.clone());
+        }
+        are_valid
+    }
+
+    pub async fn put_shard(&self, peer: PeerId, shard: Outgoing<'_>) -> Result<(), Fault> {
+        self.put(peer, shard, SPARE_BYTES).await
+    }
+
+    pub async fn put_commit(&self, peer: PeerId, block: Hash, bytes: &[u8]) -> Result<(), Fault> {
+        let link = self.link(peer);
+        let _turn = link.begin_commit().await;
+        self.put(peer, Outgoing::new(block, bytes), 0).await
+    }
+
+    /// Sends what the keeper lacks of a block. After a break, it goes on as long as that gains.
+    async fn put(&self, peer: PeerId, outgoing: Outgoing<'_>, spare: u64) -> Result<(), Fault> {
+        let link = self.link(peer);
+        let block = outgoing.block;
+        if link.is_damaged(block) {
+            // The keeper may delete its copy at this, so it comes only with the replacement.
+            self.order(peer, Ask::Verify { block }).await?;
+            link.note_replaced(block);
+        }
+        let _permit = link.begin_call().await;
+        let mut furthest = None;
+        loop {
+            let (mut stream, mut answer) = self.offer(peer, outgoing, spare).await?;
+            let offset = match answer {
+                Answer::Send => Some(0),
+                Answer::SendFrom { offset } => Some(offset),
+                _ => None,
+            };
+            if let Some(offset) = offset {
+                let step = Some(offset / UPLOAD_STEP_BYTES as u64);
+                let framed = self.frame(peer, self.uploads.watch(&mut stream));
+                answer = match write_block(framed, outgoing, offset).await {
+                    Err(error) if step > furthest && error.kind() != io::ErrorKind::TimedOut => {
+                        tracing::debug!(keeper = %peer.short(), %error, "an upload has broken off");
+                        furthest = step;
+                        continue;
+                    }
+                    written => written?,
+                };
+            }
+            return match answer {
+                Answer::Done => {
+                    self.idle.put(peer, stream);
+                    Ok(())
+                }
+                Answer::Refused(refusal) => Err(Fault::Refused(refusal)),
+                _ => Err(Fault::Wrong),
+            };
+        }
+    }
+
+    async fn offer(
+        &self,
+        peer: PeerId,
+        outgoing: Outgoing<'_>,
+        spare: u64,
+    ) -> Result<(BoxStream, Answer), Fault> {
+        let block = outgoing.block;
+        let len = outgoing.bytes.len() as u64;
+        let upload = Ask::Upload {
+            block,
+            len,
+            spare,
+            is_draft: outgoing.is_draft,
+        };
+        match self.begin(peer, upload).await {
+            Err(Fault::Unsupported) => self.begin(peer, Ask::Put { block, len, spare }).await,
+            Ok((_, Answer::SendFrom { offset })) if offset > len => Err(Fault::Wrong),
+            begun => begun,
+        }
+    }
+
+    /// Those of these blocks that the keeper does not have.
+    pub async fn absent(&self, peer: PeerId, blocks: &[Hash]) -> Result<Vec<Hash>, Fault> {
+        let mut absent = Vec::new();
+        for blocks in blocks.chunks(BLOCKS_MAX) {
+            let ask = Ask::Find {
+                blocks: blocks.to_vec(),
+                pass: self.pass.clone(),
+            };
+            match self.call(peer, ask).await {
+                Ok((Answer::Absent(some), _)) => absent.extend(some),
+                Ok(_) => return Err(Fault::Wrong),
+                Err(Fault::Unsupported) => {
+                    for &block in blocks {
+                        absent.extend((!self.has(peer, block).await?).then_some(block));
+                    }
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(absent)
+    }
+
+    /// Reads no group of a block, which shows whether it is there.
+    async fn has(&self, peer: PeerId, block: Hash) -> Result<bool, Fault> {
+        let ask = Ask::Read {
+            block,
+            groups: 0..0,
+            pass: self.pass.clone(),
+        };
+        match self.call(peer, ask).await {
+            Err(fault) if fault.is_loss() => Ok(false),
+            read => read.map(|_| true),
         }
     }
 
@@ -157,12 +371,14 @@ impl Links {
                 groups: groups.clone(),
                 pass: self.pass.clone(),
             };
-            let (Answer::Groups { len, .. }, bulk) = self.call(peer, ask, &[]).await? else {
+            let (Answer::Groups { len, .. }, bulk) = self.call(peer, ask).await? else {
                 return Err(Fault::Wrong);
             };
             let Some(more) = block::verified(block, len, &groups, bulk) else {
                 // An honest keeper then lacks the block, and gets it again.
-                let _ = self.order(peer, Ask::Verify { block }, &[]).await;
+                if self.order(peer, Ask::Inspect { block }).await.is_err() {
+                    self.link(peer).note_damaged(block);
+                }
                 return Err(Fault::Wrong);
             };
             if bytes.is_empty() {
@@ -176,25 +392,24 @@ impl Links {
     }
 }
 
-async fn exchange(
-    stream: &mut Framed,
-    request: &Request,
-    block: &[u8],
-) -> io::Result<(Answer, Vec<u8>)> {
-    stream.send(request).await?;
-    let mut answer = stream.receive().await?;
-    if let Answer::Send = answer {
-        stream.write(block).await?;
-        answer = stream.receive().await?;
+/// Writes a block from `offset` on, and returns the keeper's last answer.
+async fn write_block<S: Stream>(
+    mut stream: Framed<S>,
+    outgoing: Outgoing<'_>,
+    mut offset: u64,
+) -> io::Result<Answer> {
+    let rest = outgoing.bytes.get(offset as usize..).unwrap_or_default();
+    for step in rest.chunks(UPLOAD_STEP_BYTES) {
+        stream.write(step).await?;
+        offset += step.len() as u64;
+        (outgoing.on_progress)(offset);
     }
-    let bulk = match (&request.ask, &answer) {
-        (Ask::Read { .. }, &Answer::Groups { bulk, .. }) => {
-            stream.read(bulk, GROUPS_BYTES_MAX).await?
+    // Each step justifies one sign of life, so a keeper cannot keep us waiting without an end.
+    for _ in rest.chunks(UPLOAD_STEP_BYTES) {
+        match stream.receive().await? {
+            Answer::Receiving => {}
+            answer => return Ok(answer),
         }
-        (Ask::Lacks { .. }, &Answer::Standing { bulk, .. }) => {
-            stream.read(bulk, LACKING_BYTES_MAX).await?
-        }
-        _ => Vec::new(),
-    };
-    Ok((answer, bulk))
+    }
+    stream.receive().await
 }

@@ -221,10 +221,13 @@ pub struct CheckStorage {
     pub replace: bool,
 }
 
-/// The traffic with the keepers. It counts the bytes for every keeper.
+/// The traffic with the keepers.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StorageTransfers {
+    /// In bytes of files, each of which goes to several keepers.
     pub upload: Transfer,
+    /// What leaves this device, for all keepers and repairs together.
+    pub sent_bytes_per_s: u64,
     /// All reads since the daemon started, without a total.
     pub download: Transfer,
 }

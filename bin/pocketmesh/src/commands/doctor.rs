@@ -152,7 +152,18 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let findings = findings.chain(double).chain(reach::check(&status));
     let findings = findings.chain(status.damage.iter().map(damage));
     let findings = findings.chain(status.problems.iter().map(problem));
-    findings.chain(earning(&status)).collect()
+    let mut findings: Vec<_> = findings.collect();
+    findings.extend(stored_files(context).await);
+    findings.extend(earning(&status));
+    findings
+}
+
+/// What the keepers have confirmed, if that is everything. Anything less is among the problems.
+async fn stored_files(context: &Context) -> Option<Finding> {
+    let own = super::storage::status::own(context).await.ok()?;
+    let health = own.health?;
+    (health.whole == health.places && own.lost_files == 0)
+        .then(|| Finding::ok("keepers", super::storage::status::line(&own)))
 }
 
 /// The status after the services have asked their peers. A daemon that is stuck is asked only once.

@@ -2,6 +2,7 @@
 
 mod backups;
 mod denial;
+mod evidence;
 mod files;
 mod history;
 mod keepers;

@@ -4,23 +4,26 @@ use crate::{
     activity::Activity,
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, quantity,
+    output, progress, quantity,
     table::{self, Table},
     terminal::one_line,
+    wait,
 };
 use pocketmesh_api::{
     Finding,
     storage::{
-        CHECK_STORAGE, CheckStorage, GET_STORAGE, KeeperState, Locker, LockerHealth, Lockers,
+        CHECK_STORAGE, CheckStorage, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState, Locker,
+        LockerHealth, Lockers,
     },
 };
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 use tokio::time::{sleep, timeout};
 
-/// Longer than the daemon waits for a keeper that it has to dial.
+/// After this time, the daemon no longer counts a keeper that has not answered.
 const ASK_WITHIN: Duration = Duration::from_secs(4);
+const JUST_NOW: Duration = Duration::from_secs(60);
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 fn none(context: &Context) -> Error {
@@ -72,11 +75,62 @@ pub async fn show(context: &Context) -> Outcome {
     refresh(context).await?;
     let lockers = lockers(context).await?;
     if context.json {
-        output::json(&lockers)?
+        output::json(&lockers)?;
     } else {
-        output::page(page(&lockers))?
+        let sending = sending(context).await.unwrap_or_default();
+        output::page(page(&lockers) + &sending + &super::schedule::page(context).await)?;
     }
     Ok(Exit::Complete)
+}
+
+/// The progress of the spool, unless it is empty.
+async fn sending(context: &Context) -> Option<String> {
+    let transfers = context.client().call(GET_STORAGE_TRANSFERS, ()).await;
+    let upload = transfers.ok()?.upload;
+    (upload.bytes_total > 0)
+        .then(|| format!("\nsending to the keepers: {}\n", progress::line(&upload)))
+}
+
+/// Shows what a check reads or repairs. It never returns.
+async fn follow_check(context: &Context, activity: &Activity, every_byte: bool) -> Infallible {
+    let client = context.client();
+    let before = client
+        .call(GET_STORAGE_TRANSFERS, ())
+        .await
+        .unwrap_or_default();
+    loop {
+        sleep(PROGRESS_EVERY).await;
+        let now = lockers(context).await.unwrap_or_default();
+        let transfers = client
+            .call(GET_STORAGE_TRANSFERS, ())
+            .await
+            .unwrap_or_default();
+        let keepers = || all(&now).flat_map(|it| &it.keepers);
+        let read = transfers
+            .download
+            .bytes_done
+            .saturating_sub(before.download.bytes_done);
+        if let lacking @ 1.. = keepers().map(|it| it.lacking).sum::<u64>() {
+            let rate = transfers.sent_bytes_per_s;
+            activity.show(format!("repairing: {}", remainder(lacking, rate)));
+        } else if every_byte && read > 0 {
+            let left = keepers()
+                .map(|it| it.held)
+                .sum::<u64>()
+                .saturating_sub(read);
+            let rate = transfers.download.bytes_per_s;
+            activity.show(format!("reading every byte: {}", remainder(left, rate)));
+        }
+    }
+}
+
+fn remainder(bytes: u64, bytes_per_s: u64) -> String {
+    let mut text = format!("{} left", Size(bytes));
+    if let Some(seconds) = bytes.checked_div(bytes_per_s) {
+        let time = quantity::about(Duration::from_secs(seconds.max(1)));
+        text += &format!(", about {time} at {}/s", Size(bytes_per_s));
+    }
+    text
 }
 
 pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcome {
@@ -93,22 +147,9 @@ pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcom
         all: every_byte,
         replace,
     };
-    let progress = async {
-        loop {
-            sleep(PROGRESS_EVERY).await;
-            let now = lockers(context).await.unwrap_or_default();
-            if let lacking @ 1.. = all(&now)
-                .flat_map(|it| &it.keepers)
-                .map(|it| it.lacking)
-                .sum()
-            {
-                activity.show(format!("repairing: {} left", Size(lacking)));
-            }
-        }
-    };
     let failed = tokio::select! {
         failed = activity.wait_for(client.call(CHECK_STORAGE, &request)) => failed?,
-        never = progress => never,
+        never = follow_check(context, &activity, every_byte) => match never {},
     };
     drop(activity);
     let lockers = lockers(context).await?;
@@ -126,7 +167,8 @@ pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcom
         output::page(String::from_iter(lines) + &page(&lockers))?;
     }
     let is_whole = all(&lockers).all(|it| it.health.is_some_and(|it| it.whole == it.places));
-    Ok(if is_whole && failed.is_empty() {
+    let has_lost = all(&lockers).any(|it| it.lost_files > 0);
+    Ok(if is_whole && !has_lost && failed.is_empty() {
         Exit::Complete
     } else {
         Exit::Partial
@@ -137,22 +179,41 @@ pub fn day(time: UnixTime) -> String {
     quantity::utc(time).split(' ').take(1).collect()
 }
 
-/// What loss the data survives, and until when it is kept.
+/// The age of the keepers' word.
+fn age(confirmed: UnixTime) -> String {
+    match wait::since(confirmed) {
+        age if age < JUST_NOW => "confirmed within the last minute".into(),
+        age => format!("confirmed {} ago", quantity::about(age)),
+    }
+}
+
+/// What loss the data survives, until when it is kept, and how old that knowledge is.
 pub fn line(locker: &Locker) -> String {
     let Some(LockerHealth {
         places,
         whole,
         needed,
         kept_until,
+        confirmed,
     }) = locker.health
     else {
         return "no keepers are in use".into();
     };
     let count = format!("{whole} of {}", quantity::count(places.into(), "keeper"));
-    let kept = kept_until.map_or("kept without an end".into(), |it| {
+    let mut kept = kept_until.map_or("kept without an end".into(), |it| {
         format!("kept until {} if you vanish", day(it))
     });
+    kept.extend(confirmed.map(|at| format!("; {}", age(at))));
+    let is_awaited = locker
+        .keepers
+        .iter()
+        .any(|it| it.state == KeeperState::Unasked);
     match whole.checked_sub(needed) {
+        _ if locker.lost_files > 0 => {
+            let lost = quantity::count(locker.lost_files, "file");
+            format!("{count}; {lost} lost or damaged, and NOT READABLE")
+        }
+        None if is_awaited => format!("{count}; NOT CONFIRMED, since too few have answered yet"),
         None => format!("{count}; NOT READABLE with fewer than {needed}"),
         Some(0) => format!("{count}; survives no further loss; {kept}"),
         Some(spare) => format!("{count}; survives the loss of {spare}; {kept}"),

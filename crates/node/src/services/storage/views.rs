@@ -1,6 +1,6 @@
 //! How lockers and rentals stand, and why. specs/guides/storage.md lists the findings.
 
-use super::Host;
+use super::{Host, handlers::failure, sync};
 use crate::{
     answers::on_disk,
     clock::wall,
@@ -10,14 +10,20 @@ use pocketmesh_api::{
     Answer, Finding,
     keeping::{Keeping, Rental},
     storage::{Keeper, KeeperState, Locker, LockerHealth, Lockers},
+    transfer::Wait,
 };
 use pocketmesh_protocol::services::storage::{Client, Contact, Health, Tab};
-use pocketmesh_storage::Error;
+use pocketmesh_storage::{Error, Heard, Storage};
 use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{GRACE_MIN, Outline, Set},
+    text::count,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+/// A keeper that leaves a question unanswered for this long no longer counts as whole. It is less
+/// than `storage status` waits.
+const DOUBT_AFTER: Duration = Duration::from_secs(3);
 
 /// The message of an error ends with its remedy, after the last colon.
 pub fn finding(error: &Error) -> Finding {
@@ -40,15 +46,54 @@ fn blank(id: LockerId, outline: Outline) -> Locker {
         bytes: 0,
         changed: None,
         waiting_bytes: 0,
+        room: None,
+        lost_files: 0,
         health: None,
         keepers: Vec::new(),
         findings: Vec::new(),
     }
 }
 
-/// What only the device with the words knows. It reads the whole index.
-pub fn own(locker: &pocketmesh_storage::Locker) -> Locker {
+/// The lockers for which this device acts.
+pub async fn status(host: &Host, (): ()) -> Answer<Lockers> {
+    let storage = host.storage().await.map_err(failure)?;
+    let own = match storage.locker() {
+        Err(Error::NoLocker) => None,
+        locker => {
+            let locker = locker.map_err(failure)?;
+            let limit = relay_limit(host, &locker);
+            let mut own = on_disk(move || own(&locker)).await?;
+            own.findings.splice(..0, limit);
+            Some(own)
+        }
+    };
+    let look = move |view: View<'_>| lockers(view, Some(&*storage), own);
+    host.context.event_loop.ask(look).await
+}
+
+fn relay_limit(host: &Host, locker: &pocketmesh_storage::Locker) -> Option<Finding> {
+    let wait = sync::transfers(host, locker).upload.wait;
+    sync::outage(wait.filter(|&wait| wait == Wait::RelayLimit))
+}
+
+/// The own locker with the findings about its files, which do not need the whole index.
+fn with_findings(locker: &pocketmesh_storage::Locker) -> Locker {
     let mut shown = blank(locker.tenancy().id(), locker.tenancy().outline());
+    shown.lost_files = locker.lost_files().len() as u64;
+    if shown.lost_files > 0 {
+        let lost = Error::Lost(count(shown.lost_files, "file"));
+        shown.findings.push(finding(&lost));
+    }
+    shown
+        .findings
+        .extend(super::history::findings(&locker.tenancy().history()));
+    shown
+}
+
+/// What only the device with the words knows. It reads the whole index.
+fn own(locker: &pocketmesh_storage::Locker) -> Locker {
+    let mut shown = with_findings(locker);
+    shown.room = locker.room();
     // An index that cannot be read is the obstacle below.
     let _ = locker.view(|index| {
         for size in index.sizes() {
@@ -83,12 +128,8 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
         None | Some(Err(Error::NoLocker)) => {}
         Some(Err(error)) => health.failures.push(finding(&error)),
         Some(Ok(locker)) => {
-            let look = move || {
-                (
-                    blank(locker.tenancy().id(), locker.tenancy().outline()),
-                    obstacle(&locker),
-                )
-            };
+            health.warnings.extend(relay_limit(&host, &locker));
+            let look = move || (with_findings(&locker), obstacle(&locker));
             let (locker, obstacle) = on_disk(look).await?;
             own = Some(locker);
             match obstacle {
@@ -97,8 +138,16 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
             }
         }
     }
-    let look = move |view: View<'_>| (lockers(view, own), keeping(view), view.is_offline);
+    let storage = host.opened().and_then(Result::ok);
+    let look = move |view: View<'_>| {
+        (
+            lockers(view, storage.as_deref(), own),
+            keeping(view),
+            view.is_offline,
+        )
+    };
     let (lockers, keeping, is_offline) = host.context.event_loop.ask(look).await?;
+    let keeping = super::disk::describe(&host, keeping).await;
     let lockers = lockers.own.into_iter().chain(lockers.in_custody);
     for finding in lockers
         .flat_map(|locker| locker.findings)
@@ -106,10 +155,10 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
     {
         match finding.code.as_str() {
             // A device that its rules keep offline cannot know how its keepers are.
-            "unreadable" | "keeper_silent" if is_offline => {}
-            "unreadable" => health.failures.push(finding),
+            "unreadable" | "keeper_silent" | "keeper_late" if is_offline => {}
+            "unreadable" | "lost" => health.failures.push(finding),
             "keeping_off" | "leaving" | "paused" | "no_custodian" | "one_place"
-            | "strangers_only" => {}
+            | "strangers_only" | "keeper_refilled" | "restore_no_quorum" => {}
             _ => health.warnings.push(finding),
         }
     }
@@ -118,26 +167,28 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
 }
 
 /// The own locker and those in this device's custody, with their keepers.
-pub fn lockers(view: View<'_>, mut own: Option<Locker>) -> Lockers {
+fn lockers(view: View<'_>, storage: Option<&Storage>, mut own: Option<Locker>) -> Lockers {
     let mut in_custody = Vec::new();
     for (&id, client) in view.peer.services().storage.clients() {
+        let tenancy = storage.and_then(|storage| storage.tenancy(id));
+        let keepers = client.contacts().iter().map(|(&peer, contact)| {
+            let heard = tenancy.as_ref().map(|tenancy| tenancy.heard(peer));
+            keeper(client, peer, contact, heard.unwrap_or_default())
+        });
         if let Some(own) = own.as_mut().filter(|own| own.id == id) {
-            add_keepers(view, client, own);
+            own.keepers = keepers.collect();
+            add_health(view, client, own);
         } else if client.outline().custodian == view.peer.me() {
             let mut locker = blank(id, client.outline().clone());
-            add_keepers(view, client, &mut locker);
+            locker.keepers = keepers.collect();
+            add_health(view, client, &mut locker);
             in_custody.push(locker);
         }
     }
     Lockers { own, in_custody }
 }
 
-fn add_keepers(view: View<'_>, client: &Client, locker: &mut Locker) {
-    let keepers = client
-        .contacts()
-        .iter()
-        .map(|(&peer, contact)| keeper(peer, contact, client.tab(&peer)));
-    locker.keepers = keepers.collect();
+fn add_health(view: View<'_>, client: &Client, locker: &mut Locker) {
     if view.is_offline {
         let text = "your rules keep this device offline, so nothing is sent, read or paid";
         locker.findings.insert(
@@ -145,7 +196,11 @@ fn add_keepers(view: View<'_>, client: &Client, locker: &mut Locker) {
             Finding::new("offline", text, "see `pocketmesh status --why`"),
         );
     }
-    let Some(health) = client.health() else {
+    let counts = |it: &&Keeper| matches!(it.state, KeeperState::Whole | KeeperState::Leaving);
+    let (counted, doubted): (Vec<&Keeper>, Vec<&Keeper>) = locker.keepers.iter().partition(counts);
+    let confirmed = counted.iter().filter_map(|it| it.confirmed).min();
+    let doubted = doubted.iter().map(|it| it.peer).collect();
+    let Some(health) = client.health_without(&doubted) else {
         let mut finding = finding(&Error::NoKeepers);
         if client.is_busy() {
             finding.remedy =
@@ -154,7 +209,7 @@ fn add_keepers(view: View<'_>, client: &Client, locker: &mut Locker) {
         } else {
             finding.text += &format!(
                 ", and has found room at {}",
-                pocketmesh_types::text::count(client.candidates() as u64, "peer")
+                count(client.candidates() as u64, "peer")
             );
         }
         let require = view.config.rent.require;
@@ -168,34 +223,41 @@ fn add_keepers(view: View<'_>, client: &Client, locker: &mut Locker) {
         whole: health.whole as u32,
         needed: health.needed as u32,
         kept_until: after(health.kept_for),
+        confirmed,
     });
-    if locker
-        .keepers
-        .iter()
-        .all(|keeper| keeper.state != KeeperState::Unasked)
-    {
-        locker
-            .findings
-            .extend(risks(view, client, health, &locker.keepers));
+    // Just after a start, there is nothing to say yet.
+    let is_awaited = |it: &Keeper| it.state == KeeperState::Unasked && it.reason.is_none();
+    if !locker.keepers.iter().any(is_awaited) {
+        let of_keepers = keeper_risks(client, health, locker);
+        locker.findings.extend(of_keepers);
+        locker.findings.extend(placement_risks(view, client));
     }
 }
 
-fn keeper(peer: PeerId, contact: &Contact, tab: Option<&Tab>) -> Keeper {
+/// A keeper by its last visit, unless a later survey says worse.
+fn keeper(client: &Client, peer: PeerId, contact: &Contact, heard: Heard) -> Keeper {
     let report = contact.report().copied().unwrap_or_default();
+    let silence = heard.unanswered_for.filter(|&span| span >= DOUBT_AFTER);
+    let is_whole = client.is_whole(peer) && heard.is_whole == Some(true);
+    let is_struck_off = client.tab(&peer).is_some_and(Tab::is_struck_off);
     let state = match contact.last() {
-        None => KeeperState::Unasked,
         Some(Err(_)) => KeeperState::Silent,
-        _ if contact.has_passed == Some(false) || tab.is_some_and(Tab::is_struck_off) => {
+        _ if silence.is_some() || heard.is_whole.is_none() => KeeperState::Unasked,
+        None if heard.is_whole == Some(true) => KeeperState::Unasked,
+        _ if contact.has_passed == Some(false) || (is_struck_off && !is_whole) => {
             KeeperState::Damaged
         }
         _ if report.quote.is_leaving => KeeperState::Leaving,
-        _ if contact.is_whole() => KeeperState::Whole,
+        _ if is_whole => KeeperState::Whole,
         _ => KeeperState::Behind,
     };
+    let failure = contact.last().and_then(|last| last.clone().err());
+    let silence = silence.map(|span| format!("it has not answered for {} s", span.as_secs()));
     Keeper {
         peer,
         state,
-        reason: contact.last().and_then(|last| last.clone().err()),
+        reason: failure.or(silence),
+        confirmed: heard.at,
         held: report.held,
         lacking: report.lacking,
         room: report.quote.room,
@@ -218,25 +280,40 @@ fn has_twins(view: View<'_>, set: &Set) -> bool {
             .any(|prefix| !seen.insert(prefix))
 }
 
-fn risks(view: View<'_>, client: &Client, health: Health, keepers: &[Keeper]) -> Vec<Finding> {
-    let peer = view.peer;
-    let outline = client.outline();
+/// Whether it applies, its code, its text, and its remedy.
+type Risk = (bool, &'static str, &'static str, &'static str);
+
+fn present(risks: &[Risk]) -> Vec<Finding> {
+    let present = risks.iter().filter(|(applies, ..)| *applies);
+    present
+        .map(|&(_, code, text, remedy)| Finding::new(code, text, remedy))
+        .collect()
+}
+
+fn keeper_risks(client: &Client, health: Health, locker: &Locker) -> Vec<Finding> {
+    let keepers = &locker.keepers;
+    let is_limited = locker.findings.iter().any(|it| it.code == "relay_limit");
+    let is_refilled = |it: &Keeper| {
+        it.state == KeeperState::Whole && client.tab(&it.peer).is_some_and(Tab::is_struck_off)
+    };
     let any = |state| keepers.iter().any(|keeper| keeper.state == state);
     let is_readable = health.whole >= health.needed;
-    let is_known = |keeper: &PeerId| {
-        outline.chosen.contains(keeper) || peer.is_member(keeper) || *keeper == peer.me()
-    };
-    let is_anchored = outline
-        .sets
-        .iter()
-        .all(|set| set.keepers().filter(is_known).count() >= set.needed);
-
     let is_late = health
         .kept_for
         .is_some_and(|left| left < GRACE_MIN.as_secs() * 2 / 3);
-    let risks = [
+    present(&[
         (
-            !is_readable,
+            // Only the device with the words can tell which files are lost.
+            !is_readable
+                && !any(KeeperState::Silent)
+                && !any(KeeperState::Unasked)
+                && locker.lost_files == 0,
+            "unconfirmed",
+            "the keepers answer, but too few of them have all their shards",
+            "run `pocketmesh storage sync` on the writing device, which names lost files",
+        ),
+        (
+            !is_readable && any(KeeperState::Silent) && !any(KeeperState::Unasked),
             "unreadable",
             "too few keepers answer, so some files cannot be read now",
             "get one of the silent keepers back online",
@@ -254,7 +331,19 @@ fn risks(view: View<'_>, client: &Client, health: Health, keepers: &[Keeper]) ->
             "if this stays, have one more peer run `pocketmesh keep space SIZE`",
         ),
         (
-            any(KeeperState::Silent),
+            keepers.iter().any(is_refilled),
+            "keeper_refilled",
+            "a keeper is whole again after a loss, and is replaced as soon as another peer has room",
+            "to keep it, name your keepers again with `pocketmesh storage with`",
+        ),
+        (
+            any(KeeperState::Unasked),
+            "keeper_late",
+            "a keeper has not answered yet, so its copy is not counted",
+            "run `pocketmesh storage check`, which waits for it",
+        ),
+        (
+            any(KeeperState::Silent) && !is_limited,
             "keeper_silent",
             "a keeper does not answer, and is replaced if that lasts for `rent.patience`",
             "if it is gone, run `pocketmesh storage check --replace`",
@@ -267,6 +356,20 @@ fn risks(view: View<'_>, client: &Client, health: Health, keepers: &[Keeper]) ->
             "a keeper lacks shards, which the custodian sends",
             "keep the custodian online",
         ),
+    ])
+}
+
+fn placement_risks(view: View<'_>, client: &Client) -> Vec<Finding> {
+    let peer = view.peer;
+    let outline = client.outline();
+    let is_known = |keeper: &PeerId| {
+        outline.chosen.contains(keeper) || peer.is_member(keeper) || *keeper == peer.me()
+    };
+    let is_anchored = outline
+        .sets
+        .iter()
+        .all(|set| set.keepers().filter(is_known).count() >= set.needed);
+    present(&[
         (
             client.is_full(),
             "keeper_full",
@@ -291,11 +394,7 @@ fn risks(view: View<'_>, client: &Client, health: Health, keepers: &[Keeper]) ->
             "keepers are paid and replaced only while the writing device is online",
             "if it is often off, run `pocketmesh storage custodian MEMBER`",
         ),
-    ];
-    let present = risks.into_iter().filter(|(holds, ..)| *holds);
-    present
-        .map(|(_, code, text, remedy)| Finding::new(code, text, remedy))
-        .collect()
+    ])
 }
 
 /// What this device keeps for others.
@@ -340,6 +439,7 @@ pub fn keeping(view: View<'_>) -> Keeping {
     Keeping {
         space: terms.space,
         used,
+        folder: String::new(),
         friends: terms.friends.iter().copied().collect(),
         rentals,
         findings: Vec::from_iter(finding),

@@ -2,6 +2,7 @@
 
 pub mod checks;
 pub mod pattern;
+pub mod remote;
 mod segments;
 
 use crate::commands::storage::jobs::unstaged;

@@ -15,7 +15,7 @@ use crate::activity::Activity;
 use crate::cli::{Infer, Run, RunOptions};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::sources::{self, BUILTIN};
+use crate::sources::{self, BUILTIN, Source, remote};
 use crate::terminal::one_line;
 use crate::{job_files, output, quantity};
 use answers::Flaws;
@@ -89,6 +89,11 @@ pub async fn run(
         Items::typed(&args.items, reading).await?
     } else {
         let activity = Activity::new(context, &args.input);
+        for source in &sources {
+            if let Source::Blob(blob) = source {
+                remote::fetch_input(&context.client(), &activity, *blob).await?;
+            }
+        }
         activity.show("reading the input");
         Items::lines(sources, args.input, reading).await?
     };

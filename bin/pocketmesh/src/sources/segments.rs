@@ -2,7 +2,7 @@
 //! so a blob ends where a part does, as far as counting LFs can tell. Otherwise the daemon has to
 //! copy the file.
 
-use super::{Source, checks};
+use super::{Source, checks, remote};
 use crate::activity::Activity;
 use crate::exit::Error;
 use crate::transfer;
@@ -143,6 +143,7 @@ impl Source {
     ) -> Result<Vec<api::Source>, Error> {
         let mut name = self.shown();
         if let Self::Blob(blob) = self {
+            remote::fetch_input(client, activity, *blob).await?;
             let len = 0;
             return Ok(vec![api::Source {
                 name,

@@ -3,10 +3,8 @@
 use crate::exit::Error;
 use crate::sources::Source;
 use futures::StreamExt;
-use pocketmesh_api::{Chunks, Client, ClientError, FetchBlob, FetchUpdate};
-use pocketmesh_api::{blob::GET_BLOB, held::FETCH_BLOB, peer::LIST_PEERS};
+use pocketmesh_api::{Chunks, Client, blob::GET_BLOB};
 use pocketmesh_text::{Items, Limit};
-use pocketmesh_types::BlobId;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};
 
@@ -30,31 +28,15 @@ pub fn name(source: &Source) -> String {
     }
 }
 
-/// The bytes of a source, as they are stored.
+/// The bytes of a source, as they are stored. A blob must have been fetched.
 pub async fn open(client: &Client, source: &Source) -> Result<Box<dyn Read + Send>, Error> {
     Ok(match source {
         Source::Stdin => Box::new(io::stdin()),
         Source::File(path) => {
             Box::new(File::open(path).map_err(|error| source.cannot_read(&error))?)
         }
-        Source::Blob(blob) => {
-            fetch(client, *blob).await?;
-            Box::new(spool(client.call(GET_BLOB, *blob).await?).await?)
-        }
+        Source::Blob(blob) => Box::new(spool(client.call(GET_BLOB, *blob).await?).await?),
     })
-}
-
-/// As for `run`, a blob may be one that only a connected peer has.
-async fn fetch(client: &Client, blob: BlobId) -> Result<(), ClientError> {
-    let peers = client.call(LIST_PEERS, ()).await?;
-    let from = peers.into_iter().map(|peer| peer.peer).collect();
-    let mut updates = client.call(FETCH_BLOB, (blob, &FetchBlob { from })).await?;
-    while let Some(update) = updates.next().await {
-        if let FetchUpdate::Failed(failure) = update? {
-            return Err(ClientError::Failed(failure));
-        }
-    }
-    Ok(())
 }
 
 /// Whether the lines that a task would see are the items already, so that the job can name the

@@ -189,6 +189,9 @@ _long *args:
 village *args:
     just _long test_village.py "$@"
 
+# Every kind of transfer on every kind of line, beside curl: 15 minutes. Needs the same.
+lines: (_long "bench_lines.py" "-n" "6")
+
 # Daemons behind real NATs: holes punched forty times, and five minutes of sleep. Needs the same.
 nat: (_long "test_nat.py" "bench_nat.py")
 

@@ -11,6 +11,20 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda it: it.path.stem not in ("test_nat", "test_village"))
 
 
+def pytest_terminal_summary(terminalreporter):
+    """Prints the properties `cell`, each a row, a column and a text, as one table."""
+    reports = sorted(terminalreporter.getreports("passed"), key=lambda it: it.location)
+    cells = [value for it in reports for name, value in it.user_properties if name == "cell"]
+    if not cells:
+        return
+    texts = {(row, column): text for row, column, text in cells}
+    rows, columns = (list(dict.fromkeys(it)) for it in zip(*texts, strict=True))
+    table = [["", *columns], ["---"] * (len(columns) + 1)]
+    table += [[row, *(texts.get((row, it), "none") for it in columns)] for row in rows]
+    for line in table:
+        terminalreporter.line(f"| {' | '.join(line)} |")
+
+
 @pytest.fixture
 def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("lab")) as lab:

@@ -1,12 +1,18 @@
 """Meshes of this release and the last one. `just mixed` runs them, and names its binary."""
 
 import os
+import random
 
 import pytest
+from exits import Scene
 from jobs import DUAL_STACK, Job, at_home, bulky, primes, start_relay
-from lab import BINARY, MIB, STRICT, until, write
+from lab import BINARY, MIB, STRICT, get, until, write
+from sites import Site
 
 RELEASE = os.environ["POCKETMESH_RELEASE"]
+both_ways = pytest.mark.parametrize(
+    ("client", "server"), [(RELEASE, BINARY), (BINARY, RELEASE)], ids=["old-new", "new-old"]
+)
 MIRRORED = [("done_for_us", "done_by_us"), ("owed_by_us", "owes_us")]
 
 
@@ -66,3 +72,48 @@ def test_a_relay_is_paid_by_both_releases(lab, binary):
     until(lambda: all(has_paid_for_its_bytes(it, relay) for it in (old, new)))
     for client in (old, new):
         wallets_agree(client, relay)
+
+
+@both_ways
+def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
+    start_relay(lab)
+    owner = at_home(lab, binary=client)
+    keepers = [public(lab, server) for _ in range(3)]
+    for keeper in keepers:
+        keeper.cli("keep", "space", "1GiB")
+        keeper.cli("keep", "allow", owner.id)
+    words = owner.json("storage", "init", *(f"--with={it.id}" for it in keepers))["words"]
+    files = {"large": random.randbytes(9 * MIB), "small": b"hello"}
+    until(lambda: len(owner.json("storage", "status")["own"]["keepers"]) == len(keepers))
+    owner.cli("storage", "put", write(lab.folder / "files", files))
+    owner.cli("storage", "check", "--all")
+    owner.cli("storage", "get", "files", lab.folder / "back")
+    owner.stop()
+    heir = at_home(lab)
+    heir.cli("storage", "restore", input=words)
+    heir.cli("storage", "get", "files", lab.folder / "restored")
+    for folder in ("back", "restored"):
+        assert {it.name: it.read_bytes() for it in (lab.folder / folder).iterdir()} == files
+
+
+@both_ways
+def test_edges_of_both_releases_serve_a_site(lab, client, server):
+    start_relay(lab)
+    owner = at_home(lab, binary=client)
+    edges = [public(lab, it) for it in (server, server, client)]
+    for edge in edges:
+        edge.cli("edge", "enable", "--yes")
+    site = Site(owner, edges, {"index.html": "hello"})
+    film = random.randbytes(3 * MIB)
+    site.publish({"film": film})
+    for edge in edges:
+        assert get(site.at(edge) + "film").body == film
+
+
+@both_ways
+def test_an_exit_carries_a_download(lab, client, server):
+    scene = Scene(lab, lab.server(), lab.home(), binaries=(server, client))
+    scene.open()
+    assert scene.curl("https://www.example.org/") == scene.exit.host.ip
+    assert len(scene.curl("http://www.example.org/20")) == 20 * MIB
+    wallets_agree(scene.client, scene.exit)

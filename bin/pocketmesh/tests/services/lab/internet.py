@@ -83,7 +83,8 @@ class Lab(ExitStack):
         self.peers.append(peer)
         return peer
 
-    def peer(self, host=None, settings=None, wrapper=()):
+    def peer(self, host=None, settings=None, wrapper=(), binary=BINARY):
         """A peer that has joined. It keeps its ports, and may share its host with others."""
         fixed = {"listen": ports(FIRST_PORT + len(self.peers)), "mdns": False}
-        return self.install(host or self.server(), fixed | (settings or {})).start(wrapper=wrapper)
+        peer = self.install(host or self.server(), fixed | (settings or {}), binary)
+        return peer.start(wrapper=wrapper)

@@ -45,7 +45,8 @@ pub async fn run(context: &Context, args: &Get) -> Outcome {
     let name = name.and_then(paths::local).filter(|name| *name != *"");
     let target = match (args.target.clone(), name, &found.folder) {
         (Some(target), _, None) if target == *"-" => {
-            return print(Downloads::new(client, args.how.timeout), &found.files[0]).await;
+            let downloads = Downloads::new(client, args.how.timeout).await?;
+            return print(downloads, &found.files[0]).await;
         }
         (Some(target), Some(name), None)
             if target.is_dir() || target.to_string_lossy().ends_with('/') =>
@@ -83,7 +84,7 @@ pub(super) async fn fetch(
     let activity = Activity::new(context, &[]);
     activity.show("fetching");
     let fetcher = &Fetcher {
-        downloads: Downloads::new(context.client(), how.timeout),
+        downloads: Downloads::new(context.client(), how.timeout).await?,
         names: RefCell::default(),
         done: Cell::new(0),
         found,
@@ -127,7 +128,8 @@ pub(super) async fn fetch(
     };
     let total = found.files.iter().map(|file| file.len).sum();
     let describe = |now: StorageTransfers| {
-        let transfer = sync::rescaled(now.download, fetcher.done.get(), total);
+        let done = fetcher.done.get().max(fetcher.downloads.received(&now));
+        let transfer = sync::rescaled(now.download, done, total);
         format!("fetching: {}", progress::line(&transfer))
     };
     sync::showing(&context.client(), &activity, describe, fetch_all).await?;

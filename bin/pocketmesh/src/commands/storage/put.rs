@@ -239,13 +239,9 @@ async fn send_all<'a>(
         Ok(taken)
     };
     let total = plan.bytes();
-    let health = status::own(context).await?.health;
-    let copies = health
-        .and_then(|it| it.places.checked_div(it.needed))
-        .unwrap_or(1);
     let describe = |StorageTransfers { upload, .. }| {
         // The daemon knows only the files that it was handed so far.
-        let ahead = total.saturating_sub(read.position()) * u64::from(copies);
+        let ahead = total.saturating_sub(read.position());
         let transfer = sync::rescaled(upload, upload.bytes_done, upload.bytes_total + ahead);
         format!("sending to the keepers: {}", progress::line(&transfer))
     };

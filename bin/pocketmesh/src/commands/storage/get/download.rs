@@ -4,7 +4,8 @@ use crate::commands::storage::{Trouble, sync::OUTAGE_PATIENCE};
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Chunk, Chunks, Client, ClientError, Code,
-    storage::{GET_STORED, GetStored, StoredFile},
+    storage::{GET_STORAGE_TRANSFERS, GET_STORED, GetStored, StorageTransfers, StoredFile},
+    transfer::Wait,
 };
 use std::{
     cell::Cell,
@@ -20,20 +21,32 @@ const RETRY: Duration = Duration::from_secs(2);
 pub struct Downloads {
     client: Client,
     timeout: Option<Duration>,
-    has_received: Cell<bool>,
+    /// The daemon's count of bytes from keepers, when the command began.
+    received_before: u64,
+    has_delivered: Cell<bool>,
     failing_since: Cell<Option<Instant>>,
     has_given_up: Cell<bool>,
 }
 
 impl Downloads {
-    pub fn new(client: Client, timeout: Option<Duration>) -> Self {
-        Self {
+    pub async fn new(client: Client, timeout: Option<Duration>) -> Result<Self, ClientError> {
+        let transfers = client.call(GET_STORAGE_TRANSFERS, ()).await?;
+        Ok(Self {
             client,
             timeout,
-            has_received: Cell::new(false),
+            received_before: transfers.download.bytes_done,
+            has_delivered: Cell::new(false),
             failing_since: Cell::new(None),
             has_given_up: Cell::new(false),
-        }
+        })
+    }
+
+    /// The bytes that have reached the daemon. On a slow line, a whole chunk takes a minute.
+    pub fn received(&self, transfers: &StorageTransfers) -> u64 {
+        transfers
+            .download
+            .bytes_done
+            .saturating_sub(self.received_before)
     }
 
     pub fn start<'a>(&'a self, file: &'a StoredFile, offset: u64) -> Download<'a> {
@@ -49,7 +62,11 @@ impl Downloads {
     async fn pause(&self, why: String) -> Result<(), Trouble> {
         let since = self.failing_since.get().unwrap_or_else(Instant::now);
         self.failing_since.set(Some(since));
-        let usual = if self.has_received.get() {
+        let transfers = self.client.call(GET_STORAGE_TRANSFERS, ()).await?;
+        // Bytes alone prove nothing: they may come from too few keepers to give a file.
+        let is_cut_off =
+            self.received(&transfers) > 0 && transfers.download.wait == Some(Wait::Offline);
+        let usual = if is_cut_off || self.has_delivered.get() {
             OUTAGE_PATIENCE
         } else {
             FIRST_PATIENCE
@@ -81,7 +98,7 @@ impl Download<'_> {
                 None => self.open().await?,
             };
             if let Ok(Some(chunk)) = chunks.try_next().await {
-                self.all.has_received.set(true);
+                self.all.has_delivered.set(true);
                 self.all.failing_since.set(None);
                 self.offset += chunk.len() as u64;
                 self.chunks = Some(chunks);

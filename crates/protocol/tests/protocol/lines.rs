@@ -1,6 +1,6 @@
 //! Jobs over slow lines, and lines that fail. specs/jobs.md §3, specs/leases.md §2.
 
-use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds};
+use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::{Input, Item, Transferred, compute::status::WaitReason};
 use pocketmesh_types::{BlobId, JobSpec, PeerId, Target, TaskInput};
 use pocketmesh_wire::message::EndReason;
@@ -154,5 +154,25 @@ fn a_job_goes_on_soon_whenever_its_only_worker_returns() {
         world.run_for(seconds(2));
         world.restart(workers[0], seconds(away));
         world.complete_right(requester, &job, seconds(8));
+    }
+}
+
+#[test]
+fn a_worker_gets_time_to_fetch_the_files_from_another_one() {
+    let plain = job("count", 400, 1);
+    for (job, is_kept) in [(with_files(plain.clone()), true), (plain, false)] {
+        let (mut world, requester, workers) = World::mesh(10, 2);
+        world.node_mut(workers[0]).behaviour = Behaviour::Sleeper;
+        world.node_mut(workers[1]).speed = seconds(5);
+        world
+            .node_mut(requester)
+            .items
+            .insert(Item::Tree(job.files.id));
+        world.submit_plain(requester, &job);
+        world.run_for(seconds(300));
+        assert_eq!(
+            world.dismissed(requester, EndReason::Silent).is_empty(),
+            is_kept
+        );
     }
 }

@@ -59,8 +59,11 @@ pub fn fault_of<'a>(
     }
     let heartbeats = granted.heartbeats();
     let patience = 2 * limit + TRANSPORT;
+    // Hedges cover the tasks of a worker that still gets the files from another one.
+    let may_be_fetching = upload.are_files_spreading() && granted.has_only_begun();
+    let progressed = heartbeats.progressed().max(upload.moved());
     let is_overdue = |assigned: Instant| {
-        now.since(assigned.max(heartbeats.progressed()).max(upload.moved())) > patience
+        (now.since(assigned.max(progressed)) > patience && !may_be_fetching)
             || now.since(assigned) > patience * BUSY_MAX + upload.time()
     };
     let reveal_within = if is_transferring {

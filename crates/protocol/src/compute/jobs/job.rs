@@ -481,6 +481,12 @@ impl Job {
         if self.roster.is_transferring(context) {
             self.upload.on_moving(context.now);
         }
+        let has_source = self
+            .roster
+            .live()
+            .any(|(_, granted)| granted.service().done > 0);
+        self.upload
+            .set_files_spreading(has_source && self.spec.files.len > 0);
         for lease in self.roster.live_ids() {
             let Some(granted) = self.roster.get(&lease) else {
                 continue;

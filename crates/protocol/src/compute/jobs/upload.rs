@@ -16,6 +16,7 @@ pub struct Upload {
     moved: Instant,
     time: Duration,
     time_max: Duration,
+    are_files_spreading: bool,
 }
 
 impl Upload {
@@ -34,6 +35,7 @@ impl Upload {
         Self {
             moved: Instant::default(),
             time: Duration::ZERO,
+            are_files_spreading: false,
             time_max: Duration::from_secs(bytes / BYTES_PER_SECOND_MIN),
         }
     }
@@ -44,6 +46,16 @@ impl Upload {
             self.time += now.since(self.moved).min(STEP_MAX);
             self.moved = now;
         }
+    }
+
+    /// Notes whether a worker has the job's files, so that the others may fetch them there.
+    pub fn set_files_spreading(&mut self, are_spreading: bool) {
+        self.are_files_spreading = are_spreading;
+    }
+
+    /// Whether files may be moving where this device cannot see them.
+    pub fn are_files_spreading(&self) -> bool {
+        self.are_files_spreading
     }
 
     /// When data last moved.

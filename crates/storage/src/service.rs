@@ -298,7 +298,7 @@ impl Storage {
                 papers: papers.clone().into(),
                 mask: tenancy.mask,
             };
-            let appointed = tenancy.links.order(custodian, ask, &[]).await;
+            let appointed = tenancy.links.order(custodian, ask).await;
             appointed.map_err(|fault| Error::NoCustodian(fault.at(custodian)))?;
         }
         tenancy.adopt(tenancy.turn().await, papers).await?;

@@ -12,6 +12,7 @@ pub mod history;
 pub mod links;
 mod merge;
 pub mod outbox;
+pub mod quorum;
 pub mod search;
 mod supply;
 pub mod survey;

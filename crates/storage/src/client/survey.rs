@@ -4,29 +4,23 @@ use super::{
     State, Tenancy,
     census::{Heard, Inventory, kept_packs},
     links::Fault,
+    quorum::{Faults, able, call_all},
 };
 use crate::{
     format::{pack::PackId, papers::Papers},
     request::Ask,
 };
-use futures::{StreamExt, stream::FuturesUnordered};
 use pocketmesh_types::{
     Hash, PeerId,
-    rental::{self, Head, Quote, Refusal, Set},
+    rental::{self, Head, Quote, Refusal},
 };
-use std::{
-    collections::{BTreeMap, HashSet},
-    io,
-    time::Duration,
-};
-use tokio::time::{Instant, timeout_at};
+use std::collections::HashSet;
+use tokio::time::Instant;
 
 /// How often a survey begins anew because the writer or the custodian came in between.
 const ATTEMPTS: usize = 4;
 /// Every survey asks about this many shards of dropped packs. About more it asks only with a reason.
 const UNDO_SHARDS_FEW: usize = 64;
-/// After a quorum, slower keepers get this long plus twice the quorum's time.
-const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A shard that a keeper should have.
 #[derive(Clone, Copy)]
@@ -46,44 +40,6 @@ pub struct Survey {
     pub quote: Quote,
     pub head: Option<Head>,
     pub shards: Vec<Shard>,
-}
-
-/// The keepers that have not done what all were asked.
-pub type Faults = BTreeMap<PeerId, Fault>;
-
-/// Runs a call at each keeper. There is no deadline until the `faults` of those that have not
-/// succeeded yet are tolerable. After that, one slow keeper must not set the pace for all.
-pub async fn call_all<F: Future<Output = Result<(), Fault>>>(
-    calls: Vec<(PeerId, F)>,
-    is_tolerable: impl Fn(&Faults) -> bool,
-) -> Faults {
-    let mut faults = Faults::new();
-    let mut running = FuturesUnordered::new();
-    for (keeper, call) in calls {
-        faults.insert(keeper, Fault::Silent(io::ErrorKind::TimedOut.into()));
-        running.push(async move { (keeper, call.await) });
-    }
-    let began = Instant::now();
-    let mut deadline = None;
-    loop {
-        let ended = match deadline {
-            Some(deadline) => timeout_at(deadline, running.next()).await.ok().flatten(),
-            None => running.next().await,
-        };
-        match ended {
-            Some((keeper, Ok(()))) => faults.remove(&keeper),
-            Some((keeper, Err(fault))) => faults.insert(keeper, fault),
-            None => return faults,
-        };
-        if deadline.is_none() && is_tolerable(&faults) {
-            deadline = Some(Instant::now() + 2 * began.elapsed() + STRAGGLER_TIMEOUT);
-        }
-    }
-}
-
-/// The keepers of a set that have no fault.
-pub fn able(set: &Set, faults: &Faults) -> usize {
-    set.keepers().filter(|it| !faults.contains_key(it)).count()
 }
 
 impl Tenancy {
@@ -128,7 +84,7 @@ pub async fn all(tenancy: &Tenancy) -> Faults {
         }));
     }
     let has_quorums = |faults: &Faults| sets.iter().all(|it| able(it, faults) >= it.quorum());
-    let faults = call_all(calls, has_quorums).await;
+    let faults = call_all(&tenancy.links, calls, 0, has_quorums).await;
     // What a straggler has said earlier is no evidence now.
     for &keeper in faults.keys() {
         tenancy.census.record(keeper, began, None);

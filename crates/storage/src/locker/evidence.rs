@@ -1,12 +1,13 @@
 //! Whether the present files are safe, by what the keepers say now. specs/storage.md §4.
 
-use super::{Locker, index::HIDDEN, shipment::check_quorum};
+use super::{Locker, index::HIDDEN};
 use crate::{
     Error, Result,
     client::{
         State,
         census::Copies,
-        survey::{self, Faults},
+        quorum::{Faults, check_quorum},
+        survey,
     },
     format::{
         commit::Extent,

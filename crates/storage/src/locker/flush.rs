@@ -185,7 +185,7 @@ async fn sign(locker: &Arc<Locker>, papers: &Papers, plan: Plan) -> Result<Optio
 
 /// Waits until the visits of the protocol have brought a head to a quorum, and a quorum has confirmed
 /// the packs of its batch. Returns `false` if another head takes its place.
-async fn becomes_safe(locker: &Locker, head: Head, batch: &Batch) -> Result<bool> {
+async fn becomes_safe(locker: &Arc<Locker>, head: Head, batch: &Batch) -> Result<bool> {
     let tenancy = &locker.tenancy;
     let mut safe = locker.safe.subscribe();
     let mut census = tenancy.census.changes();

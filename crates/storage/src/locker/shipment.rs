@@ -5,7 +5,7 @@ use crate::{
     Error, Result, blocking,
     client::{
         links::{Fault, Outgoing},
-        survey::{Faults, able, call_all},
+        quorum::{Faults, call_all, check_quorum},
     },
     format::{
         commit::{Change, Extent},
@@ -35,30 +35,6 @@ pub struct Shipment<'a> {
     in_flight: InFlight,
 }
 
-/// Fails unless a quorum of the set has no fault.
-pub fn check_quorum(set: &Set, faults: &Faults) -> Result<()> {
-    let able = able(set, faults);
-    let needed = set.quorum();
-    let failed = set.keepers().filter_map(|it| Some((it, faults.get(&it)?)));
-    let (away, others): (Vec<_>, Vec<_>) = failed.partition(|(_, fault)| fault.is_outage());
-    match (away.first(), others.first()) {
-        _ if able >= needed => Ok(()),
-        (_, Some((_, Fault::Here(error)))) => Err(error.clone()),
-        (Some((keeper, fault)), _) if able + away.len() >= needed => Err(Error::KeepersAway {
-            able,
-            needed,
-            reason: fault.at(*keeper),
-        }),
-        (_, other) => Err(Error::NoQuorum {
-            able,
-            needed,
-            reason: other
-                .map(|(keeper, fault)| fault.at(*keeper))
-                .unwrap_or_default(),
-        }),
-    }
-}
-
 fn uses(change: &Change, is_meant: impl Fn(PackId) -> bool) -> bool {
     let mut extents = change.entry.iter().flat_map(|entry| &entry.extents);
     extents.any(|&Extent(pack, ..)| is_meant(pack))
@@ -83,6 +59,16 @@ impl<'a> Shipment<'a> {
         &self,
         call: impl Fn(usize, PeerId) -> F,
     ) -> Result<()> {
+        self.all_sending(0, call).await
+    }
+
+    /// The same for calls that each send this many bytes.
+    async fn all_sending<F: Future<Output = Result<(), Fault>>>(
+        &self,
+        bytes: u64,
+        call: impl Fn(usize, PeerId) -> F,
+    ) -> Result<()> {
+        let links = &self.locker.tenancy.links;
         let mut calls = Vec::new();
         for (place, keeper) in self.set.keepers().enumerate() {
             if !self.has_failed(keeper) {
@@ -90,7 +76,7 @@ impl<'a> Shipment<'a> {
             }
         }
         let spare = calls.len().saturating_sub(self.set.quorum());
-        let failed = call_all(calls, |faults: &Faults| faults.len() <= spare).await;
+        let failed = call_all(links, calls, bytes, |faults: &Faults| faults.len() <= spare).await;
         let mut faults = self.faults.lock();
         for (keeper, fault) in failed {
             tracing::debug!("a batch goes on without {}", fault.at(keeper));
@@ -213,8 +199,10 @@ impl<'a> Shipment<'a> {
         let needed = self.set.needed;
         let seal = move |bytes| Pack::seal(&locker.keys, id, number, needed, bytes);
         let (pack, shards) = blocking(move || fs::read(path).map(seal)).await?;
-        self.all(|place, keeper| self.put(&pack, place, keeper, &shards[place]))
-            .await?;
+        self.all_sending(pack.shard_len(), |place, keeper| {
+            self.put(&pack, place, keeper, &shards[place])
+        })
+        .await?;
 
         let tenancy = &self.locker.tenancy;
         let is_custodian = tenancy.state().papers.deed.body.custodian == tenancy.me();

@@ -16,8 +16,8 @@ use pocketmesh_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Another task may tidy fetched commits away before they are adopted.
-const FETCH_ATTEMPTS: usize = 3;
+/// Another exchange may adopt a new chain meanwhile, which removes all other commits.
+const ATTEMPTS: usize = 3;
 /// Any peer can claim places. This many fill the longest roster.
 const HOLDERS_MAX: usize = limits::SETS_MAX * limits::PLACES_MAX;
 
@@ -123,7 +123,7 @@ fn are_valid(tenancy: &Tenancy, heads: &Heads) -> bool {
 
 /// Takes what is new in the papers of a keeper, and fetches the commits of their head.
 pub async fn learn(tenancy: &Tenancy, keeper: PeerId, shown: &Papers) -> Result<(), Fault> {
-    for _ in 0..FETCH_ATTEMPTS {
+    for _ in 0..ATTEMPTS {
         let wanted = wanted_head(tenancy, shown);
         let papers = tenancy.papers();
         match wanted {
@@ -215,7 +215,7 @@ pub async fn synchronise(tenancy: &Tenancy, keeper: PeerId) -> Result<(), Fault>
 async fn send_head(tenancy: &Tenancy, keeper: PeerId, theirs: &Papers) -> Result<(), Fault> {
     let mut theirs = theirs.clone();
     // A keeper may notice only now that an earlier commit is damaged, and then needs all.
-    for _ in 0..2 {
+    'attempts: for _ in 0..ATTEMPTS {
         let (papers, commits) = {
             let state = tenancy.state();
             let has = theirs.head().map(|head| head.commit);
@@ -230,7 +230,10 @@ async fn send_head(tenancy: &Tenancy, keeper: PeerId, theirs: &Papers) -> Result
             return Ok(());
         }
         for (block, _) in commits {
-            let bytes = tenancy.commit_bytes(block).await?;
+            let bytes = match tenancy.commit_bytes(block).await {
+                Err(_) if tenancy.papers().head != papers.head => continue 'attempts,
+                bytes => bytes?,
+            };
             tenancy.links.put_commit(keeper, block, &bytes).await?;
         }
         theirs = show(tenancy, keeper, papers.clone()).await?;

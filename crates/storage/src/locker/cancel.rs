@@ -8,9 +8,18 @@ use super::{
 };
 use crate::{
     Error, Result, blocking,
-    format::commit::{Change, Commit, Entry, Extent},
+    format::{
+        commit::{Change, Commit, Entry, Extent},
+        pack::PackId,
+    },
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// The latest change in the chain for some paths.
+type Committed = BTreeMap<String, Option<Change>>;
 
 /// Compaction moves the bytes of a file, and there is nothing to take back.
 fn without_extents(entry: Entry) -> Entry {
@@ -24,6 +33,20 @@ fn extents(change: &Change) -> &[Extent] {
     change.entry.as_ref().map_or(&[], |entry| &entry.extents)
 }
 
+/// The packs that only new versions use. Compaction moves safe versions, whose packs must be sent.
+fn new_packs(waiting: &[Change], committed: &Committed) -> Vec<PackId> {
+    let mut new = BTreeSet::new();
+    let mut moved = BTreeSet::new();
+    for change in waiting {
+        let is_new = committed[&change.path]
+            .as_ref()
+            .is_none_or(|it| it.at < change.at);
+        let packs = if is_new { &mut new } else { &mut moved };
+        packs.extend(extents(change).iter().map(|&Extent(pack, ..)| pack));
+    }
+    new.difference(&moved).copied().collect()
+}
+
 impl Locker {
     /// Reverts all changes that no head has yet, and sends none of their bytes any more. Returns the
     /// number of their paths.
@@ -32,9 +55,10 @@ impl Locker {
         let mut waiting = self.view(|index| Vec::from(index.pending.clone()))?;
         // Of the hidden entries, only the parts of uploads have bytes.
         waiting.retain(|it| !it.path.starts_with(HIDDEN) || !extents(it).is_empty());
-        let packs: Vec<_> = waiting.iter().flat_map(extents).map(|it| it.0).collect();
         let this = Arc::clone(self);
-        let committed = blocking(move || this.committed(waiting)).await?;
+        let paths = waiting.iter().map(|it| it.path.clone()).collect();
+        let committed = blocking(move || this.committed(paths)).await?;
+        let packs = new_packs(&waiting, &committed);
         let revert = move |index: &Index| {
             let mut changes = Vec::new();
             for (path, change) in committed {
@@ -55,10 +79,9 @@ impl Locker {
             .count())
     }
 
-    /// The latest change in the chain for each path of these changes. It reads all commits.
-    fn committed(&self, changes: Vec<Change>) -> Result<BTreeMap<String, Option<Change>>> {
-        let mut latest: BTreeMap<String, Option<Change>> =
-            changes.into_iter().map(|it| (it.path, None)).collect();
+    /// Reads all commits.
+    fn committed(&self, paths: Vec<String>) -> Result<Committed> {
+        let mut latest: Committed = paths.into_iter().map(|path| (path, None)).collect();
         let commits = self.tenancy.state().commits.clone();
         for (hash, _) in commits {
             let (mut commit, _) = Commit::read(&self.tenancy.folder, hash)?

@@ -151,9 +151,8 @@ impl<'a> Shipment<'a> {
             return false;
         }
         let is_version = |it: &Change| !it.path.starts_with(HIDDEN) && uses(it, |pack| pack == id);
-        is_tight
-            || locker.cancelled.borrow().contains(&id)
-            || (plan.dead.contains(&id) && !state.index.pending.iter().any(is_version))
+        let is_worthless = || is_tight || !state.index.pending.iter().any(is_version);
+        locker.cancelled.borrow().contains(&id) || (plan.dead.contains(&id) && is_worthless())
     }
 
     fn dropped(&self, plan: &Plan, pack: Pack) -> Pack {

@@ -76,7 +76,9 @@ impl Kept {
         work: impl FnOnce(&mut Shelf) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Refusal> {
         let mut shelf = Arc::clone(&self.shelf).lock_owned().await;
-        blocking(move || work(&mut shelf)).await.map_err(refusal)
+        blocking(move || shelf.restore_folder().and_then(|()| work(&mut shelf)))
+            .await
+            .map_err(refusal)
     }
 
     /// Waits if a stranger has read more than its rent includes.

@@ -339,6 +339,18 @@ impl Shelf {
         self.blocks.contains_key(&hash)
     }
 
+    /// Writes the papers again if somebody has deleted the folder, so that it can be refilled.
+    pub fn restore_folder(&mut self) -> io::Result<()> {
+        let papers = self.papers.as_ref();
+        let Some(papers) = papers.filter(|_| !self.folder.path(PAPERS).exists()) else {
+            return Ok(());
+        };
+        self.folder.create()?;
+        self.folder.save(NOTES, &self.notes)?;
+        self.folder.save(PAPERS, papers)?;
+        self.rescan()
+    }
+
     /// Forgets the blocks that have vanished from the disk.
     pub fn rescan(&mut self) -> io::Result<()> {
         let present = self.folder.list::<Hash>()?;

@@ -41,7 +41,7 @@ async fn silence_thin_copies_and_a_loss_are_told_apart_and_none_is_safe() {
         assert!(locker.lost_files().is_empty());
     }
     scene.set_all(Mode::Current);
-    fs::remove_file(scene.shard_file("file", 0)).unwrap();
+    fs::remove_dir_all(scene.shard_file("file", 0).parent().unwrap()).unwrap();
     fs::remove_file(scene.shard_file("file", 1)).unwrap();
     assert_eq!(
         locker.confirm().await,
@@ -58,6 +58,7 @@ async fn silence_thin_copies_and_a_loss_are_told_apart_and_none_is_safe() {
     scene.store("file", 100_000).await;
     assert_eq!(locker.confirm().await, Ok(3));
     scene.assert_has("file", &bytes).await;
+    assert!(scene.visit(&scene.keepers[0], None).await.lacking > 0);
     assert_eq!(check_all(&scene).await, 3);
 }
 

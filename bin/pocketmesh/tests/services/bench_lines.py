@@ -13,7 +13,7 @@ import pytest
 from exits import Scene
 from jobs import start_relay
 from lab import CABLE, DSL, FAR, MIB, MOBILE, Link, sized, write
-from sites import Site
+from sites import Site, open_to_browsers
 from wasmtime import wat2wasm
 
 FIBRE = Link(rtt_ms=10)
@@ -182,7 +182,7 @@ def test_get(lab, cell):
 def test_publish(cell):
     owner, edges = cell.mesh()
     for edge in edges:
-        edge.cli("edge", "enable", "--yes")
+        open_to_browsers(edge)
     site = Site(owner, edges, {"index.html": "hello"})
     for number in range(20):
         cell.noise(f"{site.label}/{number}.jpg", cell.size() // 20)

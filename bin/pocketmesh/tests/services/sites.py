@@ -9,6 +9,15 @@ def edge(lab, host=None, *flags):
     return peer
 
 
+def open_to_browsers(peer):
+    """Makes an edge of a peer. If it has a router, that forwards the web server's port alone."""
+    front = getattr(peer.host, "router", None) or peer.host
+    if front is not peer.host:
+        front.sh(f"nft add rule ip router forwarded iif eth0 tcp dport 8080 dnat to {peer.host.ip}")
+    peer.cli("edge", "enable", "--yes", "--public", f"{front.ip}:8080")
+    return peer
+
+
 class Site:
     """A folder that is published, and served by these edges."""
 

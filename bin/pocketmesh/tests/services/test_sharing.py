@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from jobs import at_home, primes, start_relay
 from lab import CABLE, DSL, Link, get, sized, until, write
-from sites import Site, edge
+from sites import Site, edge, open_to_browsers
 
 SLOW = sized(DSL._replace(queue_ms=250), Link(256, 256, rtt_ms=100, queue_ms=500, loss_pct=5))
 BYTES = 2_000_000
@@ -49,14 +49,15 @@ def test_workers_behind_routers_pass_on_the_file_of_a_job(lab):
 
 @pytest.mark.parametrize("files", sized([100], [1, 8, 500]))
 def test_edges_pass_on_a_site_and_none_is_blamed(lab, files):
-    edges = [edge(lab) for _ in range(3)]
-    home = lab.peer(lab.home(SLOW._replace(passes_udp=False)))
+    start_relay(lab)
+    edges = [open_to_browsers(at_home(lab, CABLE)) for _ in range(3)]
+    home = at_home(lab, SLOW._replace(passes_udp=False))
     site = Site(home, edges, {"index.html": "1"})
     content = noise(files)
     write(site.folder, content)
     said = sends_once(home, "site", "publish", site.folder, "--as", site.label)
     assert re.search("sending the site" + PROGRESS, said)
-    assert all(get(site.at(it) + "0.bin").body == content["0.bin"] for it in edges)
+    assert all(get(it["url"] + "0.bin").body == content["0.bin"] for it in site.edges().values())
 
 
 def test_a_publication_and_a_fetch_wait_through_an_outage(lab):

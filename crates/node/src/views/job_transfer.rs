@@ -50,7 +50,8 @@ pub fn current(network: &Handle, job: JobView<'_>, flows: &JobFlows) -> Option<J
             Some(Wait::Offline | Wait::RelayLimit | Wait::SilentPeer)
         );
         let is_under_way = if done < total {
-            is_cut_off || activity.idle() < PAUSE
+            let is_awaited = of != JobData::Files || job.counts().executions == 0;
+            (is_cut_off && is_awaited) || activity.idle() < PAUSE
         } else {
             of == JobData::Files && activity.idle() < AGE_MIN
         };

@@ -172,10 +172,11 @@ impl PartPicker {
 
     /// The part to request from `peer` now, or `None`. It counts as requested.
     pub fn next(&mut self, peer: PeerId, now: Instant) -> Option<u32> {
+        let part = self.rarest(peer).or_else(|| self.overdue(peer, now));
         if self.spares(peer) {
-            self.review_share(peer);
+            self.review_share(peer, part.is_some());
         }
-        let part = self.rarest(peer).or_else(|| self.overdue(peer, now))?;
+        let part = part?;
         self.unrequested.remove(&part);
         self.missing.get_mut(&part)?.requests.push((peer, now));
         Some(part)
@@ -185,11 +186,14 @@ impl PartPicker {
         self.share.as_ref().is_some_and(|share| share.spares(peer))
     }
 
-    fn review_share(&mut self, source: PeerId) {
+    fn review_share(&mut self, source: PeerId, is_asked: bool) {
         let others = self.sources.iter().filter(|(peer, _)| **peer != source);
         let others_rate = others.map(|(_, other)| other.line.activity().rate()).sum();
         let sample = self.unrequested.iter().nth(SAMPLE_FROM_PARTS).copied();
         if let Some((share, source)) = self.share.as_mut().zip(self.sources.get(&source)) {
+            if is_asked {
+                share.on_asked();
+            }
             share.review(source.line.activity().idle(), others_rate, sample);
         }
     }

@@ -8,6 +8,8 @@ use tokio::time::Instant;
 /// The pause after a failure doubles, but stays so short that a peer's return is noticed at once.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pause of a lapsed provider is this part of its absence.
+const LAPSED_DIVISOR: u32 = 8;
 /// Streams that may break in a row, however long each has lasted.
 const BREAKS_MAX: u32 = 4;
 /// Retries of a provider that has no part of the blob yet.
@@ -21,6 +23,8 @@ pub enum Stage {
     Waiting,
     Running,
     RetryAt(Instant),
+    /// The fetch no longer waits for it, but tries it again if it still runs by then.
+    LapsedUntil(Instant),
     Dropped,
 }
 
@@ -43,7 +47,6 @@ struct Failures {
     since: Option<Instant>,
     all: u32,
     breaks: u32,
-    is_unreachable: bool,
 }
 
 impl Provider {
@@ -66,9 +69,17 @@ impl Provider {
         }
     }
 
-    /// Whether we wait for its return.
-    pub fn is_absent(&self) -> bool {
-        self.failures.is_unreachable && matches!(self.stage, Stage::RetryAt(_))
+    /// When it is to be tried again.
+    pub fn due(&self) -> Option<Instant> {
+        match self.stage {
+            Stage::RetryAt(at) | Stage::LapsedUntil(at) => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Whether the fetch waits for its next attempt.
+    pub fn is_awaited(&self) -> bool {
+        matches!(self.stage, Stage::RetryAt(_))
     }
 
     /// How long it has failed, without a break.
@@ -95,7 +106,6 @@ impl Provider {
         let failing_for = failures.since.get_or_insert_with(Instant::now).elapsed();
         failures.all += 1;
         failures.breaks += u32::from(!is_unreachable);
-        failures.is_unreachable = is_unreachable;
         let mut pause = PAUSE_MAX.min(PAUSE_FIRST * 2_u32.saturating_pow(failures.all - 1));
         let may_recover = match fault {
             // It may be about to fetch the blob, as we are.
@@ -108,10 +118,12 @@ impl Provider {
             Fault::Unreachable(_) => failing_for < options.reach,
             _ => failures.breaks <= BREAKS_MAX || failing_for < options.reach,
         };
-        self.stage = if may_recover && fault.is_transient() {
-            Stage::RetryAt(Instant::now() + pause)
-        } else {
-            Stage::Dropped
+        self.stage = match (fault.is_transient(), may_recover) {
+            (true, true) => Stage::RetryAt(Instant::now() + pause),
+            (true, false) if is_unreachable => {
+                Stage::LapsedUntil(Instant::now() + PAUSE_MAX.max(failing_for / LAPSED_DIVISOR))
+            }
+            _ => Stage::Dropped,
         };
     }
 }

@@ -99,7 +99,7 @@ pub struct Share {
     insisted: BTreeSet<u32>,
     /// As of the last review.
     unreliable: BTreeSet<PeerId>,
-    /// When the fetch began, or the source last referred us.
+    /// When we last asked the source for a part, or were referred by it.
     since: Instant,
     is_given_up: bool,
 }
@@ -177,6 +177,11 @@ impl Share {
             }
             self.unreliable = self.sharing.unreliable();
         }
+    }
+
+    /// The time in which we wait for the source itself does not count against the takers.
+    pub fn on_asked(&mut self) {
+        self.since = Instant::now();
     }
 
     pub fn on_referred(&mut self, part: u32, taker: PeerId) {

@@ -192,7 +192,7 @@ impl<C: Connect> Supervisor<C> {
         // A peer that had nothing may have become a taker since.
         let is_hopeless = !matches!(fault, Fault::NotHere)
             && (provider.stage == Stage::Dropped || provider.failing_for() >= options.reach);
-        if provider.is_absent() {
+        if provider.is_awaited() && matches!(fault, Fault::Unreachable(_)) {
             self.on_absent(peer);
         }
         if is_hopeless {
@@ -221,7 +221,7 @@ impl<C: Connect> Supervisor<C> {
     fn on_tick(&mut self) {
         let now = Instant::now();
         for (&peer, provider) in &mut self.providers {
-            if matches!(provider.stage, Stage::RetryAt(at) if at <= now) {
+            if provider.due().is_some_and(|at| at <= now) {
                 provider.stage = Stage::Waiting;
                 self.waiting.push_back(peer);
             }
@@ -233,18 +233,12 @@ impl<C: Connect> Supervisor<C> {
         }
     }
 
-    fn retries(&self) -> impl Iterator<Item = (PeerId, Instant)> {
-        self.providers
-            .iter()
-            .filter_map(|(&peer, provider)| match provider.stage {
-                Stage::RetryAt(at) => Some((peer, at)),
-                _ => None,
-            })
-    }
-
     fn wake_at(&self) -> Instant {
         let next_check = Instant::now() + self.job.options.overdue.max(Duration::from_millis(1));
-        self.retries().map(|(_, at)| at).fold(next_check, Ord::min)
+        self.providers
+            .values()
+            .filter_map(Provider::due)
+            .fold(next_check, Ord::min)
     }
 
     /// Whether no provider is left: none is running or waiting, no more will be found, and the
@@ -253,9 +247,9 @@ impl<C: Connect> Supervisor<C> {
         self.running.is_empty()
             && self.waiting.is_empty()
             && self.more.is_none()
-            && self
-                .retries()
-                .all(|(peer, _)| matches!(self.faults.get(&peer), Some(Fault::NotHere)))
+            && self.providers.iter().all(|(peer, provider)| {
+                !provider.is_awaited() || matches!(self.faults.get(peer), Some(Fault::NotHere))
+            })
     }
 
     fn count_progress(&mut self) {

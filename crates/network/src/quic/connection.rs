@@ -15,6 +15,7 @@ use libp2p::{
     PeerId,
     core::muxing::{StreamMuxer, StreamMuxerEvent},
 };
+use parking_lot::Mutex;
 use quinn::{
     Connecting, ConnectionError, RecvStream, SendStream, TransportErrorCode, VarInt,
     rustls::pki_types::CertificateDer,
@@ -30,8 +31,10 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-/// Unread bytes on the streams that the peer has opened. Yamux lets it send as many.
-pub(super) const RECEIVE_WINDOW: u32 = 128 << 20;
+/// Unread bytes on all streams that have no room of their own. A stranger can pin no more.
+pub(super) const RECEIVE_WINDOW: u32 = 12 << 20;
+/// A bulk stream of the peer gets room once a service has read this much: more than a request.
+const WELCOME_BYTES: usize = 32 << 10;
 /// Bulk may fill this many congestion windows. Bytes behind a lost packet stay in the buffer for
 /// two round trips, and the line must not fall idle meanwhile.
 const SEND_WINDOWS: u64 = 3;
@@ -52,8 +55,6 @@ pub(crate) struct Connection {
     shared: Arc<Shared>,
     inbound: BoxStream<'static, Halves>,
     outbound: BoxStream<'static, Halves>,
-    /// For how many of our own streams the receive window has room.
-    room_for: u64,
     /// Where the peer was at the handshake.
     first_ip: IpAddr,
 }
@@ -62,8 +63,30 @@ struct Shared {
     inner: quinn::Connection,
     path: Arc<Path>,
     send_window: AtomicU64,
-    /// The living streams that we have opened.
-    opened: AtomicU64,
+    rooms: Mutex<Rooms>,
+}
+
+/// The stream windows that have been added to the connection's.
+#[derive(Default)]
+struct Rooms {
+    granted: u64,
+    taken: u64,
+}
+
+impl Shared {
+    /// Gives a stream its own room, so that it blocks no other if it stalls.
+    fn take_room(&self) {
+        let mut rooms = self.rooms.lock();
+        rooms.taken += 1;
+        // The window never shrinks: credit cannot be taken back, so each regrowth would add to it.
+        if rooms.taken > rooms.granted {
+            rooms.granted = rooms.taken;
+            // quinn withholds up to an eighth of a window before it announces it.
+            let bytes = rooms.granted * u64::from(stream_window(self.path.distance)) * 8 / 7;
+            let window = VarInt::from_u64(u64::from(RECEIVE_WINDOW) + bytes);
+            self.inner.set_receive_window(window.unwrap_or(VarInt::MAX));
+        }
+    }
 }
 
 impl Connection {
@@ -87,40 +110,24 @@ impl Connection {
                 inner,
                 path,
                 send_window: AtomicU64::new(0),
-                opened: AtomicU64::new(0),
+                rooms: Mutex::default(),
             }),
             inbound: inbound.boxed(),
             outbound: outbound.boxed(),
-            room_for: 0,
         };
         Ok((peer, connection))
     }
 
-    fn wrap(&self, halves: Option<Halves>, is_ours: bool) -> io::Result<Stream> {
+    fn wrap(&self, halves: Option<Halves>) -> io::Result<Stream> {
         let (send, receive) = halves.expect("the source of streams repeats forever")?;
         Ok(Stream {
             send,
             receive,
             shared: Arc::clone(&self.shared),
-            is_ours,
+            room: Room::None,
             is_urgent: false,
             is_closed: false,
         })
-    }
-
-    /// Gives a stream that we have opened its own room, so that it blocks no other if it stalls.
-    fn make_room(&mut self) {
-        let opened = self.shared.opened.fetch_add(1, Ordering::Relaxed) + 1;
-        // The window never shrinks: credit cannot be taken back, so each regrowth would add to it.
-        if opened > self.room_for {
-            self.room_for = opened;
-            // quinn withholds up to an eighth of a window before it announces it.
-            let room = opened * u64::from(stream_window(self.shared.path.distance)) * 8 / 7;
-            let window = VarInt::from_u64(u64::from(RECEIVE_WINDOW) + room);
-            self.shared
-                .inner
-                .set_receive_window(window.unwrap_or(VarInt::MAX));
-        }
     }
 
     fn end(&self) {
@@ -165,14 +172,12 @@ impl StreamMuxer for Connection {
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
         let halves = ready!(self.inbound.poll_next_unpin(cx));
-        Poll::Ready(self.wrap(halves, false))
+        Poll::Ready(self.wrap(halves))
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
         let halves = ready!(self.outbound.poll_next_unpin(cx));
-        let stream = self.wrap(halves, true)?;
-        self.make_room();
-        Poll::Ready(Ok(stream))
+        Poll::Ready(self.wrap(halves))
     }
 
     fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -193,12 +198,40 @@ pub(crate) struct Stream {
     send: SendStream,
     receive: RecvStream,
     shared: Arc<Shared>,
-    is_ours: bool,
+    room: Room,
     is_urgent: bool,
     is_closed: bool,
 }
 
+/// Whether a stream has a part of the receive window to itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Room {
+    None,
+    AfterReading(usize),
+    Taken,
+}
+
+impl Stream {
+    fn earn_room(&mut self, read: usize) {
+        match self.room {
+            Room::AfterReading(left) if left > read => self.room = Room::AfterReading(left - read),
+            Room::AfterReading(_) => {
+                self.shared.take_room();
+                self.room = Room::Taken;
+            }
+            Room::None | Room::Taken => {}
+        }
+    }
+}
+
 impl Prioritised for Stream {
+    fn mark_as_bulk(&mut self) {
+        self.room = Room::AfterReading(WELCOME_BYTES);
+        if self.send.id().initiator() == self.shared.inner.side() {
+            self.earn_room(WELCOME_BYTES);
+        }
+    }
+
     fn set_priority(&mut self, priority: Priority) {
         let is_urgent = priority == Priority::Urgent;
         if std::mem::replace(&mut self.is_urgent, is_urgent) != is_urgent {
@@ -220,9 +253,9 @@ impl Prioritised for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.shared
-            .opened
-            .fetch_sub(self.is_ours.into(), Ordering::Relaxed);
+        if self.room == Room::Taken {
+            self.shared.rooms.lock().taken -= 1;
+        }
     }
 }
 
@@ -239,6 +272,7 @@ impl AsyncRead for Stream {
         ))?;
         if read > 0 {
             self.shared.path.pulse.note_heard();
+            self.earn_room(read);
         }
         Poll::Ready(Ok(read))
     }

@@ -42,6 +42,9 @@ pub(crate) enum Priority {
 pub(crate) trait Prioritised: AsyncRead + AsyncWrite + Unpin {
     /// Applies to the following writes. They still wait for the stream's own flow control.
     fn set_priority(&mut self, priority: Priority);
+
+    /// Called once, if the stream turns out to carry bulk data.
+    fn mark_as_bulk(&mut self) {}
 }
 
 /// What the streams of one connection share.

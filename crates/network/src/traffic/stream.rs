@@ -338,6 +338,7 @@ impl<S: Prioritised> AsyncWrite for Stream<S> {
             this.account.on_protocol(&protocol);
             if this.account.is_transfer || this.account.role.is_some() {
                 this.writer.mark_as_bulk();
+                this.inner.mark_as_bulk();
             }
             this.negotiation = None;
         }

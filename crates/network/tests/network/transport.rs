@@ -11,6 +11,8 @@ use pocketmesh_network::{Config, Event, Multiaddr, Stream};
 use std::{io, sync::Arc};
 use tokio::{net::UdpSocket, task::JoinSet};
 
+const READ_FIRST: usize = 32 << 10;
+
 fn quic_at(port: u16) -> Multiaddr {
     parsed(&format!("/ip4/127.0.0.1/udp/{port}/quic-v1"))
 }
@@ -69,9 +71,14 @@ async fn streams_that_nobody_reads_hold_up_neither_others_nor_messages() {
         let (mut client, mut server) = pair(configure(1), configure(2)).await;
         let mut paused = Vec::new();
         let mut writers = JoinSet::new();
-        for _ in 0..20 {
-            let (unread, mut download) = stream(&client, &mut server).await;
-            let bytes = vec![0; window - 1024];
+        for number in 0..28 {
+            let (mut unread, mut download) = stream(&client, &mut server).await;
+            if number % 2 == 1 {
+                // The sender opens this one, and its reader pauses only after a while.
+                (download, unread) = stream(&server, &mut client).await;
+                carries(&mut download, &mut unread, READ_FIRST).await;
+            }
+            let bytes = vec![0; window - 2 * READ_FIRST];
             in_time("a window", download.write_all(&bytes))
                 .await
                 .expect("written");

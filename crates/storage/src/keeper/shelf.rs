@@ -18,7 +18,7 @@ use branches::Branches;
 use earlier::Earlier;
 use pocketmesh_types::{
     Hash, LockerId, PeerId, UnixTime,
-    rental::{Head, Holding, RETENTION},
+    rental::{GRACE_MAX, Head, Holding, RETENTION},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -382,10 +382,13 @@ impl Shelf {
             return Ok(());
         }
         let mut named: HashSet<_> = self.named.blocks().collect();
+        let mut retention = RETENTION;
         let branches = self.branches.heads().to_vec();
         for head in branches {
-            if let Some((branch, _)) = self.walk(Some(head.body), 0)? {
-                named.extend(branch.blocks());
+            match self.walk(Some(head.body), 0) {
+                Ok(Some((branch, _))) => named.extend(branch.blocks()),
+                // Any block may be the branch's, and another keeper may have its commits.
+                _ => retention = GRACE_MAX,
             }
         }
         let mut unnamed = BTreeMap::new();
@@ -400,7 +403,7 @@ impl Shelf {
                 .unnamed
                 .get(&hash)
                 .map_or(age, |&since| since.min(age));
-            if age - since < RETENTION.as_secs() {
+            if age - since < retention.as_secs() {
                 unnamed.insert(hash, since);
             } else {
                 self.folder.remove(hash)?;

@@ -230,6 +230,8 @@ pub struct StorageTransfers {
     pub sent_bytes_per_s: u64,
     /// All reads since the daemon started, without a total.
     pub download: Transfer,
+    /// Rises whenever unsent changes are taken back.
+    pub cancellations: u64,
 }
 
 /// A line of [`SYNC_STORAGE`]. One comes at least every second, until all is safe or files are lost.

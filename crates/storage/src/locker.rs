@@ -39,7 +39,7 @@ use std::{
     fs::File,
     ops::Range,
     os::unix::fs::FileExt,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
 use tokio::{
@@ -72,6 +72,7 @@ pub struct Locker {
     progress: progress::Progress,
     /// The packs in the spool whose changes the owner has taken back.
     cancelled: watch::Sender<HashSet<PackId>>,
+    cancellations: AtomicU64,
     hurry: Notify,
     safe: watch::Sender<Option<Head>>,
     /// After a failed sync, the system may have thrown away what it reports as written.
@@ -123,6 +124,7 @@ impl Locker {
             backlog: watch::Sender::default(),
             progress: progress::Progress::default(),
             cancelled: watch::Sender::default(),
+            cancellations: AtomicU64::new(0),
             hurry: Notify::new(),
             safe: watch::Sender::default(),
             broken: OnceLock::new(),

@@ -15,7 +15,7 @@ use crate::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::SeqCst},
 };
 
 /// The latest change in the chain for some paths.
@@ -70,6 +70,9 @@ impl Locker {
             }
             Ok::<_, Error>(changes)
         };
+        if !waiting.is_empty() {
+            self.cancellations.fetch_add(1, SeqCst);
+        }
         let changes = self.change(None, revert).await?;
         self.cancelled.send_modify(|all| all.extend(packs));
         self.hurry();
@@ -77,6 +80,11 @@ impl Locker {
             .iter()
             .filter(|it| !it.path.starts_with(HIDDEN))
             .count())
+    }
+
+    /// How often changes were taken back. If it has risen, an empty spool does not prove them safe.
+    pub fn cancellations(&self) -> u64 {
+        self.cancellations.load(SeqCst)
     }
 
     /// Reads all commits.

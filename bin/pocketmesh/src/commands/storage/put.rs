@@ -53,6 +53,7 @@ struct Prepared {
 
 pub async fn run(context: &Context, args: &Put) -> Outcome {
     let client = &context.client();
+    let cancellations = sync::Cancellations::so_far(client).await?;
     let Prepared {
         top,
         mut plan,
@@ -76,8 +77,15 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
         return rehearse(context, &plan, tally, &shown);
     }
     review(context, &plan, args).await?;
-    let sent = send_all(context, &plan, &mut tally).await?;
-    remember(client, &top, &plan, &sent, seen).await?;
+    let sent = cancellations
+        .guard(send_all(context, &plan, &mut tally))
+        .await?;
+    let seen = cancellations
+        .guard(remember(client, &top, &plan, &sent, seen))
+        .await?;
+    if let Err(error) = seen.save() {
+        tracing::debug!(%error, "failed to save the cache of compared files");
+    }
     // A file that was left out may be the new name of a stored one.
     if !tally.problems.is_empty() && !plan.deleted.is_empty() {
         plan.deleted.clear();
@@ -86,7 +94,9 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
     // Removals come last, so that moved files find their bytes still in use.
     super::remove(context, &Vec::from_iter(plan.removals().cloned())).await?;
     tally.removed = plan.removals().filter(|path| is_file(path)).count() as u64;
-    sync::until_safe(context, args.patience).await?;
+    cancellations
+        .guard(sync::until_safe(context, args.patience))
+        .await?;
     tally.report(context, &format!("safe at the keepers, as {shown}"))
 }
 
@@ -255,7 +265,7 @@ async fn remember(
     plan: &Plan,
     sent: &HashSet<&String>,
     mut seen: Seen,
-) -> Result<(), Error> {
+) -> Result<Seen, Error> {
     if !sent.is_empty() {
         for file in paths::list(client, top, true, None).await? {
             if let Some(item) = plan.items.get(&file.path)
@@ -266,10 +276,7 @@ async fn remember(
             }
         }
     }
-    if let Err(error) = seen.save() {
-        tracing::debug!(%error, "failed to save the cache of compared files");
-    }
-    Ok(())
+    Ok(seen)
 }
 
 async fn destination(client: &Client, args: &Put, root: &Path) -> Result<Destination, Error> {

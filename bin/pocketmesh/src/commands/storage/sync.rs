@@ -15,8 +15,11 @@ use pocketmesh_api::{
     transfer::Transfer,
 };
 use pocketmesh_types::size::Size;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::{
+    pin::pin,
+    time::{Duration, Instant},
+};
+use tokio::time::{sleep, timeout};
 
 /// How long a command waits for keepers that refuse, and for keepers that it cannot reach.
 const REFUSAL_PATIENCE: Duration = Duration::from_secs(60);
@@ -77,7 +80,40 @@ pub async fn until_sent(context: &Context, patience: Patience) -> Result<SyncUpd
             "the daemon has stopped before the keepers had everything: start it, and it goes on",
         ))
     };
-    activity.wait_for(follow).await
+    let cancellations = Cancellations::so_far(&context.client()).await?;
+    activity.wait_for(cancellations.guard(follow)).await
+}
+
+/// Keeps a command from calling changes safe that `storage cancel` has taken back.
+pub struct Cancellations {
+    client: Client,
+    count: u64,
+}
+
+impl Cancellations {
+    pub async fn so_far(client: &Client) -> Result<Self, Error> {
+        Ok(Self {
+            client: client.clone(),
+            count: client.call(GET_STORAGE_TRANSFERS, ()).await?.cancellations,
+        })
+    }
+
+    /// Runs `work`, and fails if there has been another one by its end.
+    pub async fn guard<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let mut work = pin!(work);
+        loop {
+            let ended = timeout(POLL, &mut work).await.ok().transpose()?;
+            if Self::so_far(&self.client).await?.count != self.count {
+                return Err(partial(
+                    "`storage cancel` has taken changes back: store them again if you need them"
+                        .into(),
+                ));
+            }
+            if let Some(done) = ended {
+                return Ok(done);
+            }
+        }
+    }
 }
 
 /// The keepers do not have all that the command was to store.

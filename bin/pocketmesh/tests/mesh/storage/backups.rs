@@ -3,7 +3,10 @@
 use super::{OWNER, Scene, noise};
 use crate::program::{assert_contains, list};
 use serde_json::json;
-use std::fs::{self, File};
+use std::{
+    fs::{self, File},
+    thread,
+};
 
 /// Changes a file as a tag editor does.
 fn rewrite_keeping_time(scene: &Scene, name: &str, bytes: &[u8]) {
@@ -62,13 +65,20 @@ fn too_much_blocks_nothing(scene: &Scene) {
             .is_some_and(|room| room <= 2 << 20)
     });
     scene.fails(OWNER, "storage put film", 3, "nothing was stored");
-    scene.fails(
-        OWNER,
-        "storage put film --ignore-room --timeout 1s",
-        3,
-        "only on this device",
-    );
-    assert_eq!(scene.json(OWNER, "storage cancel")["cancelled"], 1);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            scene.fails(
+                OWNER,
+                "storage put film --ignore-room",
+                3,
+                "taken changes back",
+            )
+        });
+        scene.mesh.wait_until("the daemon has it", || {
+            scene.run(OWNER, "storage ls film").status.success()
+        });
+        assert_eq!(scene.json(OWNER, "storage cancel")["cancelled"], 1);
+    });
     scene.fails(OWNER, "storage ls film", 2, "nothing is stored");
     scene.ok(OWNER, "storage put words");
 }

@@ -68,6 +68,7 @@ pub(super) fn transfers(host: &Host, locker: &Locker) -> StorageTransfers {
             bytes_per_s: traffic.of_files(shards.bytes_per_s),
             ..shards
         },
+        cancellations: locker.cancellations(),
         sent_bytes_per_s: shards.bytes_per_s,
         download: transfer::view(
             network,

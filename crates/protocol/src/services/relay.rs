@@ -16,7 +16,9 @@ use pocketmesh_wire::message::{Bill, RelayBill};
 /// Less is neither billed nor paid. So the few kilobytes that hole punching needs are free.
 const BILL_BYTES_MIN: u64 = 128 << 10;
 /// Bytes that an honest relay may have sent in vain, into a stream that broke: a full window.
-const LOST_BYTES_MAX: u64 = 1 << 20;
+const LOST_BYTES_MAX: u64 = 4 << 20;
+/// Bytes of a stream that we have not seen yet.
+const UNSEEN_BYTES_MAX: u64 = 1 << 20;
 /// Beyond that, the two counts may differ by one byte in this many.
 const TOLERANCE: u64 = 100;
 /// Relays that get their first payment from us in a day. Any offer can name a new one.
@@ -75,9 +77,9 @@ impl Session {
     /// connections we have refused.
     fn tolerated(&self) -> u64 {
         let counted = self.counted;
-        let lost = LOST_BYTES_MAX.saturating_mul(counted.streams + 1);
+        let lost = LOST_BYTES_MAX.saturating_mul(counted.streams);
         let refused = counted.for_us.saturating_sub(counted.accepted);
-        lost.saturating_add(refused + counted.for_us / TOLERANCE)
+        lost.saturating_add(UNSEEN_BYTES_MAX + refused + counted.for_us / TOLERANCE)
     }
 }
 

@@ -58,6 +58,12 @@ impl Paced {
     }
 }
 
+impl AsRef<TcpStream> for Paced {
+    fn as_ref(&self) -> &TcpStream {
+        &self.inner
+    }
+}
+
 impl AsyncRead for Paced {
     fn poll_read(
         self: Pin<&mut Self>,

@@ -35,13 +35,18 @@ pub use quota::Activity;
 pub use request::{Refusal, Terms};
 pub use server::Exit;
 
-use pocketmesh_io::BoxStream;
+use pocketmesh_io::{BoxStream, Stream};
 use pocketmesh_types::{PeerId, PerGib};
 use std::{io, net::IpAddr, time::Duration};
 use tokio::net::TcpStream;
 
 /// The folder of this crate in a data folder.
 pub const FOLDER: &str = "exit";
+
+/// A connection to a server, perhaps under limits on traffic.
+pub trait Socket: Stream + AsRef<TcpStream> {}
+
+impl<T: Stream + AsRef<TcpStream>> Socket for T {}
 
 /// The daemon around this crate.
 #[async_trait::async_trait]
@@ -58,7 +63,7 @@ pub trait Host: Send + Sync + 'static {
     /// The addresses of this device and of its router.
     fn own_ips(&self) -> Vec<IpAddr>;
     /// Puts a socket under the owner's limits on traffic.
-    fn pace(&self, socket: TcpStream) -> BoxStream;
+    fn pace(&self, socket: TcpStream) -> Box<dyn Socket>;
     /// This exit has sent bytes to a client.
     fn on_sent(&self, client: PeerId, bytes: u64, price: PerGib);
     /// A program here has taken bytes from an exit.

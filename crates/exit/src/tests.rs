@@ -1,7 +1,7 @@
 //! A forward, an exit and a server on loopback, with a mesh that fails on demand.
 
 use crate::{
-    Client, Consent, Exit, Host, Mode, Policy, Proxy, Refusal,
+    Client, Consent, Exit, Host, Mode, Policy, Proxy, Refusal, Socket,
     request::{self, Request, Target, TunnelId},
     tunnel::RESUME_WITHIN,
 };
@@ -92,7 +92,7 @@ impl Host for Mesh {
         Vec::new()
     }
 
-    fn pace(&self, socket: TcpStream) -> BoxStream {
+    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> {
         Box::new(socket)
     }
 
@@ -189,8 +189,8 @@ impl Scene {
     }
 }
 
-async fn assert_reset(program: &mut TcpStream) {
-    let error = program.read_u8().await.unwrap_err();
+async fn assert_reset(socket: &mut TcpStream) {
+    let error = socket.read_u8().await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
 }
 
@@ -220,9 +220,10 @@ async fn a_download_outlasts_outages_and_is_paid_once() {
 #[tokio::test]
 async fn both_ends_give_up_after_a_long_outage() {
     let scene = Scene::new();
-    let (mut program, _server) = scene.connect().await;
+    let (mut program, mut server) = scene.connect().await;
     scene.outage(2 * RESUME_WITHIN).await;
     assert!(scene.exit.active().is_empty());
+    assert_reset(&mut server).await;
     assert_reset(&mut program).await;
     assert_eq!(scene.proxy.usage().last_refusal.unwrap().1, Refusal::Lost);
 }

@@ -26,6 +26,8 @@ use tokio::{task::coop, time::timeout};
 
 /// How long both ends keep a tunnel that has lost its stream.
 pub const RESUME_WITHIN: Duration = Duration::from_secs(300);
+/// A tunnel that has no room to read its stream writes to it this often, to learn of its loss.
+const PROBE_EVERY: Duration = Duration::from_secs(5);
 
 /// What the two ends have agreed on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,10 +93,19 @@ impl Tunnel {
     pub async fn next(&mut self, socket: &mut impl Stream) -> Event {
         coop::consume_budget().await;
         let is_cut = self.incoming.reset() == Stage::Queued && self.incoming.end() == Stage::Absent;
+        let is_full = self.is_full();
         let next = poll_fn(|cx| self.poll_next(cx, socket));
         if is_cut {
             // A program that only writes would never come to the reset.
             timeout(STALL_TIMEOUT, next).await.unwrap_or(Event::Ended)
+        } else if is_full {
+            timeout(PROBE_EVERY, next).await.unwrap_or_else(|_| {
+                self.incoming.request_ack();
+                Event::Progress {
+                    read: None,
+                    written: 0,
+                }
+            })
         } else {
             next.await
         }
@@ -134,6 +145,10 @@ impl Tunnel {
         };
         // The peer may have all that it needs, and be gone.
         let _ = timeout(STALL_TIMEOUT, closing).await;
+    }
+
+    fn is_full(&self) -> bool {
+        self.incoming.reset() == Stage::Absent && !self.incoming.has_room()
     }
 
     fn has_ended(&self) -> bool {
@@ -181,18 +196,19 @@ impl Tunnel {
 
     /// Takes one frame from the stream.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        let is_full = self.is_full();
         let Some(link) = &mut self.link else {
             return Poll::Pending;
         };
+        // An older peer closes its half of the stream after its end.
+        let is_drained = self.kind == Kind::SingleStream && self.incoming.end() != Stage::Absent;
+        if link.is_broken() && (is_full || is_drained) {
+            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+        }
         let has_room = match self.kind {
             Kind::Resumable => self.incoming.has_room(),
-            // Such a peer has no window but that of the stream.
-            Kind::SingleStream if self.incoming.end() == Stage::Absent => self.incoming.is_empty(),
-            // It closes its half of the stream after its end, so only a write can find it gone.
-            Kind::SingleStream if link.is_broken() => {
-                return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
-            }
-            Kind::SingleStream => false,
+            // It has no window but that of the stream.
+            Kind::SingleStream => !is_drained && self.incoming.is_empty(),
         };
         if !has_room {
             return Poll::Pending;

@@ -5,7 +5,7 @@ use super::{
     sessions::{Command, Session},
 };
 use crate::{
-    Client, Destination, Policy, Refusal, hello, log,
+    Client, Destination, Policy, Refusal, Socket, hello, log,
     policy::Route,
     quota::Permit,
     request::{self, Target},
@@ -47,6 +47,21 @@ pub struct Connection<'a> {
     last_active: Mutex<Instant>,
     /// The addresses of a target on the internet, once it is looked up.
     resolved: Mutex<Vec<IpAddr>>,
+}
+
+/// A socket that is reset when it is dropped early, so that a cut upload does not look whole.
+struct Server {
+    socket: Box<dyn Socket>,
+    is_complete: bool,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if !self.is_complete {
+            // The connection may be gone.
+            let _ = (*self.socket).as_ref().set_zero_linger();
+        }
+    }
 }
 
 impl<'a> Connection<'a> {
@@ -115,7 +130,7 @@ impl<'a> Connection<'a> {
         route: &Route,
         mut stream: BoxStream,
         kind: Kind,
-    ) -> io::Result<(Tunnel, BoxStream)> {
+    ) -> io::Result<(Tunnel, Box<dyn Socket>)> {
         const GO: Result<(), Refusal> = Ok(());
         let log = |refusal: &Refusal| self.log_refusal(*refusal);
         let (addresses, port) = match self.addresses(route).await.inspect_err(log) {
@@ -150,16 +165,21 @@ impl<'a> Connection<'a> {
     async fn carry(
         &self,
         mut tunnel: Tunnel,
-        mut socket: BoxStream,
+        socket: Box<dyn Socket>,
         mut session: Option<&mut Session<'_>>,
     ) -> io::Result<()> {
+        let mut server = Server {
+            socket,
+            is_complete: false,
+        };
         let mut interrupted: Option<time::Instant> = None;
         loop {
             let command = async { session.as_mut()?.command().await };
             let expiry = interrupted.map(|since| sleep_until(since + RESUME_WITHIN));
             tokio::select! {
-                event = tunnel.next(&mut socket) => match event {
+                event = tunnel.next(&mut server.socket) => match event {
                     Event::Progress { read, written } => {
+                        server.is_complete = tunnel.is_complete();
                         if written > 0 {
                             self.count(written, false).await?;
                         }
@@ -181,13 +201,17 @@ impl<'a> Connection<'a> {
                     }
                     Command::Evict => return Err(io::ErrorKind::ConnectionAborted.into()),
                 },
-                Some(()) = OptionFuture::from(expiry) => return Err(io::ErrorKind::TimedOut.into()),
+                Some(()) = OptionFuture::from(expiry) => {
+                    tunnel.abandon();
+                    interrupted = None;
+                    session = None;
+                }
             }
             if let Some(session) = &session {
                 session.set_interrupted(interrupted);
             }
         }
-        drop(socket);
+        drop(server);
         tunnel.close().await;
         Ok(())
     }
@@ -214,7 +238,7 @@ impl<'a> Connection<'a> {
         route: &Route,
         addresses: Vec<IpAddr>,
         port: u16,
-    ) -> Result<BoxStream, Refusal> {
+    ) -> Result<Box<dyn Socket>, Refusal> {
         let dialled = timeout(DIAL_TIMEOUT, self.dial(addresses, port)).await;
         let socket = dialled.unwrap_or(Err(Refusal::NoAnswer))?;
         // If this fails, small requests only leave a little later.

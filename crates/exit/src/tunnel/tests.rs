@@ -33,6 +33,13 @@ impl<S: Stream> End<S> {
         }
     }
 
+    async fn finish(mut self) -> S {
+        self.run().await;
+        assert!(self.has_ended);
+        self.tunnel.close().await;
+        self.socket
+    }
+
     /// Runs until the tunnel ends, or stands still.
     async fn run(&mut self) {
         while let Ok(event) = timeout(STANDSTILL, self.tunnel.next(&mut self.socket)).await {
@@ -115,14 +122,9 @@ async fn an_answer_arrives_although_the_upload_fails() {
         let answer = numbered(200_000);
         let (closed, _) = duplex(1);
         let program = join(repeat(1), Vec::new());
-        let (mut client, mut exit) = pair(kind, program, join(&answer[..], closed));
-        let serve = async {
-            exit.run().await;
-            assert!(exit.has_ended);
-            exit.tunnel.close().await;
-        };
-        tokio::join!(client.run(), serve);
-        assert!(client.has_ended && *client.socket.writer() == answer);
+        let (client, exit) = pair(kind, program, join(&answer[..], closed));
+        let (program, _) = tokio::join!(client.finish(), exit.finish());
+        assert!(*program.writer() == answer, "{kind:?}");
     }
 }
 
@@ -165,4 +167,16 @@ async fn a_false_or_stale_count_does_not_disturb_a_tunnel() {
     server.shutdown().await.unwrap();
     tokio::join!(client.run(), exit.run());
     assert!(client.has_ended && client.tunnel.is_complete());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_tunnel_notices_the_loss_of_its_stream() {
+    let frame = [&[0, 1, 0, 0][..], &[7; 1 << 16]].concat();
+    let flood = Cursor::new(frame.repeat(2 * WINDOW_BYTES_MAX / frame.len()));
+    let (lost, _) = duplex(1);
+    let (mut unread, _program) = duplex(1);
+    let stream = Box::new(join(flood, lost));
+    let mut tunnel = Tunnel::new(stream, Kind::Resumable, &Memory::default());
+    let interruption = async { while tunnel.next(&mut unread).await != Event::Interrupted {} };
+    assert!(timeout(super::RESUME_WITHIN, interruption).await.is_ok());
 }

@@ -3,7 +3,7 @@
 use super::PUBLIC_EXITS;
 use crate::services::Context;
 use parking_lot::Mutex;
-use pocketmesh_exit::Client;
+use pocketmesh_exit::{Client, Socket};
 use pocketmesh_io::BoxStream;
 use pocketmesh_protocol::{Peer, measures, services::exit::Input};
 use pocketmesh_types::{PeerId, PerGib};
@@ -135,7 +135,7 @@ impl pocketmesh_exit::Host for Host {
         self.context.network.own_ips()
     }
 
-    fn pace(&self, socket: TcpStream) -> BoxStream {
+    fn pace(&self, socket: TcpStream) -> Box<dyn Socket> {
         Box::new(self.context.network.pace(socket))
     }
 

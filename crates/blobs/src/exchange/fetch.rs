@@ -257,6 +257,20 @@ impl Job {
         self.wake.notify_waiters();
     }
 
+    /// Stores the part that has proven the length. If that fails, so will the next part, or this one
+    /// is fetched again. Blocks.
+    fn keep(&self, proof: &length::Proof) {
+        let part = tree::parts_of(proof.len) - 1;
+        let groups = tree::groups_of_part(proof.len, part);
+        self.received(proof.from, proof.encoded.len(), Duration::ZERO);
+        if self.target.accept(&groups, &proof.encoded).is_ok() {
+            self.part_done(part);
+            self.progress
+                .resumed
+                .store(self.progress.held(), Ordering::Relaxed);
+        }
+    }
+
     fn received(&self, peer: PeerId, bytes: usize, span: Duration) {
         self.picker().record_rate(peer, bytes, span);
         self.progress
@@ -292,9 +306,13 @@ pub async fn fetch<C: Connect>(
     }
     let mut providers = providers.into();
     let mut faults = BTreeMap::new();
+    let mut proof = None;
     let len = match wanted.len {
         Some(len) => len,
-        None => length::prove(connect, &wanted, &mut providers, &options, &mut faults).await?,
+        None => {
+            let proving = length::prove(connect, &wanted, &mut providers, &options, &mut faults);
+            proof.insert(proving.await?).len
+        }
     };
     if len > wanted.max_bytes {
         return Err(FetchError::TooLong {
@@ -305,6 +323,12 @@ pub async fn fetch<C: Connect>(
     let _expected = store.await_blob(Output { id: wanted.id, len });
     let sharing = providers.sharing.take();
     let job = Arc::new(prepare(store, &wanted, len, options, progress, sharing).await?);
+    if let Some(proof) = proof {
+        let job = Arc::clone(&job);
+        blocking(move || job.keep(&proof))
+            .await
+            .map_err(PutError::from)?;
+    }
     let ended = Supervisor::new(Arc::clone(&job), connect.clone(), providers, faults)
         .run(store)
         .await;

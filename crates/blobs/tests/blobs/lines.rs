@@ -200,6 +200,18 @@ async fn a_provider_that_trickles_is_given_up() {
     assert!(timeout(2 * PATIENT, fetching).await.unwrap().is_err());
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_part_that_proves_a_length_is_waited_for_and_fetched_once() {
+    let scene = Scene::new(SLOW, 1, PART_BYTES);
+    let fetcher = scene.swarm.join(2);
+    let unknown = Wanted::new(scene.files[0].id, None, MIB);
+    scene.swarm.kill(scene.source.id);
+    let fetching = fetcher.fetch_with(unknown, &[1], Options::default());
+    let (fetched, ()) = tokio::join!(fetching, scene.outage(Duration::ZERO, SECOND));
+    assert_eq!(fetched.unwrap().len, PART_BYTES);
+    scene.assert_sent_once();
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Taker {
     Gone,

@@ -10,42 +10,78 @@ use super::{
     target::Target,
 };
 use crate::{
-    buffers::Buffers, exchange::frames::Mode, offload::blocking, store::partial::AcceptError,
-    store::response::Selection, tree,
+    buffers::{Buffer, Buffers},
+    exchange::frames::Mode,
+    offload::blocking,
+    store::partial::AcceptError,
+    store::response::Selection,
+    tree,
 };
 use pocketmesh_io::Activity;
 use pocketmesh_types::PeerId;
-use std::{collections::BTreeMap, io, sync::Mutex, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io,
+    sync::Mutex,
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
 
-/// Asks one provider after another until one proves the length. Records those that failed in
-/// `faults`.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// The verified last part of a blob.
+pub struct Proof {
+    pub len: u64,
+    pub from: PeerId,
+    pub encoded: Buffer,
+}
+
+/// Asks one provider after another until one proves the length, and waits for those that were lost.
+/// Records those that failed in `faults`.
 pub async fn prove<C: Connect>(
     connect: &C,
     wanted: &Wanted,
     providers: &mut Providers,
     options: &Options,
     faults: &mut BTreeMap<PeerId, Fault>,
-) -> Result<u64, FetchError> {
-    let mut asked = 0;
+) -> Result<Proof, FetchError> {
+    let subject = Subject {
+        id: wanted.id,
+        len: None,
+        max_bytes: wanted.max_bytes,
+        activity: Activity::default(),
+    };
+    let began = Instant::now();
+    let mut waiting = VecDeque::from(providers.known.clone());
     loop {
-        let peer = match providers.known.get(asked) {
-            Some(peer) => *peer,
-            None => match next(providers, options.patience).await {
-                Some(peer) => {
-                    providers.known.push(peer);
-                    peer
-                }
-                None => {
-                    return Err(FetchError::NotHere {
-                        id: wanted.id,
-                        faults: std::mem::take(faults),
-                    });
-                }
-            },
+        if waiting.is_empty()
+            && let Some(peer) = next(providers, options.patience).await
+        {
+            providers.known.push(peer);
+            waiting.push_back(peer);
+        }
+        let Some(peer) = waiting.pop_front() else {
+            let lost = faults.iter().filter(|(_, fault)| {
+                fault.is_transient() && matches!(fault, Fault::Unreachable(_) | Fault::Stream(_))
+            });
+            waiting.extend(lost.map(|(&peer, _)| peer));
+            let wait = if subject.activity.bytes() > 0 {
+                options.absence
+            } else {
+                options.reach
+            };
+            if waiting.is_empty() || began.elapsed() >= wait {
+                let faults = std::mem::take(faults);
+                return Err(FetchError::NotHere {
+                    id: wanted.id,
+                    faults,
+                });
+            }
+            sleep(RETRY_AFTER).await;
+            continue;
         };
-        asked += 1;
-        match ask(connect, wanted, peer, options).await {
-            Ok(len) => return Ok(len),
+        match ask(connect, &subject, peer, options).await {
+            Ok(proof) => return Ok(proof),
             Err(Fault::TooLong { len, max_bytes })
                 if providers.known.len() == 1 && providers.more.is_none() =>
             {
@@ -66,20 +102,14 @@ async fn next(providers: &mut Providers, patience: Duration) -> Option<PeerId> {
 
 async fn ask<C: Connect>(
     connect: &C,
-    wanted: &Wanted,
+    subject: &Subject,
     peer: PeerId,
     options: &Options,
-) -> Result<u64, Fault> {
-    let subject = Subject {
-        id: wanted.id,
-        len: None,
-        max_bytes: wanted.max_bytes,
-        activity: Activity::default(),
-    };
+) -> Result<Proof, Fault> {
     let stream = connect.open(peer, true).await.map_err(Fault::Unreachable)?;
     let mut client = Client::new(
         stream,
-        subject,
+        subject.clone(),
         *options,
         connect.line(peer),
         Buffers::default(),
@@ -89,7 +119,7 @@ async fn ask<C: Connect>(
         // It has some parts of the blob, but not the last one.
         return Err(Fault::NotHere);
     };
-    let id = wanted.id;
+    let id = subject.id;
     let checked = blocking(move || {
         let groups = Selection::Last
             .groups(len)
@@ -100,11 +130,16 @@ async fn ask<C: Connect>(
             bytes: Mutex::default(),
         }
         .accept(&groups, &encoded)
+        .map(|()| encoded)
     });
     match checked.await.map_err(Fault::Stream)? {
-        Ok(()) => {
+        Ok(encoded) => {
             connect.keep(peer, client.into_stream());
-            Ok(len)
+            Ok(Proof {
+                len,
+                from: peer,
+                encoded,
+            })
         }
         Err(AcceptError::Mismatch(mismatch)) => Err(Fault::WrongBytes {
             group: mismatch.group,

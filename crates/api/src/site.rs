@@ -68,7 +68,7 @@ pub struct Site {
     pub is_visiting: bool,
     /// Whether it asks for further edges just now.
     pub is_searching: bool,
-    /// How much of the site the slowest edge has. Absent unless edges are fetching it.
+    /// How much of the site has reached its edges. Absent unless they are fetching it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<Transfer>,
     pub findings: Vec<Finding>,

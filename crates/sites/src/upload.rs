@@ -21,6 +21,8 @@ struct Lack {
     serial: u64,
     bytes: u64,
     since: Instant,
+    /// What the uplink will have sent in the end, if each byte leaves once.
+    sent_at_end: u64,
 }
 
 impl Upload {
@@ -33,21 +35,29 @@ impl Upload {
         current.map(|(&edge, lack)| (edge, lack.bytes)).collect()
     }
 
+    /// About how many bytes still have to leave this device for an edge, which is one of `sharers`.
+    /// The others have some of what it lacks.
+    pub fn unsent(&self, edge: PeerId, sharers: usize) -> u64 {
+        self.edges.lock().get(&edge).map_or(0, |lack| {
+            let if_sent_once = lack
+                .sent_at_end
+                .saturating_sub(self.uplink.activity().bytes());
+            if_sent_once.max(lack.bytes / sharers.max(1) as u64)
+        })
+    }
+
     pub(crate) fn on_fetching(&self, edge: PeerId, serial: u64, bytes: u64) {
         let mut edges = self.edges.lock();
-        if edges
-            .get(&edge)
-            .is_none_or(|lack| lack.serial != serial || bytes < lack.bytes)
-        {
-            let since = Instant::now();
-            edges.insert(
-                edge,
-                Lack {
-                    serial,
-                    bytes,
-                    since,
-                },
-            );
+        let before = edges.get(&edge).filter(|lack| lack.serial == serial);
+        if before.is_none_or(|lack| bytes < lack.bytes) {
+            let at_most = self.uplink.activity().bytes().saturating_add(bytes);
+            let lack = Lack {
+                serial,
+                bytes,
+                since: Instant::now(),
+                sent_at_end: before.map_or(at_most, |lack| lack.sent_at_end.min(at_most)),
+            };
+            edges.insert(edge, lack);
         }
     }
 

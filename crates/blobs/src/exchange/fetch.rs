@@ -161,7 +161,7 @@ pub struct Progress {
     /// What earlier fetches had left on disk.
     resumed: AtomicU64,
     activity: Activity,
-    senders: Mutex<BTreeSet<PeerId>>,
+    asked: Mutex<BTreeSet<PeerId>>,
 }
 
 impl Progress {
@@ -183,9 +183,9 @@ impl Progress {
         (self.resumed.load(Ordering::Relaxed) + self.activity.bytes()).min(self.len())
     }
 
-    /// The peers that have sent a part.
-    pub fn senders(&self) -> BTreeSet<PeerId> {
-        lock(&self.senders).clone()
+    /// The providers that the fetch has reached.
+    pub fn asked(&self) -> BTreeSet<PeerId> {
+        lock(&self.asked).clone()
     }
 
     /// The length of the blob, or 0 while it is unknown.
@@ -276,7 +276,6 @@ impl Job {
         self.progress
             .received
             .fetch_add(bytes as u64, Ordering::Relaxed);
-        lock(&self.progress.senders).insert(peer);
         *lock(&self.from).entry(peer).or_default() += bytes as u64;
     }
 }

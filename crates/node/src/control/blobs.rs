@@ -230,7 +230,7 @@ impl Fetch {
                 progress.activity(),
                 progress.arrived(),
                 progress.len(),
-                progress.senders(),
+                progress.asked(),
             ),
         }
     }

@@ -4,6 +4,7 @@
 use super::{
     Connect, Fault, Job,
     client::{Client, Reply},
+    lock,
 };
 use crate::{
     Line, PART_BYTES,
@@ -142,6 +143,7 @@ impl<C: Connect> Worker<C> {
     }
 
     async fn work(&mut self) -> Result<(), End> {
+        lock(&self.job.progress.asked).insert(self.peer);
         self.job.picker().add_provider(self.peer, self.line.clone());
         loop {
             self.request_ahead().await?;

@@ -72,13 +72,16 @@ fn site(view: View<'_>, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
     }
 }
 
-/// How much of a site its slowest edge has, while any is fetching it.
+/// How much of a site has reached its edges, while any is fetching it.
 pub fn upload(network: &Handle, own: &Own) -> Option<Transfer> {
     let head = &own.head.body;
     let mut fetching = own.upload.fetching(head.serial);
     fetching.retain(|&edge, _| head.has_edge(edge));
     let total = head.content.as_ref()?.bytes;
-    let done = total.saturating_sub(*fetching.values().max()?);
+    let unsent = fetching
+        .keys()
+        .map(|&edge| own.upload.unsent(edge, head.roster.len()));
+    let done = total.saturating_sub(unsent.max()?);
     Some(transfer::view(
         network,
         own.upload.uplink.activity(),

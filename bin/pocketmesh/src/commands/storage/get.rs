@@ -215,7 +215,12 @@ impl Fetcher<'_> {
             symlink(target, &part)?;
         }
         stamp(&part, file)?;
-        fs::rename(part, place)?;
+        if let Err(error) = fs::rename(&part, place) {
+            fs::remove_file(part)?;
+            return Err(Trouble::File(format!(
+                "the file system refuses this name ({error}); fetch it by itself, to another target"
+            )));
+        }
         Ok(Some(bytes))
     }
 

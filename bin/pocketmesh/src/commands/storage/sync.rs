@@ -38,7 +38,7 @@ pub async fn until_safe(context: &Context, patience: Patience) -> Result<(), Err
             } else {
                 ""
             };
-            Err(partial(format!("{text} ({names}{more}): {remedy}")))
+            Err(partial(format!("{text}, namely {names}{more}: {remedy}")))
         }
     }
 }

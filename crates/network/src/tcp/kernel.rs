@@ -5,13 +5,15 @@ use tokio::net::TcpStream;
 
 /// The state of the sending side.
 pub(super) struct Sending {
-    /// Bytes that the peer has acknowledged since the start, in order or not.
+    /// Bytes that the peer has acknowledged since the start, in order or not. Short segments
+    /// behind a gap count as full ones.
     pub(super) delivered: u64,
     pub(super) unsent: u64,
     /// Bytes per second that the kernel's own controller allows.
     pub(super) rate: u64,
     /// Smoothed over about eight acknowledgements.
     pub(super) round_trip: Duration,
+    pub(super) round_trip_min: Duration,
 }
 
 /// Bounds the unsent bytes, and chooses a controller. A kernel may refuse either.
@@ -58,6 +60,7 @@ pub(super) fn sending(socket: &TcpStream) -> Option<Sending> {
         unsent: info.tcpi_notsent_bytes.into(),
         rate: info.tcpi_pacing_rate,
         round_trip: Duration::from_micros(info.tcpi_rtt.into()),
+        round_trip_min: Duration::from_micros(info.tcpi_min_rtt.into()),
     })
 }
 

@@ -120,7 +120,8 @@ impl Flight {
             .pop_front_if(|(end, _)| *end <= sending.delivered)
         {
             if is_fresh && sending.unsent == 0 {
-                round_trip = now - at;
+                // `delivered` may run ahead, and one impossible sample would spoil the base delay.
+                round_trip = (now - at).max(sending.round_trip_min);
             }
         }
         self.controller
@@ -193,6 +194,7 @@ mod tests {
                 unsent: unsent * PACKET_BYTES,
                 rate: 125_000,
                 round_trip: Duration::from_millis(50),
+                round_trip_min: Duration::from_millis(50),
             };
             assert_eq!(flight.pause(now, &sending, 2_800).is_some(), waits);
         }

@@ -16,6 +16,8 @@ const PACKET: f64 = PACKET_BYTES as f64;
 
 /// The queueing delay that uploads may cause.
 const TARGET: Duration = Duration::from_millis(35);
+/// No household's uplink lies on a shorter path. Any delay there comes from busy processors.
+const BASE_MIN: Duration = Duration::from_millis(1);
 /// Only the shortest round trip of this time counts. That hides late acknowledgements, and the
 /// pauses of a busy processor.
 const SAMPLE_TIME: Duration = Duration::from_millis(50);
@@ -95,10 +97,11 @@ impl Ledbat {
         }
     }
 
-    /// At least one packet. `None` if the owner does not want uploads to yield.
+    /// At least one packet. `None` if the connection need not yield.
     pub(crate) fn window(&self) -> Option<u64> {
         let window = self.drain_window.unwrap_or(self.window);
-        self.uplink.is_yielding().then_some(window as u64)
+        let yields = self.uplink.is_yielding() && self.base.value >= BASE_MIN;
+        yields.then_some(window as u64)
     }
 
     pub(crate) fn on_ack(&mut self, now: Instant, bytes: u64, round_trip: Duration) {
@@ -107,7 +110,7 @@ impl Ledbat {
         self.base.value = self.base.value.min(round_trip);
         self.sample.bytes += bytes as f64;
         self.sample.round_trip = self.sample.round_trip.min(round_trip);
-        if now - self.sample.since >= SAMPLE_TIME {
+        if now - self.sample.since >= SAMPLE_TIME && self.base.value >= BASE_MIN {
             let sample = std::mem::replace(&mut self.sample, Sample::new(now));
             self.adjust(now, &sample);
         }
@@ -193,7 +196,7 @@ impl Ledbat {
     /// The window below which this connection does not yield.
     fn floor(&mut self, now: Instant, round_trip: Duration) -> f64 {
         let senders = f64::from(self.uplink.count_sender(now, &mut self.counted_in));
-        let packets = (SHARED_PACKETS_MIN / senders).clamp(1.0, 4.0);
+        let packets = (SHARED_PACKETS_MIN / senders).max(1.0);
         let rate = SHARE_MIN * self.rate.best.max(BEST_RATE_MIN) / senders;
         // On a line that is slower than this rate, window and delay would drive each other up.
         let seconds = round_trip.as_secs_f64().min(1.0);

@@ -224,6 +224,14 @@ fn the_owner_can_turn_yielding_off_for_open_connections() {
 }
 
 #[test]
+fn a_path_within_one_building_does_not_yield() {
+    let uplink = Arc::new(Uplink::default());
+    let mut controller = Ledbat::new(Arc::clone(&uplink), uplink.started);
+    controller.on_ack(uplink.started, PACKET_BYTES, Duration::from_micros(300));
+    assert_eq!(controller.window(), None);
+}
+
+#[test]
 fn only_addresses_before_the_router_are_at_home() {
     for (ip, distance) in [
         ("::1", Distance::Loopback),

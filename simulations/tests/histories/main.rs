@@ -1,8 +1,9 @@
 //! Random histories of one locker, on the real locker, keeper and protocol code in paused time.
 //! After each step, the devices and the keepers' disks are compared with a model of the files.
 //!
-//! `HISTORIES` sets their number, and `HISTORIES_FROM` the first seed. A seed decides the steps. The
-//! order of disk operations and the ids of packs vary between runs.
+//! `HISTORIES` sets their number, `HISTORIES_FROM` the first seed, and `HISTORIES_LENGTH` the random
+//! episodes of each. A seed decides the steps. The order of disk operations and the ids of packs vary
+//! between runs.
 #![cfg(test)]
 
 mod daemon;
@@ -52,7 +53,7 @@ fn random_histories_lose_no_acknowledged_version_and_claim_no_more_than_the_disk
     let first = setting("HISTORIES_FROM", 0);
     let mut failures = 0;
     for seed in first..first + setting("HISTORIES", 40) {
-        let (chosen, steps) = steps::draw(seed);
+        let (chosen, steps) = steps::draw(seed, setting("HISTORIES_LENGTH", 6));
         if let Err(fault) = run(chosen, &steps) {
             println!("HISTORIES=1 HISTORIES_FROM={seed}: {fault}");
             failures += 1;

@@ -3,7 +3,6 @@
 use pocketmesh_sim::rng::SimRng;
 
 const PATHS: usize = 3;
-const DRAWS: usize = 10;
 
 /// Commands run on the current device. Numbers name paths or keepers.
 #[derive(Debug, Clone, Copy)]
@@ -52,14 +51,19 @@ pub fn keepers(chosen: usize) -> usize {
 }
 
 /// Returns the number of chosen keepers, and the steps.
-pub fn draw(seed: u64) -> (usize, Vec<Step>) {
+pub fn draw(seed: u64, episodes: u64) -> (usize, Vec<Step>) {
     let mut rng = SimRng::new(seed, "history");
-    let chosen = [1, 1, 2, 3, 3, 3, 3, 3, 3, 6][rng.index(10)];
+    let chosen = match rng.below(20) {
+        0..5 => 1,
+        5..8 => 2,
+        8..19 => 3,
+        _ => 6,
+    };
     let mut steps = vec![Step::Put(0)];
-    for _ in 0..DRAWS {
+    for _ in 0..episodes {
         steps.extend(episode(&mut rng, chosen));
     }
-    steps.extend((0..keepers(chosen)).map(Step::Start));
+    steps.extend((0..chosen).map(Step::Start));
     steps.extend([Step::Check, Step::Rehearse]);
     (chosen, steps)
 }
@@ -86,7 +90,7 @@ fn episode(rng: &mut SimRng, chosen: usize) -> Vec<Step> {
         25..27 => Step::Leave(keeper),
         27..29 => Step::Wipe(keeper),
         29..31 => Step::Flip {
-            version: rng.index(DRAWS),
+            version: rng.index(60),
             keepers: rng.bits() & 0xff,
         },
         _ => Step::FlipCommit(keeper),

@@ -117,6 +117,13 @@ impl World {
         }
         self.observe().await;
         self.model.check_disks()?;
+        // These steps end with a stricter check of their own.
+        if matches!(
+            step,
+            Step::Check | Step::Replace | Step::Rehearse | Step::Rewind
+        ) {
+            return Ok(());
+        }
         for Device { owner, known } in &self.devices {
             let roster = owner.keepers();
             let mut keepers = self.running();

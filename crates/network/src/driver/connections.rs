@@ -334,8 +334,7 @@ impl Driver {
         link.is_identified = true;
         if let Some(relay) = address::relay_of(&link.address) {
             self.shared.meters.relayed.accept(relay, peer);
-            self.forget_limit(relay, peer);
-            self.forget_limit(relay, self.shared.me);
+            self.on_circuit(relay, peer);
         } else if !link.is_relayed() {
             let seen_at = Socket::of(seen_at).filter(Socket::is_public);
             link.observation = link

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 /// Time for a sign of life if the connection is probably dead.
 const DOUBT: Window = Window::new(Duration::from_secs(4), 2);
 /// The same if silence is the only evidence that we would get of a new address.
-const BRIEF: Window = Window::new(Duration::from_secs(5), 4);
+const BRIEF: Window = Window::new(Duration::from_secs(5), 2);
 /// The same otherwise: a public peer resets TCP from a new address, and a relay ends its circuits.
 const PATIENT: Window = Window::new(Duration::from_secs(20), 2);
 /// A relay's buffers hide a slow receiver from the sender. So during a transfer, both ends of a

@@ -14,6 +14,8 @@ use tokio::{sync::oneshot, time::timeout};
 
 /// Notices remembered. Beyond that the oldest is forgotten.
 const NOTICES_MAX: usize = 16;
+/// The same for circuits.
+const CIRCUITS_MAX: usize = 64;
 
 /// The relay carries nothing to or from `client` for the time that is `left` of its day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +107,7 @@ impl Driver {
     }
 
     pub(super) fn on_limit(&mut self, relay: PeerId, Notice { client, left }: Notice) {
-        if client != self.shared.me && !self.discovery.behind(relay).any(|peer| peer == client) {
+        if client != self.shared.me && !self.behind(relay).any(|peer| peer == client) {
             return;
         }
         tracing::debug!(%relay, %client, ?left, "a relay has reached a limit");
@@ -123,6 +125,21 @@ impl Driver {
         limits.truncate(NOTICES_MAX);
     }
 
+    /// A circuit through `relay` works in both directions.
+    pub(super) fn on_circuit(&mut self, relay: PeerId, peer: PeerId) {
+        self.forget_limit(relay, peer);
+        self.forget_limit(relay, self.shared.me);
+        self.roaming.circuits.push_front((relay, peer));
+        self.roaming.circuits.truncate(CIRCUITS_MAX);
+    }
+
+    /// The peers that advertise a relay, and those that have come through it without doing so.
+    fn behind(&self, relay: PeerId) -> impl Iterator<Item = PeerId> {
+        let circuits = self.roaming.circuits.iter();
+        let carried = circuits.filter_map(move |&(via, peer)| (via == relay).then_some(peer));
+        self.discovery.behind(relay).chain(carried)
+    }
+
     /// A relay carries data for `client` again.
     pub(super) fn forget_limit(&self, relay: PeerId, client: PeerId) {
         let limits = &mut self.shared.outages.lock().limits;
@@ -136,7 +153,7 @@ impl Driver {
         outages.barred.clear();
         for limit in &outages.limits {
             if limit.client == self.shared.me {
-                outages.barred.extend(self.discovery.behind(limit.relay));
+                outages.barred.extend(self.behind(limit.relay));
             } else {
                 outages.barred.insert(limit.client);
             }

@@ -16,10 +16,10 @@ use std::{
 
 /// With two relays, this peer stays reachable while one of them fails.
 const RELAYS_WANTED: usize = 2;
-/// A relay that has refused us is not asked again for this long.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(60);
-/// The same after a reservation has ended. It doubles each time, up to the pause after a refusal.
-const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
+/// The pause after a reservation has ended or failed. The first is short: the request may have
+/// taken a dead connection, and a home refuses us until it has identified us.
+const PAUSE_FIRST: Duration = Duration::from_secs(2);
+const PAUSE_LAST: Duration = Duration::from_secs(60);
 
 impl Driver {
     /// Asks the nearest public relays among our neighbours until we have enough. Returns the
@@ -129,14 +129,7 @@ impl Driver {
     /// A relay has refused our request, or its connection has closed.
     pub(super) fn on_reservation_ended(&mut self, listener: ListenerId) {
         if let Some(relay) = self.relay_behind(listener) {
-            let pause = match relay.reservation {
-                Reservation::Accepted(_) => {
-                    backoff(RENEWAL_PAUSE, relay.reservations_ended, REFUSAL_PAUSE)
-                }
-                // A home refuses us until it has identified us.
-                _ if relay.roles.is_home && relay.reservations_ended == 0 => RENEWAL_PAUSE,
-                _ => REFUSAL_PAUSE,
-            };
+            let pause = backoff(PAUSE_FIRST, relay.reservations_ended, PAUSE_LAST);
             relay.reservations_ended += 1;
             relay.reservation = Reservation::Refused {
                 until: Instant::now() + pause,

@@ -11,7 +11,7 @@ use crate::{
 use libp2p::core::transport::ListenerId;
 use pocketmesh_types::{Nat, PeerId};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     net::{IpAddr, Ipv4Addr, UdpSocket},
     time::{Duration, Instant, SystemTime},
 };
@@ -33,6 +33,8 @@ pub(super) struct Roaming {
     /// Since when we wait in vain for a sign of life from anybody on the internet.
     pub(super) unheard_since: Option<Instant>,
     pub(super) redials: Redials,
+    /// The relay and the other end of our latest circuits, open or not.
+    pub(super) circuits: VecDeque<(PeerId, PeerId)>,
 }
 
 impl Roaming {
@@ -44,6 +46,7 @@ impl Roaming {
             listeners: BTreeMap::new(),
             unheard_since: None,
             redials: Redials::default(),
+            circuits: VecDeque::new(),
         }
     }
 

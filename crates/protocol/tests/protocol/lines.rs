@@ -2,7 +2,7 @@
 
 use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::{Input, Item, Transferred, compute::status::WaitReason};
-use pocketmesh_types::{BlobId, JobSpec, PeerId, Target, TaskInput};
+use pocketmesh_types::{BlobId, JobSpec, PeerId, Prefix, Target, TaskInput};
 use pocketmesh_wire::message::EndReason;
 
 #[test]
@@ -174,5 +174,20 @@ fn a_worker_gets_time_to_fetch_the_files_from_another_one() {
             world.dismissed(requester, EndReason::Silent).is_empty(),
             is_kept
         );
+    }
+}
+
+#[test]
+fn a_worker_that_is_cut_off_during_an_upload_has_time_to_return() {
+    let (mut world, requester, _) = World::mesh(11, 0);
+    let worker = world.add(Behaviour::Sleeper, 2);
+    world.node_mut(worker).prefix = Some(Prefix::V4([11, 0, 1]));
+    world.connect(requester, worker);
+    submit_bulky(&mut world, requester, 16);
+    transfer(&mut world, requester, worker, 10, true);
+    world.kill(worker);
+    for is_kept in [true, false] {
+        world.run_for(seconds(10));
+        assert_eq!(world.peer(requester).partners().contains(&worker), is_kept);
     }
 }

@@ -19,6 +19,9 @@ const BUSY_MAX: u32 = 20;
 const REVEAL_WITHIN: Duration = Duration::from_secs(5);
 /// The same during a transfer, behind which the request or the answer may wait. Guess.
 const REVEAL_BESIDE_TRANSFER: Duration = Duration::from_secs(60);
+/// How long a worker on the internet may take to come back during an upload. It keeps the lease as
+/// long, and another worker would need the data again.
+const GRACE_DURING_UPLOAD: Duration = Duration::from_secs(15);
 
 /// Why a lease ends before its job does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +51,13 @@ pub fn fault_of<'a>(
 ) -> Option<Fault> {
     let now = context.now;
     let is_transferring = context.mesh.is_transferring(now, &granted.worker());
+    let may_return = granted.gone_since().is_some_and(|gone| {
+        let was_uploading = !upload.time().is_zero() && gone < upload.moved() + GRACE_DURING_UPLOAD;
+        was_uploading && now < gone + GRACE_DURING_UPLOAD
+    });
+    if may_return && granted.holder().prefix.is_some() {
+        return None;
+    }
     if granted.is_lost(now) {
         return Some(Fault::Gone);
     }

@@ -309,6 +309,11 @@ impl GrantedLease {
         self.gone.is_some()
     }
 
+    /// Since when the worker is disconnected.
+    pub fn gone_since(&self) -> Option<Instant> {
+        self.gone
+    }
+
     /// Whether the worker was disconnected for too long.
     pub fn is_lost(&self, now: Instant) -> bool {
         self.gone.is_some_and(|gone| now.since(gone) >= GRACE)

@@ -24,7 +24,7 @@ pub enum Error {
     )]
     NoKeepers,
     #[error(
-        "only {able} of the {needed} keepers that are needed take the data ({reason}): wait for them, or replace them with `pocketmesh storage check --replace`"
+        "only {able} of the {needed} keepers that are needed take the data ({reason}): ask their owners, take the data back with `pocketmesh storage cancel`, or replace them with `pocketmesh storage check --replace`"
     )]
     NoQuorum {
         able: usize,

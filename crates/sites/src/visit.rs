@@ -36,6 +36,8 @@ const DRAWS: u8 = 7;
 const HTTP_PATIENCE: Duration = Duration::from_secs(20);
 /// The pause before an edge that waits for our line is asked again.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The longest pause that an upload adds between two questions.
+const PAUSE_MAX: Duration = Duration::from_secs(8);
 
 /// One group of one file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,6 +115,9 @@ async fn show(links: &Links, own: &Own, edge: PeerId) -> Result<EdgeStatus, AskE
     let upload = &own.upload;
     let serial = own.head.body.serial;
     let lacked = upload.fetching(serial).remove(&edge).unwrap_or(u64::MAX);
+    if lacked < u64::MAX {
+        sleep(pause(own, edge)).await;
+    }
     let began = Instant::now();
     let mut answer = links.ask(edge, Ask::Show(own.head.clone().into())).await;
     while let Ok(status) = &answer
@@ -126,7 +131,7 @@ async fn show(links: &Links, own: &Own, edge: PeerId) -> Result<EdgeStatus, AskE
         {
             return answer;
         }
-        sleep(LOOK_EVERY).await;
+        sleep(LOOK_EVERY + pause(own, edge)).await;
         answer = links.ask(edge, Ask::Look).await;
     }
     // After an outage, it will go on.
@@ -134,6 +139,14 @@ async fn show(links: &Links, own: &Own, edge: PeerId) -> Result<EdgeStatus, AskE
         upload.on_ended(edge);
     }
     answer
+}
+
+/// A quarter of the time that the upload still needs. A question every two seconds would take much
+/// of a slow line.
+fn pause(own: &Own, edge: PeerId) -> Duration {
+    let unsent = own.upload.unsent(edge, own.head.body.roster.len());
+    let seconds = unsent.checked_div(own.upload.uplink.activity().rate());
+    PAUSE_MAX.min(Duration::from_secs(seconds.unwrap_or(0) / 4))
 }
 
 fn is_fetching(status: &EdgeStatus, serial: u64) -> bool {

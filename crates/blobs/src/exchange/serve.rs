@@ -6,13 +6,14 @@ use super::{
     uplink::{Recipient, Uplink},
 };
 use crate::{Store, offload::blocking, store::response::Response, tree::PART_GROUPS};
-use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter};
 use pocketmesh_io::Activity;
 use pocketmesh_types::{BlobId, PeerId};
 use std::{io, sync::Arc, time::Duration};
 
 /// A stream without requests holds one of a few places, so it ends sooner than a stalled one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+const PACKET_BYTES: usize = 1200;
 
 /// What was sent over a stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -167,8 +168,14 @@ impl<A: Fn(BlobId) -> bool> Server<'_, A> {
             Response::TooLong(len) => (Answer::TooLong(*len), &[]),
             Response::NotHere => (Answer::NotHere, &[]),
         };
+        // A short answer leaves in one packet, and a long one is not copied.
+        let mut writer = BufWriter::with_capacity(PACKET_BYTES, writer);
         self.unless_stalled(writer.write_all(&answer.encode()))
             .await?;
+        if body.len() > PACKET_BYTES {
+            // The body may wait for the uplink, and the header shows that we are alive.
+            self.unless_stalled(writer.flush()).await?;
+        }
         let writer = self.uplink.activity().watch(writer);
         let mut writer = self.uplink.activity_of(id).watch(writer);
         for step in body.chunks(STEP_BYTES) {

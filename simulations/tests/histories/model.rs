@@ -123,6 +123,8 @@ impl Model {
     /// A device lists the `known` versions in their order, and reads those that `keepers` hold.
     pub async fn check_device(&self, owner: &Owner, known: &Numbers, keepers: &Numbers) -> Verdict {
         let listed = owner.versions();
+        // Until a keeper corrects it, a clock that is ahead hides earlier versions from the list.
+        let is_misled = owner.0.machine.lock().clock_error_days > 0 && owner.whole_keepers() == 0;
         for &number in known {
             let version = &self.versions[number];
             let is_last = self
@@ -130,6 +132,9 @@ impl Model {
                 .all(|it| it <= number && self.versions[it].is_in_order);
             if let Some(bytes) = &version.bytes {
                 let Some(file) = listed.iter().find(|file| self.is(number, Some(file))) else {
+                    if is_misled {
+                        continue;
+                    }
                     return Err(format!("forgotten: version {number} is not listed"));
                 };
                 let shards = self
@@ -173,15 +178,20 @@ impl Model {
         Ok(())
     }
 
-    /// After a check of every byte, each keeper that counts as whole has all its shards intact.
-    pub fn check_status(&self, owner: &Owner, running: &Numbers) -> Verdict {
+    /// Each keeper that counts as whole has all its shards. Those that a check `has_read` are intact.
+    pub fn check_status(
+        &self,
+        owner: &Owner,
+        running: &Numbers,
+        has_read: impl Fn(&Block) -> bool,
+    ) -> Verdict {
         let claimed = owner.whole_keepers();
         for number in self.present(owner) {
             let shards = self.shards(number);
             let whole = shards
-                .filter(|it| it.is_whole() && running.contains(&it.keeper))
+                .filter(|it| (it.is_whole() || !has_read(it)) && running.contains(&it.keeper))
                 .count();
-            if whole < claimed {
+            if whole < claimed && !owner.awaits_merge() {
                 return Err(format!(
                     "overstated: {whole} keepers have version {number}, not {claimed}"
                 ));

@@ -78,6 +78,11 @@ impl Owner {
             .map_or(0, |health| health.whole)
     }
 
+    /// Whether `status` says that its count leaves out a second history.
+    pub fn awaits_merge(&self) -> bool {
+        self.locker().tenancy().history().awaits_merge()
+    }
+
     pub fn keepers(&self) -> BTreeSet<PeerId> {
         rental::holders(&self.locker().tenancy().outline().sets)
     }

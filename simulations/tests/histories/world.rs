@@ -287,11 +287,17 @@ impl World {
         let heard = self
             .model
             .witnessed(|witnesses| !witnesses.is_disjoint(&running));
+        let roster = self.devices[0].owner.keepers();
+        let checked = self.devices[0].known.clone();
         self.devices[0].known.extend(heard);
         self.devices[0].owner.check(replaces).await;
         self.observe().await;
         let Device { owner, known } = &self.devices[0];
-        self.model.check_status(owner, &running)?;
+        // Keepers and versions that the check has only just found are not read in full.
+        self.model.check_status(owner, &running, |shard| {
+            roster.contains(&self.keepers[shard.keeper].id)
+                && shard.version.is_some_and(|it| checked.contains(&it))
+        })?;
         self.model.check_device(owner, known, &running).await
     }
 

@@ -33,11 +33,21 @@ impl Clock {
         self.readings.retain(|peer, _| keepers.contains(peer));
     }
 
-    /// The date for a change. It takes two keepers to outvote this device.
+    /// The date that people see. It takes two keepers to outvote this device.
     pub fn now(&self) -> UnixTime {
+        if self.readings.len() > 1 {
+            self.latest()
+        } else {
+            self.own()
+        }
+    }
+
+    /// The time from which a retention runs.
+    pub fn latest(&self) -> UnixTime {
         let own = self.own();
-        let outvotes = |median: &UnixTime| self.readings.len() > 1 && *median > own + HOUR;
-        self.median().filter(outvotes).unwrap_or(own)
+        self.median()
+            .filter(|&median| median > own + HOUR)
+            .unwrap_or(own)
     }
 
     /// The time that decides what has expired.

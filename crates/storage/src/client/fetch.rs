@@ -121,7 +121,7 @@ async fn gather(
         waiting.retain(|it| *it != source);
         match read {
             Ok(bytes) => drop(known.insert(source.place, bytes)),
-            Err(_) if source.is_former => {}
+            Err(fault) if source.is_former && !matches!(fault, Fault::Wrong) => {}
             Err(fault) => {
                 links.link(source.peer).note_slow();
                 faults.0.push((source.peer, fault));

@@ -35,6 +35,11 @@ pub struct Unheard {
 }
 
 impl History {
+    /// Whether this device shows files that the keepers' head does not name yet.
+    pub fn awaits_merge(&self) -> bool {
+        !self.branches.is_empty()
+    }
+
     /// A damaged file counts as absent: the keepers show its heads again.
     pub(crate) fn load(folder: &Folder, locker: LockerId) -> Self {
         let mut history: Self = folder.load(HISTORY).ok().flatten().unwrap_or_default();

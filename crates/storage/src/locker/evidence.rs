@@ -58,6 +58,9 @@ impl Locker {
         let census = &self.tenancy.census;
         let state = self.tenancy.state();
         state.check()?;
+        if state.history.awaits_merge() {
+            return Err(Error::Unconfirmed("the files of a second history".into()));
+        }
         // The keepers were not asked about the packs of heads that have come meanwhile.
         let is_meant = |pack: &&Pack| head.is_some_and(|head| pack.serial <= head.serial);
         let packs = state.packs.values().filter(is_meant);

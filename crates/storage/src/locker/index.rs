@@ -208,7 +208,7 @@ impl Index {
         let last = self.paths.get(&path).and_then(|versions| versions.last());
         let at = self
             .clock
-            .now()
+            .latest()
             .max(UnixTime(last.map_or(0, |last| last.at.0 + 1)));
         Change { path, at, entry }
     }

@@ -49,7 +49,7 @@ impl Plan {
         let is_used = |pack| index.live(pack) > 0 || retained.contains(&pack);
         let revised = |pack: &Pack| match (pack.dropped, is_used(pack.id)) {
             (None, false) => Some(Pack {
-                dropped: Some(index.clock.now()),
+                dropped: Some(index.clock.latest()),
                 ..pack.clone()
             }),
             (Some(_), true) => Some(Pack {

@@ -156,7 +156,7 @@ impl<'a> Shipment<'a> {
     }
 
     fn dropped(&self, plan: &Plan, pack: Pack) -> Pack {
-        let now = self.locker.tenancy.state().index.clock.now();
+        let now = self.locker.tenancy.state().index.clock.latest();
         Pack {
             dropped: plan.is_last.then_some(now),
             ..pack

@@ -9,10 +9,16 @@ const NAMED_MAX: usize = 5;
 
 pub fn findings(history: &History) -> Vec<Finding> {
     let unheard = history.unheard.as_ref().map(no_quorum);
-    unheard
-        .into_iter()
-        .chain(history.merged.map(|_| merged(history)))
-        .collect()
+    let second = if history.awaits_merge() {
+        Some(Finding::new(
+            "histories_unmerged",
+            "the storage has two histories; this device reads both, but the keepers' states cover one",
+            "run `pocketmesh storage check` on the writing device, which merges them",
+        ))
+    } else {
+        history.merged.map(|_| merged(history))
+    };
+    unheard.into_iter().chain(second).collect()
 }
 
 fn no_quorum(unheard: &Unheard) -> Finding {

@@ -1,12 +1,14 @@
 //! The device's line to the internet, which all its connections and the household share.
 //! specs/transport.md §3.
 
+mod lag;
 mod ledbat;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use ledbat::{Ledbat, PACKET_BYTES};
 
+use lag::Lag;
 use parking_lot::Mutex;
 use std::{
     net::{IpAddr, Ipv6Addr, UdpSocket},
@@ -60,6 +62,7 @@ pub(crate) struct Uplink {
     started: Instant,
     census: Mutex<Census>,
     full_at: Mutex<Option<Instant>>,
+    lag: Lag,
 }
 
 /// The connections that have used their window in one period, and in the one before.
@@ -77,6 +80,7 @@ impl Default for Uplink {
             started: Instant::now(),
             census: Mutex::default(),
             full_at: Mutex::default(),
+            lag: Lag::default(),
         }
     }
 }

@@ -15,12 +15,16 @@ pub(crate) const PACKET_BYTES: u64 = 1460;
 const PACKET: f64 = PACKET_BYTES as f64;
 
 /// The queueing delay that uploads may cause.
-const TARGET: Duration = Duration::from_millis(35);
+const TARGET: Duration = Duration::from_millis(30);
 /// No household's uplink lies on a shorter path. Any delay there comes from busy processors.
 const BASE_MIN: Duration = Duration::from_millis(1);
 /// Only the shortest round trip of this time counts. That hides late acknowledgements, and the
 /// pauses of a busy processor.
 const SAMPLE_TIME: Duration = Duration::from_millis(50);
+/// The window shrinks only for a delay that has lasted this long. A radio's jitter does not.
+const STANDING_TIME: Duration = Duration::from_millis(300);
+/// In a round trip, our packet and its acknowledgement wait about this often for a processor.
+const WAKE_UPS: u32 = 3;
 /// A delay that stays above the target for this long, through a drain, belongs to the path.
 const REBASE_AFTER: Duration = Duration::from_secs(15);
 /// The start of that time does not count, since the path may still have been the old one.
@@ -55,6 +59,7 @@ pub(crate) struct Ledbat {
     drain_window: Option<f64>,
     sample: Sample,
     base: BaseDelay,
+    standing: StandingDelay,
     rate: Rate,
     calm_rounds: f64,
     wary_rounds: f64,
@@ -90,6 +95,7 @@ impl Ledbat {
             drain_window: None,
             sample: Sample::new(now),
             base: BaseDelay::new(Duration::MAX),
+            standing: StandingDelay::default(),
             rate: Rate::default(),
             calm_rounds: CALM_ROUNDS,
             wary_rounds: 0.0,
@@ -150,7 +156,9 @@ impl Ledbat {
         }
         self.base.follow(round_trip, elapsed);
         self.rate.follow(sample.bytes, elapsed);
-        let has_queue = round_trip - self.base.value > TARGET / 2;
+        self.standing.follow(round_trip, elapsed);
+        let unqueued = self.base.value + WAKE_UPS * self.uplink.lag.measure();
+        let has_queue = round_trip > unqueued + TARGET / 2;
         let rounds = elapsed.div_duration_f64(round_trip).min(1.0);
         if has_queue || is_congested {
             self.uplink.note_full(now);
@@ -164,29 +172,30 @@ impl Ledbat {
             // Only further losses shrink the window again.
             self.loss = self.loss.min(0.75 * LOSS_MAX);
         } else if !was_draining {
-            self.window += self.step(sample, rounds);
+            self.window += self.step(sample, rounds, unqueued + TARGET);
             self.calm_rounds += rounds;
         }
         let floor = self.floor(now, round_trip);
         self.window = self.window.max(floor).min(WINDOW_MAX);
         if (has_queue || was_draining) && self.uplink.is_draining(now) {
-            let unqueued = self.base.value.div_duration_f64(self.base.value + TARGET);
-            self.drain_window = Some((self.window * unqueued / 2.0).max(PACKET));
+            let share = self.base.value.div_duration_f64(self.base.value + TARGET);
+            self.drain_window = Some((self.window * share / 2.0).max(PACKET));
         }
-        tracing::trace!(self.window, ?round_trip, base = ?self.base.value, self.loss, "adjusted");
+        tracing::trace!(self.window, ?round_trip, ?unqueued, self.loss, "adjusted");
     }
 
     /// The change of the window for a sample that covers `rounds` round trips.
-    fn step(&self, sample: &Sample, rounds: f64) -> f64 {
+    fn step(&self, sample: &Sample, rounds: f64, wanted: Duration) -> f64 {
         let is_wary = self.wary_rounds > 0.0;
         let step = if self.calm_rounds >= CALM_ROUNDS && !is_wary {
             sample.bytes
         } else {
+            let round_trip = sample.round_trip.min(self.standing.value().max(wanted));
             // Only half of the way to the target, since the effect shows a round trip later.
-            let error = (self.base.value + TARGET).div_duration_f64(sample.round_trip) - 1.0;
+            let error = wanted.div_duration_f64(round_trip) - 1.0;
             let error = error.min(if is_wary { 0.02 } else { 1.0 });
             // Small windows gain more for their size, so connections converge on equal shares.
-            let bonus = 3.0 * self.window.sqrt();
+            let bonus = 2.0 * self.window.sqrt();
             (self.window * error / 2.0 + bonus) * rounds
         };
         // Where a queue is too short to show as delay, growth ends as the losses rise.
@@ -232,6 +241,30 @@ impl BaseDelay {
         } else if self.exceeded_for >= REBASE_AFTER {
             *self = Self::new(self.candidate);
         }
+    }
+}
+
+/// The shortest round trips of the current [`STANDING_TIME`], and of the one before.
+#[derive(Debug, Clone, Default)]
+struct StandingDelay {
+    current: Option<Duration>,
+    previous: Option<Duration>,
+    age: Duration,
+}
+
+impl StandingDelay {
+    fn follow(&mut self, round_trip: Duration, elapsed: Duration) {
+        self.age += elapsed;
+        if self.age >= STANDING_TIME {
+            self.previous = self.current.take();
+            self.age = Duration::ZERO;
+        }
+        self.current = Some(round_trip.min(self.current.unwrap_or(round_trip)));
+    }
+
+    fn value(&self) -> Duration {
+        let both = self.current.into_iter().chain(self.previous);
+        both.min().unwrap_or_default()
     }
 }
 

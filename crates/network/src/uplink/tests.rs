@@ -24,6 +24,8 @@ struct Scene {
     detour_ms: u64,
     /// In each 200 ms, the sender gets no processor for this long.
     pause_ms: u64,
+    /// Each packet is late by up to this, and holds up those behind it.
+    jitter_ms: u64,
 }
 
 const DSL: Scene = Scene {
@@ -36,6 +38,7 @@ const DSL: Scene = Scene {
     rival_packets: 0,
     detour_ms: 0,
     pause_ms: 0,
+    jitter_ms: 0,
 };
 
 #[derive(Debug, Default)]
@@ -79,9 +82,10 @@ impl Bottleneck {
         }
         self.random = self.random * 48_271 % 0x7fff_ffff;
         let detour_ms = if now_ms < 5_000 { 0 } else { scene.detour_ms };
+        let jitter_ms = scene.jitter_ms * (self.random / 100 % 100).pow(2) / 10_000;
         Packet {
             sent_ms: now_ms,
-            known_ms: self.busy_until_ms as u64 + scene.round_trip_ms + detour_ms,
+            known_ms: self.busy_until_ms as u64 + scene.round_trip_ms + detour_ms + jitter_ms,
             is_lost: is_full || self.random % 100 < scene.loss_pct,
         }
     }
@@ -202,6 +206,16 @@ fn pauses_of_the_processor_are_not_taken_for_a_queue() {
         ..DSL
     });
     assert!(figures.used > 0.7, "{figures:?}");
+}
+
+#[test]
+fn jitter_is_not_taken_for_a_queue() {
+    let figures = run(Scene {
+        connections: 3,
+        jitter_ms: 120,
+        ..DSL
+    });
+    assert!(figures.used > 0.8, "{figures:?}");
 }
 
 #[test]

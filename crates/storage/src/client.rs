@@ -224,9 +224,15 @@ impl Tenancy {
 
     /// Updates a keeper, and challenges and repairs it as `visit` says.
     pub async fn visit(&self, visit: Visit) -> Visited {
-        visit::run(self, visit)
+        let report = visit::run(self, visit)
             .await
-            .map_err(|fault| fault.to_string())
+            .map_err(|fault| fault.to_string())?;
+        if let Some(challenge) = visit.challenge
+            && let Err(fault) = exchange::mend_commits(self, visit.keeper, challenge).await
+        {
+            tracing::debug!("failed to check the commits at {}", fault.at(visit.keeper));
+        }
+        Ok(report)
     }
 
     /// Returns the quotes of the peers that would keep the locker, and adopts their newer papers.

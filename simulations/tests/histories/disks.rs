@@ -54,25 +54,20 @@ pub fn blocks(keeper: usize, folder: &Path) -> Vec<Block> {
 }
 
 fn inspect(keeper: usize, path: PathBuf) -> Option<Block> {
-    let mut block = Block {
-        keeper,
-        version: None,
-        path,
-        is_intact: [true; GROUPS],
-    };
-    if fs::metadata(&block.path).ok()?.len() > GROUP_BYTES as u64 {
-        let bytes = fs::read(&block.path).ok()?;
-        let (data, list) = bytes.split_at(bytes.len() - GROUPS * HASH_BYTES);
-        block.version = Some((data.len() - shard_len(0)) / RUN_STEP);
-        for (at, (group, hash)) in data
-            .chunks(GROUP_BYTES)
-            .zip(list.chunks(HASH_BYTES))
-            .enumerate()
-        {
-            block.is_intact[at] = Hash::of(group).0 == hash;
-        }
+    let bytes = fs::read(&path).ok()?;
+    let groups = bytes.len().div_ceil(GROUP_BYTES + HASH_BYTES);
+    let (data, list) = bytes.split_at(bytes.len() - groups * HASH_BYTES);
+    let mut is_intact = [true; GROUPS];
+    for (at, group) in data.chunks(GROUP_BYTES).enumerate() {
+        is_intact[at] = list[at * HASH_BYTES..].starts_with(&Hash::of(group).0);
     }
-    Some(block)
+    let version = (groups == GROUPS).then(|| (data.len() - shard_len(0)) / RUN_STEP);
+    Some(Block {
+        keeper,
+        version,
+        path,
+        is_intact,
+    })
 }
 
 /// Whether each group is intact in `needed` different shards.

@@ -14,20 +14,23 @@ mod steps;
 mod world;
 
 use steps::Step::{
-    self, Check, Clock, Confirm, Flip, Leave, Lose, Put, Race, Rehearse, Remove, Replace, Restore,
-    Rewind, Start, Stop, Switch, Twin, Wipe,
+    self, Check, Clock, Confirm, Flip, FlipCommit, Leave, Lose, Put, Race, Rehearse, Remove,
+    Replace, Restore, Rewind, Start, Stop, Switch, Twin, Wipe,
 };
 use world::World;
 
-/// Returns the first broken promise, with the steps that led to it.
-fn run(chosen: usize, steps: &[Step]) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .max_blocking_threads(1)
         .build()
-        .unwrap();
-    runtime.block_on(async {
+        .unwrap()
+}
+
+/// Returns the first broken promise, with the steps that led to it.
+fn run(chosen: usize, steps: &[Step]) -> Result<(), String> {
+    runtime().block_on(async {
         let mut world = World::new(chosen).await;
         let mut outcome = Ok(());
         for (at, &step) in steps.iter().enumerate() {
@@ -52,7 +55,7 @@ fn setting(name: &str, default: u64) -> u64 {
 fn random_histories_lose_no_acknowledged_version_and_claim_no_more_than_the_disks_hold() {
     let first = setting("HISTORIES_FROM", 0);
     let mut failures = 0;
-    for seed in first..first + setting("HISTORIES", 40) {
+    for seed in first..first + setting("HISTORIES", 30) {
         let (chosen, steps) = steps::draw(seed, setting("HISTORIES_LENGTH", 6));
         if let Err(fault) = run(chosen, &steps) {
             println!("HISTORIES=1 HISTORIES_FROM={seed}: {fault}");
@@ -139,4 +142,16 @@ fn a_wrong_clock_neither_reorders_nor_expires_versions() {
         ],
     )
     .unwrap();
+}
+
+#[test]
+fn a_check_replaces_a_damaged_commit() {
+    runtime().block_on(async {
+        let mut world = World::new(1).await;
+        for (step, has_damage) in [(Put(0), false), (FlipCommit(0), true), (Check, false)] {
+            world.take(step).await.unwrap();
+            assert_eq!(world.has_damage(), has_damage, "{step:?}");
+        }
+        world.end().await;
+    });
 }

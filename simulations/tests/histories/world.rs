@@ -133,6 +133,10 @@ impl World {
         Ok(())
     }
 
+    pub fn has_damage(&self) -> bool {
+        !self.model.blocks.iter().all(disks::Block::is_whole)
+    }
+
     fn new_machine(&mut self) -> Machine {
         self.machines += 1;
         Machine {
@@ -157,7 +161,11 @@ impl World {
         self.model.blocks.clear();
         for (number, keeper) in self.keepers.iter().enumerate() {
             let blocks = disks::blocks(number, &keeper.machine.folder);
-            if blocks.is_empty() {
+            if blocks.is_empty()
+                || blocks
+                    .iter()
+                    .any(|it| it.version.is_none() && !it.is_whole())
+            {
                 self.model.on_commit_lost(number);
             }
             self.model.blocks.extend(blocks);

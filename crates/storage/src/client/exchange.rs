@@ -12,7 +12,7 @@ use crate::{
 };
 use pocketmesh_types::{
     PeerId, limits,
-    rental::{self, Head},
+    rental::{self, Challenge, Depth, Head},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -242,6 +242,36 @@ async fn send_head(tenancy: &Tenancy, keeper: PeerId, theirs: &Papers) -> Result
         }
     }
     Err(Fault::Wrong)
+}
+
+/// Reads commits back from a keeper, and replaces the damaged ones. A keeper reads its chain only at
+/// its start, and a restore needs every commit.
+pub async fn mend_commits(
+    tenancy: &Tenancy,
+    keeper: PeerId,
+    challenge: Challenge,
+) -> Result<(), Fault> {
+    let mut commits = tenancy.state().commits.clone();
+    if challenge.depth != Depth::EveryByte {
+        commits.sort_by_key(|(hash, _)| hash.to_u64() ^ challenge.seed.to_u64());
+        commits.truncate(1);
+    }
+    for (block, len) in commits {
+        let mut groups = block::groups_of(&(0..len));
+        if challenge.depth != Depth::EveryByte {
+            let group = (challenge.seed.to_u64() % u64::from(groups.end)) as u32;
+            groups = group..group + 1;
+        }
+        match tenancy.links.read(keeper, block, groups).await {
+            Err(fault) if fault.is_loss() => {
+                let bytes = tenancy.commit_bytes(block).await?;
+                tenancy.links.put_commit(keeper, block, &bytes).await?;
+                synchronise(tenancy, keeper).await?;
+            }
+            read => drop(read?),
+        }
+    }
+    Ok(())
 }
 
 /// Tells a keeper which of its branches our head contains.

@@ -268,12 +268,16 @@ step("stored files are paged and saved, and their names stay text", async () => 
   await me.cli("storage", "put", folder);
   await button("Check now").click();
   await see("3 of 3 keepers; survives the loss of 2; kept until", card("Health"));
+  await see("; confirmed", card("Health"));
+  await me.cli("storage", "schedule", folder, "--every", "1d");
+  await see("on time", card("Scheduled backups"));
   await see(neighbour.name, card("Keepers"));
   await button("<img").click();
   await button("Next").click();
   const row = page.getByRole("listitem").filter({ hasText: hostile.replace("\u202e", "\ufffd") });
   assert.equal(await readFile(await download(row.getByRole("button")), "utf8"), hostile);
   await inspect(page, "files");
+  await me.cli("storage", "unschedule", folder);
   await button("Previous").click();
   await row.waitFor({ state: "detached" });
 });

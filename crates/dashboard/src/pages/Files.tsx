@@ -9,6 +9,7 @@ import { Action } from "../ui/buttons";
 import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { Badge, PeerName, Problem, Reasons, Sentence, type Tone } from "../ui/text";
+import { Backups } from "./files/Backups";
 import { Folders } from "./files/Folders";
 
 const TONES: Record<KeeperState, Tone> = {
@@ -93,6 +94,7 @@ function Own({ locker }: { locker: Locker }) {
           note={waiting_bytes > 0 ? "not safe at the keepers yet" : "nothing waits to be sent"}
         />
       </dl>
+      <Backups />
       <Folders changed={changed} />
       {keepers.length > 0 && (
         <Card
@@ -125,17 +127,22 @@ function Health({ locker }: { locker: Locker }) {
 }
 
 /** The first line of `pocketmesh storage status`. */
-function verdict({ health, keepers }: Locker): [Tone, string] {
+function verdict({ health, keepers, lost_files }: Locker): [Tone, string] {
   if (!health) return ["warn", "no keepers are in use"];
-  const { places, whole, needed, kept_until } = health;
+  const { places, whole, needed, kept_until, confirmed } = health;
   // Otherwise every start of the daemon would look like a loss.
   if (whole < needed && keepers.some(({ state }) => state === "unasked"))
     return ["busy", "asking the keepers…"];
   const share = `${whole} of ${count(places, "keeper")}`;
+  if (lost_files) return ["bad", `${share}; ${count(lost_files, "file")} lost`];
   if (whole < needed) return ["bad", `${share}; not readable with fewer than ${needed}`];
   const loss = whole > needed ? `the loss of ${whole - needed}` : "no further loss";
   const kept = kept_until ? `until ${day(kept_until)} if you vanish` : "without an end";
-  return [whole === places ? "good" : "warn", `${share}; survives ${loss}; kept ${kept}`];
+  const age = confirmed ? `confirmed ${ago(confirmed)}` : "not confirmed yet";
+  return [
+    whole === places && confirmed ? "good" : "warn",
+    `${share}; survives ${loss}; kept ${kept}; ${age}`,
+  ];
 }
 
 /** The figures of a keeper are unknown until it answers. */
@@ -150,12 +157,13 @@ function Keepers({ keepers }: { keepers: Keeper[] }) {
         {
           title: "Keeper",
           kind: "wide",
-          cell: ({ peer, state, reason, lacking }) => (
+          cell: ({ peer, state, reason, lacking, confirmed }) => (
             <>
               <PeerName peer={peer} /> <Badge tone={TONES[state]}>{state}</Badge>
               <small>
                 {reason && <Sentence text={reason} />}{" "}
-                {lacking > 0 && `It lacks ${bytes(lacking)}.`}
+                {lacking > 0 && `It lacks ${bytes(lacking)}.`}{" "}
+                {confirmed && `Confirmed ${ago(confirmed)}.`}
               </small>
             </>
           ),

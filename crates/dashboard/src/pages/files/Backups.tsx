@@ -1,0 +1,45 @@
+// The folders that the daemon stores on a schedule. Only the command line can change them.
+
+import { answer, api } from "../../api";
+import { ago, printable, span } from "../../format";
+import { SELDOM_MS, usePoll } from "../../hooks";
+import type { Backup } from "../../schema";
+import { Card } from "../../ui/layout";
+import { Table } from "../../ui/Table";
+import { Badge, Reasons } from "../../ui/text";
+
+export function Backups() {
+  const backups = usePoll(() => answer(api.GET("/v1/storage/backups")), SELDOM_MS, []).data;
+  if (!backups?.length) return null;
+  return (
+    <Card title="Scheduled backups">
+      <Table
+        rows={backups}
+        columns={[
+          {
+            title: "Source",
+            kind: "wide",
+            cell: (it) => (
+              <>
+                {printable(it.source)} <State backup={it} />
+                {it.paused_by && (
+                  <small>It waits for your rules: {it.paused_by.replace("_", " ")}.</small>
+                )}
+              </>
+            ),
+          },
+          { title: "Every", kind: "number", cell: (it) => span(it.every_ms) },
+          { title: "Stored", kind: "number", cell: (it) => (it.stored ? ago(it.stored) : "never") },
+        ]}
+      />
+      <Reasons findings={backups.flatMap((it) => it.findings)} />
+    </Card>
+  );
+}
+
+function State({ backup }: { backup: Backup }) {
+  if (backup.is_overdue) return <Badge tone="bad">overdue</Badge>;
+  if (backup.is_at_risk) return <Badge tone="warn">at risk</Badge>;
+  if (backup.is_running) return <Badge tone="busy">running</Badge>;
+  return backup.stored ? <Badge tone="good">on time</Badge> : <Badge tone="plain">waiting</Badge>;
+}

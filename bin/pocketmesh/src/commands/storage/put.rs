@@ -166,7 +166,9 @@ fn warn(warnings: &[String]) {
 }
 
 async fn lack_of_room(context: &Context, plan: &Plan) -> Result<Option<String>, Error> {
-    let room = status::own(context).await?.room;
+    let own = status::own(context).await?;
+    // The waiting bytes may be of cancelled or removed files, which are not sent.
+    let room = own.room.map(|room| room.saturating_add(own.waiting_bytes));
     let Some(room) = room.filter(|&room| plan.bytes() > room) else {
         return Ok(None);
     };

@@ -57,7 +57,8 @@ fn slips_are_named(scene: &Scene) {
 }
 
 fn too_much_blocks_nothing(scene: &Scene) {
-    (1..=3).for_each(|keeper| drop(scene.ok(keeper, "keep space 2MiB")));
+    // A stranger gets a quarter, of which 2 MiB are kept for commits.
+    (1..=3).for_each(|keeper| drop(scene.ok(keeper, "keep space 12MiB")));
     scene.write("film", &noise(1, 3 << 20));
     scene.mesh.wait_until("the keepers have less room", || {
         scene.locker(OWNER)["room"]
@@ -95,7 +96,7 @@ fn put_and_get_see_files_as_they_are_and_warn_of_slips() {
 fn a_schedule_obeys_the_rules_alerts_its_owner_and_does_not_run_as_a_copy() {
     let scene = Scene::new(3);
     let backup = || scene.json(OWNER, "storage schedule")[0].clone();
-    scene.write("docs/letter", b"dear");
+    scene.write("docs/letter", &noise(1, 1 << 20));
     scene.ok(OWNER, "provide never");
     let alerts = scene.path("alerts");
     let mut command = scene.command(OWNER, "storage schedule docs --every 1s --on-alert");
@@ -111,7 +112,7 @@ fn a_schedule_obeys_the_rules_alerts_its_owner_and_does_not_run_as_a_copy() {
         fs::read_to_string(&alerts).is_ok_and(|it| it.contains("backup_failed"))
     });
     assert_contains(&scene.ok(OWNER, "status"), "AT RISK");
-    scene.ok(OWNER, "config set rules.daily_xfer_limit 1KiB");
+    scene.ok(OWNER, "config set rules.daily_xfer_limit 1MiB");
     scene
         .mesh
         .wait_until("it waits", || backup()["paused_by"] == "daily_limit");

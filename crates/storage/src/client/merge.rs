@@ -1,4 +1,4 @@
-//! Joins histories that have diverged. specs/histories.md §3.
+//! Joins histories that have diverged. specs/history.md §3.
 //!
 //! A merge only adds: every version of either history is a version of the result.
 

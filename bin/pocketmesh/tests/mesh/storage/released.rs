@@ -2,7 +2,7 @@
 
 use super::tree;
 use crate::rig::{self, DAEMON, Testnet, assert_succeeded};
-use std::{fs::File, process::Command};
+use std::{fs::File, process::Command, time::Duration};
 
 #[test]
 fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
@@ -52,6 +52,15 @@ fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
     assert_eq!(
         ok("writer", &["storage", "get", "unsent", "-"]),
         b"only in the spool\n"
+    );
+    rig::poll(
+        Duration::from_secs(120),
+        "the new device has joined",
+        || {
+            let status: serde_json::Value =
+                serde_json::from_slice(&ok("new", &["--json", "status"])).unwrap();
+            status["peers"].as_u64() > Some(0)
+        },
     );
     ok("new", &["storage", "restore"]);
     ok("new", &["storage", "get", "files", "restored"]);

@@ -1,4 +1,4 @@
-"""What a backup from DSL leaves to the household. specs/transport.md has the table."""
+"""What a backup from DSL leaves to the household. specs/transport.md §3."""
 
 import http.server
 import random

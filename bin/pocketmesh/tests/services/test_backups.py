@@ -100,3 +100,16 @@ def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
     print(f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB")
     assert renamed < MIB
     assert changed < size * 2 // 3
+
+
+def test_a_keeper_leaves_free_space_on_its_chosen_disk(lab):
+    keeper, owner = lab.peer(), lab.peer()
+    disk = lab.folder / "disk"
+    disk.mkdir()
+    # Peers of the lab keep 64 MiB free.
+    lab.mount("-t", "tmpfs", "-o", "size=80M", "disk", disk)
+    keeper.cli("keep", "disk", disk)
+    rent(owner, [keeper])
+    write(lab.folder, {"small": "hello", "large": random.randbytes(20 * MIB)})
+    owner.cli("storage", "put", lab.folder / "small")
+    assert "room" in owner.cli("storage", "put", lab.folder / "large", code=3).stderr

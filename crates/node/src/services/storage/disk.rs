@@ -1,10 +1,12 @@
 //! The disk on which this device keeps the files of others.
 
-use super::{Host, handlers::failure};
+use super::{Host, entries, handlers::failure};
+use crate::disk::space::DiskSpace;
 use pocketmesh_api::{
     Answer, Api, Failure, Finding,
     keeping::{KeepDisk, Keeping, MOVE_KEPT},
 };
+use pocketmesh_storage::blocking;
 use std::{path::PathBuf, sync::Arc};
 
 pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
@@ -23,6 +25,20 @@ async fn move_kept(host: &Host, request: KeepDisk) -> Answer<()> {
 /// Nobody can pay a keeper without its disk, so no grace may run then.
 pub(super) fn is_missing(host: &Host) -> bool {
     matches!(host.opened(), Some(Ok(storage)) if storage.keeper().is_disk_missing())
+}
+
+/// The bytes that a chosen disk takes before less than `storage.keep_free` is left. `None` for the
+/// disk of the data folder, which the event loop watches.
+pub(super) async fn room(host: &Host) -> Option<u64> {
+    let disk = host.opened()?.ok()?.keeper().disk();
+    if disk.starts_with(host.context.path(entries::FOLDER)) {
+        return None;
+    }
+    let keep_free = host.context.setting(|config| config.storage.keep_free);
+    let space = blocking(move || DiskSpace::of(&disk, keep_free))
+        .await
+        .ok()?;
+    Some(space.free.saturating_sub(space.keep_free))
 }
 
 /// Adds the disk to what the protocol knows.

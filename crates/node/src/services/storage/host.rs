@@ -1,6 +1,6 @@
 //! What storage needs of the daemon: peers, streams, and the event loop.
 
-use super::{entries, s3};
+use super::{disk, entries, s3};
 use crate::services::{Context, View, directory::LOOPBACK_BYTES};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -192,10 +192,13 @@ impl pocketmesh_storage::Host for Host {
     }
 
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal> {
+        let room_on_disk = disk::room(self).await.unwrap_or(u64::MAX);
         let offer = move |view: View<'_>| {
             let keeper = view.peer.services().storage.keeper();
+            let mut quote = view.peer.quote_rental(locker, client)?;
+            quote.room = quote.room.min(room_on_disk);
             Ok(Offer {
-                quote: view.peer.quote_rental(locker, client)?,
+                quote,
                 is_welcome: keeper
                     .rentals()
                     .get(&locker)

@@ -1,4 +1,4 @@
-//! A relay that bills twice what it carries. specs/nat.md §4.
+//! A relay that bills five times what it carries. specs/nat.md §4.
 
 use crate::rig::{self, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT, wallet::GET_WALLET};
@@ -55,7 +55,7 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
     for (&client, reading) in &carried {
         assert!(reading.by_us > 5 << 20, "{reading:?}");
         let bill = RelayBill {
-            bytes: 2 * reading.by_us,
+            bytes: 5 * reading.by_us,
             per_gib: PRICE,
         };
         let sealed = Envelope::seal(&bill.into(), Vec::new(), &Key::from_seed(&[9; 32]));

@@ -160,16 +160,6 @@ class FetchTerms(TypedDict):
     invitation: str
 
 
-class Progress(TypedDict):
-    held: int
-    len: int
-    received: int
-
-
-class FetchUpdate1(TypedDict):
-    progress: Progress
-
-
 class FetchUpdate3(TypedDict):
     failed: Failure
 
@@ -268,6 +258,9 @@ class JobCounts(TypedDict):
     finished: int
 
 
+JobData: TypeAlias = Literal["inputs"] | Literal["files"] | Literal["outputs"]
+
+
 JobId: TypeAlias = Hash
 
 
@@ -289,6 +282,10 @@ JobState: TypeAlias = (
     | Literal["failed"]
     | Literal["stopped"]
 )
+
+
+class KeepDisk(TypedDict):
+    folder: str
 
 
 KeeperState: TypeAlias = (
@@ -658,11 +655,19 @@ class Split7(TypedDict):
 Split: TypeAlias = Split1 | Split2 | Literal["file"] | Split3 | Split4 | Split5 | Split6 | Split7
 
 
+class StopProxy(TypedDict):
+    port: int
+
+
 class Storage(TypedDict):
     jobs: list[JobSpace]
     needed: int
     quota: int
     used: int
+
+
+class StorageRetention(TypedDict):
+    days: int
 
 
 ModifiedItem: TypeAlias = int
@@ -683,12 +688,6 @@ class StudyRound(TypedDict):
 
 
 StudyState: TypeAlias = Literal["running", "over"] | Literal["open"] | Literal["spent"]
-
-
-class SyncUpdate(TypedDict):
-    is_safe: bool
-    obstacle: Finding | None
-    waiting_bytes: int
 
 
 class Target(TypedDict):
@@ -745,6 +744,9 @@ ToolChoice: TypeAlias = Any
 
 
 ToolKind: TypeAlias = Literal["function"]
+
+
+TransferWait: TypeAlias = Literal["offline", "relay_limit", "own_limit", "own_line", "silent_peer"]
 
 
 class Trial(TypedDict):
@@ -828,6 +830,18 @@ class Account(TypedDict):
 class ArrangeStorage(TypedDict):
     chosen: NotRequired[list[PeerId] | None]
     custodian: NotRequired[PeerId | None]
+
+
+class Backup(TypedDict):
+    every_ms: int
+    findings: list[Finding]
+    is_at_risk: bool
+    is_overdue: bool
+    is_running: bool
+    path: str
+    paused_by: str | None
+    source: str
+    stored: UnixTime | None
 
 
 class Balance(TypedDict):
@@ -1059,29 +1073,13 @@ class JobPrograms(TypedDict):
     reduce: NotRequired[BlobId | None]
 
 
-class JobSummary(TypedDict):
-    created: UnixTime
-    disk: int | None
-    done: int
-    ending: bool
-    estimate: Estimate | None
-    executions: int
-    failed_tasks: int
-    finished: UnixTime | None
-    first_index: int
-    held: int
-    id: JobId
-    message: str
-    name: str
-    owed: Credits
-    own_runs: int
-    paused: bool
-    regime: CheckedBy
-    running: int
-    state: JobState
-    tasks: int
-    voided: int
-    waits_for: str | None
+class JobTransfer(TypedDict):
+    bytes_done: int
+    bytes_per_s: int
+    bytes_total: int
+    left_ms: int | None
+    of: JobData
+    wait: TransferWait | None
 
 
 class JoinedStudy(TypedDict):
@@ -1096,6 +1094,7 @@ class JoinedStudy(TypedDict):
 
 
 class Keeper(TypedDict):
+    confirmed: UnixTime | None
     held: int
     lacking: int
     peer: PeerId
@@ -1114,6 +1113,7 @@ class ListStored(TypedDict):
 
 
 class LockerHealth(TypedDict):
+    confirmed: UnixTime | None
     kept_until: UnixTime | None
     needed: int
     places: int
@@ -1371,6 +1371,7 @@ class ResponseRequest(TypedDict):
 
 class RestoreStorage(TypedDict):
     at: NotRequired[UnixTime | None]
+    read_only: NotRequired[bool]
     words: str
 
 
@@ -1402,26 +1403,6 @@ class ServiceTurnover(TypedDict):
     sold: int
     spent: Credits
     unit: Unit
-
-
-class Site(TypedDict):
-    bytes: int
-    earlier: int
-    edges: list[SiteEdge]
-    files: int
-    findings: list[Finding]
-    is_removed: bool
-    is_searching: bool
-    is_visiting: bool
-    label: str
-    name: SiteName
-    published: UnixTime
-    wanted: int
-
-
-class Sites(TypedDict):
-    opened: list[OpenedSite]
-    own: list[Site]
 
 
 class Source(TypedDict):
@@ -1465,10 +1446,12 @@ class Status(TypedDict):
 
 class StoredFile(TypedDict):
     etag: str
+    is_lost: bool
     len: int
     mode: int | None
     modified: tuple[int, ModifiedItem] | None
     path: str
+    source: str | None
     stored: UnixTime | None
 
 
@@ -1542,15 +1525,16 @@ class ToolCall(TypedDict):
     type: ToolKind
 
 
-class Update1(TypedDict):
-    progress: JobSummary
+class Transfer(TypedDict):
+    bytes_done: int
+    bytes_per_s: int
+    bytes_total: int
+    left_ms: int | None
+    wait: TransferWait | None
 
 
 class Update2(TypedDict):
     event: JobEvent
-
-
-Update: TypeAlias = Update1 | Update2
 
 
 class Wallet(TypedDict):
@@ -1668,6 +1652,17 @@ class Exported1(TypedDict):
 Exported: TypeAlias = Exported1 | Exported2
 
 
+class Progress(TypedDict):
+    held: int
+    len: int
+    received: int
+    transfer: Transfer
+
+
+class FetchUpdate1(TypedDict):
+    progress: Progress
+
+
 Done = TypedDict("Done", {"blob": HeldBlob, "from": list[PeerBytes], "liars": list[PeerId]})
 
 
@@ -1704,20 +1699,6 @@ class Input2(TypedDict):
 Input: TypeAlias = Literal["none"] | Input1 | Input2
 
 
-class JobDetail(TypedDict):
-    cost: Cost
-    events: list[JobEvent]
-    failed: list[FailedTask]
-    files: int | None
-    not_kept: NotRequired[list[str]]
-    offers: list[OfferRow]
-    promise: Promise
-    results: list[ResultRow] | None
-    spending: Spending
-    summary: JobSummary
-    workers: list[WorkerRow]
-
-
 class JobSpec(TypedDict):
     args: list[str]
     budget: NotRequired[Credits | None]
@@ -1743,8 +1724,35 @@ class JobSpec(TypedDict):
     tasks: int
 
 
+class JobSummary(TypedDict):
+    created: UnixTime
+    disk: int | None
+    done: int
+    ending: bool
+    estimate: Estimate | None
+    executions: int
+    failed_tasks: int
+    finished: UnixTime | None
+    first_index: int
+    held: int
+    id: JobId
+    message: str
+    name: str
+    owed: Credits
+    own_runs: int
+    paused: bool
+    regime: CheckedBy
+    running: int
+    state: JobState
+    tasks: int
+    transfer: NotRequired[JobTransfer | None]
+    voided: int
+    waits_for: str | None
+
+
 class Keeping(TypedDict):
     findings: list[Finding]
+    folder: str
     friends: list[PeerId]
     rentals: list[Rental]
     space: int
@@ -1761,6 +1769,8 @@ class Locker(TypedDict):
     health: LockerHealth | None
     id: LockerId
     keepers: list[Keeper]
+    lost_files: int
+    room: int | None
     waiting_bytes: int
     writer: PeerId
 
@@ -1816,6 +1826,17 @@ class Provenance(TypedDict):
     provisional: bool
 
 
+class ProxyStatus(TypedDict):
+    bind_error: str | None
+    connections: int
+    forward: str | None
+    interrupted: int
+    is_kept: bool
+    last_refusal: str | None
+    listening: ProxyPort
+    transfer: Transfer
+
+
 class Ranking(TypedDict):
     model: str
     pocketmesh: Provenance
@@ -1855,14 +1876,32 @@ class Report(TypedDict):
     workers: list[WorkerRow]
 
 
-class RunLine2(TypedDict):
-    update: Update
-
-
 class RunResult(TypedDict):
     receipts: Attached | None
     report: Report
     stdout: Attached | None
+
+
+class Site(TypedDict):
+    bytes: int
+    earlier: int
+    edges: list[SiteEdge]
+    files: int
+    findings: list[Finding]
+    is_removed: bool
+    is_searching: bool
+    is_visiting: bool
+    label: str
+    name: SiteName
+    published: UnixTime
+    transfer: NotRequired[Transfer | None]
+    wanted: int
+
+
+class Sites(TypedDict):
+    opened: list[OpenedSite]
+    own: list[Site]
+    restoring: NotRequired[Transfer | None]
 
 
 class SubmittedModel(TypedDict):
@@ -1875,6 +1914,13 @@ class Start2(TypedDict):
 
 
 Start: TypeAlias = Literal["not_compiled"] | Start1 | Start2
+
+
+class StorageTransfers(TypedDict):
+    cancellations: int
+    download: Transfer
+    sent_bytes_per_s: int
+    upload: Transfer
 
 
 class Studies(TypedDict):
@@ -1907,6 +1953,17 @@ class SubmitJob(TypedDict):
     verification: NotRequired[Verification]
 
 
+class SyncUpdate(TypedDict):
+    is_outage: bool
+    is_safe: bool
+    keepers: int
+    lost: list[str]
+    lost_files: int
+    obstacle: Finding | None
+    transfer: Transfer
+    waiting_bytes: int
+
+
 class TextCompletion(TypedDict):
     choices: list[TextChoice]
     created: int
@@ -1915,6 +1972,13 @@ class TextCompletion(TypedDict):
     object: str
     pocketmesh: Provenance | None
     usage: Usage | None
+
+
+class Update1(TypedDict):
+    progress: JobSummary
+
+
+Update: TypeAlias = Update1 | Update2
 
 
 class Batch(TypedDict):
@@ -1988,6 +2052,20 @@ class Embeddings(TypedDict):
     usage: Usage
 
 
+class JobDetail(TypedDict):
+    cost: Cost
+    events: list[JobEvent]
+    failed: list[FailedTask]
+    files: int | None
+    not_kept: NotRequired[list[str]]
+    offers: list[OfferRow]
+    promise: Promise
+    results: list[ResultRow] | None
+    spending: Spending
+    summary: JobSummary
+    workers: list[WorkerRow]
+
+
 class JobTask(TypedDict):
     is_unresolved: bool
     job: JobId
@@ -2025,6 +2103,10 @@ class RunJob(TypedDict):
 
 class RunLine1(TypedDict):
     start: Start
+
+
+class RunLine2(TypedDict):
+    update: Update
 
 
 class RunLine3(TypedDict):

@@ -214,7 +214,7 @@ pub fn line(locker: &Locker) -> String {
             format!("{count}; {lost} lost or damaged, and NOT READABLE")
         }
         None if is_awaited => format!("{count}; NOT CONFIRMED, since too few have answered yet"),
-        None => format!("{count}; NOT READABLE with fewer than {needed}"),
+        None => format!("{count}; NOT READABLE, since that needs at least {needed}"),
         Some(0) => format!("{count}; survives no further loss; {kept}"),
         Some(spare) => format!("{count}; survives the loss of {spare}; {kept}"),
     }

@@ -116,7 +116,7 @@ impl Record {
         );
         let remedy = match pause {
             Some(_) => "your rules hold it back, see `pocketmesh storage schedule`",
-            None if self.is_running => "a run is under way, so keep this device online",
+            None if self.is_running => "a run is under way, see `pocketmesh storage status`",
             None => "see `pocketmesh storage status`",
         };
         Some(Finding::new("backup_overdue", text, remedy))

@@ -387,6 +387,7 @@ impl Peer {
         self.fleet.on_connected(&mut self.context, peer);
         self.services.storage.on_connected(&mut self.context, peer);
         self.services.sites.on_connected(&mut self.context, peer);
+        self.services.studies.on_connected(&mut self.context, peer);
     }
 
     fn on_disconnected(&mut self, peer: PeerId) {
@@ -463,6 +464,7 @@ impl Peer {
             Timer::Fleet(fleet::Timer::Join) => self.fleet.on_join_overdue(context),
             Timer::Storage(timer) => self.services.storage.on_timer(context, timer),
             Timer::Sites(timer) => self.services.sites.on_timer(context, timer),
+            Timer::StudyBills => self.services.studies.on_timer(context),
         }
     }
 }

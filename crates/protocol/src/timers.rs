@@ -18,6 +18,8 @@ pub enum Timer {
     Fleet(fleet::Timer),
     Storage(storage::Timer),
     Sites(sites::Timer),
+    /// Unpaid rounds of studies are to be billed again.
+    StudyBills,
 }
 
 /// All timers that are set.

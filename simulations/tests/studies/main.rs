@@ -1,6 +1,7 @@
 //! Studies in virtual time, with the real holders, coordinator, budgets and payments.
 //! specs/studies.md §7.
 
+mod bills;
 mod dropouts;
 mod hosts;
 mod kills;

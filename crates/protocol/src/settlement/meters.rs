@@ -188,6 +188,17 @@ impl Meters {
         })
     }
 
+    /// A bill for all that is billed and not paid, in case the last one was lost.
+    pub fn unpaid(&self, agreement: &Agreement) -> Option<Usage> {
+        let sale = self.sales.get(agreement).filter(|sale| sale.unpaid > 0)?;
+        Some(Usage {
+            service: agreement.service,
+            agreement: agreement.id,
+            units: sale.next.saturating_sub(sale.unpaid)..sale.next,
+            price: sale.terms.price,
+        })
+    }
+
     /// Ends a sale. Units that are not billed by now are free.
     pub fn end_sale(&mut self, agreement: &Agreement) {
         let Some(sale) = self.sales.get_mut(agreement) else {
@@ -240,6 +251,11 @@ impl Meters {
             evidence: Hash::default(),
             inflated_since: None,
         });
+    }
+
+    /// Whether the purchase is open.
+    pub fn is_buying(&self, agreement: &Agreement) -> bool {
+        self.purchases.contains_key(agreement)
     }
 
     /// Takes a bill of `payee`. It is ignored unless we have opened its purchase.

@@ -148,7 +148,5 @@ impl pocketmesh_study::Host for Host {
     async fn pay(&self, study: StudyId, peer: PeerId, price: u64) {
         self.tell(Input::Received(Delivery { study, peer, price }))
             .await;
-        // The bill comes through another queue, and is ignored if it overtakes that input.
-        self.budgets(|_| ()).await;
     }
 }

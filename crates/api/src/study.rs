@@ -2,7 +2,10 @@
 //!
 //! No request registers data or joins a study: only the command line does.
 
-use crate::endpoint::{Endpoint, Json, Raw, SUBMIT};
+use crate::{
+    endpoint::{Endpoint, Json, Raw, SUBMIT},
+    transfer::Transfer,
+};
 use pocketmesh_types::{
     PeerId, StudyId, UnixTime,
     study::{Rho, StudyReport},
@@ -55,6 +58,9 @@ pub struct OwnStudy {
     /// The holders that wait for a round, or work on one.
     pub holders: Vec<PeerId>,
     pub rounds: u32,
+    /// Both directions together. Absent unless a round is under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Transfer>,
     pub trouble: Option<String>,
     pub report: StudyReport,
 }
@@ -69,6 +75,9 @@ pub struct JoinedStudy {
     /// What this device is doing for it, for people.
     pub text: String,
     pub answers: u32,
+    /// Both directions together. Absent unless a round is under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Transfer>,
     /// The researcher is not told.
     pub trouble: Option<String>,
 }

@@ -1,12 +1,14 @@
 //! A study at its researcher: its folder, the holders that wait, and the run of its rounds.
 
 mod round;
+mod seat;
 
 use crate::{
     Host, Invitation,
     answer::{self, WorkError},
     folder::save,
     learner::Learner,
+    link::Traffic,
     message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT},
     network,
     noise::Csprng,
@@ -18,6 +20,7 @@ use parking_lot::Mutex;
 use pocketmesh_io::{BoxStream, atomic_file};
 use pocketmesh_types::{Hash, PeerId, StudyId, limits, study::StudyReport};
 use round::Round;
+use seat::Seats;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,6 +65,7 @@ pub struct Study {
     /// Each with the last round that it has answered.
     waiting: Mutex<BTreeMap<PeerId, (u32, Channel)>>,
     arrived: Notify,
+    seats: Seats,
     progress: Mutex<Progress>,
 }
 
@@ -90,6 +94,8 @@ pub struct Progress {
     pub is_running: bool,
     /// The holders of the round that is under way.
     pub working: BTreeSet<PeerId>,
+    /// Of that round, or else of the last one.
+    pub traffic: Option<Traffic>,
     /// The holders that have reported the end of their privacy budget.
     pub spent: BTreeSet<PeerId>,
     /// Why the last run has stopped.
@@ -114,7 +120,7 @@ pub fn is_study(folder: &Path) -> bool {
     folder.join(PLAN).exists()
 }
 
-/// Answers a stream, or keeps it for the next round.
+/// Answers a stream, or keeps it for a round.
 pub async fn serve(
     find: impl FnOnce(StudyId) -> Option<Arc<Study>>,
     from: PeerId,
@@ -125,8 +131,17 @@ pub async fn serve(
     // By their hashes, so that the time tells nothing.
     let study = find(hello.study)
         .filter(|study| Hash::of(&study.invitation.secret.0) == Hash::of(&hello.secret.0));
-    let call = match (study.filter(|study| !study.is_over()), hello.purpose) {
+    let call = match (study, hello.purpose) {
         (None, _) => Call::Over,
+        // A study counts as over while its last round is still under way.
+        (Some(study), Purpose::Resume { received }) => {
+            let Some(unseated) = study.seats.resume(from, channel, received) else {
+                return Ok(());
+            };
+            channel = unseated;
+            Call::Over
+        }
+        (Some(study), _) if study.is_over() => Call::Over,
         (Some(study), Purpose::Terms) => Call::Terms(study.plan.terms.clone()),
         (Some(study), Purpose::Spent) => {
             let spent = &mut study.progress.lock().spent;
@@ -138,6 +153,7 @@ pub async fn serve(
                 study.waiting.lock().insert(from, (answered, channel));
                 study.progress.lock().spent.remove(&from);
                 study.arrived.notify_one();
+                study.seats.on_waiting(from);
             }
             return Ok(());
         }
@@ -178,6 +194,7 @@ impl Study {
             learner: learner.into(),
             waiting: Mutex::default(),
             arrived: Notify::new(),
+            seats: Seats::default(),
             progress: Mutex::default(),
         })
     }
@@ -266,7 +283,7 @@ impl Study {
         while let Some(holders) = self.gather(host, last.as_ref()).await {
             self.progress.lock().working = holders.keys().copied().collect();
             let model = network::to_bytes(&self.learner.lock().model);
-            if let Some(round) = Round::open(self, holders, self.begun() + 1, model).await {
+            if let Some(round) = Round::open(self, host, holders, self.begun() + 1, model).await {
                 self.change(Learner::begin).await?;
                 let (delivered, sums) = round.collect(host).await;
                 let holders = last.insert(delivered).len();

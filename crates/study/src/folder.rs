@@ -2,6 +2,7 @@
 //! of them stops the answers. specs/studies.md §6.
 
 mod register;
+pub(crate) mod sealed;
 
 pub use register::{AddError, Addition, Entry, Joined, Register};
 
@@ -25,6 +26,7 @@ use std::{
 const REGISTER: &str = "data.json";
 const CONSENTS: &str = "consents";
 const TERMS: &str = "terms";
+const ROUNDS: &str = "rounds";
 
 /// The folder of studies. All calls block, and nothing is cached.
 #[derive(Debug, Clone)]
@@ -62,6 +64,11 @@ impl StudyFolder {
         self.0.join("own")
     }
 
+    /// The file with the round of a joined study that is under way.
+    pub fn round(&self, study: StudyId) -> PathBuf {
+        self.0.join(ROUNDS).join(study.to_string())
+    }
+
     /// It is empty before the first `data add`. The error names the file and the remedy.
     pub fn register(&self) -> io::Result<Register> {
         Ok(register_file(self.0.join(REGISTER)).load()?)
@@ -89,6 +96,8 @@ impl StudyFolder {
     /// Saves the exact text of the terms, and then the consent.
     pub fn join(&self, consent: &Consent, terms: &str) -> io::Result<()> {
         let name = consent.invitation.study.to_string();
+        // An old copy of a round may lack an answer that has left since.
+        atomic_file::remove(&self.round(consent.invitation.study))?;
         save(&self.0.join(TERMS), &name, terms.as_bytes())?;
         consent::write(
             &self.0.join(CONSENTS).join(name),
@@ -101,6 +110,7 @@ impl StudyFolder {
         consent::withdraw(&self.0.join(CONSENTS).join(study.to_string()))?;
         // Without the consent, they only take space.
         let _ = fs::remove_file(self.0.join(TERMS).join(study.to_string()));
+        let _ = fs::remove_file(self.round(study));
         Ok(())
     }
 

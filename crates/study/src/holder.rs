@@ -1,37 +1,43 @@
-//! A holder's part in one study. This file has all that leaves its device. specs/studies.md §3.
+//! A holder's part in one study. It waits for rounds, and decides whether to take part.
+//! specs/studies.md §3.
+
+mod round;
+mod session;
 
 use crate::{
     Host, Invitation,
-    answer::{self, Task, WorkError},
-    masks::{self, Advertised},
-    message::{
-        Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for, transfer_max,
-    },
-    network,
-    noise::Csprng,
-    sum::Sum,
+    answer::{self, WorkError},
+    folder::StudyFolder,
+    link::Traffic,
+    masks,
+    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT},
     table::Table,
-    terms::{self, Aggregate, Terms, Work},
+    terms::{self, Terms},
 };
-use pocketmesh_io::STALL_TIMEOUT;
+use pocketmesh_io::{Activity, STALL_TIMEOUT};
 use pocketmesh_types::{
-    Bytes, DataId,
+    DataId,
     study::{Denial, Rho, Spending},
 };
+use round::Round;
+use session::Session;
 use std::{fmt, io, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     task::spawn_blocking,
-    time::{Instant, sleep, sleep_until, timeout, timeout_at},
+    time::{sleep, timeout},
 };
 
 const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(30);
+const RETRY_MAX: Duration = Duration::from_secs(10);
 /// After this long without a round, a holder opens a new stream: the old one may have died
 /// unnoticed.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 /// How soon a round ends after its researcher is denied.
 const DENIAL_POLL: Duration = Duration::from_secs(1);
+
+/// The table, once it is read.
+type Cache = Option<Arc<Table>>;
 
 /// A data set that the owner has registered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +55,8 @@ pub struct Status {
     pub stage: Stage,
     /// What went wrong last.
     pub trouble: Option<String>,
+    /// Of the round that it answers or waits for.
+    pub traffic: Option<Traffic>,
 }
 
 /// What a holder is doing for one study.
@@ -81,17 +89,25 @@ impl fmt::Display for Stage {
     }
 }
 
-/// Why a round broke off at a holder. None of these depends on its data.
+/// Why a round broke off at a holder. `Work` may quote private data, so it is never logged.
 #[derive(Debug, thiserror::Error)]
 enum AnswerError {
     #[error("the researcher was put on the deny list")]
     Denied,
+    #[error("the researcher cannot be reached")]
+    Unreached,
+    #[error("the researcher has ended it meanwhile")]
+    Ended,
+    #[error("the researcher has sent an unexpected message")]
+    Unexpected,
+    #[error(transparent)]
+    Work(#[from] WorkError),
     #[error(transparent)]
     Budget(#[from] Denial),
     #[error(transparent)]
     Breach(#[from] masks::Breach),
     #[error(transparent)]
-    Stream(#[from] io::Error),
+    Io(#[from] io::Error),
     #[error(transparent)]
     Thread(#[from] tokio::task::JoinError),
 }
@@ -99,6 +115,7 @@ enum AnswerError {
 /// This device as a holder in one study.
 pub struct Participant {
     pub host: Arc<dyn Host>,
+    pub folder: StudyFolder,
     pub invitation: Invitation,
     pub terms: Arc<Terms>,
     /// A new budget holds from the next round on.
@@ -160,6 +177,17 @@ impl Participant {
         self.status.send_modify(|status| status.trouble = trouble);
     }
 
+    fn show(&self, traffic: Option<Traffic>) {
+        self.status.send_modify(|status| status.traffic = traffic);
+    }
+
+    /// Shows the bytes of the next round to the owner.
+    fn measure(&self) -> Activity {
+        let traffic = Traffic::new(self.terms.vector_len(), 1);
+        self.show(Some(traffic.clone()));
+        traffic.activity
+    }
+
     fn is_denied(&self) -> bool {
         self.host.is_denied(self.invitation.researcher)
     }
@@ -171,7 +199,7 @@ impl Participant {
         Ok(())
     }
 
-    /// A holder that works does not read its stream, so it would not notice that this was cut.
+    /// A denial cuts the stream, which a round would otherwise take for an outage.
     async fn until_denied(&self) {
         while !self.is_denied() {
             sleep(DENIAL_POLL).await;
@@ -198,6 +226,7 @@ impl Participant {
     pub async fn run(self) {
         let data = self.data.borrow().id;
         let mut table = None;
+        self.finish_saved_round(&mut table).await;
         let mut backoff = RETRY_MIN;
         loop {
             let answered = self.host.last_round(data, self.invitation.study).await;
@@ -217,8 +246,10 @@ impl Participant {
                 self.enter(Stage::Denied);
             } else if self.host.is_paused() {
                 self.enter(Stage::Paused);
-            } else if let Some(table) = &table {
-                match self.attend(table, answered).await {
+            } else if self.read(&mut table).await.is_ok() {
+                let attended = self.attend(&mut table, answered).await;
+                self.show(None);
+                match attended {
                     Ok(false) => return self.enter(Stage::Over),
                     Ok(true) => {
                         backoff = RETRY_MIN;
@@ -230,13 +261,6 @@ impl Participant {
                         self.enter(Stage::Unreached);
                     }
                 }
-            } else {
-                let read = self.read().await;
-                self.note(read.as_ref().err().map(WorkError::to_string));
-                table = read.ok();
-                if table.is_some() {
-                    continue;
-                }
             }
             sleep(backoff).await;
             // Slowly while the researcher is away, so that the pause is a small part of any outage.
@@ -245,162 +269,61 @@ impl Participant {
         }
     }
 
-    async fn read(&self) -> Result<Arc<Table>, WorkError> {
+    async fn read(&self, cache: &mut Cache) -> Result<Arc<Table>, WorkError> {
+        if let Some(table) = cache {
+            return Ok(Arc::clone(table));
+        }
         self.enter(Stage::Reading);
         let terms = Arc::clone(&self.terms);
         let data = self.data.borrow().clone();
         let sandbox = self.host.sandbox();
-        while_wanted(move |is_wanted| {
+        let read = while_wanted(move |is_wanted| {
             let mut table = Table::read(&data.path, &terms.columns, data.person.as_deref())?;
             answer::check_units(&terms, table.units.len())?;
             answer::prepare(&terms, &mut table, &*sandbox, is_wanted).map(|()| Arc::new(table))
         })
-        .await
+        .await;
+        self.note(read.as_ref().err().map(WorkError::to_string));
+        Ok(Arc::clone(cache.insert(read?)))
+    }
+
+    fn model_bytes(&self) -> usize {
+        4 * self.terms.vector_len()
+    }
+
+    /// Goes on with the round that was under way when the daemon stopped, if there was one.
+    async fn finish_saved_round(&self, cache: &mut Cache) {
+        if let Some(mut session) = Session::restore(self, &self.measure()).await
+            && let Ok(Call::Round { number, model }) =
+                session.receive(self.model_bytes() + SHORT_BYTES_MAX).await
+        {
+            Round::new(self, session, number, model).run(cache).await;
+        }
+        self.show(None);
     }
 
     /// Waits for a round, and takes part. Returns whether the study goes on.
-    async fn attend(&self, table: &Arc<Table>, answered: u32) -> io::Result<bool> {
+    async fn attend(&self, cache: &mut Cache, answered: u32) -> Result<bool, AnswerError> {
         let terms = &self.terms;
-        let len = terms.vector_len();
-        let mut channel =
-            greet(&*self.host, &self.invitation, Purpose::Attend { answered }).await?;
+        let activity = self.measure();
+        let mut session = Session::new(self, &activity);
+        session.begin(greet(&*self.host, &self.invitation, Purpose::Attend { answered }).await?);
         self.enter(Stage::Waiting);
-        let Some(call) = channel
-            .wait_for(4 * len + SHORT_BYTES_MAX, WAIT_MAX)
-            .await?
-        else {
+        let call = session.receive(self.model_bytes() + SHORT_BYTES_MAX);
+        let Ok(call) = activity.unless_stalled(WAIT_MAX, call).await else {
             return Ok(true);
         };
-        let Call::Round { number, model } = call else {
+        let Call::Round { number, model } = call? else {
             return Ok(false);
         };
-        let is_allowed =
-            self.host.may_spend(self.spending(number)).await.is_ok() && number <= terms.rounds;
-        if !is_allowed || model.len() != 4 * len || terms.has_ended() || self.host.is_paused() {
-            return Err(io::ErrorKind::InvalidData.into());
-        }
         self.enter(Stage::Answering(number));
-        // This holder waits for the transfers of the others too, and cannot see their progress.
-        let step_max = timeout_for(len) + transfer_max(len, terms.holders);
-        let round = timeout(
-            terms.round_time() + 8 * step_max,
-            self.round(&mut channel, table, number, &model),
-        );
-        let ended = tokio::select! {
-            biased;
-            () = self.until_denied() => Err(AnswerError::Denied),
-            ended = round => ended?,
-        };
-        if let Err(error) = ended {
-            tracing::debug!(%error, round = number, "a round broke off");
-            self.note(Some(format!("round {number} broke off: {error}")));
-            sleep(RETRY_MIN).await;
+        session.take_turn().await?;
+        self.host.may_spend(self.spending(number)).await?;
+        let is_agreed = number <= terms.rounds && model.len() == self.model_bytes();
+        if !is_agreed || terms.has_ended() || self.host.is_paused() {
+            return Err(AnswerError::Unexpected);
         }
+        Round::new(self, session, number, model).run(cache).await;
         Ok(true)
-    }
-
-    async fn round(
-        &self,
-        channel: &mut Channel,
-        table: &Arc<Table>,
-        number: u32,
-        model: &[u8],
-    ) -> Result<(), AnswerError> {
-        let Invitation {
-            researcher, study, ..
-        } = self.invitation;
-        let key = self.host.key();
-        let mechanism = self.terms.mechanism();
-        let _turn = self.host.take_turn().await;
-        let advertised = Advertised::new(
-            key,
-            masks::context(study, number, model),
-            &mut Csprng::from_os(),
-        );
-        channel.send(&advertised.advert).await?;
-        let mut shared = None;
-        if self.terms.aggregate == Aggregate::Masked {
-            let adverts = channel.receive(SHORT_BYTES_MAX).await?;
-            let (state, envelopes) =
-                advertised.share(adverts, self.terms.min_holders, &mut Csprng::from_os())?;
-            channel.send(&envelopes).await?;
-            shared = Some(state);
-        }
-        let envelopes = channel.receive(SHORT_BYTES_MAX).await?;
-
-        self.check_admitted()?;
-        self.host.spend(self.spending(number)).await?;
-        let is_foreign = matches!(self.terms.work, Work::Program(_));
-        let seclusion = if is_foreign {
-            Some(self.host.seclude().await)
-        } else {
-            None
-        };
-        // From here on, times depend on the data or on the noise.
-        let deadline = Instant::now() + self.terms.round_time();
-        let cover = spawn_blocking(move || {
-            let mut cover = mechanism.noise(&mut Csprng::from_os());
-            shared
-                .map(|shared| shared.mask(&envelopes, &mut cover))
-                .transpose()
-                .map(|masked| (cover, masked))
-        });
-        let (mut answer, masked) = cover.await??;
-        answer.add(&self.sum(table, network::from_bytes(model), deadline).await);
-        let answer = Bytes(answer.to_bytes());
-        if self.terms.epsilon.is_some() {
-            sleep_until(deadline).await;
-        }
-        drop(seclusion);
-        self.check_admitted()?;
-        channel.send(&answer).await?;
-
-        let survivors = channel.receive(SHORT_BYTES_MAX).await?;
-        self.host.bill(study, researcher, self.terms.price).await;
-        let Some(masked) = masked else {
-            return Ok(());
-        };
-        let (confirmed, signature) = masked.confirm(key, survivors)?;
-        channel.send(&signature).await?;
-        let shares = confirmed.reveal(&channel.receive(SHORT_BYTES_MAX).await?)?;
-        channel.send(&shares).await?;
-        // A stream that is dropped may lose what is still on its way.
-        channel.receive::<bool>(SHORT_BYTES_MAX).await?;
-        Ok(())
-    }
-
-    /// It cannot fail, because silence would be an answer too. Without a result it is zeros.
-    async fn sum(&self, table: &Arc<Table>, model: Vec<f32>, deadline: Instant) -> Sum {
-        let terms = Arc::clone(&self.terms);
-        let table = Arc::clone(table);
-        let sandbox = self.host.sandbox();
-        let work = while_wanted(move |is_wanted| {
-            Task {
-                terms: &terms,
-                table: &table,
-                units: &table.units,
-                model: &model,
-                is_wanted,
-            }
-            .run(&*sandbox, &mut Csprng::from_os())
-        });
-        match timeout_at(deadline, work)
-            .await
-            .unwrap_or(Err(WorkError::TimedOut))
-        {
-            Ok(summed) => {
-                self.note(summed.failed.map(|(units, why)| {
-                    format!(
-                        "the program failed for {units} rows or persons, \
-                         which count as zeros: {why}"
-                    )
-                }));
-                summed.sum
-            }
-            Err(why) => {
-                self.note(Some(format!("its last answer had none of the data: {why}")));
-                self.terms.mechanism().zeros()
-            }
-        }
     }
 }

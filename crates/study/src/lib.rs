@@ -10,7 +10,7 @@
 //! | `file`, `trial`, `results` | the researcher's study file, its trial, and the files that result |
 //! | `folder`, `check` | data sets, consents and studies on disk, and their damage |
 //! | `masks` | secure aggregation, without any IO |
-//! | `holder`, `coordinator`, `message` | the two sides of a stream, and their messages |
+//! | `holder`, `coordinator`, `message`, `link` | the two sides of a round, and what joins them |
 //!
 //! The budget and the pay are decided in `pocketmesh-protocol`, which the [`Host`] reaches.
 
@@ -22,6 +22,7 @@ pub mod file;
 pub mod folder;
 pub mod holder;
 pub mod learner;
+pub mod link;
 pub mod masks;
 pub mod message;
 pub mod network;
@@ -56,6 +57,7 @@ pub trait Host: Send + Sync + 'static {
     fn key(&self) -> &Key;
     /// Opens a stream that [`coordinator::serve`] answers.
     async fn open(&self, invitation: &Invitation) -> io::Result<BoxStream>;
+    fn is_connected(&self, peer: PeerId) -> bool;
     fn sandbox(&self) -> Arc<dyn program::Sandbox>;
     /// Whether the owner's rules forbid work now.
     fn is_paused(&self) -> bool;
@@ -71,7 +73,7 @@ pub trait Host: Send + Sync + 'static {
     async fn may_spend(&self, spending: Spending) -> Result<(), Denial>;
     /// Returns `Ok` when the cost is in the journal.
     async fn spend(&self, spending: Spending) -> Result<(), Denial>;
-    /// The researcher has acknowledged a round of ours. `price` is in nano-credits.
+    /// The researcher has, or may have, received a round of ours. `price` is in nano-credits.
     async fn bill(&self, study: StudyId, researcher: PeerId, price: u64);
     /// A holder has delivered a round of our study. `price` is in nano-credits.
     async fn pay(&self, study: StudyId, holder: PeerId, price: u64);

@@ -2,7 +2,7 @@
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use futures::FutureExt;
-use pocketmesh_io::{Activity, BoxStream, Framed, Framing, Width};
+use pocketmesh_io::{BoxStream, Framed, Framing, Width};
 use pocketmesh_types::{Bytes, Hash, PeerId, StudyId};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -93,6 +93,10 @@ pub enum Purpose {
     },
     /// Its budget has no room for another round.
     Spent,
+    /// Its stream has broken within a round, of which it has this many bytes.
+    Resume {
+        received: u64,
+    },
 }
 
 /// The coordinator's answer to a [`Hello`].
@@ -104,8 +108,13 @@ pub enum Call {
         number: u32,
         model: Bytes,
     },
-    /// No round follows. An unknown study and a wrong secret get this answer too.
+    /// No round follows, or the one to resume has ended. An unknown study and a wrong secret get
+    /// this answer too.
     Over,
+    /// The round goes on. The coordinator has this many of the holder's bytes.
+    Resume {
+        received: u64,
+    },
 }
 
 /// How long a step with a vector of this length may go without a byte.
@@ -129,9 +138,8 @@ impl Channel {
         Self(Framed::new(stream, FRAMING))
     }
 
-    /// Counts all further bytes into `activity`.
-    pub fn with_activity(self, activity: &Activity) -> Self {
-        Self(self.0.with_activity(activity.clone()))
+    pub fn into_inner(self) -> BoxStream {
+        self.0.into_inner()
     }
 
     pub async fn send(&mut self, message: &(impl Serialize + Sync)) -> io::Result<()> {

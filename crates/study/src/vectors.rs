@@ -122,6 +122,7 @@ async fn the_stream_has_its_golden_bytes() {
         ("hello-terms", Purpose::Terms),
         ("hello-attend", Purpose::Attend { answered: 300 }),
         ("hello-spent", Purpose::Spent),
+        ("hello-resume", Purpose::Resume { received: 300 }),
     ] {
         vectors
             .add(
@@ -139,6 +140,7 @@ async fn the_stream_has_its_golden_bytes() {
     for (name, call) in [
         ("terms", Call::Terms(TERMS.into())),
         ("over", Call::Over),
+        ("resume", Call::Resume { received: 300 }),
         ("round", Call::Round { number: 301, model }),
     ] {
         vectors.add(name, &call).await;

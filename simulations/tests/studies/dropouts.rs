@@ -1,19 +1,14 @@
 //! An honest coordinator, and holders that vanish or poison.
 
 use crate::hosts::{RESEARCHER, Rig, key, model};
-use pocketmesh_study::{
-    coordinator::{self, Plan, Study},
-    learner::{Learner, Optimizer},
-    noise::Csprng,
-    sum::Sum,
-};
+use pocketmesh_study::{coordinator, noise::Csprng, sum::Sum};
 use pocketmesh_types::{
     Bytes, Credits,
     study::{Rho, StudyReport},
 };
 use pocketmesh_wire::{Signer, cbor};
 use serde_json::{Value, json};
-use std::{future::pending, io, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, future::pending, io, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
     task::JoinSet,
@@ -27,7 +22,7 @@ const ANSWER: usize = 3;
 #[derive(Clone, Copy)]
 enum Fault {
     None,
-    /// Before this message.
+    /// Before this message, and for ever.
     Closes(usize),
     FallsSilent(usize),
     /// Its envelopes arrive byte by byte, within this time.
@@ -75,7 +70,6 @@ async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) ->
 /// The first holders have these faults. Returns the report, and the rounds that each was paid.
 async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (StudyReport, Vec<u128>) {
     let (rig, mut streams) = Rig::new(terms);
-    let folder = rig.folder.path().join("study");
     let test = Some(
         rig.participant(10, &rows(10), Rho(0))
             .data
@@ -83,30 +77,18 @@ async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (Study
             .path
             .clone(),
     );
-    let learner = Learner::new(
-        &rig.terms(),
-        Optimizer::FedAvg,
-        1.0,
-        &mut Csprng::from_seed([3; 32]),
-    );
-    Study::create(
-        &folder,
-        &Plan {
-            terms: rig.terms.clone(),
-            invitation: rig.invitation.clone(),
-            test,
-        },
-        &learner,
-    )
-    .expect("room");
-    let study = Arc::new(Study::open(folder).expect("it was just made"));
+    let study = rig.study(test);
     let mut tasks = JoinSet::from_iter(
         (0..10).map(|who| rig.participant(who, &rows(who), Rho::UNLIMITED).run()),
     );
+    let mut seen = BTreeSet::new();
     let accept = async {
         while let Some((who, stream)) = streams.recv().await {
             let (near, far) = tokio::io::duplex(1 << 20);
             let fault = faults.get(usize::from(who)).copied().unwrap_or(Fault::None);
+            if matches!(fault, Fault::Closes(_)) && !seen.insert(who) {
+                continue;
+            }
             let study = Arc::clone(&study);
             tasks.spawn(async move {
                 drop(tokio::join!(
@@ -127,7 +109,7 @@ async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (Study
 }
 
 /// Each holder has one bit of the count, which so tells whose rows are in it.
-fn bits(who: u8) -> String {
+pub fn bits(who: u8) -> String {
     "x\n".to_owned() + &"1\n".repeat(1 << who)
 }
 

@@ -10,7 +10,11 @@ use pocketmesh_protocol::{
 use pocketmesh_sim::{World, node::Node, services::Kind, truth::index_of};
 use pocketmesh_study::{
     Invitation,
+    coordinator::{Plan, Study},
+    folder::StudyFolder,
     holder::{Data, Participant, Status},
+    learner::{Learner, Optimizer},
+    noise::Csprng,
     program::{Files, Runner, Sandbox, SandboxError},
     terms::{self, Embedding, Program, Terms},
 };
@@ -20,11 +24,12 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{Key, Signer};
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, future::pending, io, sync::Arc};
+use std::{collections::BTreeMap, future::pending, io, path::PathBuf, sync::Arc};
 use tempfile::TempDir;
 use tokio::{
     io::DuplexStream,
     sync::{Notify, OwnedMutexGuard, mpsc, watch},
+    time::Instant,
 };
 
 pub const RESEARCHER: u8 = 100;
@@ -45,6 +50,8 @@ pub struct Rig {
     /// Counts the points before and after each record down, and kills at zero.
     pub fuse: Mutex<i32>,
     pub killed: Notify,
+    /// No stream opens before then.
+    pub outage_ends: Mutex<Instant>,
     streams: mpsc::Sender<(u8, DuplexStream)>,
 }
 
@@ -98,6 +105,7 @@ impl Rig {
             peers,
             fuse: 0.into(),
             killed: Notify::new(),
+            outage_ends: Instant::now().into(),
             streams,
         };
         (Arc::new(rig), opened)
@@ -105,6 +113,28 @@ impl Rig {
 
     pub fn terms(&self) -> Terms {
         Terms::parse(&self.terms).expect("valid terms")
+    }
+
+    /// The researcher's side, with the path of its test data.
+    pub fn study(&self, test: Option<PathBuf>) -> Arc<Study> {
+        let folder = self.folder.path().join("study");
+        let learner = Learner::new(
+            &self.terms(),
+            Optimizer::FedAvg,
+            1.0,
+            &mut Csprng::from_seed([3; 32]),
+        );
+        Study::create(
+            &folder,
+            &Plan {
+                terms: self.terms.clone(),
+                invitation: self.invitation.clone(),
+                test,
+            },
+            &learner,
+        )
+        .expect("room");
+        Arc::new(Study::open(folder).expect("it was just made"))
     }
 
     fn peer(&self, who: u8) -> PeerId {
@@ -179,6 +209,7 @@ impl Rig {
         };
         Participant {
             host: self.host(who),
+            folder: StudyFolder::at(self.folder.path().join(who.to_string())),
             invitation: self.invitation.clone(),
             terms: self.terms().into(),
             data: watch::channel(data).1,
@@ -221,7 +252,10 @@ impl pocketmesh_study::Host for Host {
         &self.key
     }
 
-    async fn open(&self, _: &Invitation) -> io::Result<BoxStream> {
+    async fn open(&self, invitation: &Invitation) -> io::Result<BoxStream> {
+        if !self.is_connected(invitation.researcher) {
+            return Err(io::ErrorKind::NotConnected.into());
+        }
         let (near, far) = tokio::io::duplex(1 << 20);
         self.rig
             .streams
@@ -229,6 +263,10 @@ impl pocketmesh_study::Host for Host {
             .await
             .map_err(io::Error::other)?;
         Ok(Box::new(near))
+    }
+
+    fn is_connected(&self, _: PeerId) -> bool {
+        Instant::now() >= *self.rig.outage_ends.lock()
     }
 
     fn sandbox(&self) -> Arc<dyn Sandbox> {

@@ -6,7 +6,7 @@ use pocketmesh_study::{
     Host,
     holder::Stage,
     masks::{Advert, ByHolder},
-    message::{Call, Channel, Hello, SHORT_BYTES_MAX},
+    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX},
 };
 use pocketmesh_types::{
     Bytes, Instant,
@@ -18,13 +18,23 @@ use std::{io, sync::Arc};
 /// Of the five of the study.
 const ROUNDS_IN_BUDGET: u32 = 3;
 
+/// Drops the streams that ask to resume, as a release does that cannot decode that.
+async fn next_greeting(streams: &mut Streams) -> Channel {
+    loop {
+        let mut channel = Channel::new(Box::new(streams.recv().await.expect("a stream").1));
+        let hello: Hello = channel.receive(SHORT_BYTES_MAX).await.expect("a hello");
+        if !matches!(hello.purpose, Purpose::Resume { .. }) {
+            return channel;
+        }
+    }
+}
+
 /// Notes the number of each round that is answered.
 async fn nag(rig: &Arc<Rig>, mut streams: Streams, answers: &mut Vec<u32>) {
     let terms = rig.terms();
     for number in [0, 1, 1, 1, 6, 2, 1, 2, 2, 3, 3, 3, 4, 4, 5, 5] {
-        let mut channel = Channel::new(Box::new(streams.recv().await.expect("a stream").1));
+        let mut channel = next_greeting(&mut streams).await;
         let round = async {
-            channel.receive::<Hello>(SHORT_BYTES_MAX).await?;
             channel
                 .send(&Call::Round {
                     number,

@@ -6,3 +6,4 @@ mod dropouts;
 mod hosts;
 mod kills;
 mod liars;
+mod outages;

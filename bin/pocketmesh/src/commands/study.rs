@@ -11,11 +11,11 @@ use crate::{
     cli::study::Study,
     context::Context,
     exit::{Error, Exit, Outcome},
-    output,
+    output, progress,
     table::Table,
     terminal::one_line,
 };
-use pocketmesh_api::{rules::CHECK_RULES, study::GET_STUDIES};
+use pocketmesh_api::{rules::CHECK_RULES, study::GET_STUDIES, transfer::Transfer};
 use pocketmesh_node::Home;
 use std::{fmt::Display, io};
 
@@ -67,6 +67,13 @@ pub fn epsilon(value: Option<f64>) -> String {
     })
 }
 
+fn with_transfer(text: &str, transfer: Option<Transfer>) -> String {
+    match transfer {
+        Some(transfer) => format!("{text}; {}", progress::line(&transfer)),
+        None => text.into(),
+    }
+}
+
 fn missing(name: &str) -> Error {
     Error::usage(format!(
         "there is no such study as `{}`: see `pocketmesh study status`",
@@ -85,7 +92,7 @@ async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
             &study.name,
             study.id,
             "researcher".into(),
-            &study.text,
+            with_transfer(&study.text, study.transfer),
             &study.trouble,
         )
     });
@@ -94,7 +101,7 @@ async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
             &study.name,
             study.id,
             format!("holder of {}", study.data),
-            &study.text,
+            with_transfer(&study.text, study.transfer),
             &study.trouble,
         )
     });
@@ -110,7 +117,7 @@ async fn status(context: &Context, name: Option<String>) -> Result<(), Error> {
     let mut table = Table::new(&["study", "id", "you are", "state"]);
     let mut below = String::new();
     for (name, id, role, text, trouble) in rows {
-        table.row([name.clone(), id.short(), role, text.clone()]);
+        table.row([name.clone(), id.short(), role, text]);
         below.extend(
             trouble
                 .iter()

@@ -1,30 +1,43 @@
 //! The coordinator's steps of one round. A holder that fails a step is left out of the rest.
 
-use super::Study;
+use super::{Study, seat::Seat};
 use crate::{
     Host,
     learner::{RoundError, Sums},
+    link::{ABSENCE_MAX, Traffic},
     masks::{self, Advert, ByHolder, ENVELOPE_BYTES, Group},
     message::{Call, Channel, SHORT_BYTES_MAX, STEP_TIMEOUT, timeout_for, transfer_max},
     sum::Sum,
     terms::Aggregate,
 };
-use futures::future::join_all;
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use pocketmesh_io::Activity;
 use pocketmesh_types::{Bytes, PeerId};
+use pocketmesh_wire::cbor;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, timeout, timeout_at},
+};
+
+/// How much longer the last round waits for a sum that it can do without, since no later round has
+/// those rows. Holders of a release that cannot resume give up after two minutes.
+const LAST_CHANCE: Duration = Duration::from_secs(60);
 
 /// A round whose holders have exchanged their keys.
 pub struct Round<'a> {
     study: &'a Study,
     /// The holders that are left, by their places in the list of adverts.
-    channels: BTreeMap<usize, (PeerId, Channel)>,
-    /// Of all channels together, since the bytes of one may wait behind those of another.
+    seats: BTreeMap<usize, Seat<'a>>,
+    /// With fewer holders, the budgets are spent in vain. 0 while a new attempt would cost nothing.
+    needed: usize,
+    /// How much longer the next step waits for holders beyond those.
+    grace: Duration,
+    /// Of all seats together, since the bytes of one may wait behind those of another.
     activity: Activity,
     group: Option<Group>,
     envelopes: BTreeMap<usize, ByHolder>,
@@ -35,6 +48,7 @@ impl<'a> Round<'a> {
     /// anything.
     pub async fn open(
         study: &'a Study,
+        host: &'a dyn Host,
         holders: BTreeMap<PeerId, Channel>,
         number: u32,
         model: Vec<u8>,
@@ -45,13 +59,17 @@ impl<'a> Round<'a> {
             number,
             model: model.into(),
         };
-        let activity = Activity::default();
-        let channels = holders
+        let traffic = Traffic::new(terms.vector_len(), holders.len());
+        let activity = traffic.activity.clone();
+        study.progress.lock().traffic = Some(traffic);
+        let seats = holders
             .into_iter()
-            .map(|(holder, channel)| (holder, channel.with_activity(&activity)));
+            .map(|(holder, channel)| Seat::new(study, host, holder, channel, &activity));
         let mut round = Self {
             study,
-            channels: channels.enumerate().collect(),
+            seats: seats.enumerate().collect(),
+            needed: 0,
+            grace: Duration::ZERO,
             activity,
             group: None,
             envelopes: BTreeMap::new(),
@@ -68,7 +86,7 @@ impl<'a> Round<'a> {
                 .await
                 .into_values(),
         );
-        round.channels = round.channels.into_values().enumerate().collect();
+        round.seats = round.seats.into_values().enumerate().collect();
         if terms.aggregate == Aggregate::Masked {
             let group = Group::new(context, adverts.clone(), terms.min_holders).ok()?;
             let is_whole = |_, all: &ByHolder| {
@@ -80,14 +98,20 @@ impl<'a> Round<'a> {
             round.envelopes = round
                 .ask(|_| &adverts, STEP_TIMEOUT, SHORT_BYTES_MAX, is_whole)
                 .await;
-            group.require(round.channels.len()).ok()?;
             round.group = Some(group);
         }
-        (round.channels.len() >= terms.min_holders).then_some(round)
+        round.needed = round
+            .group
+            .as_ref()
+            .map_or(terms.min_holders, |group| group.threshold);
+        if number == terms.rounds {
+            round.grace = LAST_CHANCE;
+        }
+        (round.seats.len() >= round.needed).then_some(round)
     }
 
     /// Asks all holders at once, and drops those without a valid answer once no byte has moved for
-    /// `silence_max`.
+    /// `silence_max`. It waits longer for holders that can still save the round.
     async fn ask<Q: Serialize + Send + Sync, A: Serialize + DeserializeOwned>(
         &mut self,
         question: impl Fn(usize) -> Q,
@@ -95,32 +119,39 @@ impl<'a> Round<'a> {
         bytes_max: usize,
         is_valid: impl Fn(PeerId, &A) -> bool,
     ) -> BTreeMap<usize, A> {
-        let within = silence_max + transfer_max(self.study.terms.vector_len(), self.channels.len());
-        let mut calls = Vec::new();
-        for (&at, (holder, channel)) in &mut self.channels {
-            let question = question(at);
-            let call = async move {
-                channel.send(&question).await.ok()?;
-                Some((at, *holder, channel.receive(bytes_max).await.ok()?))
-            };
-            calls.push(timeout(
-                within,
-                self.activity.unless_stalled(silence_max, call),
-            ));
+        let deadline =
+            Instant::now() + transfer_max(self.study.terms.vector_len(), self.seats.len());
+        let grace = std::mem::take(&mut self.grace);
+        let mut calls = FuturesUnordered::new();
+        for (&at, seat) in &mut self.seats {
+            seat.queue(&question(at));
+            calls.push(async move { (at, seat.holder, seat.exchange(bytes_max).await) });
         }
-        let answers = join_all(calls)
-            .await
-            .into_iter()
-            .filter_map(|call| call.ok()?.ok()?);
-        let answers = BTreeMap::from_iter(
-            answers
-                .filter(|(_, holder, answer)| is_valid(*holder, answer))
-                .map(|(at, _, answer)| (at, answer)),
-        );
-        self.channels.retain(|at, (holder, _)| {
+        let mut answers = BTreeMap::new();
+        loop {
+            let lacking = self.needed.saturating_sub(answers.len());
+            let wait_max = if (1..=calls.len()).contains(&lacking) {
+                // A holder that restarts may have to do its work again.
+                2 * silence_max + ABSENCE_MAX
+            } else {
+                silence_max + grace
+            };
+            let next = self.activity.unless_stalled(wait_max, calls.next());
+            let Ok(Ok(Some((at, holder, body)))) = timeout_at(deadline + wait_max, next).await
+            else {
+                break;
+            };
+            if let Some(answer) = body.and_then(|body| cbor::decode(&body, bytes_max).ok())
+                && is_valid(holder, &answer)
+            {
+                answers.insert(at, answer);
+            }
+        }
+        drop(calls);
+        self.seats.retain(|at, seat| {
             let has_answered = answers.contains_key(at);
             if !has_answered {
-                tracing::debug!(holder = %holder.short(), "a holder has dropped out");
+                tracing::debug!(holder = %seat.holder.short(), "a holder has dropped out");
             }
             has_answered
         });
@@ -128,10 +159,12 @@ impl<'a> Round<'a> {
     }
 
     async fn conclude(self, message: &(impl Serialize + Sync)) {
-        join_all(Vec::from_iter(self.channels.into_values().map(
-            |(_, channel)| timeout(STEP_TIMEOUT, channel.conclude(message)),
-        )))
-        .await;
+        let mut closing = Vec::new();
+        for mut seat in self.seats.into_values() {
+            seat.queue(message);
+            closing.push(timeout(STEP_TIMEOUT, seat.close()));
+        }
+        join_all(closing).await;
     }
 
     /// Has the holders work, and pays those that deliver. Returns these, and their sums.
@@ -153,7 +186,7 @@ impl<'a> Round<'a> {
             .await;
         let survivors = BTreeSet::from_iter(answers.keys().copied());
         let sums = Vec::from_iter(answers.into_values().map(|sum| Sum::from_bytes(&sum)));
-        let holders = BTreeSet::from_iter(self.channels.values().map(|(holder, _)| *holder));
+        let holders = BTreeSet::from_iter(self.seats.values().map(|seat| seat.holder));
         for &holder in &holders {
             host.pay(self.study.invitation.study, holder, terms.price)
                 .await;

@@ -1,6 +1,6 @@
 //! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
 
-use super::{file, missing, result, unwritable, work};
+use super::{file, missing, result, unwritable, with_transfer, work};
 use crate::{
     activity::Activity,
     commands::run::consent::confirm,
@@ -129,12 +129,13 @@ async fn follow(context: &Context, name: &str) -> Result<(), Error> {
             StudyState::Running => {}
         }
         let activity = Activity::new(context, &[]);
-        activity.show(line);
+        activity.show(line.clone());
         let change = async {
-            while look(context, name)
-                .await
-                .is_ok_and(|study| study.text == text && study.trouble == trouble)
+            while let Ok(study) = look(context, name).await
+                && study.text == text
+                && study.trouble == trouble
             {
+                activity.show(with_transfer(&line, study.transfer));
                 tokio::time::sleep(LOOK_EVERY).await;
             }
         };

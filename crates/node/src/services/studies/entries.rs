@@ -3,7 +3,7 @@
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_study::check;
 
-pub const ALL: &[Entry] = &[FOLDER, REGISTER, CONSENTS, TERMS, OWN];
+pub const ALL: &[Entry] = &[FOLDER, REGISTER, CONSENTS, TERMS, ROUNDS, OWN];
 
 pub const FOLDER: Entry = Entry {
     name: "studies/",
@@ -60,6 +60,17 @@ pub const TERMS: Entry = Entry {
         read: check::terms,
         remedy: "leave the study, and join it again",
     }],
+};
+
+/// An old copy could lack an answer that has left since. The daemon gives a damaged round up.
+pub const ROUNDS: Entry = Entry {
+    name: "studies/rounds/",
+    contents: "your keys and your answer in the round that is under way",
+    bound: "13 MB, until the round ends",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Replaced,
+    checks: &[],
 };
 
 /// Holders answer each round once, so a study cannot repeat the rounds since a backup.

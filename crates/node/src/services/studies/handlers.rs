@@ -27,7 +27,7 @@ async fn show(state: &State, (): ()) -> Answer<Studies> {
         register: state.folder.register().map_err(Failure::internal)?,
         own: state.own.all(),
         joined: state.joined.lock().all(),
-        contacts: context.network.contacts(),
+        network: context.network.clone(),
     };
     context
         .event_loop

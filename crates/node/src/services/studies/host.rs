@@ -100,6 +100,10 @@ impl pocketmesh_study::Host for Host {
         Ok(Box::new(stream.compat()))
     }
 
+    fn is_connected(&self, peer: PeerId) -> bool {
+        self.context.directory.is_connected(peer)
+    }
+
     fn is_denied(&self, peer: PeerId) -> bool {
         self.context.directory.is_denied(peer)
     }

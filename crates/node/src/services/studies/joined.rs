@@ -66,10 +66,12 @@ impl Running {
         let (data, data_receiver) = watch::channel(data);
         let invitation = consent.invitation.clone();
         let run = async move {
-            let trouble = match spawn_blocking(move || folder.terms(invitation.study)).await {
+            let saved = folder.clone();
+            let trouble = match spawn_blocking(move || saved.terms(invitation.study)).await {
                 Ok(Ok(terms)) => {
                     let participant = Participant {
                         host,
+                        folder,
                         invitation,
                         terms: terms.into(),
                         data: data_receiver,
@@ -83,6 +85,7 @@ impl Running {
             status_sender.send_replace(Status {
                 stage: Stage::Over,
                 trouble: Some(trouble),
+                traffic: None,
             });
         };
         Self {

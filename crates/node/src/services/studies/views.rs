@@ -1,20 +1,26 @@
 //! Studies and privacy budgets, as the API shows them.
 
 use super::{entries, joined::Participation};
-use crate::services::{Health, View};
+use crate::{
+    services::{Health, View},
+    transfer,
+};
 use pocketmesh_api::{
     Finding,
     study::{DataSet, DataUse, JoinedStudy, OwnStudy, Studies, StudyState},
+    transfer::Transfer,
 };
 use pocketmesh_io::consent;
+use pocketmesh_network::Handle;
 use pocketmesh_protocol::services::studies::State;
 use pocketmesh_study::{
     Invitation, accountant, check,
     coordinator::Study,
     folder::{Entry, Register},
     holder::{Stage, Status},
+    link::Traffic,
 };
-use pocketmesh_types::study::Rho;
+use pocketmesh_types::{PeerId, study::Rho};
 use std::sync::Arc;
 
 /// What is known of studies outside the protocol.
@@ -22,8 +28,7 @@ pub struct Facts {
     pub register: Register,
     pub own: Vec<Arc<Study>>,
     pub joined: Vec<Participation>,
-    /// The addresses of this device, for invitations.
-    pub contacts: Vec<Vec<u8>>,
+    pub network: Handle,
 }
 
 /// The own studies, the joined ones, and the data with its budgets.
@@ -35,12 +40,12 @@ pub fn all(view: View<'_>, facts: &Facts) -> Studies {
         own: facts
             .own
             .iter()
-            .map(|study| own(study, facts.contacts.clone(), denies_any))
+            .map(|study| own(study, &facts.network, denies_any))
             .collect(),
         joined: facts
             .joined
             .iter()
-            .map(|study| joined(study, register, budgets))
+            .map(|study| joined(study, facts, budgets))
             .collect(),
         data: register
             .named()
@@ -89,7 +94,19 @@ pub fn health(state: &super::State) -> Health {
     health
 }
 
-fn own(study: &Study, contacts: Vec<Vec<u8>>, denies_any: bool) -> OwnStudy {
+/// `None` before the first byte of a round.
+fn transfer_of(
+    network: &Handle,
+    traffic: Option<Traffic>,
+    peers: impl IntoIterator<Item = PeerId>,
+) -> Option<Transfer> {
+    let Traffic { activity, expected } = traffic?;
+    let done = activity.bytes();
+    let total = if done < expected { expected } else { 0 };
+    (done > 0).then(|| transfer::view(network, &activity, done, total, peers))
+}
+
+fn own(study: &Study, network: &Handle, denies_any: bool) -> OwnStudy {
     let terms = &study.terms;
     let progress = study.progress();
     let holders = study.holders();
@@ -142,7 +159,7 @@ fn own(study: &Study, contacts: Vec<Vec<u8>>, denies_any: bool) -> OwnStudy {
         )
     };
     let invitation = Invitation {
-        contacts: contacts.into_iter().map(Into::into).collect(),
+        contacts: network.contacts().into_iter().map(Into::into).collect(),
         ..study.invitation
     };
     OwnStudy {
@@ -155,16 +172,26 @@ fn own(study: &Study, contacts: Vec<Vec<u8>>, denies_any: bool) -> OwnStudy {
         holders: holders.into_iter().collect(),
         rounds: terms.rounds,
         trouble: progress.trouble,
+        transfer: transfer_of(
+            network,
+            progress.traffic.filter(|_| is_working),
+            progress.working,
+        ),
         report,
     }
 }
 
-fn joined(participation: &Participation, register: &Register, budgets: &State) -> JoinedStudy {
+fn joined(participation: &Participation, facts: &Facts, budgets: &State) -> JoinedStudy {
+    let register = &facts.register;
     let Invitation {
         study, researcher, ..
     } = participation.consent.invitation;
     let data = participation.consent.data;
-    let Status { stage, trouble } = participation.status.clone();
+    let Status {
+        stage,
+        trouble,
+        traffic,
+    } = participation.status.clone();
     let text = stage.to_string();
     JoinedStudy {
         id: study,
@@ -188,6 +215,7 @@ fn joined(participation: &Participation, register: &Register, budgets: &State) -
             .disclosures()
             .get(&(data, study))
             .map_or(0, |disclosure| disclosure.answers),
+        transfer: transfer_of(&facts.network, traffic, [researcher]),
         trouble,
     }
 }

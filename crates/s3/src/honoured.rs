@@ -6,7 +6,7 @@
 use crate::{checksum::Algorithm, guard::text};
 use hyper::HeaderMap;
 use s3s::{S3Error, S3Result, s3_error};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Once};
 
 /// Names of headers, and of parameters after a `?`. `NAME=VALUE` allows only that value, and a
 /// final `-` any ending.
@@ -33,7 +33,10 @@ const SIGNATURE: Names = &[
 /// These have no effect where one owner has all objects, encrypted and kept alike. A link may have
 /// them as parameters.
 const INERT: Names = &[
-    "x-amz-acl",
+    "x-amz-acl=",
+    "x-amz-acl=bucket-owner-full-control",
+    "x-amz-acl=bucket-owner-read",
+    "x-amz-acl=private",
     "x-amz-api-version",
     "x-amz-bucket-object-lock-enabled=false",
     "x-amz-bypass-governance-retention",
@@ -49,6 +52,15 @@ const INERT: Names = &[
     "x-amz-tagging-directive",
     "x-amz-te",
     "x-amz-user-agent",
+];
+/// These would share an object, which stays private. Released programs send them, so they get a
+/// warning instead of an error.
+const SHARING: Names = &[
+    "x-amz-acl=authenticated-read",
+    "x-amz-acl=aws-exec-read",
+    "x-amz-acl=log-delivery-write",
+    "x-amz-acl=public-read",
+    "x-amz-acl=public-read-write",
 ];
 const CONDITIONS: Names = &[
     "if-match",
@@ -158,6 +170,21 @@ fn allows(names: Names, name: &str, value: &str) -> bool {
     })
 }
 
+/// Whether a request may have this header without its effect.
+fn ignores(name: &str, value: &str) -> bool {
+    static WARNING: Once = Once::new();
+    let would_share = allows(SHARING, name, value);
+    if would_share {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                "a client of S3 asks for the access list {value}, but all objects stay private: \
+                 give other programs a presigned link"
+            );
+        });
+    }
+    would_share || allows(INERT, name, value)
+}
+
 /// Fails unless we honour all of a request that `s3s` takes for `operation`.
 pub fn check(
     operation: &str,
@@ -178,10 +205,7 @@ pub fn check(
                     && text(headers, &header) == Some(value.as_str())
             }
         };
-        if !(is_repetition
-            || allows(INERT, &header, value)
-            || is_listed(&format!("?{name}"), value))
-        {
+        if !(is_repetition || ignores(&header, value) || is_listed(&format!("?{name}"), value)) {
             return Err(unsupported(&format!("the parameter {name:?}")));
         }
     }
@@ -191,7 +215,7 @@ pub fn check(
         }
         // We read one value of each header, and only as text.
         let value = text(headers, name).filter(|_| headers.get_all(name).iter().count() == 1);
-        if !value.is_some_and(|value| allows(INERT, name, value) || is_listed(name, value)) {
+        if !value.is_some_and(|value| ignores(name, value) || is_listed(name, value)) {
             return Err(unsupported(&format!("the header {name}")));
         }
     }

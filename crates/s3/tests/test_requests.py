@@ -98,6 +98,17 @@ def test_a_link_lasts_at_most_a_week_and_resumes_only_the_same_object(owner, s3,
     assert send("GET", link, [("Range", "bytes=2-"), ("If-Range", '"0"')]) == (200, "text")
 
 
+def test_no_access_list_shares_an_object_and_an_unknown_one_is_refused(owner, s3, bucket, at):
+    for name in s3.meta.service_model.shape_for("ObjectCannedACL").enum:
+        s3.put_object(**at, Body=b"text", ACL=name, StorageClass="GLACIER")
+        assert send("GET", f"{s3.meta.endpoint_url}/{bucket}/key")[0] == 403
+    assert "all objects stay private" in (owner.home / "daemon.log").read_text()
+    with refused("NotImplemented"):
+        s3.put_object(**at, ACL="write-once")
+    [listed] = s3.list_objects_v2(Bucket=bucket)["Contents"]
+    assert (listed["Size"], listed["StorageClass"]) == (4, "STANDARD")
+
+
 def test_only_the_own_host_is_served(s3, put):
     port = urlsplit(s3.meta.endpoint_url).port
     assert put({"Host": f"localhost:{port}"})[0] == 200

@@ -1,6 +1,11 @@
 //! Reads a part of a shard from its keeper, or computes it from those of others.
 
-use super::{Tenancy, links::Fault};
+mod race;
+
+use super::{
+    Tenancy,
+    links::{Fault, HEADROOM},
+};
 use crate::{
     Error, Result, blocking,
     format::{
@@ -9,21 +14,15 @@ use crate::{
     },
     request::GROUPS_MAX,
 };
-use futures::{StreamExt, future::try_join_all, stream::FuturesUnordered};
+use futures::future::try_join_all;
+use pocketmesh_io::{Activity, Permit};
 use pocketmesh_types::PeerId;
+use race::Race;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Range,
-    time::Duration,
 };
-use tokio::time::{Instant, timeout};
-
-/// How often a waiting read considers a further keeper. Each one that it asks doubles the time.
-const HEDGE_EVERY: Duration = Duration::from_secs(5);
-/// No line that works is slower than this.
-const TRICKLE_BYTES_PER_S: u64 = 2 << 10;
-/// A further keeper is worth asking if it was this many times faster than all that arrives now.
-const HEDGE_GAIN: u64 = 4;
+use tokio::time::Instant;
 
 /// A holder of a place.
 #[derive(Clone, Copy, PartialEq)]
@@ -44,28 +43,33 @@ impl Faults {
     }
 
     fn error(&self) -> Error {
-        let passing = self.0.iter().find(|(_, fault)| !fault.is_loss());
-        match (passing, self.0.first()) {
-            (Some((peer, fault)), _) => Error::Unreadable(fault.at(*peer)),
-            (None, Some((peer, fault))) => Error::Lost(fault.at(*peer)),
-            (None, None) => Error::Unreadable("none has a place for it".into()),
+        let passing = self.0.iter().filter(|(_, fault)| !fault.is_loss());
+        let reasons: BTreeSet<_> = passing.map(|(peer, fault)| fault.at(*peer)).collect();
+        match self.0.first() {
+            None => Error::Unreadable("none has a place for it".into()),
+            Some((peer, fault)) if reasons.is_empty() => Error::Lost(fault.at(*peer)),
+            Some(_) => Error::Unreadable(Vec::from_iter(reasons).join("; ")),
         }
     }
 }
 
-/// Groups of the shard at `place`, verified and without their mask.
+/// Waits until the line has room for a read of this length.
+pub async fn admit(tenancy: &Tenancy, len: u64) -> Permit {
+    tenancy.links.reads.admit(len / HEADROOM).await
+}
+
+/// Groups of the shard at `place`, verified and without their mask. The caller has a permit from
+/// [`admit`].
 pub async fn groups(
     tenancy: &Tenancy,
     pack: &Pack,
     place: usize,
     groups: Range<u32>,
 ) -> Result<Vec<u8>> {
-    let len = groups.len() as u64 * GROUP_BYTES;
-    let _permit = tenancy.links.reads.admit(len).await;
     let mut bytes = Vec::new();
     let mut ranges = Vec::from([groups]);
     while let Some(range) = ranges.pop() {
-        match gather(tenancy, pack, place, range.clone()).await {
+        match Race::new(tenancy, pack, place, range.clone()).run().await {
             Ok(known) if bytes.is_empty() => bytes = decode(pack, place, known).await?,
             Ok(known) => bytes.extend(decode(pack, place, known).await?),
             // Each keeper may be damaged in another group, and whole in the rest.
@@ -77,83 +81,6 @@ pub async fn groups(
         }
     }
     Ok(bytes)
-}
-
-/// Reads these groups at `place`, or at enough other places.
-async fn gather(
-    tenancy: &Tenancy,
-    pack: &Pack,
-    place: usize,
-    groups: Range<u32>,
-) -> Result<BTreeMap<usize, Vec<u8>>, Faults> {
-    let links = &tenancy.links;
-    let mut sources = sources(tenancy, pack, place);
-    let mut waiting: Vec<Source> = Vec::new();
-    let mut reads = FuturesUnordered::new();
-    let mut known = BTreeMap::new();
-    let mut faults = Faults::default();
-    let mut hedges = 0;
-    while !known.contains_key(&place) && known.len() < pack.needed() {
-        // The shard itself is as good as enough others.
-        let weight = |it: &Source| {
-            if it.place == place && hedges == 0 {
-                pack.needed()
-            } else {
-                1
-            }
-        };
-        while known.len() + waiting.iter().map(weight).sum::<usize>() < pack.needed() + hedges
-            && let Some(source) = sources.pop_front()
-        {
-            waiting.push(source);
-            reads.push(read(tenancy, pack, source, groups.clone()));
-        }
-        let before = links.downloads.bytes();
-        let span = HEDGE_EVERY * (1 << hedges.min(3));
-        let Ok(next) = timeout(span, reads.next()).await else {
-            let rate = (links.downloads.bytes() - before) / span.as_secs();
-            hedges += usize::from(choose_hedge(tenancy, &waiting, &mut sources, rate));
-            continue;
-        };
-        let Some((source, read)) = next else {
-            return Err(faults);
-        };
-        waiting.retain(|it| *it != source);
-        match read {
-            Ok(bytes) => drop(known.insert(source.place, bytes)),
-            Err(fault) if source.is_former && !matches!(fault, Fault::Wrong) => {}
-            Err(fault) => {
-                links.link(source.peer).note_slow();
-                faults.0.push((source.peer, fault));
-            }
-        }
-    }
-    for overtaken in waiting {
-        links.link(overtaken.peer).note_slow();
-    }
-    Ok(known)
-}
-
-/// Whether the keepers in `waiting` are the bottleneck, while all reads together bring `rate`. If
-/// so, the one to ask is the first of `spare`. On a full line, it would only halve the speed.
-fn choose_hedge(
-    tenancy: &Tenancy,
-    waiting: &[Source],
-    spare: &mut VecDeque<Source>,
-    rate: u64,
-) -> bool {
-    let link = |source: &Source| tenancy.links.link(source.peer);
-    if let Some(faster) = spare
-        .iter()
-        .position(|it| link(it).read_rate() > HEDGE_GAIN * rate)
-    {
-        spare.swap(0, faster);
-        // Our own line may have become slower since, so one measurement justifies one hedge.
-        link(&spare[0]).note_read_rate(0);
-        return true;
-    }
-    let is_mute = |source: &Source| link(source).activity.idle() > 2 * HEDGE_EVERY;
-    rate < TRICKLE_BYTES_PER_S || waiting.iter().all(is_mute)
 }
 
 async fn decode(pack: &Pack, place: usize, mut known: BTreeMap<usize, Vec<u8>>) -> Result<Vec<u8>> {
@@ -174,12 +101,11 @@ pub async fn shard(tenancy: &Tenancy, pack: &Pack, place: usize) -> Result<Vec<u
     let end = block::groups_of(&(0..pack.shard_len())).end;
     let mut pieces = Vec::new();
     for start in (0..end).step_by(GROUPS_MAX as usize) {
-        pieces.push(groups(
-            tenancy,
-            pack,
-            place,
-            start..end.min(start + GROUPS_MAX),
-        ));
+        let range = start..end.min(start + GROUPS_MAX);
+        pieces.push(async move {
+            let _permit = admit(tenancy, range.len() as u64 * GROUP_BYTES).await;
+            groups(tenancy, pack, place, range).await
+        });
     }
     let mut bytes = try_join_all(pieces).await?.concat();
     let mask = tenancy.mask;
@@ -246,19 +172,19 @@ async fn read(
     pack: &Pack,
     source: Source,
     groups: Range<u32>,
-) -> (Source, Result<Vec<u8>, Fault>) {
+    received: Activity,
+) -> Result<Vec<u8>, Fault> {
     let links = &tenancy.links;
     let offset = u64::from(groups.start) * GROUP_BYTES;
     let began = Instant::now();
-    let mut read = links
-        .read(source.peer, pack.shards[source.place], groups)
-        .await;
-    if let Ok(bytes) = &mut read {
-        // A short read may pass in a burst, and says little about a line.
-        let seconds = began.elapsed().as_secs_f64().max(1.0);
-        let rate = bytes.len() as f64 / seconds;
-        links.link(source.peer).note_read_rate(rate as u64);
-        pack.mask(&tenancy.mask, source.place, offset, bytes);
-    }
-    (source, read)
+    let shard = pack.shards[source.place];
+    let mut bytes = links
+        .read_counting(source.peer, shard, groups, &received)
+        .await?;
+    // A short read may pass in a burst, and says little about a line.
+    let seconds = began.elapsed().as_secs_f64().max(1.0);
+    let rate = bytes.len() as f64 / seconds;
+    links.link(source.peer).note_read_rate(rate as u64);
+    pack.mask(&tenancy.mask, source.place, offset, &mut bytes);
+    Ok(bytes)
 }

@@ -28,6 +28,9 @@ const GROUPS_BYTES_MAX: usize = 2 * GROUPS_MAX as usize * GROUP_BYTES as usize;
 const LACKING_BYTES_MAX: usize = 32 << 20;
 /// The most reads of files and shards at once, on a line that is fast enough.
 const READS_MAX: usize = 24;
+/// Transfers are admitted as if the line were this many times faster. The measured rate lags far
+/// behind windows that double in each round trip, and a window grows only while it has work.
+pub const HEADROOM: u64 = 4;
 /// A shard leaves this much room for commits, so that a full locker can still delete.
 pub const SPARE_BYTES: u64 = limits::SHARD_BYTES_MAX / 2;
 
@@ -195,6 +198,15 @@ impl Links {
 
     /// Sends a request that carries no block. Returns the answer, and its bulk.
     pub async fn call(&self, peer: PeerId, ask: Ask) -> Result<(Answer, Vec<u8>), Fault> {
+        self.call_counting(peer, ask, &Activity::default()).await
+    }
+
+    async fn call_counting(
+        &self,
+        peer: PeerId,
+        ask: Ask,
+        received: &Activity,
+    ) -> Result<(Answer, Vec<u8>), Fault> {
         let link = self.link(peer);
         let _permit = link.begin_call().await;
         let bulk_max = match ask {
@@ -205,7 +217,8 @@ impl Links {
         let (mut stream, answer) = self.begin(peer, ask).await?;
         let bulk = match answer {
             Answer::Groups { bulk, .. } | Answer::Standing { bulk, .. } => {
-                let mut stream = self.frame(peer, self.downloads.watch(&mut stream));
+                let mut stream =
+                    self.frame(peer, received.watch(self.downloads.watch(&mut stream)));
                 stream.read(bulk, bulk_max).await?
             }
             _ => Vec::new(),
@@ -361,7 +374,19 @@ impl Links {
         &self,
         peer: PeerId,
         block: Hash,
+        wanted: Range<u32>,
+    ) -> Result<Vec<u8>, Fault> {
+        self.read_counting(peer, block, wanted, &Activity::default())
+            .await
+    }
+
+    /// Like [`read`](Self::read), and counts the bytes as they arrive.
+    pub async fn read_counting(
+        &self,
+        peer: PeerId,
+        block: Hash,
         mut wanted: Range<u32>,
+        received: &Activity,
     ) -> Result<Vec<u8>, Fault> {
         let mut bytes = Vec::new();
         while !wanted.is_empty() {
@@ -371,7 +396,9 @@ impl Links {
                 groups: groups.clone(),
                 pass: self.pass.clone(),
             };
-            let (Answer::Groups { len, .. }, bulk) = self.call(peer, ask).await? else {
+            let (Answer::Groups { len, .. }, bulk) =
+                self.call_counting(peer, ask, received).await?
+            else {
                 return Err(Fault::Wrong);
             };
             let Some(more) = block::verified(block, len, &groups, bulk) else {

@@ -4,7 +4,7 @@ use super::{Locker, index::HIDDEN, plan::Plan};
 use crate::{
     Error, Result, blocking,
     client::{
-        links::{Fault, Outgoing},
+        links::{Fault, HEADROOM, Outgoing},
         quorum::{Faults, call_all, check_quorum},
     },
     format::{
@@ -192,7 +192,10 @@ impl<'a> Shipment<'a> {
         if len == 0 {
             return Ok(None);
         }
-        let _permit = self.in_flight.admit(len * EXPANSION as u64).await;
+        let _permit = self
+            .in_flight
+            .admit(len * EXPANSION as u64 / HEADROOM)
+            .await;
         let locker = Arc::clone(self.locker);
         let number = self.number;
         let needed = self.set.needed;

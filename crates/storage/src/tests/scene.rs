@@ -47,6 +47,11 @@ impl Lane {
         std::mem::take(&mut *self.bytes.lock())
     }
 
+    /// Delays all bytes until this time has passed.
+    pub fn stall(&self, span: Duration) {
+        *self.busy_until.lock() = Some(Instant::now() + span);
+    }
+
     async fn carry(&self, bytes: u64) {
         let now = Instant::now();
         let start = self.busy_until.lock().unwrap_or(now).max(now);

@@ -2,6 +2,7 @@
 
 use super::scene::{BYTES_PER_S, Mode, SECOND, Scene};
 use crate::{Error, client::links::SPARE_BYTES, request::Ask};
+use futures::TryStreamExt;
 use pocketmesh_io::STALL_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
@@ -61,6 +62,31 @@ async fn frozen_keepers_delay_a_read_by_less_than_their_timeout() {
         scene.assert_has("file", &bytes).await;
         assert!(began.elapsed() < STALL_TIMEOUT / 2);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_get_that_has_asked_several_keepers_during_a_stall_still_fetches_one_copy() {
+    for (needed, seconds) in [(1, 7), (1, 20), (2, 7)] {
+        let scene = Scene::new(needed, Mode::Current).await;
+        let bytes = scene.store("file", 2 * MB).await;
+        scene.network.down.take();
+        scene.network.down.stall(seconds * SECOND);
+        scene.assert_has("file", &bytes).await;
+        assert_about(scene.network.down.take(), 2 * MB);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_get_fetches_its_start_first_and_stops_when_the_reader_leaves() {
+    let scene = Scene::new(1, Mode::Current).await;
+    let bytes = scene.store("file", 4 * MB).await;
+    scene.network.down.take();
+    let mut pieces = scene.locker.read(scene.entry("file").slice(7..u64::MAX));
+    let first = pieces.try_next().await.unwrap().unwrap();
+    assert!(first == bytes[7..1 << 20]);
+    drop(pieces);
+    sleep(200 * SECOND).await;
+    assert_about(scene.network.down.take(), 2 * MB);
 }
 
 #[tokio::test(start_paused = true)]

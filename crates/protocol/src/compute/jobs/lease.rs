@@ -40,10 +40,14 @@ const ROWS_KEPT_PER_TASK: usize = 2;
 const QUOTA_MAX: usize = limits::TASKS_PER_MESSAGE_MAX / 2;
 /// An assignment has at least one task for this many that the worker holds already.
 const RUNNING_PER_REFILL: usize = 4;
-/// A quota has as many tasks as its worker finishes in this time, or in two round trips. So
+/// A quota has as many tasks as its worker finishes in this time, or in some round trips. So
 /// little is lost when the worker leaves. A batch of results is at most a quarter of it, and both
 /// sides sign for each. *Measured* with tasks of 60 ms: half this time costs 2 % of the speed.
 const AHEAD: Duration = Duration::from_secs(1);
+/// These round trips. A quota grows only if they last well beyond a task's way there and back.
+const ROUND_TRIPS_AHEAD: u32 = 2;
+/// The same if the worker fetches each input. *Measured*: half a MiB on a far line takes five.
+const ROUND_TRIPS_AHEAD_FETCHING: u32 = 12;
 /// How long a worker's pace is measured before its quota follows it.
 const PACE_MEASURED: Duration = Duration::from_millis(250);
 /// Open seats of a worker, finished or not, for each task of its quota: how far it may run ahead of
@@ -116,6 +120,7 @@ struct Quota {
     /// Those of its slots that count.
     slots: u16,
     most_running: usize,
+    round_trips_ahead: u32,
     measured_since: Instant,
     done: usize,
 }
@@ -145,6 +150,7 @@ impl GrantedLease {
                 least: quota,
                 slots,
                 most_running: 0,
+                round_trips_ahead: ROUND_TRIPS_AHEAD,
                 measured_since: now,
                 done: 0,
             },
@@ -153,6 +159,14 @@ impl GrantedLease {
             leaving: None,
             service: Service::default(),
         }
+    }
+
+    /// Leaves room in the quota for inputs on their way, if a usual one does not fit in a message.
+    pub fn with_inputs_of(mut self, bytes: u64) -> Self {
+        if bytes > limits::INLINE_BYTES_MAX as u64 {
+            self.quota.round_trips_ahead = ROUND_TRIPS_AHEAD_FETCHING;
+        }
+        self
     }
 
     /// The worker that holds the lease.
@@ -444,7 +458,7 @@ impl GrantedLease {
         }
         let measured = now.since(quota.measured_since);
         if measured >= PACE_MEASURED {
-            let span = AHEAD.max(2 * self.round_trip.unwrap_or_default());
+            let span = AHEAD.max(quota.round_trips_ahead * self.round_trip.unwrap_or_default());
             let ahead = quota.done as u128 * span.as_micros() / measured.as_micros();
             let ahead = usize::try_from(ahead).unwrap_or(QUOTA_MAX);
             quota.tasks = ahead.min(QUOTA_MAX).max(quota.least);
@@ -555,6 +569,19 @@ mod tests {
         assert_eq!(lease.quota(), 400, "a second's work");
         lease.add_done(at(10_250), 1);
         assert_eq!(lease.quota(), 8);
+    }
+
+    #[test]
+    fn the_quota_grows_on_a_far_line_but_not_on_a_slow_one() {
+        for (round_trip_ms, expected) in [(250, [4, 9, 21]), (50, [2, 2, 2])] {
+            let mut lease = lease(1).with_inputs_of(500_000);
+            lease.hear(at(0), Duration::from_millis(round_trip_ms));
+            let quotas = [1_250, 2_500, 3_750].map(|millis| {
+                lease.add_done(at(millis), lease.quota());
+                lease.quota()
+            });
+            assert_eq!(quotas, expected);
+        }
     }
 
     #[test]

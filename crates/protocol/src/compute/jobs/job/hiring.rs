@@ -285,8 +285,13 @@ impl Hiring<'_> {
             arch: Arch::default(),
             price,
         };
-        let granted = GrantedLease::new(context.now, holder, true);
+        let granted =
+            GrantedLease::new(context.now, holder, true).with_inputs_of(self.mean_input_bytes());
         self.roster.add(lease, granted);
+    }
+
+    fn mean_input_bytes(&self) -> u64 {
+        self.parts.total_bytes() / u64::from(self.spec.tasks.max(1))
     }
 
     /// Takes a sealed bid. Returns whether the auction has enough of them now.
@@ -365,7 +370,8 @@ impl Hiring<'_> {
             price: winner.price,
         };
         let is_connected = context.mesh.is_connected(&winner.worker);
-        let granted = GrantedLease::new(context.now, holder, is_connected);
+        let granted = GrantedLease::new(context.now, holder, is_connected)
+            .with_inputs_of(self.mean_input_bytes());
         self.roster.add(lease, granted);
         lease
     }

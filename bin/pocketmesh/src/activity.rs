@@ -1,6 +1,6 @@
 //! Says what a command is doing while a person waits. A log gets only the slow steps.
 
-use crate::context::Context;
+use crate::{context::Context, progress_log::ProgressLog};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use pocketmesh_api::Builtin;
 use pocketmesh_node::{home::Size, local::Module};
@@ -110,13 +110,14 @@ impl Activity {
     /// Waits for the current step, which may take minutes, and logs that it is still under way.
     pub async fn wait_for<T>(&self, step: impl Future<Output = T>) -> T {
         let mut step = std::pin::pin!(step);
+        let mut log = ProgressLog::default();
         let mut ticks = interval_at(Instant::now() + LOG_AFTER, LOG_EVERY);
         loop {
             tokio::select! {
                 done = &mut step => return done,
                 _ = ticks.tick(), if self.is_logged => {
                     if !self.is_muted.load(Relaxed) {
-                        crate::output::note(self.log_line());
+                        log.note(self.log_line());
                     }
                 }
             }

@@ -26,6 +26,7 @@ mod mesh;
 mod origins;
 mod output;
 mod progress;
+mod progress_log;
 mod quantity;
 mod result_folder;
 mod script;

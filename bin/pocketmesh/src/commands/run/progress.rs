@@ -2,6 +2,7 @@
 //! elsewhere, and nothing with `--quiet`.
 
 use crate::context::Context;
+use crate::progress_log::ProgressLog;
 use crate::quantity;
 use crate::terminal::one_line;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -36,7 +37,7 @@ pub struct Progress {
 
 enum Display {
     Bar(ProgressBar),
-    Lines { last: Instant },
+    Lines { last: Instant, log: ProgressLog },
     Nothing,
 }
 
@@ -48,6 +49,7 @@ impl Progress {
             (false, true) => Display::Bar(bar()),
             (false, false) => Display::Lines {
                 last: Instant::now(),
+                log: ProgressLog::default(),
             },
         };
         Self {
@@ -84,11 +86,11 @@ impl Progress {
                 bar.set_message(shorten(&text, columns().saturating_sub(used)).to_owned());
                 self.explain_wait(job, now);
             }
-            Display::Lines { last }
+            Display::Lines { last, log }
                 if now.duration_since(*last) >= LINE_EVERY && !job.state.is_final() =>
             {
                 *last = now;
-                crate::output::note(format!(
+                log.note(format!(
                     "{with_result}/{} tasks, {}",
                     job.tasks,
                     describe(job, &self.pace, now)

@@ -94,6 +94,12 @@ pub struct DataSet {
     pub spent: Option<f64>,
     /// The same as ρ.
     pub spent_rho: Option<Rho>,
+    /// More may have been spent, because the journal was lost or has come from a backup.
+    #[serde(default)]
+    pub spending_unknown: bool,
+    /// Other data with some of the same persons or rows. `spent` and `log` include theirs.
+    #[serde(default)]
+    pub overlaps: Vec<String>,
     /// The oldest first.
     pub log: Vec<DataUse>,
 }

@@ -80,7 +80,18 @@ pub fn announced(protocols: &[&str]) -> ServiceSet {
 
 /// Withdraws the consents whose limits were in a journal that is lost. `dir` is the data folder.
 pub fn on_journal_lost(dir: &Path) -> io::Result<()> {
-    studies::leave_all(studies::entries::FOLDER.path(dir))
+    studies::on_journal_lost(dir)
+}
+
+/// Prepares a backup for the day on which it is used, when its journal will be outdated.
+pub fn on_copied(copy: &Path) -> io::Result<()> {
+    studies::set_outdated(copy, copy, true)
+}
+
+/// The `copy` of a backup is about to enter the data folder `dir`. If that `had_journal`, the copy
+/// has learned what `dir` knows.
+pub fn on_restoring(dir: &Path, copy: &Path, had_journal: bool) -> io::Result<()> {
+    studies::set_outdated(dir, copy, !had_journal)
 }
 
 /// All services of a daemon, and the exchange of blobs, whose streams pass the same gate.

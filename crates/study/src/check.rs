@@ -22,6 +22,11 @@ pub fn terms(path: &Path) -> io::Result<()> {
     folder::read_terms(path).map(drop).map_err(io::Error::other)
 }
 
+/// Checks a file in `people/`.
+pub fn people(path: &Path) -> io::Result<()> {
+    folder::sealed::body(path).map(drop)
+}
+
 /// Checks the folder `own/NAME`. One whose creation or removal was cut short is not damaged.
 pub fn own_study(folder: &Path) -> io::Result<()> {
     if coordinator::is_study(folder) {

@@ -1,13 +1,16 @@
 //! A holder's data sets and consents on disk. Only the command line writes them, and damage to any
 //! of them stops the answers. specs/studies.md §6.
 
+mod overlaps;
 mod register;
 pub(crate) mod sealed;
 
+pub use overlaps::{Overlaps, PeopleFolder};
 pub use register::{AddError, Addition, Entry, Joined, Register};
 
 use crate::{
     FOLDER, Invitation,
+    table::Mapping,
     terms::{self, Terms, TermsError},
 };
 use pocketmesh_io::{
@@ -27,6 +30,7 @@ const REGISTER: &str = "data.json";
 const CONSENTS: &str = "consents";
 const TERMS: &str = "terms";
 const ROUNDS: &str = "rounds";
+const PEOPLE: &str = "people";
 
 /// The folder of studies. All calls block, and nothing is cached.
 #[derive(Debug, Clone)]
@@ -37,6 +41,8 @@ pub struct StudyFolder(PathBuf);
 pub struct Consent {
     pub invitation: Invitation,
     pub data: DataId,
+    #[serde(default, skip_serializing_if = "Mapping::is_empty")]
+    pub mapping: Mapping,
 }
 
 /// Why the saved terms of a joined study cannot be used.
@@ -67,6 +73,36 @@ impl StudyFolder {
     /// The file with the round of a joined study that is under way.
     pub fn round(&self, study: StudyId) -> PathBuf {
         self.0.join(ROUNDS).join(study.to_string())
+    }
+
+    pub fn people(&self) -> PeopleFolder<'_> {
+        PeopleFolder {
+            studies: self,
+            path: self.0.join(PEOPLE),
+        }
+    }
+
+    fn unknown_mark(&self, data: DataId) -> PathBuf {
+        self.0.join(format!("unknown-{data}"))
+    }
+
+    /// Whether the journal may lack some of what `data` has spent.
+    pub fn is_spending_unknown(&self, data: DataId) -> bool {
+        self.unknown_mark(data).exists()
+    }
+
+    /// Sets that for all data in `register`.
+    pub fn set_spending_unknown(&self, register: &Register, is_unknown: bool) -> io::Result<()> {
+        for entry in &register.data {
+            let mark = self.unknown_mark(entry.id);
+            if is_unknown {
+                atomic_file::create_folder(&self.0)?;
+                atomic_file::replace(&mark, &[], Access::Owner)?;
+            } else {
+                atomic_file::remove(&mark)?;
+            }
+        }
+        Ok(())
     }
 
     /// It is empty before the first `data add`. The error names the file and the remedy.
@@ -211,6 +247,7 @@ mod tests {
                 contacts: Vec::new(),
             },
             data: register.data[0].id,
+            mapping: Mapping::default(),
         };
         folder.save(&register).unwrap();
         folder.join(&consent, "{}").unwrap();

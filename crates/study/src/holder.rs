@@ -11,12 +11,12 @@ use crate::{
     link::Traffic,
     masks,
     message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT},
-    table::Table,
+    table::{self, Mapping, ReadError, Table},
     terms::{self, Terms},
 };
 use pocketmesh_io::{Activity, STALL_TIMEOUT};
 use pocketmesh_types::{
-    DataId,
+    DataId, Hash,
     study::{Denial, Rho, Spending},
 };
 use round::Round;
@@ -36,8 +36,8 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 /// How soon a round ends after its researcher is denied.
 const DENIAL_POLL: Duration = Duration::from_secs(1);
 
-/// The table, once it is read.
-type Cache = Option<Arc<Table>>;
+/// The table that was read last, and the [`table::stamp`] of its files.
+type Cache = Option<(Arc<Table>, Hash)>;
 
 /// A data set that the owner has registered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,6 +118,7 @@ pub struct Participant {
     pub folder: StudyFolder,
     pub invitation: Invitation,
     pub terms: Arc<Terms>,
+    pub mapping: Mapping,
     /// A new budget holds from the next round on.
     pub data: watch::Receiver<Data>,
     pub status: watch::Sender<Status>,
@@ -206,19 +207,25 @@ impl Participant {
         }
     }
 
-    fn spending(&self, round: u32) -> Spending {
-        let Invitation {
-            researcher, study, ..
-        } = self.invitation;
-        let data = self.data.borrow();
-        Spending {
-            data: data.id,
-            budget: data.budget,
-            study,
-            researcher,
+    /// Its budget is what data with the same people has left. Only the round that has the device's
+    /// turn spends, so that cannot change meanwhile.
+    async fn spending(&self, round: u32) -> io::Result<Spending> {
+        let Data { id, mut budget, .. } = *self.data.borrow();
+        let folder = self.folder.clone();
+        let overlaps = spawn_blocking(move || folder.people().overlaps()).await??;
+        if budget != Rho::UNLIMITED {
+            for other in overlaps.of(id) {
+                budget.0 = budget.0.saturating_sub(self.host.spent(other).await.0);
+            }
+        }
+        Ok(Spending {
+            data: id,
+            budget,
+            study: self.invitation.study,
+            researcher: self.invitation.researcher,
             round,
             cost: self.terms.mechanism().cost,
-        }
+        })
     }
 
     /// Answers rounds until the study is over or the budget is spent. Dropping the future ends that
@@ -233,7 +240,9 @@ impl Participant {
             if answered >= self.terms.rounds || self.terms.has_ended() {
                 return self.enter(Stage::Over);
             }
-            if self.host.may_spend(self.spending(answered + 1)).await == Err(Denial::Spent) {
+            if let Ok(next) = self.spending(answered + 1).await
+                && self.host.may_spend(next).await == Err(Denial::Spent)
+            {
                 self.enter(Stage::Spent);
                 // That depends on no row. The researcher may be off.
                 if let Ok(mut channel) = greet(&*self.host, &self.invitation, Purpose::Spent).await
@@ -256,6 +265,8 @@ impl Participant {
                         continue;
                     }
                     Err(_) if self.is_denied() => self.enter(Stage::Denied),
+                    // The owner has been told.
+                    Err(AnswerError::Work(_)) => {}
                     Err(error) => {
                         tracing::debug!(%error, "failed to attend a round");
                         self.enter(Stage::Unreached);
@@ -269,22 +280,35 @@ impl Participant {
         }
     }
 
+    /// The table as its files are now.
     async fn read(&self, cache: &mut Cache) -> Result<Arc<Table>, WorkError> {
-        if let Some(table) = cache {
-            return Ok(Arc::clone(table));
+        let data = self.data.borrow().clone();
+        let path = data.path.clone();
+        let stamp = spawn_blocking(move || table::stamp(&path)).await?;
+        match (&*cache, &stamp) {
+            (Some((table, before)), Ok(now)) if before == now => return Ok(Arc::clone(table)),
+            _ => *cache = None,
         }
         self.enter(Stage::Reading);
         let terms = Arc::clone(&self.terms);
-        let data = self.data.borrow().clone();
+        let mapping = self.mapping.clone();
+        let folder = self.folder.clone();
         let sandbox = self.host.sandbox();
         let read = while_wanted(move |is_wanted| {
-            let mut table = Table::read(&data.path, &terms.columns, data.person.as_deref())?;
+            let stamp = stamp?;
+            let person = data.person.as_deref();
+            let mut table = Table::read_mapped(&data.path, &terms.columns, person, &mapping)?;
+            folder.people().record(&data)?;
+            if table::stamp(&data.path)? != stamp {
+                return Err(ReadError::Changing.into());
+            }
             answer::check_units(&terms, table.units.len())?;
-            answer::prepare(&terms, &mut table, &*sandbox, is_wanted).map(|()| Arc::new(table))
+            answer::prepare(&terms, &mut table, &*sandbox, is_wanted)?;
+            Ok((Arc::new(table), stamp))
         })
         .await;
         self.note(read.as_ref().err().map(WorkError::to_string));
-        Ok(Arc::clone(cache.insert(read?)))
+        Ok(Arc::clone(&cache.insert(read?).0))
     }
 
     fn model_bytes(&self) -> usize {
@@ -318,7 +342,9 @@ impl Participant {
         };
         self.enter(Stage::Answering(number));
         session.take_turn().await?;
-        self.host.may_spend(self.spending(number)).await?;
+        // Rows may have been deleted while this holder has waited.
+        session.during(self.read(cache)).await??;
+        self.host.may_spend(self.spending(number).await?).await?;
         let is_agreed = number <= terms.rounds && model.len() == self.model_bytes();
         if !is_agreed || terms.has_ended() || self.host.is_paused() {
             return Err(AnswerError::Unexpected);

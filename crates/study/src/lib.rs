@@ -42,7 +42,7 @@ pub use message::Invitation;
 use pocketmesh_io::BoxStream;
 use pocketmesh_types::{
     DataId, PeerId, StudyId,
-    study::{Denial, Spending},
+    study::{Denial, Rho, Spending},
 };
 use pocketmesh_wire::Key;
 use std::{io, sync::Arc};
@@ -69,6 +69,8 @@ pub trait Host: Send + Sync + 'static {
     async fn seclude(&self) -> Arc<()>;
     /// The last round of a study that this data has answered, or 0.
     async fn last_round(&self, data: DataId, study: StudyId) -> u32;
+    /// What all studies together have cost this data.
+    async fn spent(&self, data: DataId) -> Rho;
     /// Checks a round against the privacy budget, and spends nothing.
     async fn may_spend(&self, spending: Spending) -> Result<(), Denial>;
     /// Returns `Ok` when the cost is in the journal.

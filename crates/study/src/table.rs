@@ -2,15 +2,25 @@
 //!
 //! What becomes of a cell depends on no other row. Otherwise one row could change many.
 
+mod cells;
 mod error;
+mod mapping;
 mod numbers;
+mod people;
 mod source;
+#[cfg(test)]
+mod tests;
 
 pub use error::ReadError;
+pub use mapping::Mapping;
+pub use numbers::Decimal;
+pub(crate) use people::People;
+pub(crate) use source::stamp;
 
 use crate::terms::{Column, Kind};
+use cells::{Cell, ColumnReader};
 use csv::StringRecord;
-use numbers::{Marks, number};
+use numbers::Marks;
 use pocketmesh_types::Hash;
 use std::{
     borrow::Cow,
@@ -22,7 +32,9 @@ use unicode_normalization::UnicodeNormalization;
 /// The cells of a table in memory, at four bytes each.
 pub const CELLS_MAX: usize = 100_000_000;
 const ROWS_MAX: usize = 5_000_000;
-const EMPTY: [&str; 9] = ["", "na", "n/a", "#n/a", "nan", "null", "none", "?", "-"];
+const EMPTY: [&str; 13] = [
+    "", "na", "n/a", "#n/a", "nan", "null", "none", "?", "-", ".", "<na>", "\\n", "-nan",
+];
 
 /// The private rows. It has no `Debug`, so that no log can show them.
 #[derive(Clone, Default)]
@@ -30,6 +42,8 @@ pub struct Table {
     width: usize,
     /// Row by row: a number within its bounds, or the place of a category. NaN is an empty cell.
     cells: Vec<f32>,
+    /// A bit for each cell, up to the last one that was out of its bounds.
+    clamped: Vec<u8>,
     /// Row by row, those of the columns of text.
     pub texts: Vec<String>,
     /// Their embeddings, once they are computed.
@@ -50,7 +64,7 @@ pub struct Survey {
 }
 
 struct Loader<'a> {
-    columns: &'a [Column],
+    readers: Vec<ColumnReader<'a>>,
     person: Option<&'a str>,
     /// Where the file has the columns, and then the person.
     places: Vec<usize>,
@@ -94,13 +108,15 @@ impl source::Sink for Loader<'_> {
                 _ => Err(ReadError::DuplicateColumn(wanted.into())),
             }
         };
-        self.places = self
-            .columns
-            .iter()
-            .map(|column| &*column.name)
-            .chain(self.person)
-            .map(place)
-            .collect::<Result<_, _>>()?;
+        self.places.clear();
+        for reader in &self.readers {
+            self.places
+                .push(place(reader.name()).map_err(|error| match error {
+                    ReadError::NoColumn { .. } => ReadError::Unmapped(error.into()),
+                    error => error,
+                })?);
+        }
+        self.places.extend(self.person.map(place).transpose()?);
         Ok(())
     }
 
@@ -113,44 +129,14 @@ impl source::Sink for Loader<'_> {
             .places
             .iter()
             .map(|&at| bare(record.get(at).unwrap_or_default()));
-        for (Column { name, kind }, cell) in self.columns.iter().zip(&mut cells) {
-            let (value, fits) = match kind {
-                Kind::Text => {
-                    table.texts.push(cell.into());
-                    (f64::NAN, true)
-                }
-                Kind::Number { min, max } => {
-                    match number(cell).inspect(|_| self.marks.see(name, cell)) {
-                        Some(value) => (value.clamp(*min, *max), !(value < *min || value > *max)),
-                        None if is_empty(cell) => (f64::NAN, true),
-                        None => {
-                            return Err(ReadError::NoNumber {
-                                column: name.clone(),
-                                cell: cell.into(),
-                            });
-                        }
-                    }
-                }
-                Kind::Category(all) => {
-                    let is_like = |category: &String| {
-                        folded(category) == folded(cell)
-                            || number(cell).is_some_and(|cell| Some(cell) == number(category))
-                    };
-                    let place = all
-                        .iter()
-                        .position(|category| category == cell)
-                        .or_else(|| all.iter().position(is_like));
-                    place.map_or((f64::NAN, is_empty(cell)), |at| (at as f64, true))
-                }
-            };
-            table.cells.push(value as f32);
-            if !fits {
-                table
-                    .misfits
-                    .entry(name.clone())
-                    .or_insert_with(|| (0, cell.into()))
-                    .0 += 1;
+        for (reader, text) in self.readers.iter_mut().zip(&mut cells) {
+            let cell = reader.read(text, &mut self.marks)?;
+            match (cell, &reader.column.kind) {
+                (Cell::Text, _) => table.texts.push(text.into()),
+                (_, Kind::Text) => table.texts.push(String::new()),
+                _ => {}
             }
+            table.push(cell);
         }
         let new = table.units.len();
         let unit = match cells.next() {
@@ -204,16 +190,29 @@ impl Table {
     /// Reads these columns of a file or a folder. Rows with the same cell in the column `person`
     /// become one unit.
     pub fn read(path: &Path, columns: &[Column], person: Option<&str>) -> Result<Self, ReadError> {
+        Self::read_mapped(path, columns, person, &Mapping::default())
+    }
+
+    /// The same for a file with names, labels or codes of its own.
+    pub fn read_mapped(
+        path: &Path,
+        columns: &[Column],
+        person: Option<&str>,
+        mapping: &Mapping,
+    ) -> Result<Self, ReadError> {
+        let readers = columns.iter().zip(mapping.resolve(columns)?);
         let table = Self {
             width: columns.len(),
             ..Self::default()
         };
         let mut loader = Loader {
-            columns,
+            readers: readers
+                .map(|(column, codes)| ColumnReader::new(column, codes))
+                .collect(),
             person,
             places: Vec::new(),
             persons: HashMap::new(),
-            marks: Marks::default(),
+            marks: Marks::new(mapping.decimal),
             rows: 0,
             table,
         };
@@ -222,8 +221,34 @@ impl Table {
         if loader.rows == 0 {
             return Err(ReadError::NoRows(path.into()));
         }
+        for reader in loader.readers {
+            let name = reader.column.name.clone();
+            if let Some(misfits) = reader.finish().map_err(|error| error.in_file(path))? {
+                loader.table.misfits.insert(name, misfits);
+            }
+        }
         loader.table.cells.shrink_to_fit();
         Ok(loader.table)
+    }
+
+    fn push(&mut self, cell: Cell) {
+        if let Cell::Clamped(_) = cell {
+            let at = self.cells.len();
+            self.clamped.resize(at / 8 + 1, 0);
+            self.clamped[at / 8] |= 1 << (at % 8);
+        }
+        self.cells.push(match cell {
+            Cell::Value(value) | Cell::Clamped(value) => value as f32,
+            Cell::Empty | Cell::Text | Cell::Unknown => f32::NAN,
+        });
+    }
+
+    /// Whether the file has a number there that is out of its bounds.
+    pub fn is_clamped(&self, row: usize, column: usize) -> bool {
+        let at = row * self.width + column;
+        self.clamped
+            .get(at / 8)
+            .is_some_and(|bits| bits & (1 << (at % 8)) != 0)
     }
 
     pub fn rows(&self) -> usize {

@@ -16,6 +16,7 @@ use pocketmesh_study::{
     learner::{Learner, Optimizer},
     noise::Csprng,
     program::{Files, Runner, Sandbox, SandboxError},
+    table::Mapping,
     terms::{self, Embedding, Program, Terms},
 };
 use pocketmesh_types::{
@@ -212,6 +213,7 @@ impl Rig {
             folder: StudyFolder::at(self.folder.path().join(who.to_string())),
             invitation: self.invitation.clone(),
             terms: self.terms().into(),
+            mapping: Mapping::default(),
             data: watch::channel(data).1,
             status: watch::Sender::new(Status::default()),
         }
@@ -291,6 +293,10 @@ impl pocketmesh_study::Host for Host {
 
     async fn last_round(&self, data: DataId, study: StudyId) -> u32 {
         self.rig.budgets(self.who, |it| it.last_round(data, study))
+    }
+
+    async fn spent(&self, data: DataId) -> Rho {
+        self.rig.budgets(self.who, |it| it.spent(data))
     }
 
     async fn may_spend(&self, spending: Spending) -> Result<(), Denial> {

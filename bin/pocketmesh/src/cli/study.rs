@@ -2,7 +2,10 @@
 
 use super::path;
 use clap::{Args, Subcommand};
-use pocketmesh_node::study::terms::Epsilon;
+use pocketmesh_node::study::{
+    table::{Decimal, Mapping},
+    terms::Epsilon,
+};
 use std::path::PathBuf;
 
 /// `data`
@@ -37,6 +40,9 @@ pub struct AddData {
     /// The privacy budget of all studies together, at first 4; `none` allows studies without noise
     #[arg(long, value_name = "E")]
     pub epsilon: Option<Epsilon>,
+    /// Its ids or rows match those of earlier data only by chance: give it a budget of its own
+    #[arg(long)]
+    pub other_people: bool,
 }
 
 /// `study`
@@ -81,6 +87,8 @@ pub enum Study {
         /// Which data, if you have added more than one
         #[arg(long, value_name = "NAME")]
         data: Option<String>,
+        #[command(flatten)]
+        mapping: MapTable,
         /// Agree without being asked
         #[arg(short, long)]
         yes: bool,
@@ -109,4 +117,33 @@ pub struct TryStudy {
     /// Write the model or table, the report and the plot into this new folder
     #[arg(short, long, value_name = "DIR", value_parser = path())]
     pub output: Option<PathBuf>,
+    #[command(flatten)]
+    pub mapping: MapTable,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct MapTable {
+    /// What your file calls a column of the study, as in age=years
+    #[arg(long, value_name = "COLUMN=YOURS")]
+    column: Vec<String>,
+    /// What your file writes for a label of the study, as in ill:yes=1
+    #[arg(long, value_name = "COLUMN:LABEL=YOURS")]
+    label: Vec<String>,
+    /// A cell that counts as empty, as in age=999; without a column, in all
+    #[arg(long, value_name = "[COLUMN=]CODE", allow_negative_numbers = true)]
+    missing: Vec<String>,
+    /// Your decimal mark, `point` or `comma`; the other one separates thousands
+    #[arg(long, value_name = "MARK")]
+    decimal: Option<Decimal>,
+}
+
+impl From<MapTable> for Mapping {
+    fn from(args: MapTable) -> Self {
+        Self {
+            columns: args.column,
+            labels: args.label,
+            missing: args.missing,
+            decimal: args.decimal,
+        }
+    }
 }

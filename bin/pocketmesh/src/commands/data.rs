@@ -12,10 +12,10 @@ use crate::{
 };
 use pocketmesh_api::study::{DataSet, GET_STUDIES};
 use pocketmesh_node::study::{
-    folder::{Addition, StudyFolder},
+    folder::{Addition, Entry, StudyFolder},
     table::{Survey, Table as Rows},
 };
-use pocketmesh_types::site::is_label;
+use pocketmesh_types::{DataId, site::is_label};
 
 pub async fn dispatch(context: &Context, command: Data) -> Outcome {
     context.home()?;
@@ -42,6 +42,7 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
         path,
         person,
         epsilon: budget,
+        other_people,
     } = args;
     if !is_label(&name) {
         return Err(Error::usage(
@@ -61,7 +62,7 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
         person,
         budget,
     };
-    let (entry, was_known) = register.add(addition).map_err(Error::usage)?;
+    let (mut entry, was_known) = register.add(addition).map_err(Error::usage)?;
     let units = work(context, "reading the data", || {
         Rows::read(&entry.path, &[], entry.person.as_deref())
     })?
@@ -69,6 +70,14 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
     .len();
     if was_known {
         context.note("this data was added before: what it has spent stays spent");
+    }
+    let others = overlaps(context, folder, &entry, other_people)?;
+    if !was_known && budget.is_none() {
+        entry.epsilon = register.inherit_budget(&others);
+    }
+    let others = Vec::from_iter(others.into_iter().map(|id| register.title(id)));
+    if !others.is_empty() {
+        context.note(sharing(&name, &others));
     }
     folder.save(&register).map_err(unwritable)?;
     drop(lock);
@@ -81,6 +90,7 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
             "columns": survey.columns,
             "person": entry.person,
             "budget": entry.epsilon,
+            "overlaps": others,
         }));
     }
     let protected = match entry.person {
@@ -96,6 +106,53 @@ async fn add(context: &Context, folder: &StudyFolder, args: AddData) -> Result<(
     ))?;
     context.note("sums leave only for studies that you agree to: `pocketmesh study join CODE`");
     Ok(())
+}
+
+/// Records who is in the data. Returns the other data sets that have some of them.
+fn overlaps(
+    context: &Context,
+    folder: &StudyFolder,
+    entry: &Entry,
+    has_other_people: bool,
+) -> Result<Vec<DataId>, Error> {
+    let people = folder.people();
+    work(context, "comparing it with your other data", || {
+        people.record(&entry.data())
+    })?;
+    if has_other_people {
+        people.dismiss(entry.id).map_err(unwritable)?;
+    }
+    Ok(people.overlaps().map_err(Error::failed)?.of(entry.id))
+}
+
+fn sharing(name: &str, others: &[String]) -> String {
+    format!(
+        "{name} has persons or rows of {}, and shares what is spent; \
+         if they match only by chance, add it again with --other-people",
+        some_of(others)
+    )
+}
+
+pub fn spent(data: &DataSet) -> String {
+    let bound = if data.spending_unknown {
+        "at least "
+    } else {
+        ""
+    };
+    format!("{bound}{}", epsilon(data.spent))
+}
+
+/// What the owner has to know to read [`spent`].
+pub fn caveats(data: &DataSet) -> impl Iterator<Item = String> {
+    let unknown = data.spending_unknown.then(|| {
+        format!(
+            "what {} has spent is unknown, because the journal was lost or restored from a backup: \
+             lower its --epsilon for any study that `pocketmesh data log` lacks",
+            data.name
+        )
+    });
+    let shared = (!data.overlaps.is_empty()).then(|| sharing(&data.name, &data.overlaps));
+    unknown.into_iter().chain(shared)
 }
 
 fn some_of(names: &[String]) -> String {
@@ -144,7 +201,10 @@ async fn show(
         _ if all.is_empty() => {
             output::text("there is no data: add some with `pocketmesh data add NAME FILE`")
         }
-        _ => output::text(page(&all)),
+        _ => {
+            let caveats = all.iter().flat_map(caveats).map(|line| line + "\n");
+            output::text(page(&all) + &String::from_iter(caveats))
+        }
     }
 }
 
@@ -154,7 +214,7 @@ fn list(all: &[DataSet]) -> String {
         table.row([
             data.name.clone(),
             one_line(data.person.as_deref().unwrap_or("row")),
-            epsilon(data.spent),
+            spent(data),
             epsilon(data.budget),
             one_line(&data.path),
         ]);
@@ -180,15 +240,15 @@ fn log(all: &[DataSet]) -> String {
                     .map_or("no noise".into(), |_| epsilon(used.epsilon)),
             ]);
         }
-        let table = if data.log.is_empty() {
-            "nothing has left\n".into()
-        } else {
-            table.to_string()
+        let table = match data.log[..] {
+            [] if data.spending_unknown => "no answer is on record\n".into(),
+            [] => "nothing has left\n".into(),
+            _ => table.to_string(),
         };
         format!(
             "{}: spent {}, budget {}\n{table}",
             data.name,
-            epsilon(data.spent),
+            spent(data),
             epsilon(data.budget)
         )
     };

@@ -30,7 +30,12 @@ pub async fn dispatch(context: &Context, command: Study) -> Outcome {
         Study::New { file } => researcher::create(context, &file).await?,
         Study::Rm { name, yes } => researcher::remove(context, &name, yes).await?,
         Study::Status { name } => status(context, name).await?,
-        Study::Join { code, data, yes } => holder::join(context, code, data, yes).await?,
+        Study::Join {
+            code,
+            data,
+            mapping,
+            yes,
+        } => holder::join(context, code, data, mapping.into(), yes).await?,
         Study::Leave { name } => holder::leave(context, &name).await?,
     }
     Ok(Exit::Complete)

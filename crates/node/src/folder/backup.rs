@@ -12,6 +12,7 @@ use crate::{
         Home, KeyError, journal_context,
         layout::{self, Backup, Pattern},
     },
+    services,
 };
 use check::Promised;
 use pocketmesh_io::{
@@ -153,6 +154,7 @@ pub fn copy(
 
 /// Makes a data folder of the copy at `dir`. Call this when all of it is on disk.
 pub fn complete(home: &Home, dir: &Path) -> Result<(), BackupError> {
+    services::on_copied(dir).map_err(at(dir))?;
     let path = layout::VERSION.path(dir);
     let version = format!("{}\n", home.layout());
     atomic_file::replace(&path, version.as_bytes(), Access::Owner).map_err(at(&path))

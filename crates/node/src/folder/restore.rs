@@ -11,9 +11,12 @@ use super::{
     backup::{self, BackupError, Copied},
     entry_of,
 };
-use crate::home::{
-    Home, KeyError, OpenError, is_foreign_journal, journal_context,
-    layout::{self, Restore},
+use crate::{
+    home::{
+        Home, KeyError, OpenError, is_foreign_journal, journal_context,
+        layout::{self, Restore},
+    },
+    services,
 };
 use exchange::Exchange;
 use pocketmesh_device::State;
@@ -159,6 +162,7 @@ impl Prepared {
             is_paused: has_peer(dir) && Home::config_in(dir).is_err(),
             had_journal: records::carry_over(dir, &copy, context).map_err(RestoreError::Journal)?,
         };
+        services::on_restoring(dir, &copy, prepared.report.had_journal).map_err(at(dir))?;
         prepared.save().map_err(at(dir))?;
         Ok(prepared)
     }

@@ -20,7 +20,7 @@ use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
 use pocketmesh_types::Service as Metered;
 use std::{
     io,
-    path::PathBuf,
+    path::Path,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 use tokio::task::JoinSet;
@@ -43,10 +43,23 @@ struct State {
     joined: Mutex<Joined>,
 }
 
-/// Withdraws every consent in the folder of the studies, because it is no longer known what they
-/// have spent.
-pub(super) fn leave_all(folder: PathBuf) -> io::Result<()> {
-    StudyFolder::at(folder).leave_all(|_| true).map(drop)
+/// Withdraws every consent in the data folder `dir`, because it is no longer known what they have
+/// spent.
+pub(super) fn on_journal_lost(dir: &Path) -> io::Result<()> {
+    let folder = StudyFolder::of(dir);
+    folder.leave_all(|_| true)?;
+    let register = folder.register().unwrap_or_default();
+    // Data can be added before the first start, when there is no journal either.
+    if register.studies.is_empty() {
+        return Ok(());
+    }
+    folder.set_spending_unknown(&register, true)
+}
+
+/// Says in `copy` whether its journal may come to lack spending of the data in the folder `dir`.
+pub(super) fn set_outdated(dir: &Path, copy: &Path, is_outdated: bool) -> io::Result<()> {
+    let register = StudyFolder::of(dir).register().unwrap_or_default();
+    StudyFolder::of(copy).set_spending_unknown(&register, is_outdated)
 }
 
 impl Studies {

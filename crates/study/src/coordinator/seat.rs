@@ -101,7 +101,7 @@ impl<'a> Seat<'a> {
                     Err(LinkError::TooLong) => return None,
                     Err(LinkError::Broken) => {}
                 },
-                () = until_gone(self.host, self.holder), if !is_attached => return None,
+                () = until_gone(self.study, self.host, self.holder), if !is_attached => return None,
             }
         }
     }
@@ -146,11 +146,14 @@ impl Drop for Seat<'_> {
 
 /// Ends when a holder whose stream has just broken is no longer expected. One that stays connected
 /// could resume at once, so it has probably left the study.
-async fn until_gone(host: &dyn Host, holder: PeerId) {
+async fn until_gone(study: &Study, host: &dyn Host, holder: PeerId) {
     let since = Instant::now();
     let mut wait_max = STEP_TIMEOUT;
     while since.elapsed() < wait_max && !host.is_denied(holder) {
         sleep(CONNECTION_POLL).await;
+        if study.progress.lock().spent.contains(&holder) {
+            return;
+        }
         if !host.is_connected(holder) {
             wait_max = ABSENCE_MAX;
         }

@@ -65,6 +65,17 @@ pub enum AddError {
     NameTaken(String),
 }
 
+impl Entry {
+    pub fn data(&self) -> Data {
+        Data {
+            id: self.id,
+            path: self.path.clone(),
+            person: self.person.clone(),
+            budget: accountant::rho(self.epsilon),
+        }
+    }
+}
+
 impl Register {
     /// The data that is not removed.
     pub fn named(&self) -> impl Iterator<Item = (&str, &Entry)> {
@@ -76,12 +87,31 @@ impl Register {
     /// `None` for removed data.
     pub fn data(&self, id: DataId) -> Option<Data> {
         let (_, entry) = self.named().find(|(_, entry)| entry.id == id)?;
-        Some(Data {
-            id,
-            path: entry.path.clone(),
-            person: entry.person.clone(),
-            budget: accountant::rho(entry.epsilon),
-        })
+        Some(entry.data())
+    }
+
+    /// Lowers the budget of the newest entry to the least that `others` have, or last had.
+    pub fn inherit_budget(&mut self, others: &[DataId]) -> Option<f64> {
+        let newest = others
+            .iter()
+            .filter_map(|&id| self.data.iter().rfind(|entry| entry.id == id));
+        let least = newest
+            .chain(self.data.last())
+            .filter_map(|entry| entry.epsilon)
+            .reduce(f64::min);
+        self.data.last_mut()?.epsilon = least;
+        least
+    }
+
+    /// What the owner knows a data set by: its name, or the path of a removed one.
+    pub fn title(&self, id: DataId) -> String {
+        match self.data.iter().rfind(|entry| entry.id == id) {
+            Some(entry) => entry
+                .name
+                .clone()
+                .unwrap_or_else(|| entry.path.display().to_string()),
+            None => id.short(),
+        }
     }
 
     /// Adds data, or changes its settings. Returns its entry, and whether it was added before.

@@ -153,10 +153,13 @@ async fn answer(
     mask: Sum,
 ) -> Result<Bytes, AnswerError> {
     let Participant { host, terms, .. } = participant;
-    let table = participant.read(cache).await?;
+    let table = match cache {
+        Some((table, _)) => Arc::clone(table),
+        None => participant.read(cache).await?,
+    };
     participant.enter(Stage::Answering(number));
     participant.check_admitted()?;
-    let spending = participant.spending(number);
+    let spending = participant.spending(number).await?;
     match host.spend(spending).await {
         // This very session has spent it before a restart, and has sent no answer for it.
         Err(Denial::Answered) if host.last_round(spending.data, spending.study).await == number => {

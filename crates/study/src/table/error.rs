@@ -31,10 +31,44 @@ pub enum ReadError {
     Width { cells: usize, header: usize },
     #[error("a quote is never closed")]
     OpenQuote,
-    #[error("`{column}` has `{cell:.40}`, which is no number: correct or empty that cell")]
+    #[error(
+        "`{column}` has `{cell:.40}`, which is no number: correct that cell, or name it with --missing"
+    )]
     NoNumber { column: String, cell: String },
-    #[error("`{column}` has `{cell}`, which may mean thousands: save numbers as in 1234.5")]
+    #[error("`{column}` has `{cell}`, which may mean thousands: say --decimal point or comma")]
     AmbiguousNumber { column: String, cell: String },
+    #[error("{0}; if yours has another name, say --column COLUMN=YOURS")]
+    Unmapped(Box<ReadError>),
+    #[error(
+        "no cell of `{column}`, such as `{cell:.40}`, is within {min} to {max}: check its unit"
+    )]
+    NoNumberFits {
+        column: String,
+        cell: String,
+        min: f64,
+        max: f64,
+    },
+    #[error(
+        "no cell of `{column}`, such as `{cell:.40}`, is one of {labels:.200}: \
+         translate each with --label {column}:LABEL=YOURS"
+    )]
+    NoLabelFits {
+        column: String,
+        cell: String,
+        labels: String,
+    },
+    #[error("`{option:.100}` names none of the study's {names:.200}: write {form}")]
+    UnknownName {
+        option: String,
+        form: &'static str,
+        names: String,
+    },
+    #[error("the study's `{0}` has no labels")]
+    NoLabels(String),
+    #[error("the options give `{0:.100}` two meanings")]
+    MappedTwice(String),
+    #[error("the data is being changed, and will be read again")]
+    Changing,
     #[error("it names no person")]
     NoPerson,
     #[error(transparent)]

@@ -3,9 +3,11 @@
 use super::ReadError;
 use csv::{ReaderBuilder, StringRecord};
 use pocketmesh_text::{Limit, Reader};
+use pocketmesh_types::Hash;
 use std::{
     fs::File,
     io::{self, BufRead, Read},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 use walkdir::WalkDir;
@@ -52,6 +54,25 @@ pub fn read(path: &Path, sink: &mut impl Sink) -> Result<(), ReadError> {
         sink.row(&[&*label, &text].into_iter().collect())?;
     }
     Ok(())
+}
+
+/// It changes when a file of the data is written, replaced, added or removed.
+pub fn stamp(path: &Path) -> Result<Hash, ReadError> {
+    let mut hasher = blake3::Hasher::new();
+    for file in files(path)? {
+        let about = file.metadata()?;
+        hasher.update(file.as_os_str().as_encoded_bytes());
+        // Programs can set the time of modification back, and some file systems have no other.
+        let times = [
+            about.mtime(),
+            about.mtime_nsec(),
+            about.ctime(),
+            about.ctime_nsec(),
+        ];
+        hasher.update(times.map(i64::to_le_bytes).as_flattened());
+        hasher.update(&about.len().to_le_bytes());
+    }
+    Ok(Hash(hasher.finalize().into()))
 }
 
 fn files(path: &Path) -> Result<Vec<PathBuf>, ReadError> {

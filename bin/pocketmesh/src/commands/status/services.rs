@@ -69,7 +69,10 @@ async fn studies(context: &Context) -> Option<String> {
     let studies = context.client().call(GET_STUDIES, ()).await.ok()?;
     let own = studies.own.len();
     let joined = studies.joined.len();
-    let data = count(studies.data.len() as u64, "data set");
+    let mut data = count(studies.data.len() as u64, "data set");
+    if studies.data.iter().any(|data| data.spending_unknown) {
+        data += "; some spending is unknown: see `pocketmesh data log`";
+    }
     (own + joined + studies.data.len() > 0)
         .then(|| format!("\nstudies    {own} of your own, {joined} joined, {data}"))
 }

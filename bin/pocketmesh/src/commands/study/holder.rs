@@ -18,7 +18,7 @@ use pocketmesh_node::{
         Invitation, accountant,
         answer::{self, WorkError},
         folder::{Consent, Joined, StudyFolder},
-        table::Table,
+        table::{Mapping, Table},
         terms::{Aggregate, Terms, Work},
     },
 };
@@ -29,6 +29,7 @@ pub async fn join(
     context: &Context,
     code: String,
     name: Option<String>,
+    mapping: Mapping,
     yes: bool,
 ) -> Result<(), Error> {
     let invitation = Invitation::try_from(code.clone()).map_err(Error::usage)?;
@@ -57,11 +58,12 @@ pub async fn join(
     let budget = budget(&terms, data, answered)?;
     let sandbox = PrivateSandbox::of(&context.home()?);
     let table = work(context, "checking your data", || {
-        check(&terms, data, &sandbox)
+        check(&terms, data, &mapping, &sandbox)
     })?;
-    let misfits = String::from_iter(misfits(&table).map(|misfit| format!("note       {misfit}\n")));
+    let notes = data::caveats(data).chain(misfits(&table));
+    let notes = String::from_iter(notes.map(|note| format!("note       {note}\n")));
     output::note(format!(
-        "{}{}budget     {budget}\n{misfits}",
+        "{}{}budget     {budget}\n{notes}",
         offer(&terms, data, &table),
         protection(&terms, data)
     ));
@@ -70,7 +72,7 @@ pub async fn join(
         yes,
     )?;
 
-    save_consent(context, invitation, &terms, &text, data)?;
+    save_consent(context, invitation, &terms, &text, data, mapping)?;
     enforce(context).await?;
     if context.json {
         return output::json(
@@ -89,6 +91,7 @@ fn save_consent(
     terms: &Terms,
     text: &str,
     data: &DataSet,
+    mapping: Mapping,
 ) -> Result<(), Error> {
     let folder = StudyFolder::of(&context.dir);
     let _lock = context.lock_settings();
@@ -111,6 +114,7 @@ fn save_consent(
                 &Consent {
                     invitation,
                     data: entry.id,
+                    mapping,
                 },
                 text,
             )
@@ -159,12 +163,18 @@ async fn fetch(context: &Context, invitation: String) -> Result<String, Error> {
 }
 
 /// No program of the researcher runs before the consent.
-fn check(terms: &Terms, data: &DataSet, sandbox: &PrivateSandbox) -> Result<Table, WorkError> {
+fn check(
+    terms: &Terms,
+    data: &DataSet,
+    mapping: &Mapping,
+    sandbox: &PrivateSandbox,
+) -> Result<Table, WorkError> {
     sandbox.check(&terms.work)?;
-    let table = Table::read(
+    let table = Table::read_mapped(
         Path::new(&data.path),
         &terms.columns,
         data.person.as_deref(),
+        mapping,
     )?;
     answer::check_units(terms, table.units.len()).map(|()| table)
 }
@@ -183,6 +193,10 @@ pub fn misfits(table: &Table) -> impl Iterator<Item = String> {
         .take(5)
         .map(line)
         .chain((more > 0).then(|| format!("the same in {}", count(more, "more column"))))
+        .chain(
+            (!table.misfits.is_empty())
+                .then(|| "--missing and --label translate codes of your own".into()),
+        )
 }
 
 fn budget(terms: &Terms, data: &DataSet, answered: u32) -> Result<String, Error> {
@@ -201,9 +215,10 @@ fn budget(terms: &Terms, data: &DataSet, answered: u32) -> Result<String, Error>
         });
         return Err(Error::usage(format!(
             "the study {asked}, and `{}` has spent {} of a budget of {most}: \
-             only if the people in it would agree, add it again with another --epsilon",
+             only if the people in it would agree, add it again with another --epsilon{}",
             data.name,
-            epsilon(data.spent),
+            data::spent(data),
+            String::from_iter(data::caveats(data).map(|caveat| format!("; {caveat}"))),
         )));
     }
     let after = epsilon(accountant::epsilon(spent.plus(Rho(rounds * cost.0))));
@@ -211,7 +226,7 @@ fn budget(terms: &Terms, data: &DataSet, answered: u32) -> Result<String, Error>
         (rounds < wanted).then(|| format!("; your part ends after {}", count(rounds, "round")));
     Ok(format!(
         "of {most}, {} is spent now, and {after} after this study{}",
-        epsilon(data.spent),
+        data::spent(data),
         end.unwrap_or_default()
     ))
 }

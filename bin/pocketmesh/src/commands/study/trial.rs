@@ -10,7 +10,14 @@ use crate::{
 };
 use pocketmesh_node::{
     local::PrivateSandbox,
-    study::{answer, file::Draft, program::Fault, table::Table, terms::Work, trial::Trial},
+    study::{
+        answer,
+        file::Draft,
+        program::Fault,
+        table::{Mapping, Table},
+        terms::Work,
+        trial::Trial,
+    },
 };
 use pocketmesh_types::PeerId;
 use std::path::Path;
@@ -23,9 +30,9 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     } = file::read(context, &args.file, PeerId([0; 32]), args.holders).await?;
     result::check_folder(args.output.as_deref())?;
     let sandbox = PrivateSandbox::for_trial(context.home().ok().as_ref());
-    let read = |path: &Path, person| {
+    let read = |path: &Path, person, mapping: Mapping| {
         let mut table = work(context, "reading the data", || {
-            Table::read(path, &terms.columns, person)
+            Table::read_mapped(path, &terms.columns, person, &mapping)
         })?;
         misfits(&table).for_each(|misfit| context.note(misfit));
         work(
@@ -35,8 +42,14 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
         )
         .map(|()| table)
     };
-    let table = read(&args.sample, args.person.as_deref())?;
-    let test = test.map(|path| read(&path, None)).transpose()?;
+    let table = read(
+        &args.sample,
+        args.person.as_deref(),
+        args.mapping.clone().into(),
+    )?;
+    let test = test
+        .map(|path| read(&path, None, Mapping::default()))
+        .transpose()?;
     let mut trial = Trial::new(&terms, &table, test.as_ref());
     for round in 1..=terms.rounds as usize {
         let failed = work(context, "answering", || trial.round(&mut learner, &sandbox))?;

@@ -3,7 +3,7 @@
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_study::check;
 
-pub const ALL: &[Entry] = &[FOLDER, REGISTER, CONSENTS, TERMS, ROUNDS, OWN];
+pub const ALL: &[Entry] = &[FOLDER, REGISTER, PEOPLE, CONSENTS, TERMS, ROUNDS, OWN];
 
 pub const FOLDER: Entry = Entry {
     name: "studies/",
@@ -26,6 +26,20 @@ pub const REGISTER: Entry = Entry {
         files: "studies/data.json",
         read: check::register,
         remedy: "remove it, and add your data again from the same paths",
+    }],
+};
+
+pub const PEOPLE: Entry = Entry {
+    name: "studies/people/*",
+    contents: "hashes by which other data with the same people is noticed",
+    bound: "9 bytes for each row and person",
+    quota: Quota::Own,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "studies/people/*",
+        read: check::people,
+        remedy: "restore a backup; or remove it, which forgets those who have left your files",
     }],
 };
 

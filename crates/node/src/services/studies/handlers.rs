@@ -23,8 +23,13 @@ pub(super) fn register(api: &mut Api, state: &Arc<State>) {
 async fn show(state: &State, (): ()) -> Answer<Studies> {
     state.own.scan().await;
     let context = &state.host.context;
+    let folder = &state.folder;
+    let register = folder.register().map_err(Failure::internal)?;
+    let ids = register.data.iter().map(|entry| entry.id);
     let facts = views::Facts {
-        register: state.folder.register().map_err(Failure::internal)?,
+        unknown: ids.filter(|&id| folder.is_spending_unknown(id)).collect(),
+        overlaps: folder.people().overlaps().map_err(Failure::internal)?,
+        register,
         own: state.own.all(),
         joined: state.joined.lock().all(),
         network: context.network.clone(),

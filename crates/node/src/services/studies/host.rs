@@ -7,7 +7,7 @@ use pocketmesh_protocol::services::studies::{Delivery, Effect, Input, State};
 use pocketmesh_study::{Invitation, program::Sandbox};
 use pocketmesh_types::{
     DataId, PeerId, StudyId,
-    study::{Denial, Spending},
+    study::{Denial, Rho, Spending},
 };
 use pocketmesh_wire::Key;
 use std::{
@@ -130,6 +130,10 @@ impl pocketmesh_study::Host for Host {
     async fn last_round(&self, data: DataId, study: StudyId) -> u32 {
         self.budgets(move |budgets| budgets.last_round(data, study))
             .await
+    }
+
+    async fn spent(&self, data: DataId) -> Rho {
+        self.budgets(move |budgets| budgets.spent(data)).await
     }
 
     async fn may_spend(&self, spending: Spending) -> Result<(), Denial> {

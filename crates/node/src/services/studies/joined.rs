@@ -5,7 +5,7 @@ use pocketmesh_study::{
     folder::{Consent, StudyFolder},
     holder::{Data, Participant, Stage, Status},
 };
-use pocketmesh_types::StudyId;
+use pocketmesh_types::{DataId, StudyId};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{
     sync::watch,
@@ -26,6 +26,8 @@ struct Running {
     consent: Consent,
     status: watch::Receiver<Status>,
     data: watch::Sender<Data>,
+    /// The data sets whose spending counts against its budget.
+    overlaps: Vec<DataId>,
     _task: JoinSet<()>,
 }
 
@@ -39,15 +41,23 @@ impl Joined {
             return;
         }
         let register = folder.register().unwrap_or_default();
+        let overlaps = folder.people().overlaps().unwrap_or_default();
         for (study, consent) in consents {
             let Some(data) = register.data(consent.data) else {
                 continue;
             };
+            let overlaps = overlaps.of(data.id);
             let running = match before.remove(&study) {
-                Some(old) if old.consent == consent && old.goes_on_with(&data) => old,
+                Some(old) if old.consent == consent && old.goes_on_with(&data, &overlaps) => old,
                 _ => Running::start(folder.clone(), Arc::clone(host), consent, data),
             };
-            self.0.insert(study, running);
+            self.0.insert(
+                study,
+                Running {
+                    overlaps,
+                    ..running
+                },
+            );
         }
     }
 
@@ -65,6 +75,7 @@ impl Running {
         let (status_sender, status) = watch::channel(Status::default());
         let (data, data_receiver) = watch::channel(data);
         let invitation = consent.invitation.clone();
+        let mapping = consent.mapping.clone();
         let run = async move {
             let saved = folder.clone();
             let trouble = match spawn_blocking(move || saved.terms(invitation.study)).await {
@@ -74,6 +85,7 @@ impl Running {
                         folder,
                         invitation,
                         terms: terms.into(),
+                        mapping,
                         data: data_receiver,
                         status: status_sender,
                     };
@@ -92,15 +104,16 @@ impl Running {
             consent,
             status,
             data,
+            overlaps: Vec::new(),
             _task: JoinSet::from_iter([run]),
         }
     }
 
-    /// A new start would cost the round that is under way, so a new budget alone brings none.
-    fn goes_on_with(&self, data: &Data) -> bool {
+    /// A new start would delay the round that is under way, so a new budget alone brings none.
+    fn goes_on_with(&self, data: &Data, overlaps: &[DataId]) -> bool {
         let old = self.data.send_replace(data.clone());
         let is_spent = self.status.borrow().stage == Stage::Spent;
         (&old.path, &old.person) == (&data.path, &data.person)
-            && !(is_spent && old.budget != data.budget)
+            && !(is_spent && (old.budget != data.budget || self.overlaps != overlaps))
     }
 }

@@ -16,16 +16,19 @@ use pocketmesh_protocol::services::studies::State;
 use pocketmesh_study::{
     Invitation, accountant, check,
     coordinator::Study,
-    folder::{Entry, Register},
+    folder::{Entry, Overlaps, Register},
     holder::{Stage, Status},
     link::Traffic,
 };
-use pocketmesh_types::{PeerId, study::Rho};
+use pocketmesh_types::{DataId, PeerId, study::Rho};
 use std::sync::Arc;
 
 /// What is known of studies outside the protocol.
 pub struct Facts {
     pub register: Register,
+    pub overlaps: Overlaps,
+    /// The data of whose spending the journal may lack a part.
+    pub unknown: Vec<DataId>,
     pub own: Vec<Arc<Study>>,
     pub joined: Vec<Participation>,
     pub network: Handle,
@@ -49,7 +52,7 @@ pub fn all(view: View<'_>, facts: &Facts) -> Studies {
             .collect(),
         data: register
             .named()
-            .map(|(name, entry)| data(name, entry, register, budgets))
+            .map(|(name, entry)| data(name, entry, facts, budgets))
             .collect(),
     }
 }
@@ -220,11 +223,14 @@ fn joined(participation: &Participation, facts: &Facts, budgets: &State) -> Join
     }
 }
 
-fn data(name: &str, entry: &Entry, register: &Register, budgets: &State) -> DataSet {
+fn data(name: &str, entry: &Entry, facts: &Facts, budgets: &State) -> DataSet {
+    let register = &facts.register;
+    let others = facts.overlaps.of(entry.id);
+    let counted = [&[entry.id][..], &others].concat();
     let disclosures = budgets
         .disclosures()
         .iter()
-        .filter(|((data, _), _)| *data == entry.id);
+        .filter(|((data, _), _)| counted.contains(data));
     let mut log = Vec::from_iter(disclosures.map(|(&(_, study), disclosure)| {
         let joined = register.studies.get(&study).cloned().unwrap_or_default();
         DataUse {
@@ -238,7 +244,10 @@ fn data(name: &str, entry: &Entry, register: &Register, budgets: &State) -> Data
         }
     }));
     log.sort_by_key(|row| row.last);
-    let spent = budgets.spent(entry.id);
+    let spent = counted
+        .iter()
+        .map(|&id| budgets.spent(id))
+        .fold(Rho(0), Rho::plus);
     DataSet {
         name: name.into(),
         path: entry.path.display().to_string(),
@@ -246,6 +255,8 @@ fn data(name: &str, entry: &Entry, register: &Register, budgets: &State) -> Data
         budget: entry.epsilon,
         spent: accountant::epsilon(spent),
         spent_rho: (spent != Rho::UNLIMITED).then_some(spent),
+        spending_unknown: counted.iter().any(|id| facts.unknown.contains(id)),
+        overlaps: others.iter().map(|&id| register.title(id)).collect(),
         log,
     }
 }

@@ -332,6 +332,11 @@ impl Handle {
             .or(meters.uplink.is_full().then_some(Hindrance::OwnLine))
     }
 
+    /// Whether this device is cut off from its mesh.
+    pub fn is_offline(&self) -> bool {
+        self.shared.outages.lock().is_offline
+    }
+
     /// The limits that relays have told us of, the newest first.
     pub fn reached_limits(&self) -> Vec<ReachedLimit> {
         self.shared.outages.lock().limits.clone()

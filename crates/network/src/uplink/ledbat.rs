@@ -61,6 +61,8 @@ pub(crate) struct Ledbat {
     base: BaseDelay,
     standing: StandingDelay,
     rate: Rate,
+    /// Since when every sample has shown a queue.
+    queued_since: Option<Instant>,
     calm_rounds: f64,
     wary_rounds: f64,
     loss: f64,
@@ -97,6 +99,7 @@ impl Ledbat {
             base: BaseDelay::new(Duration::MAX),
             standing: StandingDelay::default(),
             rate: Rate::default(),
+            queued_since: None,
             calm_rounds: CALM_ROUNDS,
             wary_rounds: 0.0,
             loss: 0.0,
@@ -149,6 +152,7 @@ impl Ledbat {
         let round_trip = sample.round_trip;
         let is_congested = sample.is_congested || self.loss > LOSS_MAX;
         let was_draining = self.drain_window.take().is_some();
+        let queued_since = self.queued_since.take().unwrap_or(now);
         // A window that is hardly used has not been tested, and has not caused the delay.
         let used = sample.bytes * (round_trip + TARGET).div_duration_f64(elapsed);
         if used < self.window / 4.0 && !is_congested {
@@ -160,7 +164,10 @@ impl Ledbat {
         let unqueued = self.base.value + WAKE_UPS * self.uplink.lag.measure();
         let has_queue = round_trip > unqueued + TARGET / 2;
         let rounds = elapsed.div_duration_f64(round_trip).min(1.0);
-        if has_queue || is_congested {
+        self.queued_since = has_queue.then_some(queued_since);
+        // One late sample must not end the doubling: a long path would then take a minute to fill.
+        let has_lasting_queue = has_queue && now - queued_since >= self.base.value;
+        if has_lasting_queue || is_congested {
             self.uplink.note_full(now);
             self.calm_rounds = 0.0;
         }
@@ -173,7 +180,9 @@ impl Ledbat {
             self.loss = self.loss.min(0.75 * LOSS_MAX);
         } else if !was_draining {
             self.window += self.step(sample, rounds, unqueued + TARGET);
-            self.calm_rounds += rounds;
+            if !has_queue {
+                self.calm_rounds += rounds;
+            }
         }
         let floor = self.floor(now, round_trip);
         self.window = self.window.max(floor).min(WINDOW_MAX);
@@ -187,7 +196,8 @@ impl Ledbat {
     /// The change of the window for a sample that covers `rounds` round trips.
     fn step(&self, sample: &Sample, rounds: f64, wanted: Duration) -> f64 {
         let is_wary = self.wary_rounds > 0.0;
-        let step = if self.calm_rounds >= CALM_ROUNDS && !is_wary {
+        let is_calm = self.calm_rounds >= CALM_ROUNDS && self.queued_since.is_none();
+        let step = if is_calm && !is_wary {
             sample.bytes
         } else {
             let round_trip = sample.round_trip.min(self.standing.value().max(wanted));

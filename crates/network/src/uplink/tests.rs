@@ -219,6 +219,23 @@ fn jitter_is_not_taken_for_a_queue() {
 }
 
 #[test]
+fn only_a_delay_that_lasts_a_round_trip_ends_the_doubling() {
+    // Five samples make a round trip. Of each eight, the last ones are late.
+    for (late_samples, keeps_doubling) in [(1, true), (3, true), (6, false)] {
+        let uplink = Arc::new(Uplink::default());
+        let mut controller = Ledbat::new(Arc::clone(&uplink), uplink.started);
+        for sample in 0..48 {
+            let now = uplink.started + Duration::from_millis(50 * (sample + 1));
+            let is_late = sample % 8 >= 8 - late_samples;
+            let round_trip = Duration::from_millis(if is_late { 275 } else { 250 });
+            controller.on_ack(now, controller.window().unwrap() / 5, round_trip);
+        }
+        let window = controller.window().unwrap();
+        assert_eq!(window > 1 << 20, keeps_doubling, "{late_samples}: {window}");
+    }
+}
+
+#[test]
 fn losses_bound_the_window_where_the_queue_is_too_short_for_the_target() {
     let figures = run(Scene {
         kbit: 10_000,

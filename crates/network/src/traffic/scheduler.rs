@@ -19,6 +19,8 @@ use tokio::time::Instant;
 /// With the headers of a circuit, this fills two packets, which TCP acknowledges without delay.
 const QUANTUM_MIN: usize = 2800;
 const QUANTUM_MAX: usize = 1 << 20;
+/// What Yamux and the encryption add to a quantum inside a circuit.
+const CIRCUIT_HEADER_BYTES: usize = 34;
 /// A quantum is what the connection carries in this time.
 const QUANTUM_TIME: Duration = Duration::from_millis(15);
 const RATE_MEMORY: Duration = Duration::from_millis(250);
@@ -156,7 +158,10 @@ impl Writer {
         } else {
             (Priority::Bulk { quantum }, quantum)
         };
-        let Poll::Ready(written) = write(cx, &bytes[..most.min(bytes.len())], priority)? else {
+        // The last bytes of a circuit's quantum would otherwise need a packet of their own.
+        let fits = bytes.len() <= most + CIRCUIT_HEADER_BYTES;
+        let piece = if fits { bytes } else { &bytes[..most] };
+        let Poll::Ready(written) = write(cx, piece, priority)? else {
             if matches!(priority, Priority::Bulk { .. }) {
                 let ticket = self.ticket.get_or_insert_with(|| state.draw_ticket());
                 state.waiting.insert(*ticket, cx.waker().clone());
@@ -224,6 +229,15 @@ mod tests {
             MESSAGE_CREDIT
         );
         assert!(scheduler.0.lock().waiting.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_quantum_from_inside_a_circuit_is_not_split() {
+        let mut circuit = bulk(&Scheduler::new(Distance::Internet));
+        let len = QUANTUM_MIN + CIRCUIT_HEADER_BYTES;
+        for _ in 0..3 {
+            assert_eq!(fill(&mut circuit, len, &mut 0), len);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -107,11 +107,13 @@ impl AsyncWrite for Stream {
     }
 }
 
-/// The encrypted socket below Yamux, whose writes leave the backlog.
+/// The encrypted socket below Yamux, whose writes leave the backlog when they are flushed.
 pub(super) struct Outlet<S> {
     inner: S,
     backlog: Arc<Mutex<Backlog>>,
     pulse: Pulse,
+    /// The bytes that may still wait in the buffer of the encryption.
+    unflushed: usize,
     is_blocked: bool,
 }
 
@@ -121,6 +123,7 @@ impl<S> Outlet<S> {
             inner,
             backlog,
             pulse,
+            unflushed: 0,
             is_blocked: false,
         }
     }
@@ -155,7 +158,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Outlet<S> {
         // The buffer of the encryption would otherwise fill with many short frames.
         ready!(self.as_mut().poll_flush(cx))?;
         let written = ready!(Pin::new(&mut self.inner).poll_write_vectored(cx, slices))?;
-        self.backlog.lock().remove(written);
+        self.unflushed += written;
         Poll::Ready(Ok(written))
     }
 
@@ -164,6 +167,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Outlet<S> {
         // A full socket gets room only when earlier bytes are acknowledged.
         if mem::replace(&mut self.is_blocked, flushed.is_pending()) && flushed.is_ready() {
             self.pulse.note_heard();
+        }
+        if flushed.is_ready() && self.unflushed > 0 {
+            let bytes = mem::take(&mut self.unflushed);
+            self.backlog.lock().remove(bytes);
         }
         flushed.map(Ok)
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     traffic::Pulse,
-    uplink::{Distance, Ledbat, Uplink},
+    uplink::{Distance, Ledbat, PACKET_BYTES, Uplink},
 };
 use quinn::congestion::{Controller, ControllerFactory, Cubic};
 use quinn_proto::RttEstimator;
@@ -15,11 +15,16 @@ use std::{
     time::Instant,
 };
 
+/// How far messages may exceed a window that yields.
+const HEADROOM_MAX: u64 = 3 * PACKET_BYTES;
+
 /// What is known of the way to a peer.
 pub(super) struct Path {
     pub(super) distance: Distance,
     pub(super) pulse: Pulse,
     window: AtomicU64,
+    /// What messages have added to the window since the last acknowledgement.
+    headroom: AtomicU64,
 }
 
 impl Path {
@@ -28,7 +33,15 @@ impl Path {
             distance,
             pulse: Pulse::default(),
             window: AtomicU64::new(0),
+            headroom: AtomicU64::new(0),
         })
+    }
+
+    /// Lets a message leave although bulk fills the window. On a slow line, that window has two
+    /// packets, and opens once in a round trip.
+    pub(super) fn make_headroom(&self, bytes: usize) {
+        let bytes = (bytes as u64).next_multiple_of(PACKET_BYTES);
+        self.headroom.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// The congestion window at the last acknowledgement.
@@ -67,7 +80,8 @@ struct Congestion {
 
 impl Congestion {
     fn yielding_window(&self) -> Option<u64> {
-        self.ledbat.as_ref()?.window()
+        let headroom = self.path.headroom.load(Ordering::Relaxed);
+        Some(self.ledbat.as_ref()?.window()? + headroom.min(HEADROOM_MAX))
     }
 }
 
@@ -91,6 +105,7 @@ impl Controller for Congestion {
         if let (Some((bytes, sent)), Some(ledbat)) = (self.acked.take(), &mut self.ledbat) {
             ledbat.on_ack(now, bytes, now - sent);
         }
+        self.path.headroom.store(0, Ordering::Relaxed);
         self.path.window.store(self.window(), Ordering::Relaxed);
         self.path.pulse.note_heard();
     }
@@ -126,5 +141,28 @@ impl Controller for Congestion {
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_widen_the_window_a_little_until_the_next_acknowledgement() {
+        let now = Instant::now();
+        let path = Path::new(Distance::Internet);
+        let factory = Factory {
+            path: Arc::clone(&path),
+            uplink: Arc::default(),
+        };
+        let mut controller = Arc::new(factory).build(now, 1200);
+        let usual = controller.window();
+        path.make_headroom(1);
+        assert_eq!(controller.window(), usual + PACKET_BYTES);
+        path.make_headroom(1 << 20);
+        assert_eq!(controller.window(), usual + HEADROOM_MAX);
+        controller.on_end_acks(now, 0, false, None);
+        assert_eq!(controller.window(), usual);
     }
 }

@@ -31,7 +31,8 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-/// Unread bytes on all streams that have no room of their own. A stranger can pin no more.
+/// Unread bytes on all streams that have no room of their own. This bounds the memory that a
+/// stranger can occupy.
 pub(super) const RECEIVE_WINDOW: u32 = 12 << 20;
 /// A bulk stream of the peer gets room once a service has read this much: more than a request.
 const WELCOME_BYTES: usize = 32 << 10;
@@ -284,6 +285,9 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        if self.is_urgent && self.room == Room::None {
+            self.shared.path.make_headroom(bytes.len());
+        }
         AsyncWrite::poll_write(Pin::new(&mut self.send), cx, bytes)
     }
 

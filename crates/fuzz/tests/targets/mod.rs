@@ -14,6 +14,7 @@ mod journal;
 mod kernels;
 mod module;
 mod peer;
+mod relay;
 mod sites;
 mod statements;
 mod storage;
@@ -47,11 +48,12 @@ macro_rules! target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 14] = [
+pub const TARGETS: [Target; 15] = [
     target!(envelope, 100_000),
     target!(statements, 100_000),
     target!(cbor, 200_000),
     target!(frames, 200_000),
+    target!(relay, 10_000),
     target!(blobs, 1_000),
     target!(module, 10_000),
     target!(wasi, 10_000),

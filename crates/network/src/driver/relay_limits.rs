@@ -1,46 +1,22 @@
 //! A relay tells both ends of a circuit that it has reached a limit. Otherwise each end would take
 //! the other for dead. specs/nat.md §4.
 
+mod notice;
+
+pub(super) use notice::Notice;
+
 use super::{Driver, questions::Heard};
 use crate::{hindrance::ReachedLimit, identity, peers::Peer, streams::OPEN_TIMEOUT};
-use futures::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use futures::AsyncWriteExt;
 use libp2p::{Stream, relay};
-use pocketmesh_types::{PeerId, rental::DAY};
-use std::{
-    io,
-    time::{Duration, Instant},
-};
+use pocketmesh_types::PeerId;
+use std::time::Instant;
 use tokio::{sync::oneshot, time::timeout};
 
 /// Notices remembered. Beyond that the oldest is forgotten.
 const NOTICES_MAX: usize = 16;
 /// The same for circuits.
 const CIRCUITS_MAX: usize = 64;
-
-/// The relay carries nothing to or from `client` for the time that is `left` of its day.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Notice {
-    client: PeerId,
-    left: Duration,
-}
-
-impl Notice {
-    fn encode(self) -> Vec<u8> {
-        [&self.client.0[..], &self.left.as_secs().to_be_bytes()[..]].concat()
-    }
-
-    /// Any 40 bytes are a valid notice.
-    async fn read(mut stream: impl AsyncRead + Unpin) -> io::Result<Self> {
-        let mut client = [0; 32];
-        let mut seconds = [0; 8];
-        stream.read_exact(&mut client).await?;
-        stream.read_exact(&mut seconds).await?;
-        Ok(Self {
-            client: PeerId(client),
-            left: Duration::from_secs(u64::from_be_bytes(seconds)).min(DAY),
-        })
-    }
-}
 
 impl Driver {
     pub(super) fn on_relay_event(&mut self, event: &relay::Event) {
@@ -164,6 +140,8 @@ impl Driver {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pocketmesh_types::rental::DAY;
+    use std::time::Duration;
 
     #[tokio::test]
     async fn a_notice_has_forty_fixed_bytes_and_lasts_a_day_at_most() {

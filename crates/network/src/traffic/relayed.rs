@@ -186,7 +186,7 @@ impl RelayMeter {
         (left > 0).then(|| left.min(limits.free.saturating_sub(unpaid)))
     }
 
-    /// The rest of the day, if we have carried bytes for a client and may carry no more.
+    /// The rest of the day, if we have carried bytes for a client and have reached a limit.
     pub(crate) fn exhausted_for(&self, peer: PeerId, prefix: Option<Prefix>) -> Option<Duration> {
         let allowance = self.allowance(Remote { peer, prefix }).unwrap_or(0);
         let State { limits, today, .. } = &*self.state.lock();

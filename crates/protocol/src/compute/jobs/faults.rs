@@ -12,7 +12,7 @@ use pocketmesh_types::Instant;
 /// waits behind it.
 const TRANSPORT: Duration = Duration::from_secs(60);
 /// A worker that reports progress may take this many times as long. By the clock, a sandbox allows
-/// a task this many times its limit (specs/execution.md §6). A worker that lies gains no more.
+/// a task this many times its limit (specs/execution.md §6). False reports stop there too.
 const BUSY_MAX: u32 = 20;
 /// A worker has this long to reveal what it committed to, besides the leeway for its line. After
 /// that its commitment is void, and nobody waits for it. specs/verification.md §2.

@@ -230,7 +230,7 @@ impl GrantedLease {
         &self.given
     }
 
-    /// The number of unfinished tasks that the worker may hold. Zero if it gets no more.
+    /// The number of unfinished tasks that the worker may hold. Zero if it gets no new tasks.
     pub fn quota(&self) -> usize {
         self.quota.tasks
     }

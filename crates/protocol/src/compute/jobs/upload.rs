@@ -4,7 +4,7 @@ use core::time::Duration;
 use pocketmesh_types::{Instant, JobSpec};
 
 /// The slowest upload that extends deadlines to its end: eight copies on a line of 256 kbit/s. A
-/// worker that fetches for ever gains no more.
+/// worker cannot extend them further by fetching forever.
 const BYTES_PER_SECOND_MIN: u64 = 4 << 10;
 /// A longer time between two observations was a pause, and does not count.
 const STEP_MAX: Duration = Duration::from_secs(1);

@@ -36,7 +36,7 @@ const STRANGER: Limits = Limits {
 const STRANGERS_MAX: usize = 1024;
 /// What a stranger may leave unpaid in a day, besides a quarter of what it has paid: payments take
 /// time, and a download that is cancelled leaves bytes unread.
-const UNPAID_BYTES_MAX: u64 = 64 << 20;
+pub const UNPAID_BYTES_MAX: u64 = 64 << 20;
 
 /// Keys are free, so strangers count by their prefix, and all without one count together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +74,8 @@ struct Day {
 
 #[derive(Default)]
 struct Used {
-    open: usize,
+    /// The client of each open connection.
+    open: Vec<PeerId>,
     attempts: Window<u32>,
     destinations: Window<BTreeSet<u64>>,
     day: Window<Day>,
@@ -102,10 +103,15 @@ pub struct Permit {
 }
 
 impl Quotas {
-    pub fn on_paid(&mut self, client: &Client, bytes: u64) {
-        if let Some(used) = self.used.get_mut(&Owner::Strangers(client.prefix)) {
-            let day = used.day.at(Instant::now(), DAY);
-            day.paid = day.billed.min(day.paid.saturating_add(bytes));
+    pub fn on_paid(&mut self, client: &Client, mut bytes: u64) {
+        for (owner, used) in &mut self.used {
+            // After a change of address, open connections still count under the old prefix.
+            if *owner == Owner::Strangers(client.prefix) || used.open.contains(&client.peer) {
+                let day = used.day.at(Instant::now(), DAY);
+                let settled = bytes.min(day.billed - day.paid);
+                day.paid += settled;
+                bytes -= settled;
+            }
         }
     }
 }
@@ -125,7 +131,7 @@ impl Permit {
             (Owner::Strangers(client.prefix), STRANGER)
         };
         used.retain(|_, usage| {
-            usage.open > 0
+            !usage.open.is_empty()
                 || usage
                     .attempts
                     .began
@@ -144,11 +150,11 @@ impl Permit {
         }
         let used = used.entry(owner).or_default();
         let attempts = used.attempts.at(now, Duration::from_secs(60));
-        if used.open >= limits.open || *attempts >= limits.new_per_minute {
+        if used.open.len() >= limits.open || *attempts >= limits.new_per_minute {
             return Err(Refusal::Connections);
         }
         *attempts += 1;
-        used.open += 1;
+        used.open.push(client.peer);
         active
             .entry(client.peer)
             .or_insert(Activity {
@@ -211,10 +217,11 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut quotas = self.quotas.lock();
-        quotas
-            .used
-            .entry(self.owner)
-            .and_modify(|used| used.open -= 1);
+        if let Some(used) = quotas.used.get_mut(&self.owner)
+            && let Some(at) = used.open.iter().position(|peer| *peer == self.peer)
+        {
+            used.open.swap_remove(at);
+        }
         quotas
             .active
             .entry(self.peer)

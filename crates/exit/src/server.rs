@@ -17,7 +17,10 @@ use pocketmesh_types::{PeerId, PerGib};
 use resolver::Resolver;
 use sessions::{Command, Session, Sessions};
 use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::{Notify, watch},
+    time::timeout,
+};
 
 /// This device as an exit. The daemon passes it each stream, and each change of the policy. Targets
 /// go only to the exit's own log, which expires, and never to `tracing`.
@@ -26,6 +29,7 @@ pub struct Exit {
     folder: PathBuf,
     policy: watch::Sender<Policy>,
     quotas: Arc<Mutex<Quotas>>,
+    payments: Notify,
     resolver: Resolver,
     sessions: Sessions,
     memory: Memory,
@@ -40,6 +44,7 @@ impl Exit {
             folder,
             policy: watch::Sender::default(),
             quotas: Arc::default(),
+            payments: Notify::new(),
             sessions: Sessions::default(),
             memory: Memory::default(),
         }
@@ -63,6 +68,7 @@ impl Exit {
     /// A client has paid for these bytes, so it may get more on credit.
     pub fn on_paid(&self, client: &Client, bytes: u64) {
         self.quotas.lock().on_paid(client, bytes);
+        self.payments.notify_waiters();
     }
 
     /// Answers the one request of a stream.

@@ -31,7 +31,7 @@ const OTHER: PeerId = PeerId([2; 32]);
 const PIPE_BYTES: usize = 64 << 10;
 
 #[derive(Default)]
-struct Mesh {
+pub struct Mesh {
     exit: OnceLock<Arc<Exit>>,
     streams: Mutex<JoinSet<io::Result<()>>>,
     is_down: watch::Sender<bool>,

@@ -74,6 +74,7 @@ pub struct Tunnel {
     kind: Kind,
     link: Option<Link>,
     source: Source,
+    is_paused: bool,
     outgoing: Outgoing,
     incoming: Incoming,
 }
@@ -84,6 +85,7 @@ impl Tunnel {
             kind,
             link: Some(Link::new(stream)),
             source: Source::Open,
+            is_paused: false,
             outgoing: Outgoing::new(memory),
             incoming: Incoming::new(memory),
         }
@@ -109,6 +111,11 @@ impl Tunnel {
         } else {
             next.await
         }
+    }
+
+    /// A paused tunnel does not read its socket. Its other transfers go on, and it can resume.
+    pub fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
     /// The number of segments that have arrived. The peer resumes after them.
@@ -228,7 +235,7 @@ impl Tunnel {
     fn poll_read(&mut self, cx: &mut Context<'_>, socket: &mut impl Stream) -> Poll<Option<u64>> {
         let failure = self.incoming.failure();
         match self.source {
-            Source::Open if self.outgoing.has_room() => {
+            Source::Open if !self.is_paused && self.outgoing.has_room() => {
                 match ready!(self.outgoing.poll_read(cx, socket)) {
                     Ok(len @ 1..) => return Poll::Ready(Some(len as u64)),
                     // A socket reports a reset only once, and then looks as if it had ended. A

@@ -387,6 +387,7 @@ impl Peer {
         self.fleet.on_connected(&mut self.context, peer);
         self.services.storage.on_connected(&mut self.context, peer);
         self.services.sites.on_connected(&mut self.context, peer);
+        self.services.exit.on_connected(&mut self.context, peer);
         self.services.studies.on_connected(&mut self.context, peer);
     }
 

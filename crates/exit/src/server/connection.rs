@@ -1,5 +1,8 @@
 //! One connection at the exit, from its admission to its last byte.
 
+#[cfg(test)]
+mod tests;
+
 use super::{
     Exit, refuse,
     sessions::{Command, Session},
@@ -23,7 +26,7 @@ use std::{
 use tokio::{
     io::AsyncWriteExt,
     net::TcpStream,
-    time::{self, sleep, sleep_until, timeout},
+    time::{self, sleep_until, timeout},
 };
 
 /// Of the addresses of a name, this many are tried, each this long after the one before. RFC 8305.
@@ -33,9 +36,9 @@ const NEXT_ATTEMPT: Duration = Duration::from_millis(250);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How soon a connection ends after its client has left the fleet, or is denied.
 const REVIEW_EVERY: Duration = Duration::from_secs(5);
+/// It also ends the wait for a payment, which an outage may hold up.
 const STRANGER_IDLE_MAX: Duration = Duration::from_secs(300);
 const KNOWN_IDLE_MAX: Duration = HOUR.saturating_mul(12);
-const PAYMENT_POLL: Duration = Duration::from_millis(20);
 
 /// One connection of a client.
 pub struct Connection<'a> {
@@ -158,7 +161,7 @@ impl<'a> Connection<'a> {
         let opened = self.open_socket(route, addresses, port).await;
         let mut socket = opened.map_err(io::Error::other)?;
         socket.write_all(&hello).await?;
-        self.count(hello.len() as u64, false).await?;
+        self.count(hello.len() as u64, false)?;
         Ok((tunnel, socket))
     }
 
@@ -173,7 +176,9 @@ impl<'a> Connection<'a> {
             is_complete: false,
         };
         let mut interrupted: Option<time::Instant> = None;
+        let mut has_credit = true;
         loop {
+            tunnel.set_paused(!has_credit);
             let command = async { session.as_mut()?.command().await };
             let expiry = interrupted.map(|since| sleep_until(since + RESUME_WITHIN));
             tokio::select! {
@@ -181,16 +186,17 @@ impl<'a> Connection<'a> {
                     Event::Progress { read, written } => {
                         server.is_complete = tunnel.is_complete();
                         if written > 0 {
-                            self.count(written, false).await?;
+                            has_credit = self.count(written, false)?;
                         }
                         if let Some(read) = read {
-                            self.count(read, self.price.0 > 0).await?;
+                            has_credit = self.count(read, self.price.0 > 0)?;
                         }
                         continue;
                     }
                     Event::Interrupted => interrupted = Some(time::Instant::now()),
                     Event::Ended => break,
                 },
+                () = self.paid(), if !has_credit => has_credit = true,
                 // The client may notice the loss of a stream before we do.
                 Some(command) = command => match command {
                     Command::Resume { stream, received } => {
@@ -303,19 +309,28 @@ impl<'a> Connection<'a> {
         )
     }
 
-    /// Returns when more bytes may follow.
-    async fn count(&self, bytes: u64, is_billed: bool) -> io::Result<()> {
-        let began = Instant::now();
-        *self.last_active.lock() = began;
+    /// Returns whether the client has credit for further bytes.
+    fn count(&self, bytes: u64, is_billed: bool) -> io::Result<bool> {
+        *self.last_active.lock() = Instant::now();
         if is_billed && bytes > 0 {
             self.exit.host.on_sent(self.client.peer, bytes, self.price);
         }
-        let mut charged = self.charge(bytes, is_billed);
-        while charged == Err(Refusal::Unpaid) && began.elapsed() < STALL_TIMEOUT {
-            sleep(PAYMENT_POLL).await;
-            charged = self.charge(0, false);
+        match self.charge(bytes, is_billed) {
+            Ok(()) => Ok(true),
+            Err(Refusal::Unpaid) => Ok(false),
+            Err(refusal) => Err(io::Error::other(refusal)),
         }
-        charged.map_err(io::Error::other)
+    }
+
+    /// Completes when the client has credit again.
+    async fn paid(&self) {
+        loop {
+            let payment = self.exit.payments.notified();
+            if self.charge(0, false) != Err(Refusal::Unpaid) {
+                return;
+            }
+            payment.await;
+        }
     }
 
     /// Completes when the connection is idle, or no longer allowed as it is.

@@ -15,6 +15,8 @@ use pocketmesh_wire::message::Bill;
 const BILL_BYTES_MIN: u64 = 64 << 10;
 /// Exits that get their first payment from us in a day. The owner starts a proxy for each.
 const NEW_EXITS_MAX: usize = 64;
+/// Absent clients whose unpaid bytes are remembered: twice the connections of an exit.
+const ARREARS_MAX: usize = 1024;
 
 /// Bytes from the internet since the last such input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +46,9 @@ nest!(Exit: Input, Effect);
 pub struct State {
     sales: BTreeMap<PeerId, (Agreement, PerGib)>,
     purchases: BTreeMap<PeerId, Purchase>,
+    /// What the next session with each client bills again. Otherwise a client that was cut off at
+    /// its credit limit could never pay.
+    arrears: BTreeMap<PeerId, (u64, PerGib)>,
 }
 
 #[derive(Debug, Default)]
@@ -97,7 +102,7 @@ impl State {
             bytes,
             price,
         }) = input;
-        if price.0 == 0 || !context.mesh.knows(&peer, Service::Exit) {
+        if price.0 == 0 {
             return;
         }
         if let Input::Sent { .. } = input {
@@ -109,7 +114,25 @@ impl State {
         purchase.settle(context, peer);
     }
 
+    pub(crate) fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
+        if let Some((bytes, price)) = self.arrears.remove(&peer) {
+            self.bill(context, peer, bytes, price);
+        }
+    }
+
+    fn defer(&mut self, client: PeerId, bytes: u64, price: PerGib) {
+        let earlier = self.arrears.remove(&client).map_or(0, |(bytes, _)| bytes);
+        if self.arrears.len() >= ARREARS_MAX {
+            self.arrears.pop_first();
+        }
+        self.arrears
+            .insert(client, (earlier.saturating_add(bytes), price));
+    }
+
     fn bill(&mut self, context: &mut Context, peer: PeerId, bytes: u64, price: PerGib) {
+        if !context.mesh.knows(&peer, Service::Exit) {
+            return self.defer(peer, bytes, price);
+        }
         if self
             .sales
             .get(&peer)
@@ -146,7 +169,7 @@ impl State {
 
 impl Machine for State {
     fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
-        if bill.names_its_units() && context.mesh.is_connected(&from) {
+        if bill.names_its_units() && context.mesh.knows(&from, Service::Exit) {
             let purchase = self.purchases.entry(from).or_default();
             purchase.bill = Some(bill.clone());
             purchase.settle(context, from);
@@ -162,11 +185,24 @@ impl Machine for State {
         }
     }
 
-    /// What is unpaid by now stays so.
+    /// A payment may be under way for bytes that are billed again. The client confirms each once.
     fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
-        self.end_sale(context, peer);
-        if let Some((agreement, _)) = self.purchases.remove(&peer).and_then(|it| it.open) {
-            context.settlement.meters_mut().end_purchase(&agreement);
+        let meters = context.settlement.meters_mut();
+        if let Some(&(agreement, price)) = self.sales.get(&peer)
+            && let Some(unpaid) = meters.unpaid(&agreement)
+        {
+            self.defer(peer, unpaid.count(), price);
         }
+        // Only an exit that the owner has used has a price, so strangers leave nothing here.
+        if let Some(mut purchase) = self.purchases.remove(&peer)
+            && purchase.price.is_some()
+        {
+            purchase.bill = None;
+            if let Some((agreement, _)) = purchase.open.take() {
+                purchase.unconfirmed += meters.end_purchase(&agreement);
+            }
+            self.purchases.insert(peer, purchase);
+        }
+        self.end_sale(context, peer);
     }
 }

@@ -2,7 +2,10 @@
 
 use crate::world::{World, sealing, seconds};
 use pocketmesh_ledger::{Audit, driver::Embedded, record::Content};
-use pocketmesh_protocol::{services::relay, settlement::Turnover};
+use pocketmesh_protocol::{
+    services::{exit, relay},
+    settlement::Turnover,
+};
 use pocketmesh_types::{
     AgreementId, Credits, Hash, PeerId, PerGib, Relayed, Service, ServiceSet, Usage,
 };
@@ -225,4 +228,35 @@ fn a_peer_that_is_older_than_meters_is_billed_and_pays_in_its_own_form() {
     assert!(agreements.all(|id| id == AgreementId::UNNAMED));
     pair.assert_paid(2 * MIB);
     assert_eq!(pair.world.node(pair.relay).extended, 2 * MIB);
+}
+
+#[test]
+fn an_exit_is_paid_once_for_bytes_that_were_counted_around_an_outage() {
+    let mut pair = Pair::new();
+    let Pair {
+        client,
+        relay: exit,
+        ..
+    } = pair;
+    let price = PRICE;
+    let sent = |bytes| exit::Input::Sent {
+        client,
+        bytes,
+        price,
+    };
+    let read = |bytes| exit::Input::Read { exit, bytes, price };
+    // Each step ends with an outage. The first count is before it, and the second during it.
+    for (before, during, paid) in [
+        ((exit, sent(3 * MIB)), (client, read(2 * MIB)), 2 * MIB),
+        ((client, read(2 * MIB)), (exit, sent(5 * MIB)), 4 * MIB),
+        ((exit, sent(MIB)), (exit, sent(MIB)), 4 * MIB),
+    ] {
+        pair.world.tell(before.0, before.1);
+        pair.world.disconnect(client, exit);
+        pair.world.tell(during.0, during.1);
+        pair.world.run_for(seconds(120));
+        pair.world.connect(client, exit);
+        pair.world.run_for(seconds(15));
+        pair.assert_paid(paid);
+    }
 }

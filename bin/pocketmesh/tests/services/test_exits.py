@@ -112,6 +112,7 @@ def test_the_exits_own_link_and_its_owners_ranges_are_refused(scene):
         ip rule add table 7
         ip route add 15.0.0.0/8 via 15.0.0.1 dev campus onlink
         ip route add 2a03::/64 via 2a01:0:77::9
+        ip route add local 16.0.0.1 dev lo src 12.0.0.2
         ip route add 128.0.0.0/1 dev campus""")
     on_link = ["12.0.3.9", "[2a01:0:77::9]", "13.0.5.5", "[2a02::9]", "14.0.5.5", "15.0.0.1"]
     # Behind a gateway, or behind the wide route of a VPN.
@@ -131,7 +132,9 @@ def test_the_exits_own_link_and_its_owners_ranges_are_refused(scene):
     until(lambda: scene.exit.json("status")["reach"]["relays"])
     scene.open()
     scene.answers["inner.example.org"] = [on_link[0]]
-    expected = dict.fromkeys([*on_link, "inner.example.org"], 403) | dict.fromkeys(beyond, 200)
+    # No interface has the address of a local route, but it leads to the exit's own ports.
+    refused = [*on_link, "inner.example.org", "16.0.0.1"]
+    expected = dict.fromkeys(refused, 403) | dict.fromkeys(beyond, 200)
     assert {host: status_of(scene, host) for host in expected} == expected
     with tunnel(scene, "15.1.1.1:80") as connection:
         assert b" 200 " in connection.recv(99)

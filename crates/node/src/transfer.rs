@@ -1,6 +1,9 @@
 //! What the owner is shown of a transfer, in every service.
 
-use pocketmesh_api::transfer::{Transfer, Wait};
+use pocketmesh_api::{
+    Failure, Finding,
+    transfer::{Transfer, Wait},
+};
 use pocketmesh_io::Activity;
 use pocketmesh_network::{Handle, Hindrance};
 use pocketmesh_types::PeerId;
@@ -8,6 +11,23 @@ use std::time::Duration;
 
 /// A transfer stands still if no byte has moved for this long.
 const STANDSTILL: Duration = Duration::from_secs(5);
+
+/// Says that this device is cut off from its mesh.
+pub fn offline(code: &str) -> Finding {
+    Finding::new(
+        code,
+        "this device is offline, as no peer on the internet answers",
+        "it reconnects by itself; check its line, and `pocketmesh status`",
+    )
+}
+
+/// If this device is offline, says that before a failure to reach others.
+pub fn unreached(network: &Handle, mut failure: Failure) -> Failure {
+    if network.is_offline() {
+        failure.message = format!("this device is offline, so try again later ({failure})");
+    }
+    failure
+}
 
 /// Describes a transfer that still needs `peers`. A `total` of 0 is unknown.
 pub fn view(

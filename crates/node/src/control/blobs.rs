@@ -243,17 +243,18 @@ impl Fetch {
                 from: peers(fetched.from),
             },
             (Ok(_), None) => FetchUpdate::Failed(missing(self.id)),
-            (Err(error), _) => FetchUpdate::Failed(Failure::new(code(&error), error.to_string())),
+            (Err(error), _) => FetchUpdate::Failed(failure(&self.network, &error)),
         }
     }
 }
 
-fn code(error: &FetchError) -> Code {
+fn failure(network: &Handle, error: &FetchError) -> Failure {
+    let with = |code| Failure::new(code, error.to_string());
     match error {
-        FetchError::NotHere { .. } => Code::NotFound,
-        FetchError::TooLong { .. } => Code::TooLarge,
-        FetchError::Store(PutError::QuotaExceeded { .. }) => Code::Quota,
-        FetchError::Store(_) => Code::Internal,
+        FetchError::NotHere { .. } => transfer::unreached(network, with(Code::NotFound)),
+        FetchError::TooLong { .. } => with(Code::TooLarge),
+        FetchError::Store(PutError::QuotaExceeded { .. }) => with(Code::Quota),
+        FetchError::Store(_) => with(Code::Internal),
     }
 }
 

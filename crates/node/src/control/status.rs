@@ -119,6 +119,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
             &driver.observer().auctions,
             provide,
             driver.rules().device(),
+            driver.network(),
         ),
         offers: offers_of(driver),
         work: Work {

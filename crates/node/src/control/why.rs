@@ -6,6 +6,7 @@ use crate::{
     clock::wall,
     compute::results::ResultFilter,
     driver::{Driver, Request},
+    transfer,
     views::{
         detail,
         reasons::{
@@ -106,12 +107,13 @@ async fn ping(server: &ControlServer, Ping { peer }: Ping) -> Answer<Pong> {
     let name = peer.short();
     if !connected(server).await?.contains(&peer) {
         let message = format!("{name} is not connected: `pocketmesh peers connect ADDRESS`");
-        return Err(Failure::new(Code::NotFound, message));
+        let failure = Failure::new(Code::NotFound, message);
+        return Err(transfer::unreached(&server.network, failure));
     }
     let sent = Instant::now();
     probe(server, peer, None).await?.ok_or_else(|| {
         let message = format!("{name} does not answer: run `pocketmesh doctor` on that device");
-        Failure::new(Code::Unreachable, message)
+        transfer::unreached(&server.network, Failure::new(Code::Unreachable, message))
     })?;
     let rtt_ms = sent.elapsed().as_secs_f64() * 1e3;
     Ok(Pong { peer, rtt_ms })

@@ -191,6 +191,7 @@ impl Driver {
             measuring: &self.measuring,
             observer: &self.observer,
             device: self.rules.device(),
+            network: self.network(),
         }
     }
 

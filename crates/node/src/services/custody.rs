@@ -4,7 +4,7 @@ pub mod entries;
 mod guest;
 
 use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::no_member};
+use crate::{admission::Admitted, answers::no_member, transfer};
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
@@ -131,7 +131,7 @@ async fn open(context: Context, custodian: PeerId) -> Answer<Box<dyn Tunnel>> {
         let message = format!(
             "cannot reach the custodian ({error}): check that its daemon runs, with this release"
         );
-        Failure::new(Code::Unreachable, message)
+        transfer::unreached(&context.network, Failure::new(Code::Unreachable, message))
     })?;
     Ok(Box::new(stream.compat()))
 }

@@ -5,6 +5,7 @@ use crate::{
     clock::wall,
     compute::Compute,
     disk::space::DiskMonitor,
+    transfer,
     views::{estimate::estimate, job_transfer, promise, reasons, wallet},
 };
 use pocketmesh_api::{
@@ -227,6 +228,9 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
         return lack_of_room(facts, view);
     }
     let mut finding = reasons::of_job(reason, &view.needs(wall()));
+    if *reason == WaitReason::NoPeers && facts.network.is_offline() {
+        finding = transfer::offline(&finding.code);
+    }
     if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");
     }

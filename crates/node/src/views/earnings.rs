@@ -18,6 +18,7 @@ use pocketmesh_api::{
     Finding,
     earnings::{Earned, Earnings, Engagement, Purchase, Quantity},
 };
+use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::{Credits, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY};
 
@@ -31,6 +32,7 @@ pub struct Facts<'a> {
     pub measuring: &'a Measuring,
     pub observer: &'a Observer,
     pub device: &'a Device,
+    pub network: &'a Handle,
 }
 
 /// `receipts` were read before the accounts are, so they are never more.
@@ -132,6 +134,7 @@ fn advice(facts: Facts<'_>) -> Finding {
         &facts.observer.auctions,
         &config.provide,
         facts.device,
+        facts.network,
     );
     let has_more_cores = std::thread::available_parallelism()
         .is_ok_and(|all| all.get() > config.provide.cores() as usize);

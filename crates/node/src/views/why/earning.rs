@@ -5,9 +5,11 @@ use crate::{
     clock::wall,
     device::Device,
     home::Provide,
+    transfer,
     views::reasons::worker::{self, State},
 };
 use pocketmesh_api::{Cause, Finding};
+use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::NoBidReason;
 use std::{cmp::Reverse, time::Duration};
@@ -16,7 +18,13 @@ use std::{cmp::Reverse, time::Duration};
 pub const RECENT: Duration = Duration::from_secs(15 * 60);
 
 /// The device's state if it matters, and then the recent offers, the most frequent reason first.
-pub fn causes(peer: &Peer, auctions: &Auctions, provide: &Provide, device: &Device) -> Vec<Cause> {
+pub fn causes(
+    peer: &Peer,
+    auctions: &Auctions,
+    provide: &Provide,
+    device: &Device,
+    network: &Handle,
+) -> Vec<Cause> {
     let mut counted: Vec<Cause> = Vec::new();
     for finding in auctions.recent(wall(), RECENT).map(worker::of_fate) {
         match counted.iter_mut().find(|cause| cause.finding == finding) {
@@ -25,14 +33,20 @@ pub fn causes(peer: &Peer, auctions: &Auctions, provide: &Provide, device: &Devi
         }
     }
     counted.sort_by_key(|cause| Reverse(cause.offers));
-    let state = state(peer, provide, device, !counted.is_empty())
+    let state = state(peer, provide, device, network, !counted.is_empty())
         .map(|finding| Cause { finding, offers: 0 });
     state.into_iter().chain(counted).collect()
 }
 
 /// The first of these that applies. Each explains those after it: a paused device hears no offers,
 /// and may have no peers.
-fn state(peer: &Peer, provide: &Provide, device: &Device, has_heard: bool) -> Option<Finding> {
+fn state(
+    peer: &Peer,
+    provide: &Provide,
+    device: &Device,
+    network: &Handle,
+    has_heard: bool,
+) -> Option<Finding> {
     let (leases, _) = peer.load();
     let obstacle = peer.capacity().obstacle();
     if !provide.enabled {
@@ -44,7 +58,12 @@ fn state(peer: &Peer, provide: &Provide, device: &Device, has_heard: bool) -> Op
     } else if provide.private {
         Some(State::Private.finding())
     } else if peer.peers().next().is_none() {
-        Some(State::NoPeers.finding())
+        let alone = State::NoPeers.finding();
+        Some(if network.is_offline() {
+            transfer::offline(&alone.code)
+        } else {
+            alone
+        })
     } else if leases > 0 {
         Some(State::Working.finding())
     } else if peer.clock_ahead_ms().is_some() {

@@ -61,7 +61,7 @@ impl Upload {
         }
     }
 
-    /// An edge has everything, or has said why it will not.
+    /// An edge serves the site, or has said why it will not.
     pub(crate) fn on_ended(&self, edge: PeerId) {
         self.edges.lock().remove(&edge);
     }

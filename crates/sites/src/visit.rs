@@ -62,23 +62,36 @@ pub async fn run(
     seed: Hash,
 ) -> Result<Verdict, String> {
     let own = publisher.get(name).map_err(|error| error.to_string())?;
+    let links = Links::new(&publisher.host, name);
+    let verdict = examine(publisher, &links, &own, edge, seed).await;
+    // After an outage, a silent edge will go on.
+    if !matches!(verdict, Ok(Verdict::Fetching(1..)) | Err(AskError::Silent)) {
+        own.upload.on_ended(edge);
+    }
+    verdict.map_err(|error| error.to_string())
+}
+
+async fn examine(
+    publisher: &Arc<Publisher>,
+    links: &Links,
+    own: &Own,
+    edge: PeerId,
+    seed: Hash,
+) -> Result<Verdict, AskError> {
+    let name = links.name;
     let serial = own.head.body.serial;
-    let links = &Links::new(&publisher.host, name);
-    let status = show(links, &own, edge)
-        .await
-        .map_err(|error| error.to_string())?;
+    let status = show(links, own, edge).await?;
     let is_behind = is_fetching(&status, serial);
     publisher.learn(name, status.head).await;
     if let Some(obstacle) = status.obstacle {
-        return Err(format!("it says: {obstacle:.300}"));
+        return Ok(Verdict::Failing(format!("it says: {obstacle:.300}")));
     }
     if is_behind {
         return Ok(Verdict::Fetching(status.left));
     }
-    let offer = links
-        .locate(edge, status.offer)
-        .await
-        .ok_or("it has no public address")?;
+    let Some(offer) = links.locate(edge, status.offer).await else {
+        return Ok(Verdict::Failing("it has no public address".into()));
+    };
     let challenge = Challenge {
         shelf: &publisher.shelf,
         links,
@@ -93,12 +106,15 @@ pub async fn run(
     else {
         return Ok(Verdict::Serving { serial, offer });
     };
+    let status = links.ask(edge, Ask::Look).await;
+    if let (Verdict::Failing(_), Err(AskError::Silent)) = (&fault, &status) {
+        // A line has failed at the very end, so the upload waits for this edge.
+        own.upload.on_fetching(edge, serial, 0);
+        return Err(AskError::Silent);
+    }
     // It may have switched to a newer head meanwhile, which only the owner can have signed.
     publisher
-        .learn(
-            name,
-            links.ask(edge, Ask::Look).await.ok().and_then(|it| it.head),
-        )
+        .learn(name, status.ok().and_then(|it| it.head))
         .await;
     let is_outdated = publisher
         .get(name)
@@ -133,10 +149,6 @@ async fn show(links: &Links, own: &Own, edge: PeerId) -> Result<EdgeStatus, AskE
         }
         sleep(LOOK_EVERY + pause(own, edge)).await;
         answer = links.ask(edge, Ask::Look).await;
-    }
-    // After an outage, it will go on.
-    if !matches!(answer, Err(AskError::Silent)) {
-        upload.on_ended(edge);
     }
     answer
 }

@@ -30,6 +30,8 @@ struct Mesh {
     peers: Mutex<BTreeMap<PeerId, Arc<Sites>>>,
     /// They change a byte of each file that they send.
     liars: Mutex<BTreeSet<PeerId>>,
+    /// They answer one more stream of the owner, and are gone.
+    leaving: Mutex<BTreeSet<PeerId>>,
 }
 
 struct Device(PeerId, Arc<Mesh>);
@@ -48,6 +50,9 @@ impl Host for Device {
             .get(&peer)
             .cloned()
             .ok_or(io::ErrorKind::NotConnected)?;
+        if self.0 == OWNER && self.1.leaving.lock().remove(&peer) {
+            self.1.peers.lock().remove(&peer);
+        }
         let (ours, near) = duplex(1 << 20);
         let (far, theirs) = duplex(1 << 20);
         let (mut asked, mut answer) = split(near);
@@ -317,4 +322,24 @@ async fn the_offline_checks_tell_saved_files_from_emptied_ones() {
         std::fs::write(file, "").unwrap();
     }
     assert!(check_all().iter().all(Result::is_err));
+}
+
+#[tokio::test]
+async fn an_upload_waits_for_an_edge_that_falls_silent_before_its_challenge() {
+    let scene = Scene::new().await;
+    let [peer, _] = EDGES;
+    let edge = scene.at(peer);
+    let own = scene.at(OWNER).publisher.get(scene.name).unwrap();
+    let awaited = || own.upload.fetching(own.head.body.serial);
+
+    scene.mesh.leaving.lock().insert(peer);
+    assert_eq!(
+        scene.visit(peer).await,
+        Verdict::Failing("it does not answer".into())
+    );
+    assert_eq!(awaited(), BTreeMap::from([(peer, 0)]));
+
+    scene.mesh.peers.lock().insert(peer, edge);
+    assert!(matches!(scene.visit(peer).await, Verdict::Serving { .. }));
+    assert!(awaited().is_empty());
 }

@@ -1,6 +1,7 @@
 //! `site`: publishing folders, and reading sites through the own daemon.
 
 mod folder;
+mod follow;
 mod publish;
 
 use super::{
@@ -16,15 +17,10 @@ use crate::{
     table::{self, Table},
     terminal::one_line,
 };
+use follow::{POLL_LAST, is_settled};
 use pocketmesh_api::site::{self as api, EdgeState, RestoreSite, Site};
 use pocketmesh_types::{site::SiteName, size::Size};
 use serde_json::json;
-use std::time::{Duration, Instant};
-
-const POLL_FIRST: Duration = Duration::from_millis(25);
-const POLL_LAST: Duration = Duration::from_millis(250);
-/// How long a command waits for edges, without a transfer to them.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
@@ -38,12 +34,13 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             let is_done = |site: &Site| {
                 !site.is_searching && (!site.is_visiting || has(site, EdgeState::Fetching))
             };
-            follow(context, name, is_done).await.map(|_| Exit::Complete)
+            let site = follow::until(context, name, is_done).await?;
+            show(context, name, site).map(|_| Exit::Complete)
         }
         cli::Site::Rollback { site } => {
             let name = named(context, &site).await?;
             client.call(api::ROLL_BACK_SITE, &name).await?;
-            follow(context, name, is_settled).await
+            follow::change(context, name, is_settled).await
         }
         cli::Site::Rm { site, yes } => {
             let name = named(context, &site).await?;
@@ -52,7 +49,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
                 yes,
             )?;
             client.call(api::REMOVE_SITE, &name).await?;
-            follow(context, name, is_settled).await
+            follow::change(context, name, is_settled).await
         }
         cli::Site::Open { site, no_browser } => {
             open_site(context, named(context, &site).await?, no_browser).await
@@ -80,7 +77,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
                 never = show_restore(context, &activity) => never,
             };
             drop(activity);
-            follow(context, name, is_settled).await
+            follow::change(context, name, is_settled).await
         }
         cli::Site::Words => {
             let saved = saved_words(context)?;
@@ -135,43 +132,12 @@ fn serving(site: &Site) -> usize {
         .count()
 }
 
-fn is_settled(site: &Site) -> bool {
-    !site.is_visiting && !has(site, EdgeState::Fetching) && site.transfer.is_none()
+fn is_served(site: &Site) -> bool {
+    serving(site) == site.edges.len().max(1)
 }
 
-/// Waits for the edges of a site, and shows it.
-async fn follow(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bool) -> Outcome {
-    let activity = Activity::new(context, &[]);
-    activity.show("asking the edges");
-    let wait = async {
-        let began = Instant::now();
-        let mut moved = began;
-        loop {
-            let site = context
-                .client()
-                .call(api::GET_SITES, ())
-                .await?
-                .own
-                .into_iter()
-                .find(|it| it.name == name);
-            let Some(busy) = site
-                .as_ref()
-                .filter(|it| !is_done(it) && moved.elapsed() < PATIENCE)
-            else {
-                return Ok::<_, Error>(site);
-            };
-            // The daemon ends a transfer that makes no progress.
-            if let Some(transfer) = &busy.transfer {
-                moved = Instant::now();
-                activity.show(format!("sending the site: {}", progress::line(transfer)));
-            } else {
-                activity.show("asking the edges");
-            }
-            tokio::time::sleep((began.elapsed() / 20).clamp(POLL_FIRST, POLL_LAST)).await;
-        }
-    };
-    let site = activity.wait_for(wait).await?;
-    drop(activity);
+/// Prints a site, or that it is removed.
+fn show(context: &Context, name: SiteName, site: Option<Site>) -> Outcome {
     let Some(site) = site else {
         return report(
             context,
@@ -184,7 +150,7 @@ async fn follow(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bo
     } else {
         output::text(page(&site))?
     }
-    Ok(if serving(&site) == site.edges.len().max(1) {
+    Ok(if is_served(&site) {
         Exit::Complete
     } else {
         Exit::Partial

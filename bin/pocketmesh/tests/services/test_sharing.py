@@ -5,11 +5,12 @@ specs/blobs.md §4. The long form has 256 kbit/s with 5 % loss.
 
 import os
 import re
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from jobs import at_home, primes, start_relay
+from jobs import Job, at_home, primes, start_relay
 from lab import CABLE, DSL, Link, get, sized, until, write
 from sites import Site, edge, open_to_browsers
 
@@ -17,6 +18,7 @@ SLOW = sized(DSL._replace(queue_ms=250), Link(256, 256, rtt_ms=100, queue_ms=500
 BYTES = 2_000_000
 # With the headers and messages. A busy machine sends more of those; without sharing, it is 3.2.
 COPIES_MAX = 1.7
+OFFLINE = "this device is offline"
 PROGRESS = r": .+ of .+/s, .+ left"
 
 
@@ -79,3 +81,23 @@ def test_a_publication_and_a_fetch_wait_through_an_outage(lab):
         back = time.monotonic()
         print(*(it.result().stderr for it in commands), f"{time.monotonic() - back:.0f} s later")
     assert (lab.folder / "got").read_bytes() == get(site.at(server) + "large").body
+
+
+def test_commands_that_begin_in_an_outage_name_it_and_a_publication_waits(lab):
+    server = edge(lab)
+    home = lab.peer(lab.home())
+    site = Site(home, [server], {"index.html": "1"})
+    write(site.folder, {"index.html": "2"})
+    command = home.command("site", "publish", site.folder, "--as", site.label)
+    with home.host.router.outage():
+        publish = lab.spawn(home.host, *command, stderr=subprocess.PIPE, text=True)
+        assert any(OFFLINE in line for line in publish.stderr)
+        until(lambda: site.edges()[server.id]["state"] == "failing")
+        job = Job(home, primes(1, span=10))
+        until(lambda: OFFLINE in job.summary()["message"])
+        assert "peers connect" not in job.summary()["message"]
+        assert OFFLINE in home.status()["why"][0]["text"]
+        assert OFFLINE in home.cli("peers", "ping", server.id, code=2).stderr
+        home.cli("job", "stop", job.id)
+    assert publish.wait() == 0
+    assert get(site.at(server)).body == b"2"

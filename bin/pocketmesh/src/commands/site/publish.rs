@@ -2,7 +2,8 @@
 
 use super::{
     folder::{self, Folder, INDEX, Source},
-    follow, is_settled, saved_words,
+    follow::{self, is_settled},
+    saved_words,
 };
 use crate::{
     activity::Activity,
@@ -84,7 +85,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         ));
     }
     let hires = is_first || edges.is_some() || args.require.is_some() || !args.with.is_empty();
-    follow(context, name, |site| {
+    follow::change(context, name, |site| {
         is_settled(site) && !(site.is_searching && (hires || site.edges.is_empty()))
     })
     .await

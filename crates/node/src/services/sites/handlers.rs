@@ -1,7 +1,10 @@
 //! The requests that publish, open and watch sites.
 
 use super::{Host, views};
-use crate::answers::{on_disk, put_into};
+use crate::{
+    answers::{on_disk, put_into},
+    transfer,
+};
 use pocketmesh_api::{
     Answer, Api, Blob, Chunks, Code, Failure,
     site::{self as api, EdgeStatus, OpenedSite, PublishSite, RestoreSite},
@@ -36,6 +39,16 @@ fn failure(error: Error) -> Failure {
     Failure::new(code, error.to_string())
 }
 
+/// The failure of a request that needs other peers.
+fn remote_failure(host: &Host, error: Error) -> Failure {
+    match error {
+        Error::NotServed | Error::Fetch(_) => {
+            transfer::unreached(&host.context.network, failure(error))
+        }
+        _ => failure(error),
+    }
+}
+
 async fn sites(host: &Host) -> Answer<Arc<Sites>> {
     host.configured().await.map_err(Failure::internal)
 }
@@ -47,10 +60,11 @@ async fn list(host: &Host, (): ()) -> Answer<api::Sites> {
     let sites = sites(host).await?;
     let enrolments = Arc::clone(&host.enrolments);
     let publisher = Arc::clone(&sites.publisher);
+    let network = host.context.network.clone();
     let mut list = host
         .context
         .event_loop
-        .ask(move |view| views::sites(view, &sites, enrolments.load(Relaxed) > 0))
+        .ask(move |view| views::sites(view, &network, &sites, enrolments.load(Relaxed) > 0))
         .await?;
     for site in &mut list.own {
         let own = publisher.get(site.name).ok();
@@ -138,12 +152,15 @@ async fn restore(host: &Host, request: RestoreSite) -> Answer<SiteName> {
         .publisher
         .restore(&request.label, words)
         .await
-        .map_err(failure)
+        .map_err(|error| remote_failure(host, error))
 }
 
 async fn open(host: &Host, name: SiteName) -> Answer<OpenedSite> {
     let gateway = Arc::clone(&sites(host).await?.gateway);
-    gateway.open(name).await.map_err(failure)?;
+    gateway
+        .open(name)
+        .await
+        .map_err(|error| remote_failure(host, error))?;
     Ok(OpenedSite {
         name,
         url: gateway.url(name),

@@ -11,7 +11,7 @@ use pocketmesh_api::{
     site::{self as api, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
     transfer::Transfer,
 };
-use pocketmesh_network::Handle;
+use pocketmesh_network::{Handle, Hindrance};
 use pocketmesh_protocol::services::sites::Publisher;
 use pocketmesh_sites::{Download, Hosted, Own, Sites};
 use pocketmesh_types::{
@@ -20,14 +20,18 @@ use pocketmesh_types::{
 };
 use std::sync::Arc;
 
+/// The code of the finding that an outage keeps this device from the edges.
+const CUT_OFF: &str = "cut_off";
+
 /// The sites that this device publishes, and those that it has opened.
-pub fn sites(view: View<'_>, sites: &Sites, is_enrolling: bool) -> api::Sites {
+pub fn sites(view: View<'_>, network: &Handle, sites: &Sites, is_enrolling: bool) -> api::Sites {
     let all = sites
         .publisher
         .all()
         .into_iter()
         .filter(|(_, own)| !own.is_gone());
-    let mut own = Vec::from_iter(all.map(|(name, own)| site(view, name, &own, is_enrolling)));
+    let mut own =
+        Vec::from_iter(all.map(|(name, own)| site(view, network, name, &own, is_enrolling)));
     own.sort_by(|a, b| a.label.cmp(&b.label));
     let opened = sites.gateway.opened().into_iter();
     api::Sites {
@@ -43,7 +47,7 @@ pub fn sites(view: View<'_>, sites: &Sites, is_enrolling: bool) -> api::Sites {
     }
 }
 
-fn site(view: View<'_>, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
+fn site(view: View<'_>, network: &Handle, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
     let publisher = view.peer.services().sites.publishers().get(&name);
     let head = &own.head.body;
     let edges = Vec::from_iter(
@@ -65,7 +69,7 @@ fn site(view: View<'_>, name: SiteName, own: &Own, is_enrolling: bool) -> Site {
         is_visiting: is_enrolling || is_unasked || publisher.is_some_and(Publisher::is_visiting),
         is_searching: publisher.is_some_and(Publisher::is_requesting_quotes),
         findings: publisher
-            .map(|publisher| findings(view, name, own, publisher, &edges))
+            .map(|publisher| findings(view, network, name, own, publisher, &edges))
             .unwrap_or_default(),
         transfer: None,
         edges,
@@ -134,6 +138,7 @@ fn site_edge(
 
 fn findings(
     view: View<'_>,
+    network: &Handle,
     name: SiteName,
     own: &Own,
     publisher: &Publisher,
@@ -159,6 +164,8 @@ fn findings(
             "your rules keep this device offline, so nothing is sent or paid",
             "see `pocketmesh status --why`",
         );
+    } else if is_cut_off(view, network, edges) {
+        return vec![transfer::offline(CUT_OFF)];
     } else if head.content.is_none() {
         return only(
             "removing",
@@ -210,6 +217,18 @@ fn findings(
         }
     }
     findings
+}
+
+/// Whether an outage of our own explains that an edge does not serve, or that there is none.
+fn is_cut_off(view: View<'_>, network: &Handle, edges: &[SiteEdge]) -> bool {
+    if edges.is_empty() {
+        return network.is_offline() && view.peer.peers().next().is_none();
+    }
+    edges.iter().any(|edge| {
+        edge.state != EdgeState::Serving
+            && edge.peer != view.peer.me()
+            && network.hindrance(edge.peer) == Some(Hindrance::Offline)
+    })
 }
 
 /// This device as an edge. `sites` is `None` if the service was never used.
@@ -292,8 +311,9 @@ pub async fn health(host: Arc<Host>) -> Answer<Health> {
             return Ok(health);
         }
     };
+    let network = host.context.network.clone();
     let look = move |view: View<'_>| {
-        for site in sites(view, &opened, false).own {
+        for site in sites(view, &network, &opened, false).own {
             add_site(&mut health, site, view.is_offline);
         }
         let of_edge = edge(view, Some(&opened), false).findings.into_iter();
@@ -311,7 +331,8 @@ fn add_site(health: &mut Health, site: Site, is_offline: bool) {
         .edges
         .iter()
         .all(|edge| edge.state == EdgeState::Failing);
-    // A device that its rules keep offline cannot know how its edges are.
+    // A device that is offline cannot know how its edges are.
+    let is_offline = is_offline || site.findings.iter().any(|it| it.code == CUT_OFF);
     if all_fail && !site.edges.is_empty() && !site.is_removed && !is_offline {
         let text = format!("no edge serves the site {label}");
         let remedy = format!("see `pocketmesh site status {label}`");

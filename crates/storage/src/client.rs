@@ -339,7 +339,7 @@ impl State {
     }
 
     /// Whether the index has all that `head` says.
-    fn knows(&self, head: Option<Head>) -> bool {
+    pub fn knows(&self, head: Option<Head>) -> bool {
         head.is_none_or(|head| self.index.lineage.contains(head.commit))
     }
 

@@ -213,6 +213,10 @@ impl Keeper {
                 standing(kept.with(look).await?, Vec::new())
             }
             (Ask::Heads { merges }, kept) => self.heads(kept, from, merges).await,
+            (Ask::Displaced { until }, Some(kept)) => {
+                let heads = kept.with(move |shelf| shelf.displaced(from, until)).await?;
+                Ok((Answer::Heads(heads), Vec::new()))
+            }
             (Ask::Contacts { pass, known }, Some(kept)) => {
                 authorise(&kept, from, pass).await?;
                 self.contacts(&kept, known).await

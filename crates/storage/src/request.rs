@@ -79,6 +79,8 @@ pub enum Ask {
     },
     /// Returns all heads that the keeper holds. The writer may release some with `merges`.
     Heads { merges: Option<Merges> },
+    /// Like [`Ask::Heads`], but the branches are the last ones before a time, merged since or not.
+    Displaced { until: UnixTime },
     /// Returns the addresses of the locker's keepers, and saves the `known` ones.
     Contacts {
         pass: Option<Signed<Pass>>,

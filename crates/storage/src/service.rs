@@ -252,7 +252,7 @@ impl Storage {
         }
         let tenancy = self.own_tenancy(&words, papers).await?;
         match at {
-            Some(_) => restore::earlier(&tenancy, &found).await?,
+            Some(at) => restore::earlier(&tenancy, &found, at).await?,
             None => restore::latest(&tenancy, &found).await?,
         }
         if access == Access::Write {

@@ -206,8 +206,10 @@ async fn add_history(vectors: &mut Vectors) {
     let address = vec![4, 192, 0, 2, 1, 6, 15, 161];
     let contacts = Contacts([(key(2).peer(), vec![address.into()])].into());
     let known = contacts.clone();
+    let until = UnixTime(1_700_000_000_002);
     for (name, ask) in [
         ("request-heads", Ask::Heads { merges }),
+        ("request-displaced", Ask::Displaced { until }),
         ("request-contacts", Ask::Contacts { pass: None, known }),
     ] {
         vectors.add(name, Request { locker, ask }).await;

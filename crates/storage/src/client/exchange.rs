@@ -7,11 +7,15 @@ use super::{Tenancy, links::Fault};
 use crate::{
     Error, blocking,
     contacts::Contacts,
-    format::{block, commit::Commit, papers::Papers},
+    format::{
+        block,
+        commit::Commit,
+        papers::{Papers, Signed},
+    },
     request::{Answer, Ask, BRANCHES_MAX, Heads, Merges},
 };
 use pocketmesh_types::{
-    PeerId, limits,
+    PeerId, UnixTime, limits,
     rental::{self, Challenge, Depth, Head},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +99,45 @@ pub async fn hear(tenancy: &Tenancy, keeper: PeerId) -> Result<Heard, Fault> {
     let mut all = heard.branches.iter().copied().chain(papers.head());
     heard.has_news = all.any(|head| !tenancy.state().knows(Some(head)));
     learn(tenancy, keeper, papers).await?;
-    for head in heads.branches {
+    learn_branches(tenancy, keeper, papers, heads.branches).await;
+    if tenancy.state().history.unheard.is_some() {
+        tenancy.note(|history| history.on_heard(keeper)).await?;
+    }
+    Ok(heard)
+}
+
+/// Learns the heads that a keeper had at an earlier time, when it had the papers `then`. It takes
+/// none that is greater than this device's.
+pub async fn hear_earlier(
+    tenancy: &Tenancy,
+    keeper: PeerId,
+    then: &Papers,
+    until: UnixTime,
+) -> Result<(), Fault> {
+    let mut heads = match tenancy.links.call(keeper, Ask::Displaced { until }).await {
+        Ok((Answer::Heads(heads), _)) if are_valid(tenancy, &heads) => heads,
+        Ok(_) => return Err(Fault::Wrong),
+        Err(Fault::Unsupported) => Heads::default(),
+        Err(fault) => return Err(fault),
+    };
+    tenancy
+        .acquaintances
+        .lock()
+        .note_places(keeper, then, &heads.places);
+    let ours = tenancy.papers();
+    heads.branches.extend(then.head.clone());
+    heads.branches.retain(|head| Some(head.body) < ours.head());
+    learn_branches(tenancy, keeper, &ours, heads.branches).await;
+    Ok(())
+}
+
+async fn learn_branches(
+    tenancy: &Tenancy,
+    keeper: PeerId,
+    papers: &Papers,
+    branches: Vec<Signed<Head>>,
+) {
+    for head in branches {
         let branch = Papers {
             head: Some(head),
             ..papers.clone()
@@ -105,10 +147,6 @@ pub async fn hear(tenancy: &Tenancy, keeper: PeerId) -> Result<Heard, Fault> {
             tracing::debug!("failed to fetch a branch from {}", fault.at(keeper));
         }
     }
-    if tenancy.state().history.unheard.is_some() {
-        tenancy.note(|history| history.on_heard(keeper)).await?;
-    }
-    Ok(heard)
 }
 
 fn are_valid(tenancy: &Tenancy, heads: &Heads) -> bool {

@@ -22,6 +22,11 @@ impl Tenancy {
     pub fn export(&self) -> Result<(Vec<u8>, Vec<Block>)> {
         let state = self.state();
         state.check()?;
+        if state.history.awaits_merge() {
+            return Err(Error::Invalid(
+"the storage has two histories, and an export would have only one: merge them with \
+                 `pocketmesh storage check` on the writer, or fetch the files with `get`".into()));
+        }
         let block = |hash, len, pack| Block {
             hash,
             file_len: block::file_len(len),

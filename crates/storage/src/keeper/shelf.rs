@@ -199,6 +199,14 @@ impl Shelf {
         }
     }
 
+    /// Like [`heads`](Self::heads), with the branches that this keeper may have held at a time.
+    pub fn displaced(&mut self, from: PeerId, until: UnixTime) -> io::Result<Heads> {
+        Ok(Heads {
+            branches: Earlier::of(&self.folder).displaced(until)?,
+            ..self.heads(from, None)
+        })
+    }
+
     /// Saves the addresses that a client has `told`. Returns all, after those that we have `seen`.
     pub fn contacts(&self, mut told: Contacts, mut seen: Contacts) -> io::Result<Contacts> {
         let Some(papers) = &self.papers else {
@@ -268,7 +276,7 @@ impl Shelf {
         }
         if self.papers.as_ref() != Some(&papers) {
             if let Some(before) = &self.papers {
-                Earlier::of(&self.folder).record(now, before, &papers)?;
+                Earlier::of(&self.folder).record(now, before, &papers, self.branches.heads())?;
             }
             self.folder.save(PAPERS, &papers)?;
             self.papers = Some(papers);

@@ -14,8 +14,10 @@ type Found = [(PeerId, KeeperStatus)];
 pub fn first_papers(found: &Found, at: Option<UnixTime>) -> Option<Papers> {
     let shown = Vec::from_iter(found.iter().filter_map(|(_, status)| status.papers.clone()));
     if at.is_some() {
-        // A keeper that was hired later knows no earlier time, so the one in the middle decides.
-        return shown.get(shown.len() / 2).cloned();
+        // One keeper must not pass off a thief's head as an earlier one, so the middle one decides.
+        // A keeper that was hired later had no head, and has no say.
+        let with_head = shown.iter().filter(|it| it.head.is_some()).count();
+        return shown.get(with_head / 2).cloned();
     }
     let newest = shown
         .into_iter()
@@ -49,22 +51,29 @@ pub async fn latest(tenancy: &Tenancy, found: &Found) -> Result<()> {
     }
 }
 
-/// Fetches the commits of the tenancy's own head, and of no later one.
-pub async fn earlier(tenancy: &Tenancy, found: &Found) -> Result<()> {
-    let mut keepers = Vec::new();
-    for (keeper, status) in found {
-        if let Some(papers) = &status.papers {
-            tenancy
-                .acquaintances
-                .lock()
-                .note_places(*keeper, papers, &[]);
-            keepers.push(*keeper);
+/// Fetches the tenancy's own head, and the lesser ones that any keeper had `at` that time.
+pub async fn earlier(tenancy: &Tenancy, found: &Found, at: UnixTime) -> Result<()> {
+    let shown = found
+        .iter()
+        .filter_map(|(keeper, status)| Some((*keeper, status.papers.as_ref()?)));
+    let shown = Vec::from_iter(shown);
+    fetch_own_head(tenancy, &shown).await?;
+    let mut heard = Vec::new();
+    for &(keeper, then) in &shown {
+        match exchange::hear_earlier(tenancy, keeper, then, at).await {
+            // A keeper that was outvoted may be right, so it does not count towards the quorum.
+            Ok(()) => heard.extend(tenancy.state().knows(then.head()).then_some(keeper)),
+            Err(fault) => tracing::debug!("failed to fetch branches from {}", fault.at(keeper)),
         }
     }
+    note_quorum(tenancy, &heard).await
+}
+
+async fn fetch_own_head(tenancy: &Tenancy, shown: &[(PeerId, &Papers)]) -> Result<()> {
     let mut reason = String::new();
-    for &keeper in &keepers {
+    for &(keeper, _) in shown {
         match exchange::learn(tenancy, keeper, &tenancy.papers()).await {
-            Ok(()) => return note_quorum(tenancy, &keepers).await,
+            Ok(()) => return Ok(()),
             Err(fault) => reason = fault.at(keeper),
         }
     }

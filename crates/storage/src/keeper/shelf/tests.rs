@@ -199,6 +199,10 @@ fn a_displaced_head_keeps_its_shards_until_the_writer_has_merged_it() {
         };
         assert_eq!(scene.shelf.heads(from, Some(merges)).branches.len(), left);
     }
+    for (until, count) in [(2 * 3_600_000 - 1, 0), (2 * 3_600_000, 1), (u64::MAX, 1)] {
+        let heads = scene.shelf.displaced(OTHER, UnixTime(until)).unwrap();
+        assert_eq!(heads.branches.len(), count, "a restore of {until}");
+    }
     assert!(scene.has_shard_at(2 * WEEK) && !scene.has_shard_at(3 * WEEK));
 }
 

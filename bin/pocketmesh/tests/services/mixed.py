@@ -95,6 +95,16 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     for folder in ("back", "restored"):
         assert {it.name: it.read_bytes() for it in (lab.folder / folder).iterdir()} == files
 
+    # A running keeper of the release does not notice this by itself.
+    heir.cli("storage", "sync")
+    for keeper in keepers:
+        for block in keeper.home.glob("storage/kept/*/*"):
+            if block.stat().st_size > MIB:
+                block.unlink()
+    assert "lost" in heir.cli("storage", "sync", code=3).stderr
+    heir.cli("storage", "put", lab.folder / "files")
+    assert heir.json("storage", "get", "files", lab.folder / "healed")["files"] == len(files)
+
 
 @both_ways
 def test_edges_of_both_releases_serve_a_site(lab, client, server):

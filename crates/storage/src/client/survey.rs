@@ -8,8 +8,9 @@ use super::{
 };
 use crate::{
     format::{pack::PackId, papers::Papers},
-    request::Ask,
+    request::{Ask, CALLS_MAX},
 };
+use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_types::{
     Hash, PeerId,
     rental::{self, Head, Quote, Refusal},
@@ -79,9 +80,7 @@ pub async fn all(tenancy: &Tenancy) -> Faults {
     let began = Instant::now();
     let mut calls = Vec::new();
     for keeper in rental::holders(&sets) {
-        calls.push((keeper, async move {
-            one(tenancy, keeper, false).await.map(drop)
-        }));
+        calls.push((keeper, of_disk(tenancy, keeper)));
     }
     let has_quorums = |faults: &Faults| sets.iter().all(|it| able(it, faults) >= it.quorum());
     let faults = call_all(&tenancy.links, calls, 0, has_quorums).await;
@@ -90,6 +89,41 @@ pub async fn all(tenancy: &Tenancy) -> Faults {
         tenancy.census.record(keeper, began, None);
     }
     faults
+}
+
+/// Surveys what a keeper has on its disk. One of the first release answers from its memory, until
+/// a read shows it that a block is gone.
+async fn of_disk(tenancy: &Tenancy, keeper: PeerId) -> Result<(), Fault> {
+    let survey = one(tenancy, keeper, false).await?;
+    if !tenancy.links.link(keeper).is_basic() {
+        return Ok(());
+    }
+    let claimed = survey
+        .shards
+        .iter()
+        .filter(|it| !it.is_lacking && !it.is_for_undo);
+    let mut blocks = Vec::from_iter(claimed.map(|it| it.hash));
+    blocks.extend(tenancy.state().commits.iter().map(|&(hash, _)| hash));
+    let probes = stream::iter(blocks).map(|block| is_on_disk(tenancy, keeper, block));
+    let found: Vec<bool> = probes.buffer_unordered(CALLS_MAX).try_collect().await?;
+    if found.contains(&false) {
+        one(tenancy, keeper, false).await?;
+    }
+    Ok(())
+}
+
+async fn is_on_disk(tenancy: &Tenancy, keeper: PeerId, block: Hash) -> Result<bool, Fault> {
+    // An offer that cannot fit succeeds only if the file is there. A read would cost its list.
+    let offer = Ask::Put {
+        block,
+        len: 1,
+        spare: u64::MAX,
+    };
+    let may_offer = tenancy.state().papers.empowers(tenancy.me());
+    if may_offer && tenancy.links.order(keeper, offer).await.is_ok() {
+        return Ok(true);
+    }
+    Ok(tenancy.links.absent(keeper, &[block]).await?.is_empty())
 }
 
 /// Surveys one keeper. Unless it `is_thorough`, it may trust earlier answers about dropped packs.

@@ -64,7 +64,7 @@ impl Link {
     }
 
     /// Whether the keeper is known to lack the extensions of the protocol.
-    pub(super) fn is_basic(&self) -> bool {
+    pub fn is_basic(&self) -> bool {
         is_within(self.notes.lock().basic_since, BASIC_FOR)
     }
 

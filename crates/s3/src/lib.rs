@@ -117,7 +117,7 @@ impl From<Error> for Failure {
         let code = match error {
             Error::NotFound(_) => S3ErrorCode::NoSuchKey,
             Error::Invalid(_) => S3ErrorCode::InvalidArgument,
-            Error::ReadOnly => S3ErrorCode::AccessDenied,
+            Error::ReadOnly | Error::OtherWriter(_) => S3ErrorCode::AccessDenied,
             Error::Disk(_) => S3ErrorCode::InternalError,
             _ => S3ErrorCode::ServiceUnavailable,
         };

@@ -1,5 +1,6 @@
 //! Why files cannot be stored or read. Each message ends with the next step.
 
+use pocketmesh_types::PeerId;
 use std::io;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -19,6 +20,11 @@ pub enum Error {
         "this device only reads the storage: make it the writer with `pocketmesh storage restore`"
     )]
     ReadOnly,
+    #[error(
+        "this device only reads the storage, because another device ({}) is its writer now: take over from it with `pocketmesh storage restore`",
+        .0.short()
+    )]
+    OtherWriter(PeerId),
     #[error(
         "the storage has no keepers yet: it needs three peers that have run `pocketmesh keep space SIZE`, or all that you name with `pocketmesh storage with`"
     )]
@@ -76,7 +82,7 @@ impl Error {
             Self::NoLocker => "no_storage",
             Self::NotFound(_) => "not_found",
             Self::Invalid(_) => "invalid",
-            Self::ReadOnly => "read_only",
+            Self::ReadOnly | Self::OtherWriter(_) => "read_only",
             Self::NoKeepers => "no_keepers",
             Self::NoQuorum { .. } | Self::KeepersAway { .. } => "no_quorum",
             Self::Unconfirmed(_) => "unconfirmed",

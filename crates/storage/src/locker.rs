@@ -9,6 +9,7 @@ mod flush;
 pub mod index;
 mod plan;
 pub mod progress;
+mod read;
 pub mod retention;
 mod shipment;
 mod spool;
@@ -16,20 +17,9 @@ pub mod uploads;
 
 use crate::{
     Error, Result, Tenancy, blocking,
-    client::fetch,
-    format::{
-        block::{self, GROUP_BYTES},
-        commit::{Change, Extent},
-        keys::Keys,
-        pack::PackId,
-    },
+    format::{commit::Change, keys::Keys, pack::PackId},
 };
-use bytes::Bytes;
 use draft::Draft;
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
 use index::{HIDDEN, Index};
 use parking_lot::Mutex;
 use pocketmesh_types::{limits, rental::Head, size::Size};
@@ -38,7 +28,6 @@ use std::{
     collections::HashSet,
     fs::File,
     ops::Range,
-    os::unix::fs::FileExt,
     sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
@@ -53,9 +42,6 @@ const SPOOL_BYTES_MAX: u64 = 256 << 20;
 const ROOM_TIMEOUT: Duration = Duration::from_secs(60);
 /// Keepers that are only away get longer.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(600);
-/// A file is read in pieces of this size, `READS_AHEAD` of them at once.
-const PIECE_BYTES: u32 = 1 << 20;
-const READS_AHEAD: usize = 6;
 /// The most extents of one file. More would not fit into a commit.
 const EXTENTS_MAX: usize = 1_400_000;
 
@@ -171,8 +157,12 @@ impl Locker {
 
     /// Fails unless this device is the writer.
     pub fn check_writer(&self) -> Result<()> {
-        if self.is_frozen || self.tenancy.state().papers.deed.body.writer != self.tenancy.me() {
+        if self.is_frozen {
             return Err(Error::ReadOnly);
+        }
+        let writer = self.tenancy.state().papers.deed.body.writer;
+        if writer != self.tenancy.me() {
+            return Err(Error::OtherWriter(writer));
         }
         self.broken.get().cloned().map_or(Ok(()), Err)
     }
@@ -250,68 +240,5 @@ impl Locker {
             Ok(changes)
         };
         blocking(change).await
-    }
-
-    /// The bytes of these extents, in order.
-    pub fn read(self: &Arc<Self>, extents: Vec<Extent>) -> BoxStream<'static, Result<Bytes>> {
-        let pieces = extents.into_iter().flat_map(|Extent(pack, start, len)| {
-            let end = start + len;
-            // Cut at multiples, so that no group is read twice.
-            (start / PIECE_BYTES..end.div_ceil(PIECE_BYTES)).map(move |piece| {
-                let from = start.max(piece * PIECE_BYTES);
-                Extent(pack, from, end.min((piece + 1) * PIECE_BYTES) - from)
-            })
-        });
-        let this = Arc::clone(self);
-        // As tasks, reads end and free their streams even if the reader stalls.
-        let reads = stream::iter(pieces)
-            .map(move |piece| tokio::spawn(Arc::clone(&this).read_piece(piece)));
-        reads
-            .buffered(READS_AHEAD)
-            .map(|read| read.map_err(std::io::Error::other)?)
-            .boxed()
-    }
-
-    async fn read_piece(self: Arc<Self>, extent: Extent) -> Result<Bytes> {
-        let Extent(id, start, len) = extent;
-        let this = Arc::clone(&self);
-        let read_here = move || {
-            let Some(file) = this.spool.lock().files(&[extent])?.pop() else {
-                return Ok(None);
-            };
-            let mut bytes = vec![0; len as usize];
-            file.read_exact_at(&mut bytes, start.into())
-                .map(|()| Some(bytes))
-        };
-        if let Some(bytes) = blocking(read_here).await? {
-            return Ok(bytes.into());
-        }
-        let pack = self
-            .tenancy
-            .state()
-            .packs
-            .get(&id)
-            .filter(|it| start + len <= it.len)
-            .cloned();
-        let pack = pack.ok_or_else(|| Error::Lost("it was deleted too long ago".into()))?;
-        let run = pack.shard_len();
-        let mut bytes = Vec::new();
-        while bytes.len() < len as usize {
-            let at = u64::from(start) + bytes.len() as u64;
-            let range = at % run..run.min(at % run + u64::from(len) - bytes.len() as u64);
-            let groups = block::groups_of(&range);
-            let mut more = fetch::groups(&self.tenancy, &pack, (at / run) as usize, groups).await?;
-            more.drain(..(range.start % GROUP_BYTES) as usize);
-            more.truncate((range.end - range.start) as usize);
-            if bytes.is_empty() {
-                bytes = more;
-            } else {
-                bytes.extend(more);
-            }
-        }
-        self.keys
-            .content
-            .apply(pack.salt, 0, start.into(), &mut bytes);
-        Ok(bytes.into())
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
 pub(super) fn failure(error: Error) -> Failure {
     let code = match error {
         Error::NoLocker | Error::NotFound(_) | Error::Lost(_) => Code::NotFound,
-        Error::Invalid(_) | Error::ReadOnly => Code::Invalid,
+        Error::Invalid(_) | Error::ReadOnly | Error::OtherWriter(_) => Code::Invalid,
         Error::DiskFull => Code::Quota,
         Error::Disk(_) => Code::Internal,
         _ => Code::Unreachable,

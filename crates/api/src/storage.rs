@@ -222,7 +222,7 @@ pub struct CheckStorage {
 }
 
 /// The traffic with the keepers.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StorageTransfers {
     /// In bytes of files, each of which goes to several keepers.
     pub upload: Transfer,
@@ -232,6 +232,9 @@ pub struct StorageTransfers {
     pub download: Transfer,
     /// Rises whenever unsent changes are taken back.
     pub cancellations: u64,
+    /// The keepers that this device cannot reach, although it is online.
+    #[serde(default)]
+    pub silent: Vec<PeerId>,
 }
 
 /// A line of [`SYNC_STORAGE`]. One comes at least every second, until all is safe or files are lost.
@@ -287,6 +290,8 @@ pub struct StoredFile {
     /// Whether the keepers are known to have lost some of its bytes.
     #[serde(default)]
     pub is_lost: bool,
+    /// In a list of versions: when the file was removed, if that has ended this version.
+    pub removed: Option<UnixTime>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -96,7 +96,13 @@ impl Owner {
     /// `ls --versions`
     pub fn versions(&self) -> Vec<File> {
         self.locker()
-            .view(|index| index.versions("", "").flatten().collect())
+            .view(|index| {
+                index
+                    .versions("", "")
+                    .flatten()
+                    .map(|(file, _)| file)
+                    .collect()
+            })
             .unwrap()
     }
 

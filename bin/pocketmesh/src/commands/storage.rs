@@ -252,6 +252,9 @@ fn list(context: &Context, found: &paths::Found, versions: bool) -> Outcome {
     } else {
         let mut table = Table::new(&[">size", "stored (UTC)", "path"]);
         for file in files {
+            if let Some(at) = file.removed {
+                table.row(["removed".into(), time(at), paths::shown(&file.path)]);
+            }
             let size = match paths::Kind::of(file) {
                 _ if file.is_lost => "LOST".into(),
                 paths::Kind::File => Size(file.len).to_string(),

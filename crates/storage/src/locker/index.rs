@@ -152,11 +152,12 @@ impl Index {
     }
 
     /// For each later path with this prefix, its entries of the time of retention, the newest first.
+    /// An entry that a removal has ended comes with the date of that.
     pub fn versions<'a>(
         &'a self,
         prefix: &'a str,
         after: &'a str,
-    ) -> impl Iterator<Item = impl Iterator<Item = File>> {
+    ) -> impl Iterator<Item = impl Iterator<Item = (File, Option<UnixTime>)>> {
         let horizon = Retention::of(self).horizon(self.clock.confirmed());
         let paths = self
             .paths
@@ -166,7 +167,13 @@ impl Index {
             .filter(move |(path, _)| *path != after && !path.starts_with(HIDDEN))
             .map(move |(path, versions)| {
                 let oldest = versions.iter().rposition(|it| it.at < horizon).unwrap_or(0);
-                dated(&versions[oldest..]).filter_map(|found| file_of(path, found))
+                let mut removed = None;
+                dated(&versions[oldest..]).filter_map(move |(date, version)| {
+                    if version.entry.is_none() {
+                        removed = Some(date);
+                    }
+                    Some((file_of(path, (date, version))?, removed.take()))
+                })
             })
     }
 

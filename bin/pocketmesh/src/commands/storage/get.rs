@@ -18,7 +18,10 @@ use crate::{
 use download::Downloads;
 use futures::{StreamExt, stream};
 use names::{Names, clash, in_the_way};
-use pocketmesh_api::storage::{StorageTransfers, StoredFile};
+use pocketmesh_api::{
+    storage::{StorageTransfers, StoredFile},
+    transfer::Wait,
+};
 use pocketmesh_types::Hash;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::{
@@ -129,8 +132,15 @@ pub(super) async fn fetch(
     let total = found.files.iter().map(|file| file.len).sum();
     let describe = |now: StorageTransfers| {
         let done = fetcher.done.get().max(fetcher.downloads.received(&now));
-        let transfer = sync::rescaled(now.download, done, total);
-        format!("fetching: {}", progress::line(&transfer))
+        let mut transfer = sync::rescaled(now.download, done, total);
+        let silent = Vec::from_iter(now.silent.iter().map(|it| it.short().to_string()));
+        let silence = transfer.wait.take_if(|it| *it == Wait::SilentPeer);
+        let wait = silence.map(|_| format!(" (waiting for silent keepers: {})", silent.join(", ")));
+        format!(
+            "fetching: {}{}",
+            progress::line(&transfer),
+            wait.unwrap_or_default()
+        )
     };
     sync::showing(&context.client(), &activity, describe, fetch_all).await?;
     Ok(tally)

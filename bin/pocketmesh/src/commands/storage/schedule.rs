@@ -140,8 +140,42 @@ fn unwritable(error: io::Error) -> Error {
     ))
 }
 
+/// A row of the list. The options come from the data folder: a command may contain a secret, so the
+/// API does not show them.
+#[derive(serde::Serialize)]
+struct Listed {
+    #[serde(flatten)]
+    backup: Backup,
+    options: Vec<String>,
+}
+
+impl Listed {
+    fn new(backup: Backup, schedules: &[Schedule]) -> Self {
+        let mut options = Vec::new();
+        if let Some(schedule) = schedules.iter().find(|it| it.path == backup.path) {
+            options.clone_from(&schedule.options);
+            options.extend(
+                schedule
+                    .on_alert
+                    .iter()
+                    .map(|it| format!("--on-alert={it}")),
+            );
+        }
+        Self { backup, options }
+    }
+
+    fn section(&self) -> String {
+        let mut lines = vec![line(&self.backup)];
+        lines.extend(self.options.iter().map(|it| format!("  {}", one_line(it))));
+        lines.push(status::findings(&self.backup.findings));
+        lines.join("\n")
+    }
+}
+
 async fn list(context: &Context) -> Outcome {
     let backups = context.client().call(LIST_BACKUPS, ()).await?;
+    let schedules = Schedules::read(&context.dir).valid;
+    let backups = Vec::from_iter(backups.into_iter().map(|it| Listed::new(it, &schedules)));
     if context.json {
         output::json(&backups)?;
     } else if backups.is_empty() {
@@ -150,7 +184,7 @@ async fn list(context: &Context) -> Outcome {
             "nothing is scheduled: begin with `{program} storage schedule FOLDER --every 1h`"
         ));
     } else {
-        output::page(String::from_iter(backups.iter().map(section)))?;
+        output::page(String::from_iter(backups.iter().map(Listed::section)))?;
     }
     Ok(Exit::Complete)
 }
@@ -160,12 +194,8 @@ pub async fn page(context: &Context) -> String {
     let backups = context.client().call(LIST_BACKUPS, ()).await;
     let backups = backups.iter().flatten();
     backups
-        .map(|it| format!("\nbackup  {}", section(it)))
+        .map(|it| format!("\nbackup  {}\n{}", line(it), status::findings(&it.findings)))
         .collect()
-}
-
-fn section(backup: &Backup) -> String {
-    format!("{}\n{}", line(backup), status::findings(&backup.findings))
 }
 
 /// What is stored how often, and how that goes.

@@ -101,6 +101,7 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
             .eq([6, 5])
     );
     let listed = scene.ok(OWNER, "storage ls --versions docs/edited");
+    assert_eq!(listed.matches("removed").count(), 1, "{listed}");
     let last = Vec::from_iter(listed.split_whitespace().rev());
     assert_eq!(
         scene.ok(

@@ -111,6 +111,7 @@ async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
             etag: entry.etag,
             mode: entry.mode,
             modified: entry.modified,
+            removed: None,
         },
     };
     locker
@@ -123,7 +124,10 @@ async fn list(host: &Host, request: ListStored) -> Answer<Vec<StoredFile>> {
             while rows.len() < api::ROWS_MAX
                 && let Some(files) = paths.next()
             {
-                rows.extend(files.take(api::ROWS_MAX).map(Listed::File).map(row));
+                rows.extend(files.take(api::ROWS_MAX).map(|(file, removed)| StoredFile {
+                    removed,
+                    ..row(Listed::File(file))
+                }));
             }
             rows
         })

@@ -13,6 +13,7 @@ use pocketmesh_api::{
     storage::{self as api, StorageTransfers, SyncUpdate},
     transfer::{Transfer, Wait},
 };
+use pocketmesh_network::Hindrance;
 use pocketmesh_protocol::services::storage::Input;
 use pocketmesh_storage::{Error, Locker, Result, blocking};
 use pocketmesh_types::rental;
@@ -61,6 +62,8 @@ pub(super) fn transfers(host: &Host, locker: &Locker) -> StorageTransfers {
         traffic.to_send,
         keepers.clone(),
     );
+    let others = keepers.clone().filter(|&it| it != network.peer_id());
+    let silent = others.filter(|&it| matches!(network.hindrance(it), Some(Hindrance::SilentPeer)));
     StorageTransfers {
         upload: Transfer {
             bytes_done: traffic.of_files(shards.bytes_done),
@@ -69,6 +72,7 @@ pub(super) fn transfers(host: &Host, locker: &Locker) -> StorageTransfers {
             ..shards
         },
         cancellations: locker.cancellations(),
+        silent: silent.collect(),
         sent_bytes_per_s: shards.bytes_per_s,
         download: transfer::view(
             network,

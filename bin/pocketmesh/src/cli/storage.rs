@@ -139,7 +139,7 @@ pub struct Put {
     /// List what would be added, replaced and removed, and change nothing
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Skip --delete where a person would be asked, as a scheduled backup does
+    /// Remove nothing where a person would be asked, as a scheduled backup does
     #[arg(long, conflicts_with = "yes")]
     pub unattended: bool,
     #[command(flatten)]

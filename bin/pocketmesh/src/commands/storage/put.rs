@@ -61,10 +61,11 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
     } = prepare(context, args).await?;
     let shown = one_line(if top.is_empty() { "/" } else { &top });
     plan.notes.iter().for_each(|note| context.note(note));
-    if args.unattended && !plan.doubts.is_empty() && !plan.deleted.is_empty() {
+    if args.unattended && !plan.doubts.is_empty() && plan.removals().next().is_some() {
         // Nobody may read the warning before the removed files have expired.
         plan.deleted.clear();
-        plan.doubts[0] += ", so --delete is skipped";
+        plan.displaced.clear();
+        plan.doubts[0] += ", so nothing is removed";
     }
     let mut tally = Tally {
         unchanged: plan.unchanged,

@@ -48,6 +48,12 @@ fn slips_are_named(scene: &Scene) {
     fs::remove_dir_all(scene.path("anna/moved")).expect("removed");
     let held = scene.json(OWNER, "storage put anna --delete --unattended");
     assert_eq!(held["removed"], 0);
+    fs::remove_dir(scene.path("anna/disk")).expect("removed");
+    scene.write("anna/disk", b"a file in the folder's place");
+    let held = scene.json(OWNER, "storage put anna --unattended --dry-run");
+    assert_eq!(held["removed"], 0);
+    fs::remove_file(scene.path("anna/disk")).expect("removed");
+    fs::create_dir(scene.path("anna/disk")).expect("made");
     scene.write("anna/a.tmp", b"excluded");
     let done = scene.json(OWNER, "storage put anna --delete --exclude *.tmp");
     assert_eq!(done["removed"], 3);
@@ -106,6 +112,7 @@ fn a_schedule_obeys_the_rules_alerts_its_owner_and_does_not_run_as_a_copy() {
         .mesh
         .wait_until("it has run", || !backup()["stored"].is_null());
     scene.assert_has(OWNER, "docs");
+    assert_contains(&scene.ok(OWNER, "storage schedule"), "--on-alert=echo");
 
     fs::rename(scene.path("docs"), scene.path("away")).unwrap();
     scene.mesh.wait_until("the owner is told", || {

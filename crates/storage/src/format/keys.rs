@@ -72,7 +72,7 @@ impl FromStr for Words {
     }
 }
 
-/// Four letters identify a word of the list, and metal backups have room for no more.
+/// Four letters identify a word of the list, and metal backups hold only these four.
 fn completed(start: &str) -> &str {
     let mut words = Language::English.word_list().iter().copied();
     words

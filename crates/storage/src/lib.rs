@@ -57,6 +57,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::Key;
 use std::{
+    cell::Cell,
     io,
     time::{Duration, SystemTime},
 };
@@ -99,6 +100,11 @@ pub trait Host: Send + Sync + 'static {
         now()
     }
 
+    /// 64 random bits.
+    fn random(&self) -> io::Result<u64> {
+        getrandom::u64().map_err(io::Error::other)
+    }
+
     /// What this device offers `client` for keeping a locker.
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal>;
 
@@ -139,9 +145,24 @@ pub fn now() -> UnixTime {
     UnixTime(since.as_millis() as u64)
 }
 
+thread_local! {
+    static BLOCKS_IN_TASKS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Makes [`blocking`] use this thread's runtime instead of the thread pool. A simulation needs that
+/// to repeat, because the system's scheduler would decide the order of its events.
+pub fn simulate_on_this_thread() {
+    BLOCKS_IN_TASKS.set(true);
+}
+
 /// Runs `work` on the blocking thread pool. The work continues if the caller is dropped.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    let task = if BLOCKS_IN_TASKS.get() {
+        tokio::spawn(async { work() })
+    } else {
+        tokio::task::spawn_blocking(work)
+    };
+    match task.await {
         Ok(done) => done,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The daemon is stopping.

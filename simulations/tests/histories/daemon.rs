@@ -7,7 +7,7 @@ use pocketmesh_protocol::{
     services::storage::{Effect, Input, KeepTerms, RentTerms},
     settlement::SettlementConfig,
 };
-use pocketmesh_sim::sealing;
+use pocketmesh_sim::{rng::SimRng, sealing};
 use pocketmesh_storage::{Event, Host, Offer, Storage};
 use pocketmesh_types::{
     Hash, LockerId, PeerId, PerGib, Price, ProfileId, UnixTime,
@@ -28,25 +28,28 @@ use tokio::{
 };
 
 const INPUTS_MAX: usize = 4096;
+const EPOCH: UnixTime = UnixTime(1_790_000_000_000);
+/// The share of requests that wait until all else has come to rest. So writers overtake each other.
+const LATE_SHARE: f64 = 0.1;
 
-/// The running keepers, and the true time.
+/// The running keepers, the true time, and the only source of chance.
 pub struct Mesh {
     keepers: Mutex<BTreeMap<PeerId, Weak<Daemon>>>,
     began: Instant,
-    epoch: UnixTime,
+    rng: Mutex<SimRng>,
 }
 
 impl Mesh {
-    pub fn new() -> Arc<Self> {
+    pub fn new(seed: u64) -> Arc<Self> {
         Arc::new(Self {
             keepers: Mutex::default(),
             began: Instant::now(),
-            epoch: pocketmesh_storage::now(),
+            rng: Mutex::new(SimRng::new(seed, "mesh")),
         })
     }
 
     pub fn now(&self) -> UnixTime {
-        self.epoch + self.began.elapsed()
+        EPOCH + self.began.elapsed()
     }
 }
 
@@ -96,7 +99,7 @@ fn config(me: PeerId) -> Config {
 
 /// Paused time advances only when all tasks and all disk operations have come to rest.
 pub async fn settle() {
-    sleep(Duration::from_millis(20)).await;
+    sleep(Duration::from_millis(100)).await;
 }
 
 impl Daemon {
@@ -226,6 +229,10 @@ impl Host for Daemon {
         UnixTime(self.mesh.now().0.saturating_add_signed(error))
     }
 
+    fn random(&self) -> io::Result<u64> {
+        Ok(self.mesh.rng.lock().bits())
+    }
+
     fn is_connected(&self, peer: PeerId) -> bool {
         self.mesh.keepers.lock().contains_key(&peer)
     }
@@ -248,6 +255,10 @@ impl Host for Daemon {
     }
 
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal> {
+        // A keeper begins each answer with this call.
+        if self.mesh.rng.lock().chance(LATE_SHARE) {
+            sleep(Duration::from_millis(1)).await;
+        }
         let quote = self.peer.lock().quote_rental(locker, client)?;
         Ok(Offer {
             quote,

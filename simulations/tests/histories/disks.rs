@@ -42,7 +42,9 @@ impl Block {
 }
 
 fn entries(folder: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
-    fs::read_dir(folder).into_iter().flatten().flatten()
+    let mut entries = Vec::from_iter(fs::read_dir(folder).into_iter().flatten().flatten());
+    entries.sort_by_cached_key(fs::DirEntry::file_name);
+    entries.into_iter()
 }
 
 pub fn blocks(keeper: usize, folder: &Path) -> Vec<Block> {

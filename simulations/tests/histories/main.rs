@@ -2,8 +2,7 @@
 //! After each step, the devices and the keepers' disks are compared with a model of the files.
 //!
 //! `HISTORIES` sets their number, `HISTORIES_FROM` the first seed, and `HISTORIES_LENGTH` the random
-//! episodes of each. A seed decides the steps. The order of disk operations and the ids of packs vary
-//! between runs.
+//! episodes of each. A seed decides the steps, the ids of packs, and which requests are late.
 #![cfg(test)]
 
 mod daemon;
@@ -20,18 +19,18 @@ use steps::Step::{
 use world::World;
 
 fn runtime() -> tokio::runtime::Runtime {
+    pocketmesh_storage::simulate_on_this_thread();
     tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
-        .max_blocking_threads(1)
         .build()
         .unwrap()
 }
 
 /// Returns the first broken promise, with the steps that led to it.
-fn run(chosen: usize, steps: &[Step]) -> Result<(), String> {
+fn run_seeded(seed: u64, chosen: usize, steps: &[Step]) -> Result<(), String> {
     runtime().block_on(async {
-        let mut world = World::new(chosen).await;
+        let mut world = World::new(seed, chosen).await;
         let mut outcome = Ok(());
         for (at, &step) in steps.iter().enumerate() {
             if let Err(fault) = world.take(step).await {
@@ -47,6 +46,10 @@ fn run(chosen: usize, steps: &[Step]) -> Result<(), String> {
     })
 }
 
+fn run(chosen: usize, steps: &[Step]) -> Result<(), String> {
+    run_seeded(0, chosen, steps)
+}
+
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
@@ -57,7 +60,7 @@ fn random_histories_lose_no_acknowledged_version_and_claim_no_more_than_the_disk
     let mut failures = 0;
     for seed in first..first + setting("HISTORIES", 30) {
         let (chosen, steps) = steps::draw(seed, setting("HISTORIES_LENGTH", 6));
-        if let Err(fault) = run(chosen, &steps) {
+        if let Err(fault) = run_seeded(seed, chosen, &steps) {
             println!("HISTORIES=1 HISTORIES_FROM={seed}: {fault}");
             failures += 1;
         }
@@ -126,6 +129,14 @@ fn a_restore_of_an_earlier_time_has_all_that_was_safe_then() {
     run(3, &[Put(0), Put(1), Rewind]).unwrap();
 }
 
+/// With some seeds, one copy displaces the other's safe head without having heard of it.
+#[test]
+fn a_restore_of_an_earlier_time_has_both_histories_of_that_time() {
+    for seed in 0..16 {
+        run_seeded(seed, 1, &[Put(0), Twin, Race(1, 2), Rewind]).unwrap();
+    }
+}
+
 #[test]
 fn a_wrong_clock_neither_reorders_nor_expires_versions() {
     run(
@@ -147,7 +158,7 @@ fn a_wrong_clock_neither_reorders_nor_expires_versions() {
 #[test]
 fn a_check_replaces_a_damaged_commit() {
     runtime().block_on(async {
-        let mut world = World::new(1).await;
+        let mut world = World::new(0, 1).await;
         for (step, has_damage) in [(Put(0), false), (FlipCommit(0), true), (Check, false)] {
             world.take(step).await.unwrap();
             assert_eq!(world.has_damage(), has_damage, "{step:?}");

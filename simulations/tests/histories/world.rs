@@ -39,13 +39,13 @@ pub struct World {
 }
 
 impl World {
-    pub async fn new(chosen: usize) -> Self {
+    pub async fn new(seed: u64, chosen: usize) -> Self {
         let mut world = Self {
             // In memory, a sync costs nothing.
             folder: tempfile::tempdir_in("/dev/shm")
                 .or_else(|_| tempfile::tempdir())
                 .unwrap(),
-            mesh: Mesh::new(),
+            mesh: Mesh::new(seed),
             machines: 0,
             keepers: Vec::new(),
             devices: Vec::new(),

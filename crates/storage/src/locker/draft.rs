@@ -115,7 +115,8 @@ impl Draft {
             .sets()
             .last()
             .map_or(1, |set| set.needed);
-        let extent = spool.append(chunk, needed as u64 * limits::SHARD_BYTES_MAX)?;
+        let capacity = needed as u64 * limits::SHARD_BYTES_MAX;
+        let extent = spool.append(chunk, capacity, &*tenancy.links.host)?;
         self.locker.on_spooled(spool);
         let index = &mut tenancy.state().index;
         index.hold(&[extent]);

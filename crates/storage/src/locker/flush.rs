@@ -91,6 +91,7 @@ async fn rest(locker: &Locker, pause: Duration) {
         }
     }
     tokio::select! {
+        biased;
         () = sleep(pause) => {}
         () = locker.hurry.notified() => {}
         Some(()) = returns.next() => {}
@@ -135,6 +136,7 @@ async fn flush(locker: &Arc<Locker>) -> Result<()> {
         return Ok(());
     };
     tokio::select! {
+        biased;
         sent = shipment.send_batch(&mut plan) => sent?,
         _ = cancelled.changed() => return Ok(()),
     }

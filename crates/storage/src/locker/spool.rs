@@ -4,6 +4,7 @@
 //! only its own packs and earlier ones. Only the newest batch of the running daemon is written to.
 
 use crate::{
+    Host,
     disk::Folder,
     format::{
         commit::{Change, Extent},
@@ -147,7 +148,7 @@ impl Spool {
     }
 
     /// Appends a chunk to a pack of at most `capacity` bytes. It never spans two packs.
-    pub fn append(&mut self, bytes: &[u8], capacity: u64) -> io::Result<Extent> {
+    pub fn append(&mut self, bytes: &[u8], capacity: u64, host: &dyn Host) -> io::Result<Extent> {
         let len = bytes.len() as u64;
         self.pack.take_if(|(_, tail)| tail.len + len > capacity);
         let folder = self.newest()?.folder.clone();
@@ -155,7 +156,7 @@ impl Spool {
         let (id, tail) = match &mut self.pack {
             Some(open) => open,
             none => {
-                let id = getrandom::u64().map_err(io::Error::other)?;
+                let id = host.random()?;
                 let open = none.insert((id, Tail::create(&folder, id)?));
                 batch.packs.push(id);
                 open

@@ -1,10 +1,12 @@
 //! A holder's work: from its rows to their sum, still without noise. All calls block.
 
 use crate::{
+    cells,
     network::{self, BATCH, Network},
     noise::Csprng,
     program::{self, Fault, Sandbox, SandboxError, StartError, Warm},
-    statistics,
+    regression::Query,
+    statistics::Layout,
     sum::Sum,
     table::{CELLS_MAX, ReadError, Table},
     terms::{Model, Terms, Work},
@@ -103,34 +105,54 @@ pub struct Summed {
     pub sum: Sum,
     /// The units whose vectors were scaled down.
     pub clipped: usize,
-    /// The units that count as zeros, and fault the first does. This stays on the device.
+    /// The units that count as zeros, and the fault of the first. This stays on the device.
     pub failed: Option<(usize, Fault)>,
+}
+
+impl From<Sum> for Summed {
+    fn from(sum: Sum) -> Self {
+        Self {
+            sum,
+            clipped: 0,
+            failed: None,
+        }
+    }
 }
 
 impl Task<'_> {
     /// Adds the clipped vectors of all units. A person has the mean of its rows' vectors, except
     /// that a program sees these rows together.
     pub fn run(&self, sandbox: &dyn Sandbox, rng: &mut Csprng) -> Result<Summed, WorkError> {
-        let Self {
-            terms: Terms { columns, .. },
-            table,
-            model,
-            ..
-        } = *self;
-        match &self.terms.work {
-            Work::Statistics(all) => self.each_unit(|rows, vector| {
-                rows.iter().for_each(|&row| {
-                    statistics::add(
-                        columns,
-                        all,
-                        table.row(row),
-                        1.0 / rows.len() as f32,
-                        vector,
-                    )
-                });
-                Ok(())
-            }),
-            Work::Model(shape) if self.terms.epsilon.is_none() => self.train(shape, rng),
+        let mechanism = self.terms.mechanism();
+        let mut summed = self.work(&self.model[..mechanism.len], sandbox, rng)?;
+        if mechanism.cells > 0 {
+            for rows in self.units {
+                let shares = cells::shares(&self.terms.columns, self.table, rows);
+                mechanism.add_cells(&mut summed.sum, &shares);
+            }
+        }
+        Ok(summed)
+    }
+
+    fn work(
+        &self,
+        model: &[f32],
+        sandbox: &dyn Sandbox,
+        rng: &mut Csprng,
+    ) -> Result<Summed, WorkError> {
+        let Self { terms, table, .. } = *self;
+        let columns = &terms.columns;
+        if let Some(design) = terms.regression() {
+            let query = Query::decode(&design, model, terms.epsilon.is_some());
+            return self
+                .each_unit_precisely(|rows, vector| query.add(&design, table, rows, vector));
+        }
+        match &terms.work {
+            Work::Statistics(all) => {
+                let layout = Layout::new(columns, all);
+                self.each_unit_precisely(|rows, vector| layout.add(table, rows, vector))
+            }
+            Work::Model(shape) if self.terms.epsilon.is_none() => self.train(shape, model, rng),
             Work::Model(shape) => {
                 let network = Network::new(columns, shape);
                 self.each_unit(|rows, vector| {
@@ -156,11 +178,7 @@ impl Task<'_> {
         mut fill: impl FnMut(&[usize], &mut [f32]) -> Result<(), Fault>,
     ) -> Result<Summed, WorkError> {
         let mechanism = self.terms.mechanism();
-        let mut summed = Summed {
-            sum: mechanism.zeros(),
-            clipped: 0,
-            failed: None,
-        };
+        let mut summed = Summed::from(mechanism.zeros());
         let mut vector = vec![0.0; mechanism.len];
         for rows in self.units {
             if !(self.is_wanted)() {
@@ -175,11 +193,33 @@ impl Task<'_> {
         Ok(summed)
     }
 
+    /// For vectors that need no clipping. Without noise, only their sum is rounded.
+    fn each_unit_precisely(&self, add: impl Fn(&[usize], &mut [f64])) -> Result<Summed, WorkError> {
+        let mechanism = self.terms.mechanism();
+        let mut precise = vec![0.0; mechanism.len];
+        if self.terms.epsilon.is_some() {
+            return self.each_unit(|rows, vector| {
+                add(rows, &mut precise);
+                for (rounded, value) in vector.iter_mut().zip(&mut precise) {
+                    *rounded = std::mem::take(value) as f32;
+                }
+                Ok(())
+            });
+        }
+        for rows in self.units {
+            if !(self.is_wanted)() {
+                return Err(WorkError::TimedOut);
+            }
+            add(rows, &mut precise);
+        }
+        Ok(mechanism.exact(&precise, self.units.len()).into())
+    }
+
     /// Steps that build on each other mix the rows, so only a study without noise has them.
-    fn train(&self, shape: &Model, rng: &mut Csprng) -> Result<Summed, WorkError> {
+    fn train(&self, shape: &Model, model: &[f32], rng: &mut Csprng) -> Result<Summed, WorkError> {
         let network = Network::new(&self.terms.columns, shape);
         let mut rows = self.units.concat();
-        let mut weights = self.model.to_vec();
+        let mut weights = model.to_vec();
         let mut update = vec![0.0; weights.len()];
         for _ in 0..shape.epochs {
             rng.shuffle(&mut rows);
@@ -196,17 +236,13 @@ impl Task<'_> {
                 );
                 weights
                     .iter_mut()
-                    .zip(self.model.iter().zip(&update))
+                    .zip(model.iter().zip(&update))
                     .for_each(|(now, (first, update))| *now = first + update);
             }
         }
         let mechanism = self.terms.mechanism();
         let mut sum = mechanism.zeros();
         mechanism.add(&mut sum, &update, rows.len() as u32);
-        Ok(Summed {
-            sum,
-            clipped: 0,
-            failed: None,
-        })
+        Ok(sum.into())
     }
 }

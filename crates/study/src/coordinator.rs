@@ -13,6 +13,7 @@ use crate::{
     network,
     noise::Csprng,
     program::Sandbox,
+    report,
     table::Table,
     terms::{self, Terms, TermsError},
 };
@@ -58,15 +59,24 @@ pub struct Plan {
 /// takes them into rounds. Each change is on disk before the next step.
 pub struct Study {
     pub terms: Terms,
+    basic: Option<Terms>,
     pub invitation: Invitation,
     plan: Plan,
     folder: PathBuf,
     learner: Mutex<Learner>,
-    /// Each with the last round that it has answered.
-    waiting: Mutex<BTreeMap<PeerId, (u32, Channel)>>,
+    waiting: Mutex<BTreeMap<PeerId, Waiting>>,
     arrived: Notify,
     seats: Seats,
     progress: Mutex<Progress>,
+}
+
+/// A holder that waits for a round.
+struct Waiting {
+    /// The last round that it has answered.
+    answered: u32,
+    /// Whether it knows the extended form of the terms.
+    is_extended: bool,
+    channel: Channel,
 }
 
 impl Plan {
@@ -131,6 +141,7 @@ pub async fn serve(
     // By their hashes, so that the time tells nothing.
     let study = find(hello.study)
         .filter(|study| Hash::of(&study.invitation.secret.0) == Hash::of(&hello.secret.0));
+    let is_extended = matches!(hello.purpose, Purpose::AttendExtended { .. });
     let call = match (study, hello.purpose) {
         (None, _) => Call::Over,
         // A study counts as over while its last round is still under way.
@@ -148,9 +159,18 @@ pub async fn serve(
             spent.extend((spent.len() < limits::HOLDERS_MAX).then_some(from));
             Call::Over
         }
-        (Some(study), Purpose::Attend { answered }) => {
+        (Some(study), Purpose::Attend { .. }) if study.needs_extended() => {
+            tracing::warn!(study = %study.terms.name, holder = %from, "a holder needs a newer release");
+            Call::Over
+        }
+        (Some(study), Purpose::Attend { answered } | Purpose::AttendExtended { answered }) => {
             if study.present().len() < 2 * limits::HOLDERS_MAX {
-                study.waiting.lock().insert(from, (answered, channel));
+                let waiting = Waiting {
+                    answered,
+                    is_extended,
+                    channel,
+                };
+                study.waiting.lock().insert(from, waiting);
                 study.progress.lock().spent.remove(&from);
                 study.arrived.notify_one();
                 study.seats.on_waiting(from);
@@ -180,13 +200,16 @@ impl Study {
     pub fn open(folder: PathBuf) -> io::Result<Self> {
         let plan: Plan = serde_json::from_slice(&fs::read(folder.join(PLAN))?)?;
         let terms = Terms::parse(&plan.terms).map_err(io::Error::other)?;
-        let learner: Learner = serde_json::from_slice(&fs::read(folder.join(STATE))?)?;
-        if learner.model.len() != terms.vector_len()
-            || terms::id_of(&plan.terms) != plan.invitation.study
-        {
+        let mut learner: Learner = serde_json::from_slice(&fs::read(folder.join(STATE))?)?;
+        if !learner.fits(&terms) || terms::id_of(&plan.terms) != plan.invitation.study {
             return Err(io::ErrorKind::InvalidData.into());
         }
+        if !terms.is_extended() {
+            // Older releases have stored none.
+            learner.report.warnings = report::warnings(&terms, &learner);
+        }
         Ok(Self {
+            basic: terms.basic(),
             terms,
             invitation: plan.invitation.clone(),
             plan,
@@ -205,6 +228,20 @@ impl Study {
 
     pub fn report(&self) -> StudyReport {
         self.learner.lock().report.clone()
+    }
+
+    /// The form of the terms that the rounds have.
+    fn form(&self) -> &Terms {
+        let is_basic = self.learner.lock().is_basic;
+        self.basic
+            .as_ref()
+            .filter(|_| is_basic)
+            .unwrap_or(&self.terms)
+    }
+
+    /// Whether the basic form is ruled out, by the terms or by a round that has begun.
+    fn needs_extended(&self) -> bool {
+        self.form().is_extended() && (self.basic.is_none() || self.begun() > 0)
     }
 
     pub fn progress(&self) -> Progress {
@@ -236,8 +273,13 @@ impl Study {
     /// The holders that wait for the next round.
     fn present(&self) -> Vec<PeerId> {
         let begun = self.begun();
+        let needs_extended = self.needs_extended();
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, (answered, channel)| *answered <= begun && channel.is_waiting());
+        waiting.retain(|_, holder| {
+            holder.answered <= begun
+                && (holder.is_extended || !needs_extended)
+                && holder.channel.is_waiting()
+        });
         waiting.keys().copied().collect()
     }
 
@@ -282,7 +324,15 @@ impl Study {
         let mut last = None;
         while let Some(holders) = self.gather(host, last.as_ref()).await {
             self.progress.lock().working = holders.keys().copied().collect();
-            let model = network::to_bytes(&self.learner.lock().model);
+            if self.begun() == 0 && self.basic.is_some() {
+                self.learner.lock().is_basic = holders.values().any(|holder| !holder.is_extended);
+            }
+            let holders = holders
+                .into_iter()
+                .map(|(holder, waiting)| (holder, waiting.channel))
+                .collect();
+            let form = self.form();
+            let model = network::to_bytes(&self.learner.lock().request(form));
             if let Some(round) = Round::open(self, host, holders, self.begun() + 1, model).await {
                 self.change(Learner::begin).await?;
                 let (delivered, sums) = round.collect(host).await;
@@ -311,7 +361,7 @@ impl Study {
         let this = Arc::clone(self);
         let mut learner = self.learner();
         let changed = spawn_blocking(move || {
-            change(&mut learner, &this.terms);
+            change(&mut learner, this.form());
             serde_json::to_vec(&learner).map(|bytes| (learner, Arc::new(bytes)))
         });
         let (learner, bytes) = changed.await??;
@@ -344,7 +394,7 @@ impl Study {
         &self,
         host: &dyn Host,
         last: Option<&BTreeSet<PeerId>>,
-    ) -> Option<BTreeMap<PeerId, Channel>> {
+    ) -> Option<BTreeMap<PeerId, Waiting>> {
         let wait_max = if last.is_some() {
             GATHERING
         } else {
@@ -374,7 +424,7 @@ impl Study {
                     present
                         .into_iter()
                         .take(self.terms.holders)
-                        .filter_map(|holder| Some((holder, waiting.remove(&holder)?.1)))
+                        .filter_map(|holder| waiting.remove_entry(&holder))
                         .collect(),
                 );
             }

@@ -4,20 +4,23 @@
 //! that the file names, and passes these to [`StudyFile::draft`].
 
 mod error;
+mod statistic;
 
 pub use error::FileError;
 
 use crate::{
     learner::{Learner, Optimizer},
     masks,
+    network::Network,
     noise::Csprng,
     program,
-    terms::{
-        self, Aggregate, Column, Embedding, Epsilon, Kind, Model, Program, Statistic, Terms, Work,
-    },
+    regression::Design,
+    statistics::Statistic,
+    terms::{self, Aggregate, Column, Embedding, Epsilon, Kind, Model, Program, Role, Terms, Work},
 };
 use pocketmesh_types::{BlobId, PeerId, UnixTime, limits, rental::DAY, size::Size, span::Span};
 use serde::Deserialize;
+use statistic::WrittenStatistic;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -27,6 +30,8 @@ use toml::{Spanned, Value};
 /// The default time for one row or person.
 const WASM_UNIT_MS: u64 = 100;
 const PYTHON_UNIT_MS: u64 = 2000;
+/// A larger regression needs more time and less noise than most studies have. Guess.
+const DEFAULT_NEWTON_MAX: usize = 64;
 
 /// A study as its researcher has written it.
 #[derive(Deserialize)]
@@ -65,34 +70,18 @@ enum WrittenKind {
     Word(String),
 }
 
-#[derive(Deserialize)]
-#[serde(
-    untagged,
-    deny_unknown_fields,
-    expecting = "each statistic is \"count\", or has mean, quantiles, histogram (bins) or cross (bins)"
-)]
-enum WrittenStatistic {
-    Word(String),
-    Mean {
-        mean: String,
-    },
-    Quantiles {
-        quantiles: String,
-    },
-    Histogram {
-        histogram: String,
-        bins: Option<usize>,
-    },
-    Cross {
-        cross: [String; 2],
-        bins: Option<usize>,
-    },
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Method {
+    Newton,
+    Descent,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WrittenModel {
     target: String,
+    method: Option<Method>,
     #[serde(default)]
     hidden: Vec<usize>,
     epochs: Option<u32>,
@@ -242,16 +231,57 @@ impl StudyFile {
         }
     }
 
-    fn terms(&self, inputs: &Inputs) -> Result<Terms, FileError> {
-        let columns = columns(&self.columns)?;
-        let work = self.work(&columns, inputs)?;
-        let Epsilon(epsilon) = plain(&self.epsilon).parse()?;
-        if epsilon.is_some()
-            && self
-                .model
+    fn chosen_method(&self) -> Option<Method> {
+        self.model.as_ref()?.method
+    }
+
+    /// A file that tunes gradient descent gets it.
+    fn method(&self, columns: &[Column], model: &Model) -> Result<Method, FileError> {
+        let is_tuned = self.clip.is_some()
+            || self.optimizer.is_some()
+            || self.rate.is_some()
+            || self.tunes_epochs();
+        let suits_newton =
+            is_small_regression(columns, model) && self.aggregate != Some(Aggregate::Robust);
+        match self.chosen_method() {
+            Some(Method::Newton) if is_tuned => Err(FileError::TunedNewton),
+            Some(method) => Ok(method),
+            None if suits_newton && !is_tuned => Ok(Method::Newton),
+            None => Ok(Method::Descent),
+        }
+    }
+
+    fn tunes_epochs(&self) -> bool {
+        self.model
+            .iter()
+            .any(|model| model.epochs.is_some() || model.local_rate.is_some())
+    }
+
+    /// Only a file that names something new shuts out holders of older releases.
+    fn version(&self, work: &Work) -> u8 {
+        let is_new = match work {
+            Work::Statistics(all) => all
                 .iter()
-                .any(|model| model.epochs.is_some() || model.local_rate.is_some())
+                .any(|statistic| matches!(statistic, Statistic::Grouped(_))),
+            _ => self.chosen_method() == Some(Method::Newton),
+        };
+        if is_new {
+            terms::VERSION
+        } else {
+            terms::BASIC_VERSION
+        }
+    }
+
+    fn terms(&self, inputs: &Inputs) -> Result<Terms, FileError> {
+        let mut columns = columns(&self.columns)?;
+        let work = self.work(&columns, inputs)?;
+        if let Work::Model(model) = &work
+            && self.method(&columns, model)? == Method::Newton
         {
+            columns[model.target].role = Some(Role::Outcome);
+        }
+        let Epsilon(epsilon) = plain(&self.epsilon).parse()?;
+        if epsilon.is_some() && self.tunes_epochs() {
             return Err(FileError::EpochsWithNoise);
         }
         let (rounds, clip, round_ms) = match &work {
@@ -259,7 +289,7 @@ impl StudyFile {
                 return Err(FileError::ClippedStatistics);
             }
             Work::Statistics(all) => (1, (all.len().max(1) as f64).sqrt(), 5_000),
-            Work::Model(_) if epsilon.is_some() => (40, 1.0, 10_000),
+            Work::Model(model) if epsilon.is_some() => (40, gradient_clip(&columns, model), 10_000),
             Work::Model(_) => (20, 20.0, 600_000),
             Work::Program(program) => (1, 1.0, program.round_ms()),
         };
@@ -272,7 +302,7 @@ impl StudyFile {
                 Aggregate::Masked
             });
         let terms = Terms {
-            v: terms::VERSION,
+            v: self.version(&work),
             name: self.name.as_ref().unwrap_or(&inputs.default_name).clone(),
             about: self.about.clone(),
             researcher: inputs.researcher,
@@ -309,6 +339,18 @@ impl StudyFile {
         }
         Ok(Learner::new(terms, optimizer, rate, &mut Csprng::from_os()))
     }
+}
+
+fn is_small_regression(columns: &[Column], model: &Model) -> bool {
+    model.is_regression() && Design::new(columns, model.target).coefficients() <= DEFAULT_NEWTON_MAX
+}
+
+/// A clip that cuts no gradient. A large model would drown in the noise for that.
+fn gradient_clip(columns: &[Column], model: &Model) -> f64 {
+    is_small_regression(columns, model)
+        .then(|| Network::new(columns, model).gradient_bound())
+        .flatten()
+        .unwrap_or(1.0)
 }
 
 /// In the order of the file. `pixel{1..784}` stands for 784 of them.
@@ -348,6 +390,7 @@ fn columns(written: &BTreeMap<Spanned<String>, WrittenKind>) -> Result<Vec<Colum
         columns.extend(names.into_iter().map(|name| Column {
             name,
             kind: kind.clone(),
+            role: (kind != Kind::Text).then_some(Role::Counted),
         }));
     }
     Ok(columns)
@@ -358,31 +401,6 @@ fn place(columns: &[Column], name: &str) -> Result<usize, FileError> {
         .iter()
         .position(|column| column.name == name)
         .ok_or_else(|| FileError::NoColumn(name.into()))
-}
-
-impl WrittenStatistic {
-    fn resolve(&self, columns: &[Column]) -> Result<Statistic, FileError> {
-        const BINS: usize = 10;
-        Ok(match self {
-            Self::Word(word) if word == "count" => Statistic::Count,
-            Self::Word(word) => {
-                return Err(FileError::Statistic(word.clone()));
-            }
-            Self::Mean { mean } => Statistic::Mean(place(columns, mean)?),
-            Self::Quantiles { quantiles } => Statistic::Quantiles(place(columns, quantiles)?),
-            Self::Histogram { histogram, bins } => Statistic::Histogram {
-                column: place(columns, histogram)?,
-                bins: bins.unwrap_or(BINS),
-            },
-            Self::Cross {
-                cross: [down, across],
-                bins,
-            } => Statistic::Cross {
-                columns: [place(columns, down)?, place(columns, across)?],
-                bins: bins.unwrap_or(BINS),
-            },
-        })
-    }
 }
 
 impl WrittenModel {
@@ -458,6 +476,30 @@ mod tests {
     }
 
     #[test]
+    fn only_a_file_that_names_something_new_lacks_a_basic_form() {
+        for (keys, is_newton, has_basic) in [
+            ("model.target = 'ill'", true, true),
+            ("model.target = 'ill'\nrate = 0.1", false, true),
+            ("model = { target = 'ill', hidden = [2] }", false, true),
+            ("model = { target = 'ill', method = 'newton' }", true, false),
+            (
+                "statistics = [{ mean = 'x1' }, { cross = ['x1', 'ill'] }]",
+                false,
+                true,
+            ),
+            ("statistics = [{ mean = 'x1', by = 'ill' }]", false, false),
+        ] {
+            let terms = draft(keys).unwrap().terms;
+            assert_eq!(terms.regression().is_some(), is_newton, "{keys}");
+            assert_eq!(terms.basic().is_some(), has_basic, "{keys}");
+            if let Some(basic) = terms.basic() {
+                assert!(basic.vector_len() < terms.vector_len());
+                assert_eq!(basic.mechanism().cost, terms.mechanism().cost);
+            }
+        }
+    }
+
+    #[test]
     fn each_mistake_gets_its_own_advice() {
         for (keys, advice) in [
             ("", "write one of"),
@@ -472,6 +514,28 @@ mod tests {
             ("statistics = ['sum']", "`sum` is no statistic"),
             ("statistics = ['count']\nclip = 1", "remove clip"),
             ("statistics = [{ mean = 'ill' }]", "number 1 needs a column"),
+            ("statistics = [{ mean = 'x1', sum = 'x1' }]", "has one of"),
+            ("statistics = [{ mean = 'x1', bins = 2 }]", "only beside"),
+            (
+                "statistics = [{ histogram = 'x1', borders = [5, 3] }]",
+                "rising borders",
+            ),
+            (
+                "statistics = [{ histogram = 'x1', borders = [10] }]",
+                "rising borders",
+            ),
+            (
+                "statistics = [{ histogram = 'ill', borders = [1] }]",
+                "rising borders",
+            ),
+            (
+                "model = { target = 'ill', method = 'newton' }\nclip = 1",
+                "no tuning",
+            ),
+            (
+                "model = { target = 'ill', method = 'newton', hidden = [2] }",
+                "no hidden layer",
+            ),
         ] {
             let error = draft(keys).err().expect(keys).to_string();
             assert!(error.contains(advice), "{keys}: {error}");

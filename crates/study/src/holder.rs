@@ -29,7 +29,8 @@ use tokio::{
 };
 
 const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(10);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+const REDIAL_MAX: Duration = Duration::from_secs(10);
 /// After this long without a round, a holder opens a new stream: the old one may have died
 /// unnoticed.
 const WAIT_MAX: Duration = Duration::from_secs(600);
@@ -275,9 +276,11 @@ impl Participant {
             }
             sleep(backoff).await;
             // Slowly while the researcher is away, so that the pause is a small part of any outage.
-            let is_unreached = self.status.borrow().stage == Stage::Unreached;
-            backoff = RETRY_MAX.min(backoff + if is_unreached { backoff / 16 } else { backoff });
-        }
+            backoff = match self.status.borrow().stage {
+Stage::Unreached => REDIAL_MAX.min(backoff + backoff / 16),
+_ => RETRY_MAX.min(2 * backoff),
+};
+}
     }
 
     /// The table as its files are now.
@@ -320,8 +323,11 @@ impl Participant {
         if let Some(mut session) = Session::restore(self, &self.measure()).await
             && let Ok(Call::Round { number, model }) =
                 session.receive(self.model_bytes() + SHORT_BYTES_MAX).await
+            && let Some(form) = self.terms.form(model.len())
         {
-            Round::new(self, session, number, model).run(cache).await;
+            Round::new(self, session, form, number, model)
+                .run(cache)
+                .await;
         }
         self.show(None);
     }
@@ -331,7 +337,13 @@ impl Participant {
         let terms = &self.terms;
         let activity = self.measure();
         let mut session = Session::new(self, &activity);
-        session.begin(greet(&*self.host, &self.invitation, Purpose::Attend { answered }).await?);
+        // Only a coordinator that writes extended terms knows the first purpose.
+        let purpose = if terms.is_extended() {
+            Purpose::AttendExtended { answered }
+        } else {
+            Purpose::Attend { answered }
+        };
+        session.begin(greet(&*self.host, &self.invitation, purpose).await?);
         self.enter(Stage::Waiting);
         let call = session.receive(self.model_bytes() + SHORT_BYTES_MAX);
         let Ok(call) = activity.unless_stalled(WAIT_MAX, call).await else {
@@ -345,11 +357,13 @@ impl Participant {
         // Rows may have been deleted while this holder has waited.
         session.during(self.read(cache)).await??;
         self.host.may_spend(self.spending(number).await?).await?;
-        let is_agreed = number <= terms.rounds && model.len() == self.model_bytes();
-        if !is_agreed || terms.has_ended() || self.host.is_paused() {
+        let form = terms.form(model.len()).ok_or(AnswerError::Unexpected)?;
+        if number > terms.rounds || terms.has_ended() || self.host.is_paused() {
             return Err(AnswerError::Unexpected);
         }
-        Round::new(self, session, number, model).run(cache).await;
+        Round::new(self, session, form, number, model)
+            .run(cache)
+            .await;
         Ok(true)
     }
 }

@@ -1,12 +1,14 @@
 //! The researcher's side of a round: from the holders' sums to a table, or to the next model.
 
 use crate::{
-    accountant,
+    accountant, cells,
     masks::Breach,
     network::Network,
     noise::Csprng,
-    statistics,
-    sum::{Mechanism, Sum, Total},
+    regression::Fit,
+    report,
+    statistics::Layout,
+    sum::{self, Average, Mechanism, Sum, Total},
     table::Table,
     terms::{Aggregate, Terms, Work},
 };
@@ -70,6 +72,13 @@ pub struct Learner {
     pub model: Vec<f32>,
     moments: Vec<[f32; 2]>,
     pub report: StudyReport,
+    /// Whether a holder of the first round has made the study fall back on [`Terms::basic`].
+    #[serde(default)]
+    pub(crate) is_basic: bool,
+    /// Of a regression by Newton's method, from its first sum on.
+    fit: Option<Fit>,
+    #[serde(default)]
+    cells: Average,
 }
 
 impl Learner {
@@ -77,7 +86,7 @@ impl Learner {
     pub fn new(terms: &Terms, optimizer: Optimizer, rate: f64, rng: &mut Csprng) -> Self {
         let model = match &terms.work {
             Work::Model(model) => Network::new(&terms.columns, model).initial(rng),
-            _ => vec![0.0; terms.vector_len()],
+            _ => vec![0.0; terms.model_len()],
         };
         let report = StudyReport {
             epsilon: terms.epsilon.map(|_| 0.0),
@@ -90,7 +99,27 @@ impl Learner {
             model,
             moments: Vec::new(),
             report,
+            is_basic: false,
+            fit: None,
+            cells: Average::default(),
         }
+    }
+
+    /// Whether a stored state has the sizes that these terms need.
+    pub fn fits(&self, terms: &Terms) -> bool {
+        let len = terms.mechanism().len;
+        self.model.len() == terms.model_len() && self.fit.iter().all(|fit| fit.query().len() == len)
+    }
+
+    /// The numbers that holders get for the next round. Their count tells the form of the terms.
+    pub fn request(&self, terms: &Terms) -> Vec<f32> {
+        let mut request = match (&self.fit, terms.regression()) {
+            (Some(fit), _) => fit.query().to_vec(),
+            (None, Some(design)) => Fit::new(terms, &design).query().to_vec(),
+            (None, None) => self.model.clone(),
+        };
+        request.resize(terms.vector_len(), 0.0);
+        request
     }
 
     /// From here on holders may spend their budget, so the round counts however it ends.
@@ -125,6 +154,7 @@ impl Learner {
             holders: holders as u32,
             ..round
         });
+        self.report.warnings = report::warnings(terms, self);
     }
 
     fn learn(
@@ -134,19 +164,20 @@ impl Learner {
         test: Option<&Table>,
     ) -> Result<StudyRound, RoundError> {
         let mechanism = terms.mechanism();
-        let total = match &sums {
-            Sums::Together(sum, holders) => mechanism.total(sum, *holders),
+        let (sum, holders) = match &sums {
+            Sums::Together(sum, holders) => (sum.clone(), *holders),
             Sums::Each(all) => {
                 let mut sum = mechanism.zeros();
                 all.iter().for_each(|answer| sum.add(answer));
-                mechanism.total(&sum, all.len())
+                (sum, all.len())
             }
         };
+        let total = mechanism.total(&sum, holders);
         let update = match &sums {
             Sums::Each(all) if terms.aggregate == Aggregate::Robust => {
                 trimmed_mean(&mechanism, all)
             }
-            _ if !is_possible(&total, mechanism.clip) => {
+            _ if !is_possible(&total, terms) => {
                 return Err(RoundError::Impossible);
             }
             _ => mean(&total),
@@ -155,38 +186,52 @@ impl Learner {
             units: total.units.round(),
             ..StudyRound::default()
         };
-        match &terms.work {
-            Work::Statistics(all) => {
-                self.report.table = statistics::figures(&terms.columns, all, &total)
+        self.cells.add(&mechanism.cells_total(&sum, holders));
+        self.report.cells = cells::figures(&terms.columns, &self.cells.mean());
+        if let Work::Statistics(all) = &terms.work {
+            self.report.table = Layout::new(&terms.columns, all).figures(&total);
+        } else if let Some(design) = terms.regression() {
+            let fit = self.fit.get_or_insert_with(|| Fit::new(terms, &design));
+            let before = self.model.clone();
+            if let Some(fitted) = fit.learn(terms, &total, self.report.sums() + 1, holders) {
+                self.model = fitted.weights;
+                self.report.table = fitted.table;
+                self.report.converged = Some(fitted.has_converged);
             }
-            _ if !terms.learns() => self.report.table = sums_as_figures(&total),
-            work => {
-                self.step(&update);
-                let (name, score) = match (work, test) {
-                    (Work::Model(model), Some(test)) => {
-                        let network = Network::new(&terms.columns, model);
-                        (
-                            if network.classifies() {
-                                "accuracy"
-                            } else {
-                                "mean error"
-                            },
-                            network.score(&self.model, test),
-                        )
-                    }
-                    _ => ("length of the update", Some(length(&update))),
-                };
-                self.report.score = name.into();
-                round.score = score;
-            }
+            let change = self
+                .model
+                .iter()
+                .zip(before)
+                .map(|(now, before)| f64::from(now - before));
+            round.score = self.score(terms, test, &Vec::from_iter(change));
+        } else if terms.learns() {
+            self.step(&update);
+            round.score = self.score(terms, test, &update);
+        } else {
+            self.report.table = sums_as_figures(&total);
         }
         Ok(round)
     }
 
+    fn score(&mut self, terms: &Terms, test: Option<&Table>, update: &[f64]) -> Option<f64> {
+        let (Work::Model(model), Some(test)) = (&terms.work, test) else {
+            self.report.score = "length of the update".into();
+            return Some(length(update));
+        };
+        let network = Network::new(&terms.columns, model);
+        let name = if network.classifies() {
+            "accuracy"
+        } else {
+            "mean error"
+        };
+        self.report.score = name.into();
+        self.report.baseline = network.baseline(test);
+        network.score(&self.model, test)
+    }
+
     fn step(&mut self, update: &[f64]) {
         const DECAYS: [f64; 2] = [0.7, 0.99];
-        // JSON has no infinity, and a poisoned update must not make the study unreadable.
-        let finite = |value: f64| value.clamp(-1e30, 1e30) as f32;
+        let finite = |value: f64| sum::finite(value) as f32;
         let steps = 1 + self.report.sums() as i32;
         let [first_share, second_share] = DECAYS.map(|decay| 1.0 - decay.powi(steps));
         if let Optimizer::FedAdam = self.optimizer {
@@ -212,10 +257,11 @@ fn length(vector: &[f64]) -> f64 {
 
 /// Whether clipped vectors can have this total, with eight standard deviations to spare. Wrong
 /// masks fail this too.
-fn is_possible(total: &Total, clip: f64) -> bool {
-    let most = clip * (total.units + 8.0 * total.units_noise)
+fn is_possible(total: &Total, terms: &Terms) -> bool {
+    let is_clipped = terms.epsilon.is_some() || terms.regression().is_none();
+    let most = terms.mechanism().clip * (total.units + 8.0 * total.units_noise)
         + total.noise * ((total.values.len() as f64).sqrt() + 8.0);
-    total.units < 1e9 && length(&total.values) <= 1.001 * most
+    total.units.abs() < 1e9 && (!is_clipped || length(&total.values) <= 1.001 * most)
 }
 
 /// The noise may have made a small count zero, or less.

@@ -5,9 +5,9 @@
 //! | --- | --- |
 //! | `terms`, `table` | what a holder agrees to, and its rows as the terms describe them |
 //! | `sum`, `noise`, `accountant` | the one mechanism: a private sum of vectors |
-//! | `statistics`, `network`, `program` | the vector of one row or person |
+//! | `statistics`, `regression`, `network`, `program`, `cells` | the vector of one row or person |
 //! | `answer`, `learner` | a round's work at a holder, and at the researcher |
-//! | `file`, `trial`, `results` | the researcher's study file, its trial, and the files that result |
+//! | `file`, `trial`, `report`, `results` | the researcher's study file, its trial, and its findings |
 //! | `folder`, `check` | data sets, consents and studies on disk, and their damage |
 //! | `masks` | secure aggregation, without any IO |
 //! | `holder`, `coordinator`, `message`, `link` | the two sides of a round, and what joins them |
@@ -16,6 +16,7 @@
 
 pub mod accountant;
 pub mod answer;
+mod cells;
 pub mod check;
 pub mod coordinator;
 pub mod file;
@@ -28,8 +29,10 @@ pub mod message;
 pub mod network;
 pub mod noise;
 pub mod program;
+pub mod regression;
+pub mod report;
 pub mod results;
-mod statistics;
+pub mod statistics;
 pub mod sum;
 pub mod table;
 pub mod terms;

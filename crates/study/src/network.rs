@@ -95,6 +95,14 @@ impl<'a> Network<'a> {
         matches!(self.columns[self.model.target].kind, Kind::Category(_))
     }
 
+    /// The greatest norm of a regression's gradient for one row, while it predicts within the bounds.
+    pub fn gradient_bound(&self) -> Option<f64> {
+        let squared_error = if self.classifies() { 2.0 } else { 1.0 };
+        self.model
+            .is_regression()
+            .then(|| (squared_error * self.columns.len() as f64).sqrt())
+    }
+
     /// The first weights, after He et al. 2015. A regression begins with zeros.
     pub fn initial(&self, rng: &mut Csprng) -> Vec<f32> {
         const FINE: u64 = 1 << 16;
@@ -199,6 +207,20 @@ impl<'a> Network<'a> {
                     error.dot(&layer.view(weights)) * input.mapv(|value| f32::from(value > 0.0));
             }
         }
+    }
+
+    /// The score of always predicting the most frequent category, or the median.
+    pub fn baseline(&self, table: &Table) -> Option<f64> {
+        let targets = (0..table.rows()).map(|row| f64::from(table.row(row)[self.model.target]));
+        let mut targets = Vec::from_iter(targets.filter(|target| !target.is_nan()));
+        targets.sort_by(f64::total_cmp);
+        let sum = if self.classifies() {
+            targets.chunk_by(f64::eq).map(<[f64]>::len).max()? as f64
+        } else {
+            let median = targets.get(targets.len() / 2)?;
+            targets.iter().map(|target| (target - median).abs()).sum()
+        };
+        Some(sum / targets.len() as f64)
     }
 
     /// The accuracy, or the mean error in the target's own unit.

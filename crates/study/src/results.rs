@@ -15,7 +15,8 @@ pub fn files(terms: &Terms, learner: &Learner) -> io::Result<Vec<(&'static str, 
     let mut files = vec![("report.json", serde_json::to_vec_pretty(report)?)];
     if !report.table.is_empty() {
         files.push(("table.csv", table(&report.table)?));
-    } else if report.sums() > 0 {
+    }
+    if terms.learns() && report.sums() > 0 {
         files.push(("model.safetensors", safetensors(terms, &learner.model)));
         files.push(("rounds.svg", plot(report).into()));
     }
@@ -51,6 +52,9 @@ fn safetensors(terms: &Terms, weights: &[f32]) -> Vec<u8> {
     let mut header = json!({});
     if let Work::Model(model) = &terms.work {
         let mut inputs = terms.columns.clone();
+        for column in &mut inputs {
+            column.role = None;
+        }
         let target = inputs.remove(model.target);
         inputs.sort_by_key(|column| matches!(column.kind, Kind::Text));
         header["__metadata__"] =

@@ -1,219 +1,266 @@
 //! Statistics as sums. Each gives a row a vector no longer than 1, and they stand side by side.
 
+mod measure;
+
+pub use measure::Measure;
+
 use crate::{
+    report::figure,
     sum::Total,
-    terms::{Column, Kind, Statistic},
+    table::Table,
+    terms::{Column, Kind},
 };
 use pocketmesh_types::study::Figure;
-use std::f64::consts::FRAC_1_SQRT_2;
+use serde::{Deserialize, Serialize};
 
-const QUANTILE_BINS: usize = 50;
-const QUANTILES: [u8; 5] = [10, 25, 50, 75, 90];
+const BINS_MAX: usize = 1000;
 
-impl Kind {
-    /// Maps a number from its bounds to the range from 0 to 1.
-    pub(crate) fn scaled(&self, cell: f32) -> f64 {
-        let Self::Number { min, max } = self else {
-            return cell.into();
-        };
-        ((f64::from(cell) - min) / (max - min)).clamp(0.0, 1.0)
-    }
-
-    pub(crate) fn unscaled(&self, share: f64) -> f64 {
-        let Self::Number { min, max } = self else {
-            return share;
-        };
-        min + share.clamp(0.0, 1.0) * (max - min)
-    }
-
-    fn bins(&self, bins: usize) -> usize {
-        if let Self::Category(all) = self {
-            all.len()
-        } else {
-            bins
-        }
-    }
-
-    /// A number on a border belongs to the upper bin, although it was rounded to 32 bits.
-    fn bin(&self, cell: f32, bins: usize) -> Option<usize> {
-        let place = if let Self::Category(_) = self {
-            cell.into()
-        } else {
-            self.scaled(cell.next_up()) * bins as f64
-        };
-        (!cell.is_nan()).then_some((place as usize).min(self.bins(bins) - 1))
-    }
-
-    fn label(&self, bin: usize, bins: usize) -> String {
-        let border = |at: usize| self.unscaled(at as f64 / bins as f64) as f32;
-        if let Self::Category(all) = self {
-            all[bin].clone()
-        } else {
-            format!("{} to {}", border(bin), border(bin + 1))
-        }
-    }
+/// Columns are named by their place in the terms. Version 1 of the terms lacks `Grouped`, of which
+/// all others are special cases.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Statistic {
+    Count,
+    Mean(usize),
+    Histogram { column: usize, bins: usize },
+    Quantiles(usize),
+    Cross { columns: [usize; 2], bins: usize },
+    Grouped(Grouped),
 }
 
-/// The numbers that a statistic takes in the vector.
-pub fn len(columns: &[Column], statistic: Statistic) -> usize {
-    match statistic {
-        Statistic::Count => 1,
-        Statistic::Mean(_) => 2,
-        Statistic::Histogram { column, bins } => columns[column].kind.bins(bins),
-        Statistic::Quantiles(_) => QUANTILE_BINS,
-        Statistic::Cross {
-            columns: both,
-            bins,
-        } => both.map(|at| columns[at].kind.bins(bins)).iter().product(),
-    }
+/// A measure for each combination of the categories or bins of up to two columns.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Grouped {
+    pub measure: Measure,
+    pub by: Vec<usize>,
+    pub bins: Bins,
 }
 
-/// Adds a row with this weight. An empty cell adds nothing.
-pub fn add(
-    columns: &[Column],
-    all: &[Statistic],
-    row: &[f32],
-    weight: f32,
-    mut vector: &mut [f32],
-) {
-    let bin = |at: usize, bins| columns[at].kind.bin(row[at], bins);
-    for &statistic in all {
-        let (part, rest) = vector.split_at_mut(len(columns, statistic));
-        vector = rest;
-        let place = match statistic {
-            Statistic::Count => Some(0),
-            Statistic::Mean(at) if row[at].is_nan() => None,
-            Statistic::Mean(at) => {
-                part[0] += weight * FRAC_1_SQRT_2 as f32;
-                part[1] += weight
-                    * (FRAC_1_SQRT_2 * (2.0 * columns[at].kind.scaled(row[at]) - 1.0)) as f32;
-                None
-            }
-            Statistic::Histogram { column, bins } => bin(column, bins),
-            Statistic::Quantiles(at) => bin(at, QUANTILE_BINS),
-            Statistic::Cross {
-                columns: [a, b],
+/// How a column of numbers is cut into groups.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Bins {
+    Equal(usize),
+    Borders(Vec<f64>),
+}
+
+/// Prefers the cases that every holder knows.
+impl From<Grouped> for Statistic {
+    fn from(grouped: Grouped) -> Self {
+        match (grouped.measure, grouped.by.as_slice(), &grouped.bins) {
+            (Measure::Count, [], _) => Self::Count,
+            (Measure::Mean(at), [], _) => Self::Mean(at),
+            (Measure::Quantiles(at), [], _) => Self::Quantiles(at),
+            (Measure::Count, &[column], &Bins::Equal(bins)) => Self::Histogram { column, bins },
+            (Measure::Count, &[down, across], &Bins::Equal(bins)) => Self::Cross {
+                columns: [down, across],
                 bins,
-            } => bin(a, bins)
-                .zip(bin(b, bins))
-                .map(|(down, across)| down * columns[b].kind.bins(bins) + across),
-        };
-        if let Some(place) = place {
-            part[place] += weight;
+            },
+            _ => Self::Grouped(grouped),
         }
     }
 }
 
 impl Statistic {
-    pub fn title(self, columns: &[Column]) -> String {
-        match self {
-            Self::Count => "count".into(),
-            Self::Mean(at) => format!("mean of {}", columns[at].name),
-            Self::Histogram { column, .. } => format!("histogram of {}", columns[column].name),
-            Self::Quantiles(at) => format!("quantiles of {}", columns[at].name),
-            Self::Cross {
-                columns: [a, b], ..
-            } => format!("table of {} by {}", columns[a].name, columns[b].name),
-        }
-    }
-}
-
-/// Where the counts reach `rank`, from 0 to 1.
-fn position(counts: &[f64], rank: f64) -> f64 {
-    let mut below = 0.0;
-    for (at, &count) in counts.iter().enumerate() {
-        if count > 0.0 && below + count >= rank {
-            return if rank > 0.0 {
-                (at as f64 + (rank - below) / count) / counts.len() as f64
-            } else {
-                0.0
-            };
-        }
-        below += count;
-    }
-    1.0
-}
-
-/// The value and its bounds, from 0 to 1. These include the width of a bin.
-fn quantile(counts: &[f64], share: f64, margin: f64) -> [f64; 3] {
-    let bins = counts.len() as f64;
-    let rank = share * counts.iter().sum::<f64>();
-    let at = position(counts, rank);
-    let error =
-        0.01 + margin * (bins * (at * (1.0 - share).powi(2) + (1.0 - at) * share.powi(2))).sqrt();
-    [
-        at,
-        (position(counts, rank - error) * bins).floor() / bins,
-        (position(counts, rank + error) * bins).ceil() / bins,
-    ]
-}
-
-/// The same for a mean, by the first order of a quotient's error.
-fn mean(count: f64, sum: f64, margin: f64) -> [f64; 3] {
-    if count <= margin {
-        return [0.5, 0.0, 1.0];
-    }
-    let centred = (sum / count).clamp(-1.0, 1.0);
-    let error = margin * centred.hypot(1.0) / count;
-    [centred, centred - error, centred + error].map(|value| (value + 1.0) / 2.0)
-}
-
-/// The rows of the researcher's table, each with its 95 % interval.
-pub fn figures(columns: &[Column], all: &[Statistic], total: &Total) -> Vec<Figure> {
-    let counted = |count: f64| {
-        [count, count - total.error(), count + total.error()].map(|value| value.max(0.0).round())
-    };
-    let mut values = &total.values[..];
-    let mut figures = Vec::new();
-    for &statistic in all {
-        let (part, rest) = values.split_at(len(columns, statistic));
-        values = rest;
-        let mut push = |of: String, [value, low, high]: [f64; 3]| {
-            figures.push(Figure {
-                statistic: statistic.title(columns),
-                of,
-                value,
-                low,
-                high,
-            })
+    fn grouped(&self) -> Grouped {
+        let (measure, by, bins) = match *self {
+            Self::Count => (Measure::Count, vec![], 1),
+            Self::Mean(at) => (Measure::Mean(at), vec![], 1),
+            Self::Quantiles(at) => (Measure::Quantiles(at), vec![], 1),
+            Self::Histogram { column, bins } => (Measure::Count, vec![column], bins),
+            Self::Cross { columns, bins } => (Measure::Count, columns.into(), bins),
+            Self::Grouped(ref grouped) => return grouped.clone(),
         };
-        match statistic {
-            Statistic::Count => push(String::new(), counted(part[0])),
-            Statistic::Mean(at) => push(
-                String::new(),
-                mean(part[0], part[1], total.error()).map(|share| columns[at].kind.unscaled(share)),
-            ),
-            Statistic::Histogram { column, bins } => {
-                part.iter().enumerate().for_each(|(bin, &count)| {
-                    push(columns[column].kind.label(bin, bins), counted(count))
-                });
-            }
-            Statistic::Quantiles(at) => {
-                for percent in QUANTILES {
-                    push(
-                        format!("{percent} %"),
-                        quantile(part, f64::from(percent) / 100.0, total.error())
-                            .map(|share| columns[at].kind.unscaled(share)),
-                    );
-                }
-            }
-            Statistic::Cross {
-                columns: both,
-                bins,
-            } => {
-                let [down, across] = both.map(|at| &columns[at].kind);
-                for (at, &count) in part.iter().enumerate() {
-                    push(
-                        format!(
-                            "{}, {}",
-                            down.label(at / across.bins(bins), bins),
-                            across.label(at % across.bins(bins), bins)
-                        ),
-                        counted(count),
-                    );
-                }
-            }
+        Grouped {
+            measure,
+            by,
+            bins: Bins::Equal(bins),
         }
     }
-    figures
+
+    /// What it needs, if it does not fit these columns.
+    pub(crate) fn unmet_need(&self, columns: &[Column]) -> Option<&'static str> {
+        let Grouped { measure, by, bins } = self.grouped();
+        let kind = |at: usize| columns.get(at).map_or(&Kind::Text, |column| &column.kind);
+        let is_number = |at: usize| matches!(kind(at), Kind::Number { .. });
+        let (count, borders) = match bins {
+            Bins::Equal(count) => (count, Vec::new()),
+            Bins::Borders(borders) => (borders.len(), borders),
+        };
+        let is_within = |border: &f64| {
+            by.iter().any(|&at| matches!(*kind(at), Kind::Number { min, max } if (min..=max).contains(border)))
+        };
+        if !measure.column().is_none_or(is_number) {
+            Some("a column of numbers")
+        } else if by.len() > 2
+            || by.iter().any(|&at| *kind(at) == Kind::Text)
+            || !(1..=BINS_MAX).contains(&count)
+        {
+            Some("numbers or categories, and 1 to 1000 bins")
+        } else if !borders.is_sorted_by(|a, b| a < b) || !borders.iter().all(is_within) {
+            Some("rising borders within the bounds of a column of numbers")
+        } else {
+            None
+        }
+    }
+
+    pub fn title(&self, columns: &[Column]) -> String {
+        let Grouped { measure, by, .. } = self.grouped();
+        let what = match (measure, by.len()) {
+            (Measure::Count, 0) => return measure.name().into(),
+            (Measure::Count, 1) => "histogram",
+            (Measure::Count, _) => "table",
+            _ => measure.name(),
+        };
+        let names = measure
+            .column()
+            .into_iter()
+            .chain(by)
+            .map(|at| &*columns[at].name);
+        format!("{what} of {}", Vec::from_iter(names).join(" by "))
+    }
+}
+
+/// A column that divides rows into groups.
+struct Axis {
+    column: usize,
+    /// Between the groups, and rounded as cells are. A cell on a border is in the upper group.
+    borders: Vec<f32>,
+}
+
+impl Axis {
+    fn new(columns: &[Column], column: usize, bins: &Bins) -> Self {
+        let borders = match (&columns[column].kind, bins) {
+            (Kind::Category(all), _) => (1..all.len()).map(|at| at as f32).collect(),
+            (kind, &Bins::Equal(count)) => (1..count)
+                .map(|at| kind.unscaled(at as f64 / count as f64) as f32)
+                .collect(),
+            (kind, Bins::Borders(all)) => {
+                let [min, max] = [0.0, 1.0].map(|share| kind.unscaled(share) as f32);
+                let all = all.iter().map(|&border| border as f32);
+                all.filter(|&border| min < border && border < max).collect()
+            }
+        };
+        Self { column, borders }
+    }
+
+    fn groups(&self) -> usize {
+        self.borders.len() + 1
+    }
+
+    fn group_of(&self, row: &[f32]) -> usize {
+        self.borders
+            .partition_point(|&border| border <= row[self.column])
+    }
+
+    fn label(&self, columns: &[Column], group: usize) -> String {
+        let kind = &columns[self.column].kind;
+        if let Kind::Category(all) = kind {
+            return all[group].clone();
+        }
+        let [min, max] = [0.0, 1.0].map(|share| kind.unscaled(share) as f32);
+        let (below, above) = self.borders.split_at(group);
+        format!(
+            "{} to {}",
+            below.last().unwrap_or(&min),
+            above.first().unwrap_or(&max)
+        )
+    }
+}
+
+/// One statistic's part of the vector.
+struct Part {
+    title: String,
+    measure: Measure,
+    axes: Vec<Axis>,
+}
+
+impl Part {
+    fn len(&self) -> usize {
+        self.measure.len() * self.axes.iter().map(Axis::groups).product::<usize>()
+    }
+
+    fn is_filled(&self, row: &[f32]) -> bool {
+        let axes = self.axes.iter().map(|axis| axis.column);
+        axes.chain(self.measure.column())
+            .all(|at| !row[at].is_nan())
+    }
+
+    fn labels(&self, columns: &[Column], mut group: usize) -> Vec<String> {
+        let mut labels = Vec::new();
+        for axis in self.axes.iter().rev() {
+            labels.insert(0, axis.label(columns, group % axis.groups()));
+            group /= axis.groups();
+        }
+        labels
+    }
+}
+
+/// The places of a study's checked statistics in its vector.
+pub(crate) struct Layout<'a> {
+    columns: &'a [Column],
+    parts: Vec<Part>,
+}
+
+impl<'a> Layout<'a> {
+    pub fn new(columns: &'a [Column], all: &[Statistic]) -> Self {
+        let parts = all.iter().map(|statistic| {
+            let Grouped { measure, by, bins } = statistic.grouped();
+            Part {
+                title: statistic.title(columns),
+                measure,
+                axes: by.iter().map(|&at| Axis::new(columns, at, &bins)).collect(),
+            }
+        });
+        Self {
+            columns,
+            parts: parts.collect(),
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.parts
+            .iter()
+            .map(Part::len)
+            .fold(0, usize::saturating_add)
+    }
+
+    /// Adds a unit. Each statistic gets the mean over those of its rows that have the cells for it.
+    pub fn add(&self, table: &Table, rows: &[usize], mut vector: &mut [f64]) {
+        for part in &self.parts {
+            let filled = rows
+                .iter()
+                .map(|&row| table.row(row))
+                .filter(|row| part.is_filled(row));
+            let weight = 1.0 / filled.clone().count() as f64;
+            let len = part.measure.len();
+            for row in filled {
+                let group = part
+                    .axes
+                    .iter()
+                    .fold(0, |group, axis| group * axis.groups() + axis.group_of(row));
+                part.measure
+                    .add(self.columns, row, weight, &mut vector[group * len..][..len]);
+            }
+            vector = &mut vector[part.len()..];
+        }
+    }
+
+    /// The rows of the researcher's table, each with its 95 % interval.
+    pub fn figures(&self, total: &Total) -> Vec<Figure> {
+        let mut values = total.values.as_slice();
+        let mut figures = Vec::new();
+        for part in &self.parts {
+            for (at, group) in values[..part.len()].chunks(part.measure.len()).enumerate() {
+                for (label, range) in part.measure.values(self.columns, group, total.error()) {
+                    let mut labels = part.labels(self.columns, at);
+                    labels.extend(label);
+                    figures.push(figure(&part.title, &labels.join(", "), range));
+                }
+            }
+            values = &values[part.len()..];
+        }
+        figures
+    }
 }

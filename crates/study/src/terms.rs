@@ -1,6 +1,17 @@
 //! All that a holder agrees to. The hash of their JSON names the study, so a change makes another.
 
-use crate::{accountant, network::Network, statistics, sum::Mechanism, table::folded};
+mod column;
+
+pub use column::{Column, Kind, Role};
+
+use crate::{
+    accountant, cells,
+    network::Network,
+    regression::{COEFFICIENTS_MAX, Design},
+    statistics::{Layout, Statistic},
+    sum::Mechanism,
+    table::folded,
+};
 use pocketmesh_types::{
     BlobId, Hash, PeerId, StudyId, UnixTime, limits, site::is_label, study::Rho,
 };
@@ -9,11 +20,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     str::FromStr,
+    sync::Arc,
     time::Duration,
 };
 
-/// The version of the terms that this release writes and reads.
-pub const VERSION: u8 = 1;
+/// The version of terms that every holder can answer, at least in their basic form.
+pub const BASIC_VERSION: u8 = 1;
+/// The version of terms that have no basic form. Holders of older releases refuse them.
+pub const VERSION: u8 = 2;
 /// The size of the terms, including a program and its files.
 pub const BYTES_MAX: usize = 16 << 20;
 pub const COLUMNS_MAX: usize = 10_000;
@@ -73,21 +87,6 @@ impl Aggregate {
     }
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Column {
-    pub name: String,
-    pub kind: Kind,
-}
-
-/// The values of a column. Bounds and categories come from the terms, never from the data.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Kind {
-    Number { min: f64, max: f64 },
-    Category(Vec<String>),
-    Text,
-}
-
 /// What turns a row or a person into a vector.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -95,17 +94,6 @@ pub enum Work {
     Statistics(Vec<Statistic>),
     Model(Model),
     Program(Program),
-}
-
-/// Columns are named by their place in the terms.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Statistic {
-    Count,
-    Mean(usize),
-    Histogram { column: usize, bins: usize },
-    Quantiles(usize),
-    Cross { columns: [usize; 2], bins: usize },
 }
 
 /// A regression or a multilayer perceptron, for federated learning.
@@ -120,6 +108,13 @@ pub struct Model {
     pub epochs: u32,
     pub local_rate: f32,
     pub embedding: Option<Embedding>,
+}
+
+impl Model {
+    /// Whether its weights belong to columns, and so can be read as coefficients.
+    pub fn is_regression(&self) -> bool {
+        self.hidden.is_empty() && self.embedding.is_none()
+    }
 }
 
 /// The model that turns texts into numbers. Each holder adds it itself.
@@ -220,7 +215,10 @@ impl Terms {
 
     /// Checks every range and every reference to a column.
     pub fn check(&self) -> Result<(), TermsError> {
-        require(self.v == VERSION, "the terms need a newer release")?;
+        require(
+            (BASIC_VERSION..=VERSION).contains(&self.v),
+            "the terms need a newer release",
+        )?;
         require(
             is_label(&self.name),
             "name: use up to 63 of a-z, 0-9, - and _",
@@ -262,8 +260,9 @@ impl Terms {
         )?;
         self.columns.iter().try_for_each(Column::check)?;
         self.check_work()?;
+        self.check_regression()?;
         require(
-            (1..=VECTOR_MAX).contains(&self.vector_len()),
+            (1..=VECTOR_MAX).contains(&self.work_len()),
             "an answer has 1 to a million numbers: use fewer weights, bins or categories",
         )
     }
@@ -278,30 +277,13 @@ impl Terms {
                     "statistics take one round, and no robust rule",
                 )?;
                 require((1..=100).contains(&all.len()), "statistics: name 1 to 100")?;
-                let fits = |statistic: &Statistic| match *statistic {
-                    Statistic::Count => true,
-                    Statistic::Mean(at) | Statistic::Quantiles(at) => {
-                        matches!(kind(at), Some(Kind::Number { .. }))
+                for (number, statistic) in (1..).zip(all) {
+                    if let Some(needs) = statistic.unmet_need(&self.columns) {
+                        return Err(TermsError::Statistic { number, needs });
                     }
-                    Statistic::Histogram { column, bins } => {
-                        has_bins(column) && (1..=1000).contains(&bins)
-                    }
-                    Statistic::Cross { columns, bins } => {
-                        columns.into_iter().all(has_bins) && (1..=1000).contains(&bins)
-                    }
-                };
-                if let Some(at) = all.iter().position(|statistic| !fits(statistic)) {
-                    let needs = match all[at] {
-                        Statistic::Mean(_) | Statistic::Quantiles(_) => "a column of numbers",
-                        _ => "numbers or categories, and 1 to 1000 bins",
-                    };
-                    return Err(TermsError::Statistic {
-                        number: at + 1,
-                        needs,
-                    });
                 }
                 require(
-                    self.vector_len() <= 10_000,
+                    self.work_len() <= 10_000,
                     "statistics have at most 10000 cells: use fewer bins",
                 )
             }
@@ -352,16 +334,73 @@ impl Terms {
         }
     }
 
-    /// The numbers in the vector of one row or person.
-    pub fn vector_len(&self) -> usize {
+    fn check_regression(&self) -> Result<(), TermsError> {
+        let (Work::Model(model), Some(design)) = (&self.work, self.regression()) else {
+            return Ok(());
+        };
+        require(
+            model.is_regression() && self.aggregate != Aggregate::Robust,
+            "Newton's method takes no hidden layer, no text, and no robust rule",
+        )?;
+        require(
+            design.coefficients() <= COEFFICIENTS_MAX,
+            "Newton's method fits at most 200 coefficients: use fewer columns or categories",
+        )
+    }
+
+    /// The design matrix, if a model is fitted by Newton's method.
+    pub fn regression(&self) -> Option<Design<'_>> {
+        let Work::Model(model) = &self.work else {
+            return None;
+        };
+        let is_outcome = self.columns[model.target].role == Some(Role::Outcome);
+        is_outcome.then(|| Design::new(&self.columns, model.target))
+    }
+
+    /// Whether they ask for more than holders of older releases compute.
+    pub fn is_extended(&self) -> bool {
+        self.columns.iter().any(|column| column.role.is_some())
+    }
+
+    /// Extended terms as such a holder reads them, if it accepts them: with the same rounds and cost,
+    /// but without counts of cells, and with gradient descent. specs/studies.md §1.
+    pub fn basic(&self) -> Option<Self> {
+        (self.v == BASIC_VERSION && self.is_extended()).then(|| {
+            let mut basic = self.clone();
+            for column in &mut basic.columns {
+                column.role = None;
+            }
+            basic
+        })
+    }
+
+    /// The form that a round with a model of so many bytes asks for. The basic one is shorter.
+    pub fn form(self: &Arc<Self>, model_bytes: usize) -> Option<Arc<Self>> {
+        if model_bytes == 4 * self.vector_len() {
+            return Some(Arc::clone(self));
+        }
+        self.basic()
+            .filter(|basic| model_bytes == 4 * basic.vector_len())
+            .map(Arc::new)
+    }
+
+    /// The weights of the model, or the sums of a study that has none.
+    pub fn model_len(&self) -> usize {
         match &self.work {
-            Work::Statistics(all) => all
-                .iter()
-                .map(|&statistic| statistics::len(&self.columns, statistic))
-                .sum(),
+            Work::Statistics(all) => Layout::new(&self.columns, all).len(),
             Work::Model(model) => Network::new(&self.columns, model).weights(),
             Work::Program(program) => program.length,
         }
+    }
+
+    fn work_len(&self) -> usize {
+        self.regression()
+            .map_or_else(|| self.model_len(), |design| design.vector_len())
+    }
+
+    /// The numbers in the vector of one row or person, with the counts of its cells.
+    pub fn vector_len(&self) -> usize {
+        self.work_len() + cells::len(&self.columns)
     }
 
     /// Whether its result is a model. Otherwise it is a table.
@@ -375,8 +414,10 @@ impl Terms {
             Rho(accountant::rho(self.epsilon).0 / u64::from(self.rounds))
         });
         Mechanism {
-            len: self.vector_len(),
-            clip: self.clip,
+            len: self.work_len(),
+            cells: cells::len(&self.columns),
+            // A regression's query scales its vectors.
+            clip: self.regression().map_or(self.clip, |_| 1.0),
             cost,
         }
     }
@@ -395,37 +436,5 @@ impl Terms {
         std::time::UNIX_EPOCH
             .elapsed()
             .is_ok_and(|now| now.as_millis() >= self.ends.0.into())
-    }
-}
-
-impl Column {
-    fn check(&self) -> Result<(), TermsError> {
-        let require = |holds: bool, rule| {
-            holds.then_some(()).ok_or_else(|| TermsError::Column {
-                name: self.name.clone(),
-                rule,
-            })
-        };
-        let is_name =
-            |text: &String| (1..=100).contains(&text.len()) && !text.contains(char::is_control);
-        require(is_name(&self.name), "use a name of up to 100 bytes")?;
-        match &self.kind {
-            Kind::Number { min, max } => require(
-                min < max && min.abs().max(max.abs()) < 1e30,
-                "min must be below max",
-            ),
-            Kind::Category(all) => {
-                let distinct = BTreeSet::from_iter(
-                    all.iter()
-                        .filter(|category| is_name(category))
-                        .map(|category| folded(category)),
-                );
-                require(
-                    distinct.len() == all.len() && (2..=1000).contains(&all.len()),
-                    "name 2 to 1000 categories, each once",
-                )
-            }
-            Kind::Text => Ok(()),
-        }
     }
 }

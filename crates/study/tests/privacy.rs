@@ -1,15 +1,20 @@
 //! The accountant, the sampler and the clip, and an audit of them together. specs/studies.md §2.
 
+mod sample;
+
 use pocketmesh_study::{
     accountant::{self, DELTA},
+    answer::Task,
     noise::Csprng,
     sum::{Mechanism, SENSITIVITY},
+    terms::Terms,
 };
 use pocketmesh_types::study::Rho;
 
 fn mechanism(len: usize, epsilon: f64) -> Mechanism {
     Mechanism {
         len,
+        cells: 0,
         clip: 3.0,
         cost: accountant::rho(Some(epsilon)),
     }
@@ -98,7 +103,7 @@ fn no_vector_moves_a_sum_further_than_the_sensitivity() {
 }
 
 /// The ε that telling sums with a planted row from those without it proves, after Jagielski et al.
-/// 2020. Each count is moved by four standard deviations against the finding.
+/// 2020.
 fn audit(mechanism: Mechanism, noise_divisor: i64) -> f64 {
     const TRIALS: usize = 400_000;
     let mut rng = Csprng::from_seed([2; 32]);
@@ -113,10 +118,16 @@ fn audit(mechanism: Mechanism, noise_divisor: i64) -> f64 {
         };
         Vec::from_iter((0..TRIALS).map(answer))
     });
+    proven_epsilon(&without, &with)
+}
+
+/// Each count is moved by four standard deviations against the finding.
+fn proven_epsilon(without: &[i64], with: &[i64]) -> f64 {
     let proven = |step: i64| {
-        let [wrong, right] = [&without, &with]
+        let [wrong, right] = [without, with]
             .map(|all| all.iter().filter(|&&answer| answer > step << 18).count() as f64);
-        ((right - 4.0 * right.sqrt() - DELTA * TRIALS as f64) / (wrong.sqrt() + 3.0).powi(2)).ln()
+        ((right - 4.0 * right.sqrt() - DELTA * with.len() as f64) / (wrong.sqrt() + 3.0).powi(2))
+            .ln()
     };
     (0..60).map(proven).fold(0.0, f64::max)
 }
@@ -126,4 +137,89 @@ fn an_audit_finds_no_more_than_the_stated_epsilon_unless_the_noise_is_halved() {
     let [sound, halved] = [1, 2].map(|divisor| audit(mechanism(1, 2.0), divisor));
     println!("stated 2, found {sound:.2}, and with half the noise {halved:.2}");
     assert!((1.0..2.0).contains(&sound) && halved > 2.0);
+}
+
+/// How a holder's sum changes if this person joins.
+fn influence(terms: &Terms, request: &[f32], person: &str) -> Vec<f64> {
+    let [without, with] = ["", person].map(|planted| {
+        let table = sample::table(terms, &format!("id,x,y,z\na,1,no,a\nb,5,yes,b\n{planted}"));
+        let task = Task {
+            terms,
+            table: &table,
+            units: &table.units,
+            model: request,
+            is_wanted: &|| true,
+        };
+        task.run(&sample::NoSandbox, &mut Csprng::from_seed([0; 32]))
+            .expect("it has no program")
+            .sum
+            .0
+    });
+    with.iter()
+        .zip(without)
+        .map(|(with, without)| (with - without) as f64)
+        .collect()
+}
+
+fn length(vector: &[f64]) -> f64 {
+    vector.iter().map(|value| value * value).sum::<f64>().sqrt()
+}
+
+/// The greatest influence that any of some extreme persons has, under honest and hostile requests.
+fn worst_influence(terms: &Terms, honest: Vec<f32>) -> Vec<f64> {
+    let mut requests = vec![honest.clone()];
+    for value in [0.0, -1.0, 1e-30, 1e6, f32::MAX, f32::NAN] {
+        requests.push(vec![value; honest.len()]);
+        requests.push([&honest[..2], &vec![value; honest.len() - 2]].concat());
+    }
+    let persons = [
+        "p,999,yes,c\n".repeat(50),
+        "p,-1,no,a\n".into(),
+        "p,,,\np,99,,\n".into(),
+    ];
+    requests
+        .iter()
+        .flat_map(|request| {
+            persons
+                .iter()
+                .map(|person| influence(terms, request, person))
+        })
+        .max_by(|a, b| length(a).total_cmp(&length(b)))
+        .expect("there are requests")
+}
+
+#[test]
+fn an_audit_of_each_method_finds_no_more_than_the_stated_epsilon_unless_the_noise_is_cut() {
+    const TRIALS: usize = 30_000;
+    let mut rng = Csprng::from_seed([2; 32]);
+    for work in [
+        "model.target = 'x'\ncolumns.y = ['no', 'yes']",
+        "model.target = 'y'\ncolumns.y = ['no', 'yes']",
+        "model.target = 'z'\ncolumns.z = ['a', 'b', 'c']",
+        "statistics = [{ variance = 'x' }, { sum = 'x' }, { mean = 'x', by = 'x', borders = [3] }]",
+    ] {
+        let keys = "epsilon = 2\nrounds = 1\ncolumns.x = { min = 0, max = 9 }\n";
+        let draft = sample::draft(&[keys, work].concat());
+        let mechanism = draft.terms.mechanism();
+        let influence = worst_influence(&draft.terms, draft.learner.request(&draft.terms));
+        let shift = length(&influence);
+        assert!(shift <= SENSITIVITY, "{work}");
+        // The strongest test looks at an answer along the influence.
+        let noises = Vec::from_iter((0..TRIALS).map(|_| {
+            let noise = mechanism.noise(&mut rng).0;
+            let products = noise
+                .iter()
+                .zip(&influence)
+                .map(|(&noise, part)| noise as f64 * part);
+            products.sum::<f64>() / shift
+        }));
+        let [sound, cut] = [1.0, 3.0].map(|divisor| {
+            let [without, with] = [0.0, shift].map(|shift| {
+                Vec::from_iter(noises.iter().map(|noise| (noise / divisor + shift) as i64))
+            });
+            proven_epsilon(&without, &with)
+        });
+        println!("{work:?}: stated 2, found {sound:.2}, and with a third of the noise {cut:.2}");
+        assert!((0.5..2.0).contains(&sound) && cut > 2.0);
+    }
 }

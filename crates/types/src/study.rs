@@ -58,8 +58,21 @@ pub struct StudyReport {
     pub rounds: Vec<StudyRound>,
     /// What the scores are: `accuracy` or `mean error` on the test data, or else `length of the update`.
     pub score: String,
-    /// Empty for a model.
+    /// The best score that a constant prediction gets on the test data.
+    pub baseline: Option<f64>,
+    /// Statistics, or the coefficients of a regression. Empty for a model by gradient descent.
     pub table: Vec<Figure>,
+    /// Absent unless it is a regression by Newton's method.
+    pub converged: Option<bool>,
+    /// The counts of empty and clamped cells.
+    #[serde(default)]
+    pub cells: Vec<Figure>,
+    /// The median, least and greatest values over the runs of a trial.
+    #[serde(default)]
+    pub spread: Vec<Figure>,
+    /// The reasons to doubt the result, for people.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// What a holder has spent that answered every round so far. Absent without noise.
     pub epsilon: Option<f64>,
     pub delta: f64,
@@ -91,7 +104,8 @@ pub struct Figure {
     pub statistic: String,
     pub of: String,
     pub value: f64,
-    /// The value without noise is between these, about 95 times in 100.
+    /// The value without noise is between these, about 95 times in 100. A coefficient's range also
+    /// has the error of the sample. ±10³⁰⁰ stands for no bound.
     pub low: f64,
     pub high: f64,
 }

@@ -111,6 +111,12 @@ pub struct TryStudy {
     /// This many holders, instead of those in the file
     #[arg(long, value_name = "N")]
     pub holders: Option<u8>,
+    /// Show the spread over this many runs; 20 for a regression with noise, else 1
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub runs: Option<u16>,
+    /// Draw the same noise each time
+    #[arg(long, value_name = "N")]
+    pub seed: Option<u64>,
     /// The column that names a person
     #[arg(long, value_name = "COLUMN")]
     pub person: Option<String>,

@@ -53,7 +53,7 @@ impl<'a> Round<'a> {
         number: u32,
         model: Vec<u8>,
     ) -> Option<Self> {
-        let terms = &study.terms;
+        let terms = study.form();
         let context = masks::context(study.invitation.study, number, &model);
         let call = Call::Round {
             number,
@@ -119,9 +119,9 @@ impl<'a> Round<'a> {
         bytes_max: usize,
         is_valid: impl Fn(PeerId, &A) -> bool,
     ) -> BTreeMap<usize, A> {
-        let deadline =
-            Instant::now() + transfer_max(self.study.terms.vector_len(), self.seats.len());
-        let grace = std::mem::take(&mut self.grace);
+        let transfer_max = transfer_max(self.study.terms.vector_len(), self.seats.len());
+let mut deadline = Instant::now() + transfer_max;
+let grace = std::mem::take(&mut self.grace);
         let mut calls = FuturesUnordered::new();
         for (&at, seat) in &mut self.seats {
             seat.queue(&question(at));
@@ -145,6 +145,10 @@ impl<'a> Round<'a> {
                 && is_valid(holder, &answer)
             {
                 answers.insert(at, answer);
+                if lacking == 1 {
+                    // After an outage of this device, the others are just returning too.
+                    deadline = Instant::now() + transfer_max;
+                }
             }
         }
         drop(calls);
@@ -172,7 +176,7 @@ impl<'a> Round<'a> {
         mut self,
         host: &dyn Host,
     ) -> (BTreeSet<PeerId>, Result<Sums, RoundError>) {
-        let terms = &self.study.terms;
+        let terms = self.study.form();
         let bytes = 8 * (terms.vector_len() + 1);
         let envelopes = std::mem::take(&mut self.envelopes);
         let silence_max = terms.round_time() + timeout_for(terms.vector_len());

@@ -131,8 +131,8 @@ impl<'a> Seat<'a> {
         if self.link.received() > 0 && waiting.contains_key(&self.holder) {
             return None;
         }
-        if let Some((_, channel)) = waiting.remove(&self.holder) {
-            self.link.attach(channel, 0);
+        if let Some(holder) = waiting.remove(&self.holder) {
+            self.link.attach(holder.channel, 0);
         }
         Some(())
     }

@@ -20,6 +20,14 @@ pub enum FileError {
     NoColumn(String),
     #[error("`{0}` is no statistic: write \"count\", or as in {{ mean = \"age\" }}")]
     Statistic(String),
+    #[error(
+        "each statistic has one of mean, variance, sum, quantiles and histogram, or cross without by"
+    )]
+    Measure,
+    #[error("write either bins or borders, and only beside histogram, cross or by")]
+    Bins,
+    #[error("Newton's method needs no tuning: remove clip, optimizer, rate, epochs and local_rate")]
+    TunedNewton,
     #[error("epsilon: {0}")]
     Epsilon(#[from] ParseEpsilonError),
     #[error("with noise, a round is one step: remove epochs and local_rate")]

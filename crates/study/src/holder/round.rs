@@ -1,5 +1,6 @@
 //! A holder's steps of one round. This file has all that leaves its device. specs/studies.md §3.
 
+use std::{pin::pin, sync::Arc};
 use super::{AnswerError, Cache, Participant, RETRY_MIN, Session, Stage, while_wanted};
 use crate::{
     Invitation,
@@ -11,10 +12,9 @@ use crate::{
     noise::Csprng,
     sum::Sum,
     table::Table,
-    terms::{Aggregate, Work},
+    terms::{Aggregate, Terms, Work},
 };
 use pocketmesh_types::{Bytes, study::Denial};
-use std::sync::Arc;
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, sleep_until, timeout_at},
@@ -24,6 +24,8 @@ use tokio::{
 pub struct Round<'a> {
     participant: &'a Participant,
     session: Session<'a>,
+    /// The form of the terms that the coordinator has asked for.
+    form: Arc<Terms>,
     number: u32,
     model: Bytes,
     is_billed: bool,
@@ -33,12 +35,14 @@ impl<'a> Round<'a> {
     pub fn new(
         participant: &'a Participant,
         session: Session<'a>,
+        form: Arc<Terms>,
         number: u32,
         model: Bytes,
     ) -> Self {
         Self {
             participant,
             session,
+            form,
             number,
             model,
             is_billed: false,
@@ -80,8 +84,21 @@ impl<'a> Round<'a> {
         let answer = match self.session.answer().cloned() {
             Some(answer) => answer,
             None => {
-                let work = answer(participant, cache, self.number, &self.model, mask);
-                self.session.during(work).await??
+                let work = answer(
+                    participant,
+                    &self.form,
+                    cache,
+                    self.number,
+                    &self.model,
+                    mask,
+                );
+                let mut work = pin!(work);
+                let done = self.session.during(&mut work).await;
+                if done.is_err() && matches!(self.form.work, Work::Program(_)) {
+                    // A researcher must not end the seclusion while its program may still run.
+                    work.await?;
+                }
+                done??
             }
         };
         participant.check_admitted()?;
@@ -108,7 +125,7 @@ impl<'a> Round<'a> {
             terms,
             ..
         } = self.participant;
-        let mut mask = terms.mechanism().zeros();
+        let mut mask = self.form.mechanism().zeros();
         let mut rng = self.session.rng();
         let context = masks::context(invitation.study, self.number, &self.model);
         let advertised = Advertised::new(host.key(), context, &mut rng);
@@ -147,12 +164,13 @@ impl<'a> Round<'a> {
 /// Spends the round's cost, and adds the rows and the noise to `mask`.
 async fn answer(
     participant: &Participant,
+    terms: &Arc<Terms>,
     cache: &mut Cache,
     number: u32,
     model: &[u8],
     mask: Sum,
 ) -> Result<Bytes, AnswerError> {
-    let Participant { host, terms, .. } = participant;
+    let host = &participant.host;
     let table = match cache {
         Some((table, _)) => Arc::clone(table),
         None => participant.read(cache).await?,
@@ -175,7 +193,16 @@ async fn answer(
     let mechanism = terms.mechanism();
     let mut answer = spawn_blocking(move || mechanism.noise(&mut Csprng::from_os())).await?;
     answer.add(&mask);
-    answer.add(&sum(participant, table, network::from_bytes(model), deadline).await);
+    answer.add(
+        &sum(
+            participant,
+            terms,
+            table,
+            network::from_bytes(model),
+            deadline,
+        )
+        .await,
+    );
     let answer = Bytes(answer.to_bytes());
     if terms.epsilon.is_some() {
         sleep_until(deadline).await;
@@ -186,15 +213,16 @@ async fn answer(
 /// It cannot fail, because silence would be an answer too. Without a result it is zeros.
 async fn sum(
     participant: &Participant,
+    terms: &Arc<Terms>,
     table: Arc<Table>,
     model: Vec<f32>,
     deadline: Instant,
 ) -> Sum {
-    let terms = Arc::clone(&participant.terms);
+    let form = Arc::clone(terms);
     let sandbox = participant.host.sandbox();
     let work = while_wanted(move |is_wanted| {
         Task {
-            terms: &terms,
+            terms: &form,
             table: &table,
             units: &table.units,
             model: &model,
@@ -217,7 +245,7 @@ async fn sum(
         }
         Err(why) => {
             participant.note(Some(format!("its last answer had none of the data: {why}")));
-            participant.terms.mechanism().zeros()
+            terms.mechanism().zeros()
         }
     }
 }

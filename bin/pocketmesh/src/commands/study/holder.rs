@@ -250,13 +250,16 @@ fn columns(terms: &Terms) -> String {
 }
 
 fn offer(terms: &Terms, data: &DataSet, table: &Table) -> String {
-    let work = match &terms.work {
+    let mut work = match &terms.work {
         Work::Statistics(all) => {
             Vec::from_iter(all.iter().map(|statistic| statistic.title(&terms.columns))).join("; ")
         }
         Work::Model(model) => format!("a model that predicts {}", terms.columns[model.target].name),
         Work::Program(_) => "whatever the researcher's program does, in the sandbox".into(),
     };
+    if terms.is_extended() {
+        work += "; counts of empty and clamped cells";
+    }
     let lines = [
         (
             "study",

@@ -9,8 +9,8 @@ use crate::{
     table::Table,
     terminal::one_line,
 };
-use pocketmesh_node::study::{learner::Learner, results, terms::Terms};
-use pocketmesh_types::study::{StudyReport, StudyRound};
+use pocketmesh_node::study::{learner::Learner, report::UNBOUNDED, results, terms::Terms};
+use pocketmesh_types::study::{Figure, StudyReport, StudyRound};
 use std::path::Path;
 
 /// Fails before the work if the files could not be written after it.
@@ -20,8 +20,27 @@ pub fn check_folder(dir: Option<&Path>) -> Result<(), Error> {
 
 /// Four digits, or the whole part.
 fn number(value: f64) -> String {
+    if value.abs() >= UNBOUNDED {
+        return f64::INFINITY.copysign(value).to_string();
+    }
+    if value != 0.0 && !(1e-9..1e15).contains(&value.abs()) {
+        return format!("{value:.3e}");
+    }
+
     let scale = 10f64.powf((3.0 - value.abs().log10().floor()).clamp(0.0, 12.0));
     ((value * scale).round() / scale).to_string()
+}
+
+fn scored(report: &StudyReport, score: f64) -> String {
+    let baseline = report
+        .baseline
+        .map(|baseline| format!(" (baseline {})", number(baseline)));
+    format!(
+        "{} {}{}",
+        report.score,
+        number(score),
+        baseline.unwrap_or_default()
+    )
 }
 
 /// The line of the round with this number.
@@ -33,7 +52,7 @@ pub fn round(report: &StudyReport, at: usize) -> String {
         failure,
     } = &report.rounds[at - 1];
     let score = score
-        .map(|score| format!(", {} {}", report.score, number(score)))
+        .map(|score| format!(", {}", scored(report, score)))
         .unwrap_or_default();
     let noisy = report.epsilon.map_or("", |_| "a noisy count of ");
     match failure {
@@ -46,26 +65,53 @@ pub fn round(report: &StudyReport, at: usize) -> String {
     }
 }
 
-pub fn page(report: &StudyReport) -> String {
-    let mut table = Table::new(&["statistic", "of", "value", "95 % within"]);
-    for figure in &report.table {
+/// Nothing if there are no figures.
+fn table(headings: &[&'static str], figures: &[Figure]) -> String {
+    if figures.is_empty() {
+        return String::new();
+    }
+    let mut table = Table::new(headings);
+    for figure in figures {
+        let has_range = figure.statistic != "standard error" || figure.low < figure.high;
+        let range = has_range.then(|| format!("{} to {}", number(figure.low), number(figure.high)));
         table.row([
             one_line(&figure.statistic),
             one_line(&figure.of),
             number(figure.value),
-            format!("{} to {}", number(figure.low), number(figure.high)),
+            range.unwrap_or_default(),
         ]);
     }
-    let found = match report.rounds.iter().rev().find_map(|round| round.score) {
-        Some(score) => format!(
-            "model    {} {}, after {}\n",
-            report.score,
-            number(score),
-            quantity::count(report.sums() as u64, "round")
-        ),
-        None if report.table.is_empty() => String::new(),
-        None => format!("{table}\n"),
-    };
+    format!("{table}\n")
+}
+
+pub fn page(report: &StudyReport) -> String {
+    let mut found = table(&["statistic", "of", "value", "95 % within"], &report.table);
+    found += &table(
+        &["spread", "of", "median", "all runs within"],
+        &report.spread,
+    );
+    if let Some(score) = report.rounds.iter().rev().find_map(|round| round.score) {
+        let rounds = quantity::count(report.sums() as u64, "round");
+        let converged = if report.converged == Some(true) {
+            "; it has converged"
+        } else {
+            ""
+        };
+        found += &format!(
+            "model    {}, after {rounds}{converged}\n",
+            scored(report, score)
+        );
+    }
+    if let Some(at) = report
+        .rounds
+        .iter()
+        .rposition(|round| round.failure.is_some())
+    {
+        found += &format!("warning  {}\n", round(report, at + 1));
+    }
+    for warning in &report.warnings {
+        found += &format!("warning  {}\n", one_line(warning));
+    }
     let privacy = report
         .epsilon
         .map_or("none: there is no noise".into(), |_| {
@@ -99,6 +145,9 @@ pub fn deliver(context: &Context, terms: &Terms, learner: &Learner, dir: Option<
         ));
     }
     if context.json {
+        for warning in &report.warnings {
+            context.note(format!("warning: {}", one_line(warning)));
+        }
         output::json(report)?
     } else {
         output::text(page(report))?

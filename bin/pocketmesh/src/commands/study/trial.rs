@@ -16,16 +16,19 @@ use pocketmesh_node::{
         program::Fault,
         table::{Mapping, Table},
         terms::Work,
-        trial::Trial,
+        trial::{Trial, spread},
     },
 };
 use pocketmesh_types::PeerId;
 use std::path::Path;
 
+/// The extremes of so many runs enclose nine results in ten.
+const REGRESSION_RUNS: u16 = 20;
+
 pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     let Draft {
         terms,
-        mut learner,
+        learner: first,
         test,
     } = file::read(context, &args.file, PeerId([0; 32]), args.holders).await?;
     result::check_folder(args.output.as_deref())?;
@@ -50,7 +53,8 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     let test = test
         .map(|path| read(&path, None, Mapping::default()))
         .transpose()?;
-    let mut trial = Trial::new(&terms, &table, test.as_ref());
+    let mut trial = Trial::new(&terms, &table, test.as_ref(), args.seed);
+    let mut learner = first.clone();
     for round in 1..=terms.rounds as usize {
         let failed = work(context, "answering", || trial.round(&mut learner, &sandbox))?;
         report(context, failed, table.units.len())?;
@@ -58,7 +62,7 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     }
     context.note(format!(
         "a trial spends nothing; a holder's work took {:.2} s here, and round_time is {}",
-        trial.slowest.as_secs_f64(),
+        trial.slowest().as_secs_f64(),
         quantity::about(terms.round_time())
     ));
     let clipped = trial.clipped;
@@ -66,6 +70,30 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
         context.note(format!(
             "{clipped} outputs were scaled down, which changes the sums: raise `clip`"
         ));
+    }
+    let is_noisy_regression = terms.epsilon.is_some() && terms.regression().is_some();
+    let count = args.runs.unwrap_or(if is_noisy_regression {
+        REGRESSION_RUNS
+    } else {
+        1
+    });
+    let mut runs = vec![learner.report.clone()];
+    for _ in 1..count {
+        let again = work(context, "running again, for the spread", || {
+            trial.run(&first, &sandbox)
+        })?;
+        runs.push(again.report);
+    }
+    learner.report.spread = spread(&runs);
+    let unconverged = runs
+        .iter()
+        .filter(|run| run.converged == Some(false))
+        .count();
+    if count > 1 && unconverged > 0 {
+        learner
+            .report
+            .warnings
+            .push(format!("{unconverged} of {count} runs have not converged"));
     }
     result::deliver(context, &terms, &learner, args.output.as_deref())
 }

@@ -12,8 +12,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from devices import Devices
 
-from pocketmesh import Client
+from pocketmesh import ApiError, Client, Executor
 
 BINARY = os.environ["POCKETMESH"]
 PROJECT = Path(__file__).parents[1]
@@ -99,3 +100,28 @@ def data_dir(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         subprocess.run([BINARY, "--quiet", "exec", script], check=True)
     with running_testnet(tmp_path_factory.mktemp("net")) as folder:
         yield folder
+
+
+@pytest.fixture(scope="session")
+def devices():
+    with Devices(BINARY) as devices:
+        devices.offer_packages("scikit-learn", "dask", "mpmath", "-c", PROJECT / "requirements.txt")
+        yield devices
+
+
+@pytest.fixture(scope="session")
+def own(devices):
+    """The data folder of a device that allows itself."""
+    devices.cli("own", "init", "--network", "lone")
+    folder = devices.start("own", "--listen", "/ip4/127.0.0.1/tcp/0")
+    with Executor(folder, native=True) as ex, pytest.raises(ApiError, match="native allow self"):
+        ex.submit(abs, 1).result()
+    devices.cli("own", "native", "allow", "self", "--yes")
+    return folder
+
+
+@pytest.fixture(params=["sandbox", "native"])
+def road(request):
+    is_native = request.param == "native"
+    daemon = request.getfixturevalue("own" if is_native else "data_dir")
+    return {"daemon": daemon, "native": is_native}

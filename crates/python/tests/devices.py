@@ -8,18 +8,16 @@ import tempfile
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from conftest import BINARY
-
 
 class Devices(ExitStack):
     """Root may not run native tasks. So if the tests run as root, the daemons run as `nobody`."""
 
-    def __init__(self):
+    def __init__(self, binary):
         super().__init__()
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.env = dict(os.environ)
         self.as_user = []
-        for program in (BINARY, shutil.which("uv")):
+        for program in (binary, shutil.which("uv")):
             shutil.copy(program, self.folder)
         self.env["XDG_CACHE_HOME"] = str(self.folder / "cache")
         if os.geteuid() == 0:

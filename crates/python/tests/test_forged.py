@@ -4,6 +4,7 @@ import dataclasses
 import os
 import pickle
 import random
+import subprocess
 import traceback
 
 import numpy as np
@@ -21,6 +22,19 @@ class Mine:
 
     def method(self):
         return "mine"
+
+
+class Process(subprocess.CompletedProcess):
+    pass
+
+
+class Finalised:
+    def __del__(self):
+        pass
+
+
+def sparse(inner, starts):
+    return form("scipy", "csr_array", (2, 2), np.ones(1), [inner, np.array(starts)])
 
 
 CLASSES = Classes({"Mine": Mine}, {__name__}, {"os", "subprocess"})
@@ -51,10 +65,29 @@ FORGED = {
     "slow fraction": (form("fractions.Fraction", 3**100_000, 2**100_000), "too long"),
     "colliding keys": (tagged(b"s", *range(0, (2**61 - 1) * 200_000, 2**61 - 1)), "collide"),
     "function": (form("exception", "os:system", ("true",), {}), "not one of your code"),
-    "foreign class": (form("dataclass", "subprocess:Popen", {}), "not one of your code"),
-    "imported class": (form("dataclass", f"{__name__}:Classes", {}), "not one of your code"),
+    "foreign class": (form("instance", "subprocess:Popen", None, {}), "not one of your code"),
+    "imported class": (form("instance", f"{__name__}:Classes", None, {}), "not one of your code"),
     "import": (form("enum", "antigravity:X", "a"), "not one of your code"),
     "exit": (form("exception", "builtins:SystemExit", (), {}), "not one of your code"),
+    "foreign base": (form("instance", f"{__name__}:Process", None, {}), "not one of your code"),
+    "finaliser": (form("shared", f"{__name__}:Finalised", {}), "not one of your code"),
+    "hidden method": (form("instance", "Mine", None, {"x": 1, "method": 2}), "would hide"),
+    "reserved name": (form("instance", "Mine", None, {"x": 1, "__dict__": {}}), "reserved"),
+    "missing field": (form("instance", "Mine", None, {}), "lacks the field"),
+    "shared value": (form("shared", "Mine", {"x": 1}), "not plain"),
+    "unchecked model": (form("shared", "sklearn.svm._classes:SVC", {}), "not plain"),
+    "bare tree": (form("instance", "sklearn.tree._tree:Tree", None, {}), "not one of your code"),
+    "wild reference": (HEAD.pack(b"r", 0), "out of range"),
+    "unlisted function": (form("function", "numpy:load", {}), "not plain"),
+    "huge range": (encode(range(10**15)), "huge range"),
+    "missing objects": (form("numpy", "objects", (10**9,), []), "does not fit"),
+    "short mask": (form("numpy", "masked", np.ones(2), np.ones(1, bool), None, False), "shape"),
+    "wild generator": (form("numpy", "RandomState", np.ones(624, "u4"), 10**8, 0, 0.0), "plain"),
+    "wild column": (sparse(np.array([2]), [0, 1, 1]), "out of range"),
+    "masked column": (sparse(np.ma.masked_equal([2], 2), [0, 1, 1]), "not plain"),
+    "wild row": (sparse(np.array([0]), [0, 10**8, 0]), "out of range"),
+    "backward row": (sparse(np.array([0]), [0, 1, 0]), "overlap"),
+    "function as distribution": (form("scipy", "distribution", "test", (), {}), "no distribution"),
     "trailing bytes": (encode(1) + b"x", "follow its end"),
 }
 
@@ -66,9 +99,7 @@ def test_a_forged_result_is_refused(name):
         decode(data, CLASSES)
 
 
-def test_a_forger_replaces_no_method_and_names_no_file_to_print():
-    mine = decode(form("dataclass", "Mine", {"x": 1, "method": 2, "__dict__": {}}), CLASSES)
-    assert (mine, mine.method()) == (Mine(1), "mine")
+def test_a_forger_names_no_file_to_print():
     args = ("\x1b[2J", ("/dev/zero", 1, 1, None))
     error = decode(form("exception", "builtins:SyntaxError", args, {"filename": "x"}), CLASSES)
     assert traceback.format_exception_only(error) == ["SyntaxError: \\x1b[2J\n"]
@@ -96,8 +127,8 @@ def test_a_task_that_forges_its_output_fails_only_its_own_call(data_dir, tmp_pat
 
     harmful = f"cos\nmkdir\n(V{tmp_path}/unpickled\ntR.".encode()
     answers = [harmful, FORGED["deep nesting"][0], FORGED["huge shape"][0], 5]
-    outputs = [harmful, encode(([encode(1)] * 2, 0.0, "", ""))]
-    outputs += [encode(([answer], 0.0, "", "")) for answer in answers]
+    outputs = [harmful, encode(([encode(1)] * 2, 0.0, "", "", {}))]
+    outputs += [encode(([answer], 0.0, "", "", {})) for answer in answers]
     with Executor(data_dir) as ex:
         forged = [ex.submit(forge, output) for output in outputs]
         assert ex.submit(abs, -1).result() == 1

@@ -11,38 +11,13 @@ import joblib
 import numpy as np
 import pytest
 from conftest import PROJECT, examples, python, until
-from devices import Devices, internet
+from devices import internet
 from sklearn.datasets import load_digits
 from sklearn.model_selection import GridSearchCV
 from sklearn.svm import SVC
 
 import pocketmesh.joblib
-from pocketmesh import ApiError, CannotTravel, Client, Executor, TaskFailed
-
-
-@pytest.fixture(scope="module")
-def devices():
-    with Devices() as devices:
-        devices.offer_packages("scikit-learn", "dask", "mpmath", "-c", PROJECT / "requirements.txt")
-        yield devices
-
-
-@pytest.fixture(scope="module")
-def own(devices):
-    """The data folder of a device that allows itself."""
-    devices.cli("own", "init", "--network", "lone")
-    folder = devices.start("own", "--listen", "/ip4/127.0.0.1/tcp/0")
-    with Executor(folder, native=True) as ex, pytest.raises(ApiError, match="native allow self"):
-        ex.submit(abs, 1).result()
-    devices.cli("own", "native", "allow", "self", "--yes")
-    return folder
-
-
-@pytest.fixture(params=["sandbox", "native"])
-def road(request):
-    is_native = request.param == "native"
-    daemon = request.getfixturevalue("own" if is_native else "data_dir")
-    return {"daemon": daemon, "native": is_native}
+from pocketmesh import CannotTravel, Client, Executor, TaskFailed
 
 
 def test_ordinary_functions_work(own):

@@ -3,9 +3,10 @@
     with joblib.parallel_config(backend="pocketmesh", native=True):
         search.fit(X, y)
 
-Further arguments of `parallel_config` go to `Executor`.
+Further arguments of `parallel_config` and `Parallel` go to `Executor`.
 """
 
+import inspect
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -26,7 +27,8 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
 
     def __init__(self, nesting_level: int | None = None, **options: Any) -> None:
         super().__init__(nesting_level=nesting_level)
-        self._executor = Executor(**options)
+        self._options = options
+        self._executor = self._default = Executor(**options)
         self._pending: set[Future[Any]] = set()
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
@@ -34,7 +36,10 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
             raise ValueError("`n_jobs` cannot be 0")
         return n_jobs if n_jobs and n_jobs > 0 else self._executor._max_workers
 
-    def configure(self, n_jobs: int = -1, parallel: Any = None, **_: Any) -> int:
+    def configure(self, n_jobs: int = -1, parallel: Any = None, **given: Any) -> int:
+        # `given` has the further arguments of `Parallel`, and joblib's settings for its own pools.
+        own = {key: given[key] for key in inspect.signature(Executor).parameters if key in given}
+        self._executor = Executor(**self._options | own) if own else self._default
         if parallel is not None and str(parallel.pre_dispatch).replace(" ", "") == "2*n_jobs":
             parallel.pre_dispatch = _CALLS_AHEAD
         return self.effective_n_jobs(n_jobs)

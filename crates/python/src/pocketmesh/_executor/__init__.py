@@ -4,11 +4,15 @@
 | --- | --- |
 | `executor` | the public class |
 | `roads` | what differs between the sandbox and native tasks |
-| `pickling`, `sources`, `classes` | turn functions and arguments into bytes |
+| `pieces`, `pickling`, `sources`, `classes` | turn functions and arguments into bytes |
 | `modules`, `installed` | find the code that these need |
+| `zone`, `folders` | send the caller's time zone and folders |
+| `effects`, `output` | store the files that calls wrote, and warn of what they missed |
 | `pitfalls` | warns of state that tasks will not share |
 | `calls` | futures, and their division into chunks |
 | `dispatcher`, `job` | submit chunks as jobs, and fetch their answers |
 | `plain`, `forms` | read answers without trusting them |
+| `instances`, `arrays`, `frames`, `science` | build objects, and values of numpy, pandas, scipy |
+| `models`, `trees` | check the models of scikit-learn |
 | `daemon`, `display` | talk to the daemon, and to the user |
 """

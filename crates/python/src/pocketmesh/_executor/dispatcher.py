@@ -14,6 +14,7 @@ import weakref
 from .calls import Batch, Call, Setup
 from .daemon import RETRY_SECONDS, Daemon
 from .display import Progress, say
+from .effects import Effects
 from .job import Job
 from .roads import Road
 
@@ -32,9 +33,10 @@ _running: "weakref.WeakSet[Dispatcher]" = weakref.WeakSet()
 class Dispatcher:
     """The thread runs only while there are calls."""
 
-    def __init__(self, daemon: Daemon, road: Road, progress: Progress) -> None:
+    def __init__(self, daemon: Daemon, road: Road, effects: Effects, progress: Progress) -> None:
         self._daemon = daemon
         self._road = road
+        self._effects = effects
         self._progress = progress
 
         self._lock = threading.Condition()
@@ -147,7 +149,7 @@ class Dispatcher:
             self._raise_if_passing(error)
             batch.fail(error)
         if chunks := batch.take(self._slots, self._road.chunk_seconds, time.monotonic()):
-            self._jobs.append(Job(self._daemon, self._road, batch, chunks))
+            self._jobs.append(Job(self._daemon, self._road, self._effects, batch, chunks))
 
     def _step(self, job: Job) -> None:
         try:

@@ -4,6 +4,7 @@ import concurrent.futures
 import functools
 import itertools
 import os
+import pickle
 import threading
 import time
 from collections import deque
@@ -14,15 +15,20 @@ from typing import Any, ParamSpec, TypeVar
 from .._errors import CannotTravel
 from .._job import Data, open_data
 from .._sync import Client
+from .._task.site import INITIALIZER, ORIGINS, ZONE
 from ..types import Limits, Verification
 from .calls import SHARED_BYTES_MIN, Call, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
 from .display import Progress, disclose, say_once
+from .effects import Effects
+from .folders import Folders
 from .modules import Import, Needs, follow
 from .pickling import Uses
+from .pieces import Packer
 from .pitfalls import pitfalls
 from .roads import SITE, Native, Sandbox, task_files
+from .zone import zone_file
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -48,8 +54,12 @@ class Executor(concurrent.futures.Executor):
         mesh: Leaves all calls to other devices.
         name: The name of the jobs. The default is that of the function.
         files: What calls find in their working directory: bytes or a path, for each name.
+        reads: Folders and files of which calls get a copy, under the same paths.
+        writes: The folder from which the files that calls write come back. It is created.
+        initializer: Runs with `initargs` before the first call of each process.
         env: Environment variables of the calls.
         modules: Modules that calls need, but import only by a computed name.
+        extras: Whether native calls get the optional dependencies that you have installed.
         limits: The `memory`, `fuel`, `output` and `wall_ms` of each task.
         verification: How the results of strangers are checked.
         max_price: In nano-credits per gigafuel.
@@ -67,8 +77,13 @@ class Executor(concurrent.futures.Executor):
         mesh: bool = False,
         name: str | None = None,
         files: Mapping[str, Data] | None = None,
+        reads: Sequence[str | os.PathLike[str]] = (),
+        writes: str | os.PathLike[str] | None = None,
+        initializer: Callable[..., object] | None = None,
+        initargs: Iterable[object] = (),
         env: Mapping[str, str] | None = None,
         modules: Sequence[str] = (),
+        extras: bool = True,
         limits: Limits | None = None,
         verification: Verification | None = None,
         max_price: int | None = None,
@@ -80,14 +95,20 @@ class Executor(concurrent.futures.Executor):
             raise TypeError("the mesh decides on the number of workers: call `Executor()`")
         if isinstance(modules, str):
             raise TypeError("`modules` is a list: put a single name in brackets")
-        self._files = {path: _read(data) for path, data in (files or {}).items()}
+        if isinstance(reads, str | os.PathLike):
+            raise TypeError("`reads` is a list: put a single path in brackets")
+        contents = {path: _read(data) for path, data in (files or {}).items()}
+        self._folders = Folders(reads, writes, contents)
         self._daemon = Daemon(daemon, start_daemon)
-        self._road = Native(self._daemon) if native else Sandbox(self._daemon)
-        self._dispatcher = Dispatcher(self._daemon, self._road, Progress(progress))
+        self._road = Native(self._daemon, extras) if native else Sandbox(self._daemon)
+        effects = Effects(self._folders, env or {})
+        self._dispatcher = Dispatcher(self._daemon, self._road, effects, Progress(progress))
         if native or (
             fleet_only is None and self._daemon.settings.get("jobs.fleet_only") == "true"
         ):
             fleet_only = True
+        if not fleet_only:
+            self._folders.refuse_code_in_output()
         self._audience = _FLEET if fleet_only else _STRANGERS
         self._name = name
         self._env = dict(env or {})
@@ -107,6 +128,14 @@ class Executor(concurrent.futures.Executor):
         self._needs = Needs()
         # Calls often have the same function or the same large argument. They share its bytes.
         self._shared = functools.lru_cache(maxsize=16)(lambda piece: piece)
+
+        self._surroundings: dict[str, bytes] = {}
+        if zone := zone_file(self._env.get("TZ", os.environ.get("TZ"))):
+            self._surroundings[ZONE] = zone
+        if initializer is not None:
+            packer = Packer(self._road, initializer)
+            self._surroundings[INITIALIZER] = pickle.dumps(packer.pack(tuple(initargs)), 5)
+            self._prepare(packer.uses)
 
     @property
     def _max_workers(self) -> int:
@@ -175,43 +204,45 @@ class Executor(concurrent.futures.Executor):
     def _schedule(
         self, fn: Callable[..., Any], rows: Iterable[Sequence[Any]], keywords: tuple[str, ...] = ()
     ) -> list[Call]:
-        if not callable(fn):
-            raise TypeError(f"a `{type(fn).__name__}` is not callable: pass the function itself")
-        uses = Uses()
-        function = self._shared(self._road.encode(fn, uses))
+        packer = Packer(self._road, fn)
         calls = []
         for row in rows:
-            pieces = (function, *(self._argument(value, uses) for value in row))
+            function, *arguments = packer.pack(row)
+            pieces = (self._shared(function), *map(self._argument, arguments))
             if sum(map(len, pieces)) > CALL_BYTES_MAX:
                 raise CannotTravel("a call has more than 256 MiB: pass large data with `files=`")
             calls.append(Call(pieces, keywords))
         if calls:
             with self._lock:
-                self._dispatcher.add(self._name or _name_of(fn), self._prepare(uses), calls)
+                self._dispatcher.add(self._name or _name_of(fn), self._prepare(packer.uses), calls)
         return calls
 
-    def _argument(self, value: object, uses: Uses) -> bytes:
-        piece = self._road.encode(value, uses)
+    def _argument(self, piece: bytes) -> bytes:
         return self._shared(piece) if len(piece) >= SHARED_BYTES_MIN else piece
 
     def _prepare(self, uses: Uses) -> Setup:
         """The setup only grows. So later jobs have the same, and find warm workers."""
         if self._setup is None or not uses.imports <= self._imports or self._needs.is_stale():
             needs = follow(self._imports | uses.imports, self._road.library)
+            needs.files |= self._surroundings
+            if self._folders.named:
+                origins = {module: path for module, (path, _) in needs.own.items()}
+                needs.files[ORIGINS] = pickle.dumps(origins, 5)
             fields = self._road.prepare(needs)
             fields["env"] = list((fields["env"] | self._env).items())
             code = {f"{SITE}/{path}": data for path, data in (needs.files | task_files()).items()}
-            self._setup = Setup(fields | self._options, self._files | code)
+            self._setup = Setup(fields | self._options, code)
             self._imports |= uses.imports
             self._needs = needs
         self._road.classes.sent.update(uses.classes)
         leaving: dict[str, Iterable[str]] = {
-            "data": ["all arguments and results"],
+            "data": ["all arguments and results", "your time zone"],
             "code": uses.code,
             "variables": [*uses.variables, *self._env],
             "modules": self._needs.own,
             "packages": self._needs.packages,
-            "files": self._files,
+            "files": [*self._folders.files, *self._folders.reads],
+            "paths": {self._folders.cwd, *self._folders.named} if self._folders.named else (),
         }
         disclose(self._audience, leaving)
         for warning in pitfalls(uses, self._needs):

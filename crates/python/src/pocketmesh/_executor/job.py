@@ -1,6 +1,7 @@
 """One job of an executor: submits chunks, and settles their calls as the tasks become final."""
 
 import base64
+import errno
 import hashlib
 import math
 import os
@@ -13,9 +14,10 @@ from typing import Any
 from .._errors import ApiError, BadResult, Error, RemoteError, RemoteTraceback, TaskFailed
 from .._task.main import NONCE_BYTES
 from . import forms, plain
-from .calls import Batch, Call, Chunk
+from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
 from .display import echo, printable, say
+from .effects import Effects, Report
 from .roads import SITE, Road
 
 _ENDED = ("complete", "partial", "failed", "stopped")
@@ -32,10 +34,13 @@ _ENDINGS = {
 class Job:
     """`step` does what is due. If that raises because the daemon is away, it can be repeated."""
 
-    def __init__(self, daemon: Daemon, road: Road, batch: Batch, chunks: list[Chunk]) -> None:
+    def __init__(
+        self, daemon: Daemon, road: Road, effects: Effects, batch: Batch, chunks: list[Chunk]
+    ) -> None:
         self._daemon = daemon
         self._client = daemon.client
         self._road = road
+        self._effects = effects
         self.batch = batch
         self._open = dict(enumerate(chunks))
         self._tasks = len(chunks)
@@ -78,25 +83,26 @@ class Job:
     def _submit(self) -> str:
         shared = {piece: f"{_digest(piece).hex()}.pickle" for piece in self.batch.shared}
         files = self.batch.setup.files | {f"{SITE}/{name}": data for data, name in shared.items()}
+        setup = self._effects.folders.add_to(Setup(self.batch.setup.fields, files))
         lines = b"".join(self._line(chunk, shared) for chunk in self._open.values())
         try:
-            return self._post(files, lines)
+            return self._post(setup, lines)
         except ApiError as error:
             if error.code != "not_found":
                 raise
             # The daemon drops uploads that no job needs.
             self._daemon.forget_uploads()
-            return self._post(files, lines)
+            return self._post(setup, lines)
 
     def _line(self, chunk: Chunk, shared: dict[bytes, str]) -> bytes:
         calls = [([shared.get(it, it) for it in call.pieces], call.keywords) for call in chunk]
         return base64.b64encode(self._nonce + pickle.dumps(calls, 5)) + b"\n"
 
-    def _post(self, files: dict[str, bytes], lines: bytes) -> str:
+    def _post(self, setup: Setup, lines: bytes) -> str:
         source = self._client._file(lines, name="calls")
-        job = self.batch.setup.fields | {
+        job = setup.fields | {
             "name": self.batch.name,
-            "files": self._daemon.files(files),
+            "files": self._daemon.files(setup.files),
             "input": {"split": {"sources": [source], "split": {"raw_lines": 1}}},
         }
         if self._daemon.settings.get("jobs.ask_above") and "budget" not in job:
@@ -136,8 +142,9 @@ class Job:
         chunk = self._open[task]
         data = self._client.job(self.id).output(task)
         try:
-            answers, seconds, stdout, stderr = read_chunk(data, len(chunk))
+            answers, seconds, stdout, stderr, report = read_chunk(data, len(chunk))
         except BadResult as refusal:
+            self._effects.folders.renew()
             if len(chunk) > 1:
                 self.batch.divide(chunk)
                 return
@@ -150,6 +157,13 @@ class Job:
         self.batch.learn(len(chunk), seconds, len(data))
         echo(stdout, stderr)
         advance(len(chunk))
+        try:
+            self._effects.apply(report)
+        except Error as failure:
+            self._effects.folders.renew()
+            for call in chunk:
+                call.settle(error=failure)
+            return
         for call, answer in zip(chunk, answers, strict=True):
             _settle(call, answer, self._road)
 
@@ -182,6 +196,7 @@ class Job:
             job = self._client.job(self.id)
             if self._open:
                 job.stop(now=True)
+                self._effects.folders.renew()
             summary = job.describe()["summary"]
             if summary["state"] not in _ENDED:
                 return
@@ -198,12 +213,12 @@ class Job:
             warnings.warn(f"{message}: run the calls again", RuntimeWarning, stacklevel=1)
 
 
-def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str]:
-    """Returns an answer for each call, the time that they took, and what they printed."""
+def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str, Report]:
+    """Returns an answer for each call, their time, what they printed, and what else they did."""
     match plain.decode(data, forms.Classes()):
-        case (list(answers), float(seconds), str(stdout), str(stderr)):
+        case (list(answers), float(seconds), str(stdout), str(stderr), dict(report)):
             if len(answers) == calls and 0 <= seconds < math.inf:
-                return answers, seconds, stdout, stderr
+                return answers, seconds, stdout, stderr, Report.read(report)
     raise BadResult("a result was refused: it does not answer the calls of its task")
 
 
@@ -223,7 +238,13 @@ def _settle(call: Call, answer: object, road: Road) -> None:
             if not isinstance(error, Exception):
                 error = RemoteError(printable(summary))
             if type(error) is FileNotFoundError:
-                error.add_note("a data file travels only with `Executor(files={NAME: PATH})`")
+                error.add_note("calls have only the paths in `Executor(reads=, writes=, files=)`")
+            elif type(error) is OSError and error.args[:1] == (errno.EROFS,):
+                error.add_note("name the folder to which calls write in `Executor(writes=)`")
+            elif type(error) in (ImportError, ModuleNotFoundError):
+                error.add_note("if you have that module, send it with `Executor(modules=[NAME])`")
+            elif type(error) is MemoryError:
+                error.add_note('raise the limit with `Executor(limits={"memory": BYTES})`')
             # Even a frozen dataclass gets its cause.
             BaseException.__setattr__(error, "__cause__", RemoteTraceback(f"\n{printable(trace)}"))
             call.settle(error=error)

@@ -39,12 +39,16 @@ class Uses:
     """The globals and enclosing variables that these functions read."""
     classes: dict[str, type] = dataclasses.field(default_factory=dict)
     """The classes that go as source, by the label under which results name them."""
+    memmaps: set[str] = dataclasses.field(default_factory=set)
+    """The files behind arrays that are writable here."""
+    namespaces: dict[int, dict[str, object]] = dataclasses.field(default_factory=dict)
+    """What stands for the globals of functions, by their `id`."""
 
     def note(self, value: Any) -> None:
         """Is told of each value that is pickled, except for numbers, text and containers."""
         if isinstance(value, types.ModuleType):
             self.imports.add(modules.Import(value.__name__))
-        elif isinstance(value, types.FunctionType | type | _CACHED) and not _importable(value):
+        elif isinstance(value, types.FunctionType | type | _CACHED) and not is_importable(value):
             if isinstance(value, types.FunctionType):
                 self._note_function(value)
             if (
@@ -62,22 +66,25 @@ class Uses:
             return
         self.imports |= _imports_of(function.__code__, function.__globals__.get("__package__"))
         for name, value in (_globals_of(function) | _enclosed_by(function)).items():
-            if not (inspect.isroutine(value) or isinstance(value, types.ModuleType | type)):
+            if inspect.isroutine(value):
+                # A bound method takes its object along.
+                value = getattr(value, "__self__", type)
+            if not isinstance(value, types.ModuleType | type):
                 self.variables[name] = value
 
 
-class _Functions:
-    """Takes functions apart for one pickle. cloudpickle would separate their shared cells."""
+class _Reducer:
+    """What both picklers take apart. cloudpickle would separate the shared cells of functions."""
 
-    def __init__(self) -> None:
-        self._namespaces: dict[int, dict[str, object]] = {}
+    def __init__(self, uses: Uses) -> None:
+        self._uses = uses
 
     def reduce(self, value: Any) -> Any:
         """Returns `None` for all other values."""
         match value:
-            case types.FunctionType() if not _importable(value):
+            case types.FunctionType() if not is_importable(value):
                 return self._reduce_function(value)
-            case _ if isinstance(value, _CACHED) and not _importable(value):
+            case _ if isinstance(value, _CACHED) and not is_importable(value):
                 return rebuild.cached, (value.__wrapped__, value.cache_parameters())
             case types.CellType():
                 return rebuild.cell, ()
@@ -86,6 +93,10 @@ class _Functions:
             case functools.cached_property():
                 # In Python 3.11 it has a lock.
                 return functools.cached_property, (value.func,), {"attrname": value.attrname}
+            case _ if file := _file_written_by(value):
+                # What a call wrote to its copy would be lost.
+                self._uses.memmaps.add(file)
+                return rebuild.read_only, (sys.modules["numpy"].array(value),)
         return None
 
     def _reduce_function(self, function: types.FunctionType) -> tuple[Any, ...]:
@@ -94,7 +105,7 @@ class _Functions:
             return rebuild.generic, (function.__name__,), cases, None, None, rebuild.fill_generic
         # Functions that share globals or a variable here do so in the task too.
         about = {name: function.__globals__.get(name) for name in ("__name__", "__package__")}
-        namespace = self._namespaces.setdefault(id(function.__globals__), about)
+        namespace = self._uses.namespaces.setdefault(id(function.__globals__), about)
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
         used = _globals_of(function)
         enclosed = _enclosed_by(function)
@@ -113,13 +124,13 @@ class NativePickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, file: io.BytesIO, uses: Uses) -> None:
         super().__init__(file, protocol=5)
         self._uses = uses
-        self._functions = _Functions()
+        self._reducer = _Reducer(uses)
 
     def reducer_override(self, value: Any) -> Any:
         self._uses.note(value)
         if isinstance(value, types.CodeType):
             return rebuild.bytecode, _bytecode_of(value, value.co_filename)
-        return self._functions.reduce(value) or super().reducer_override(value)
+        return self._reducer.reduce(value) or super().reducer_override(value)
 
 
 class SourcePickler(pickle.Pickler):
@@ -128,12 +139,12 @@ class SourcePickler(pickle.Pickler):
         super().__init__(file, protocol=5)
         self._uses = uses
         self._version = version
-        self._functions = _Functions()
+        self._reducer = _Reducer(uses)
 
     def reducer_override(self, value: Any) -> Any:
         self._uses.note(value)
         match value:
-            case type() if not _importable(value):
+            case type() if not is_importable(value):
                 # A notebook may have several classes of one name.
                 label = f"{value.__qualname__}#{id(value):x}"
                 self._uses.classes[label] = value
@@ -154,7 +165,7 @@ class SourcePickler(pickle.Pickler):
                 # pandas keeps text in pyarrow if that is installed, and the sandbox has none.
                 texts = value.to_numpy(object, na_value=None)
                 return sys.modules["pandas"].array, (texts, value.dtype.name)
-        return self._functions.reduce(value) or NotImplemented
+        return self._reducer.reduce(value) or NotImplemented
 
     def _reduce_code(self, code: types.CodeType) -> tuple[Any, ...]:
         if found := sources.find(code):
@@ -173,12 +184,23 @@ def _bytecode_of(code: types.CodeType, file: str) -> tuple[bytes, dict[int, str]
     return marshal.dumps(code), {number: linecache.getline(file, number) for number in numbers}
 
 
+def _file_written_by(value: Any) -> str | None:
+    """The file that changes with this value, if that is a writable memmap or a view of one."""
+    numpy = sys.modules.get("numpy")
+    if numpy and type(value) in (numpy.ndarray, numpy.memmap) and value.flags.writeable:
+        while isinstance(value, numpy.ndarray):
+            if isinstance(value, numpy.memmap) and value.mode in ("r+", "w+"):
+                return str(value.filename)
+            value = value.base
+    return None
+
+
 def _is_generic(function: types.FunctionType) -> bool:
     """Whether `functools.singledispatch` has made it. Its cache cannot be pickled."""
     return function.__code__.co_qualname == "singledispatch.<locals>.wrapper"
 
 
-def _importable(value: Any) -> bool:
+def is_importable(value: Any) -> bool:
     if value.__module__ == "builtins":
         return True
     found: Any = sys.modules.get(value.__module__)

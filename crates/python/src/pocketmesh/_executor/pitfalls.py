@@ -20,6 +20,11 @@ def pitfalls(uses: Uses, needs: Needs) -> Iterator[str]:
                 f"each task gets a copy of the generator `{name}`, so its numbers will repeat: "
                 "make one inside the function"
             )
+    for file in uses.memmaps:
+        yield (
+            f"calls get a read-only copy of the memmap `{file}`: return what they would write to "
+            'it, or open it with `mode="r"`'
+        )
     for module in needs.own.keys() & sys.modules.keys():
         path = module.replace(".", "/")
         source = needs.files.get(f"{path}.py") or needs.files.get(f"{path}/__init__.py", b"")

@@ -1,19 +1,23 @@
 """The two ways to run a call: in the sandbox of any device, or natively on one's own."""
 
 import abc
+import contextlib
 import io
 import os
 import pickle
 import sys
 import time
+from importlib import metadata
 from pathlib import Path
 from typing import Any
 
 from .. import _task
 from .._errors import BadResult, CannotTravel, Error
+from .._task.instances import PACKAGES_VARIABLE
+from .._task.site import PRECOMPILED, ZONE
 from . import forms, installed, modules, plain
 from .daemon import Daemon
-from .display import say
+from .display import say, say_once
 from .modules import Needs, top
 from .pickling import NativePickler, SourcePickler, Uses
 
@@ -37,6 +41,11 @@ def task_files() -> dict[str, bytes]:
     return files
 
 
+def _module_at(path: str) -> str:
+    is_source = path.endswith(".py")
+    return path[:-3].removesuffix("/__init__").replace("/", ".") if is_source else ""
+
+
 class Road(abc.ABC):
     chunk_seconds: float
     """How long a task should take, by its own clock."""
@@ -55,37 +64,14 @@ class Road(abc.ABC):
 
     @abc.abstractmethod
     def prepare(self, needs: Needs) -> dict[str, Any]:
-        """Returns the fields of a job that say what runs."""
+        """Returns the fields of a job that say what runs. It may add to `needs.files`."""
 
     @abc.abstractmethod
     def decode(self, data: bytes) -> Any:
         """Reads the result of one call, or raises `BadResult`."""
 
     @abc.abstractmethod
-    def _pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler: ...
-
-    def encode(self, value: object, uses: Uses) -> bytes:
-        """Pickles a function or an argument, or raises `CannotTravel`."""
-        if type(value) in (int, float, str, bytes):
-            return pickle.dumps(value, 5)
-        file = io.BytesIO()
-        try:
-            self._pickler(file, uses).dump(value)
-        except CannotTravel:
-            raise
-        except Exception as error:
-            raise CannotTravel(
-                f"{self._culprit(uses)} cannot be sent ({error}): make it inside the function"
-            ) from None
-        return file.getvalue()
-
-    def _culprit(self, uses: Uses) -> str:
-        for name, value in reversed(uses.variables.items()):
-            try:
-                self._pickler(io.BytesIO(), Uses()).dump(value)
-            except Exception:
-                return f"the variable `{name}`"
-        return "a value"
+    def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler: ...
 
 
 class Sandbox(Road):
@@ -140,17 +126,35 @@ class Sandbox(Road):
         if runtime["id"] not in self._compiled:
             self._compile(runtime)
             self._compiled.add(runtime["id"])
-        # The user's modules are not warmed up: a generator of random numbers that one of them
-        # makes would be the same in all tasks.
-        warm = {top(name) for name in needs.libraries if name in sys.modules}
+        self._compare_versions(runtime["python"]["packages"], built_in)
+        # Other modules may take the date or random numbers at import, so they are only compiled.
+        warm = built_in & sys.modules.keys() | {"pocketmesh._task.warm"}
+        loaded = sorted(path for path in needs.files if _module_at(path) in sys.modules)
+        needs.files[PRECOMPILED] = pickle.dumps(loaded, 5)
+        if ZONE in needs.files:
+            warm.add("pocketmesh._task.zone")
         # scipy and scikit-learn do not import their subpackages, which take seconds.
         warm |= {name for name in needs.libraries if top(name) in ("scipy", "sklearn")}
         imports = ",".join(["pocketmesh._task.main", *sorted(warm)])
+        packages = {top(_module_at(path)) for path in needs.files} - set(map(top, needs.own))
         return {
             "program": runtime["id"],
             "args": ["-c", "from pocketmesh._task import main; main.sandboxed()"],
-            "env": {"PYTHONPATH": f"/in/{SITE}", "POCKETMESH_IMPORTS": imports},
+            "env": {
+                "PYTHONPATH": f"/in/{SITE}",
+                "POCKETMESH_IMPORTS": imports,
+                PACKAGES_VARIABLE: ",".join(sorted(packages - {""})),
+            },
         }
+
+    def _compare_versions(self, versions: dict[str, str], imported: set[str]) -> None:
+        for name, module in self._packages.items():
+            with contextlib.suppress(metadata.PackageNotFoundError):
+                if module in imported and (own := metadata.version(name)) != versions[name]:
+                    say_once(
+                        f"the sandbox has {name} {versions[name]}, and you have {own}: results "
+                        "may differ. Install that version, or use `Executor(native=True)`"
+                    )
 
     def _compile(self, runtime: dict[str, Any]) -> None:
         body = {"program": runtime["id"]}
@@ -164,13 +168,17 @@ class Sandbox(Road):
     def decode(self, data: bytes) -> Any:
         return plain.decode(data, self.classes)
 
-    def _pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
+    def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
         return SourcePickler(file, uses, self._version)
 
 
 class Native(Road):
     # A task costs the requester a few milliseconds.
     chunk_seconds = 0.5
+
+    def __init__(self, daemon: Daemon, with_extras: bool = True) -> None:
+        super().__init__(daemon)
+        self._with_extras = with_extras
 
     def slots(self) -> int:
         return max(1, int(self._daemon.client.get("/v1/native")["slots"]))
@@ -179,7 +187,8 @@ class Native(Road):
         needs = Needs()
         if top(module) in sys.stdlib_module_names:
             return needs
-        for package in installed.packages_for(top(module)):
+        optional = installed.optional_for(module) if self._with_extras else []
+        for package in installed.packages_for(top(module)) + optional:
             # With cloudpickle among the files, a call that uses no package needs no download.
             if package.is_published and package.name != "cloudpickle":
                 needs.packages.add(package.requirement)
@@ -209,6 +218,6 @@ class Native(Road):
         except Exception as error:
             raise BadResult(f"a result cannot be unpickled here: {error!r}") from error
 
-    def _pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
+    def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
         uses.imports.add(modules.Import("cloudpickle"))
         return NativePickler(file, uses)

@@ -1,6 +1,7 @@
 """Runs the calls of a chunk, and writes their answers. specs/executor.md §3."""
 
 import binascii
+import functools
 import io
 import os
 import pickle
@@ -10,16 +11,16 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from . import plain, rebuild
+from . import plain, rebuild, variables
+from .folders import Workspace
+from .pieces import Loader
+from .site import INITIALIZER, SITE, ZONE, load_from_site
 
 NONCE_BYTES = 15
 """Before the calls. By them, an executor knows its job again. They fill whole digits of base64."""
 
 PRINTED_BYTES_MAX = 64 << 10
 """How much of what a chunk prints comes back, for each stream. The end is kept."""
-
-SITE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-"""The folder with the job's modules and shared values."""
 
 Encode = Callable[[object], bytes]
 
@@ -54,10 +55,24 @@ _STDERR = _Tail()
 def sandboxed() -> None:
     """Answers the one chunk on standard input."""
     output = sys.stdout.buffer
-    os.chdir("/in")
     _capture()
-    output.write(_run(sys.stdin.buffer.read(), plain.encode))
+    _set_clock()
+    variables.watch()
+    workspace = Workspace()
+    output.write(_run(sys.stdin.buffer.read(), plain.encode, workspace))
     output.flush()
+
+
+def _set_clock() -> None:
+    # All tasks of a job start at the same time, which calls may take as a seed. Sleeping is free.
+    time.sleep(int.from_bytes(os.urandom(4)) / 2**32)
+    if os.path.exists(os.path.join(SITE, ZONE)):
+        from . import zone
+
+        zone.install()
+    if parser := sys.modules.get("dateutil.parser"):
+        # pandas imported it in the warm-up, in 1970. So it would read the year `25` as 1925.
+        parser.DEFAULTPARSER.info = parser.parserinfo()
 
 
 def resident() -> None:
@@ -68,9 +83,13 @@ def resident() -> None:
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     _capture()
+    zone = os.path.join(SITE, ZONE)
+    os.environ.setdefault("TZ", f":{zone}" if os.path.exists(zone) else "UTC")
+    time.tzset()
+    variables.watch()
+    workspace = Workspace()
     while head := requests.read(8):
-        os.chdir(os.path.dirname(SITE))
-        answer = _run(requests.read(int.from_bytes(head, "little")), _pickle)
+        answer = _run(requests.read(int.from_bytes(head, "little")), _pickle, workspace)
         answers.writelines([len(answer).to_bytes(8, "little"), answer])
         answers.flush()
 
@@ -103,39 +122,46 @@ def _capture() -> None:
     sys.excepthook = lambda _, error, __: traceback.print_exception(error, file=sys.__stderr__)
 
 
-def _run(line: bytes, encode: Encode) -> bytes:
+def _run(line: bytes, encode: Encode, workspace: Workspace) -> bytes:
     calls = pickle.loads(binascii.a2b_base64(line)[NONCE_BYTES:])
-    functions: dict[bytes | str, Any] = {}
+    loader = Loader()
     answers: list[object] = []
     seconds = 0.0
-    for (function, *pieces), keywords in calls:
+    workspace.enter()
+    for pieces, keywords in calls:
         try:
-            if function not in functions:
-                functions[function] = _load(function)
-            values = [_load(piece) for piece in pieces]
+            _initialize()
+            function, *values = loader.load(pieces)
             named = dict(zip(keywords, values, strict=False))
             # Loading imports modules, once. That says nothing about further calls.
             began = time.perf_counter()
             try:
-                answers.append(encode(functions[function](*values[len(named) :], **named)))
+                answers.append(encode(function(*values[len(named) :], **named)))
             finally:
                 seconds += time.perf_counter() - began
         except BaseException as error:
             answers.append(_raised(error, encode))
-    return plain.encode((answers, seconds, _STDOUT.take(), _STDERR.take()))
+    report = workspace.leave() | {"variables": variables.take()}
+    report = {name: field for name, field in report.items() if field}
+    return plain.encode((answers, seconds, _STDOUT.take(), _STDERR.take(), report))
 
 
-def _load(piece: bytes | str) -> Any:
-    if isinstance(piece, bytes):
-        return pickle.loads(piece)
-    with open(os.path.join(SITE, piece), "rb") as file:
-        return pickle.load(file)
+@functools.cache
+def _initialize() -> None:
+    """Runs the initializer once in a process. If that raises, the next call tries again."""
+    if pieces := load_from_site(INITIALIZER):
+        with rebuild.keeping_globals():
+            initializer, *arguments = Loader().load(pieces)
+        initializer(*arguments)
 
 
 def _raised(error: BaseException, encode: Encode) -> tuple[bytes, str, str]:
     described = traceback.TracebackException.from_exception(error)
     ours = os.path.dirname(__file__)
     described.stack[:] = [frame for frame in described.stack if not frame.filename.startswith(ours)]
+    if isinstance(error, MemoryError) and type(error).__module__.startswith("numpy"):
+        # numpy's subclass cannot be found by its name.
+        error = MemoryError(str(error))
     try:
         encoded = encode(error)
     except Exception:

@@ -2,10 +2,12 @@
 
 import ast
 import builtins
+import contextlib
 import functools
 import linecache
 import marshal
 import types
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 
@@ -26,6 +28,18 @@ _compiled: dict[Source, types.CodeType] = {}
 _lines: dict[str, list[str]] = {}
 _classes: dict[str, type] = {}
 _filled: set[type] = set()
+_initialized: dict[str, dict[str, Any]] = {}
+"""The globals of the initializer's functions, by module. Calls see these instead of their own."""
+_latest: dict[str, dict[str, Any]] = {}
+"""The globals of the last function that was made, by module."""
+
+
+@contextlib.contextmanager
+def keeping_globals() -> Iterator[None]:
+    """Later functions take over the globals of the functions that are made meanwhile."""
+    _initialized.clear()
+    yield
+    _initialized.update(_latest)
 
 
 def code(source: Source) -> types.CodeType:
@@ -87,7 +101,9 @@ def function(
 
 def fill_function(made: types.FunctionType, state: tuple[Any, ...]) -> None:
     used, contents, attributes, _submodules = state
-    made.__globals__.update(used)
+    module = made.__globals__["__name__"]
+    made.__globals__.update(used | _initialized.get(module, {}))
+    _latest[module] = made.__globals__
     for held, value in contents:
         held.cell_contents = value
     for name, value in attributes.items():
@@ -121,15 +137,14 @@ def named_tuple(label: str, name: str, fields: tuple[str, ...], defaults: list[o
 
 
 def fill_class(made: Any, state: tuple[Any, ...]) -> None:
-    if made in _filled:
-        return
-    _filled.add(made)
+    """Each pickle sets the attributes anew, because its other objects may be among them."""
     attributes, fields, options = state
     for name, value in attributes.items():
         setattr(made, name, value)
-    if options is not None:
+    if options is not None and made not in _filled:
         import dataclasses
 
+        _filled.add(made)
         # Its generated methods have no source, so this Python generates them again.
         made.__annotations__ = {
             name: dataclasses.InitVar if is_init_only else object
@@ -162,6 +177,11 @@ def generic(name: str) -> object:
 def fill_generic(made: Any, cases: dict[type, object]) -> None:
     for kind, case in cases.items():
         made.register(kind, case)
+
+
+def read_only(array: Any) -> object:
+    array.flags.writeable = False
+    return array
 
 
 def method(unbound: types.FunctionType, owner: object) -> types.MethodType:

@@ -1,0 +1,104 @@
+"""Stores the files that calls wrote. A stranger may have named them: specs/executor.md §6."""
+
+import os
+import stat
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+
+from .._errors import BadResult
+from .._task.folders import Written
+from .display import printable
+
+ENTRIES_MAX = 20_000
+"""The files and folders of one task."""
+_DEPTH_MAX = 32
+_NAME_BYTES_MAX = 255
+_PATH_BYTES_MAX = 2048
+
+
+def is_portable(name: str) -> bool:
+    """Whether this can be the name of a file on every device, and in the sandbox."""
+    is_plain = printable(name) == name and not set(name) & set("\\\t\n")
+    return is_plain and name not in ("", ".", "..") and len(name.encode()) <= _NAME_BYTES_MAX
+
+
+def check(entries: list[object]) -> list[Written]:
+    """Raises `BadResult` unless these are a tree, with each entry after its folder."""
+    if len(entries) > ENTRIES_MAX:
+        raise BadResult(f"a result was refused: it has more than {ENTRIES_MAX} files")
+    checked: dict[str, Written] = {}
+    folders = {""}
+    for entry in entries:
+        match entry:
+            case (str(path), bytes() | None as data, "append" | "replace" | "update" as mode):
+                is_new = path not in checked and os.path.dirname(path) in folders
+                is_short = len(path) <= _PATH_BYTES_MAX and path.count("/") < _DEPTH_MAX
+                if not (is_new and is_short and all(map(is_portable, path.split("/")))):
+                    raise BadResult(f"a result was refused: no file may be named {path[:200]!r}")
+                checked[path] = path, data, mode
+                if data is None:
+                    folders.add(path)
+            case _:
+                raise BadResult("a result was refused: it lists something that is no file")
+    return list(checked.values())
+
+
+def store(root: str, entry: Written, backup: str | None) -> None:
+    """Follows no link below `root`. If it fails, an earlier file keeps its contents.
+
+    `backup` is a new name for that file, in the same folder.
+    """
+    path, data, mode = entry
+    *above, name = path.split("/")
+    os.makedirs(root, exist_ok=True)
+    with ExitStack() as stack:
+        folder = stack.enter_context(_opened(root, os.O_DIRECTORY, None))
+        for inner in above:
+            folder = stack.enter_context(_opened(inner, os.O_DIRECTORY | os.O_NOFOLLOW, folder))
+        if data is None:
+            with suppress(FileExistsError):
+                os.mkdir(name, dir_fd=folder)
+        elif mode == "append":
+            _append(folder, name, data)
+        else:
+            _replace(folder, name, data, backup)
+
+
+def _append(folder: int, name: str, data: bytes) -> None:
+    flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_NONBLOCK
+    with _opened(name, flags, folder) as file:
+        before = os.fstat(file)
+        if not stat.S_ISREG(before.st_mode) or before.st_nlink > 1:
+            raise OSError("it is no plain file, or has a second name")
+        try:
+            _write(file, data)
+        except OSError:
+            os.ftruncate(file, before.st_size)
+            raise
+
+
+def _replace(folder: int, name: str, data: bytes, backup: str | None) -> None:
+    draft = f".pocketmesh-{os.urandom(8).hex()}"
+    with _opened(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder) as file:
+        try:
+            _write(file, data)
+            if backup:
+                os.rename(name, backup, src_dir_fd=folder, dst_dir_fd=folder)
+            os.replace(draft, name, src_dir_fd=folder, dst_dir_fd=folder)
+        except OSError:
+            os.remove(draft, dir_fd=folder)
+            raise
+
+
+def _write(descriptor: int, data: bytes) -> None:
+    with open(descriptor, "wb", closefd=False) as file:
+        file.write(data)
+
+
+@contextmanager
+def _opened(name: str, flags: int, folder: int | None) -> Iterator[int]:
+    descriptor = os.open(name, flags, 0o666, dir_fd=folder)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,202 @@
+"""A task's copy of the caller's folders, and what calls change there. specs/executor.md §6."""
+
+import os
+import stat
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from importlib.machinery import SourceFileLoader
+from types import ModuleType
+from typing import NamedTuple
+
+from .paths import PATHS_MAX, Watch, is_above
+from .site import CONTENTS, LAYOUT, ORIGINS, SITE, load_from_site, open_in_site
+
+_COPY_BYTES = 1 << 20
+_JOB_FOLDER = os.path.dirname(SITE)
+_IS_SANDBOX = sys.platform == "wasi"
+
+Written = tuple[str, bytes | None, str]
+"""A path below the folder of `writes`, its bytes unless it is a folder, and how it was written."""
+
+
+class Layout(NamedTuple):
+    """Its paths are absolute, and those of the caller's device."""
+
+    cwd: str
+    named: list[str]
+    writes: str | None
+    folders: list[str]
+    """Each follows its parent."""
+    files: list[tuple[str, int, int]]
+    """The path, size and time of change of each file in `CONTENTS`."""
+    nonce: bytes
+    """A new one gets new resident processes, and so fresh copies."""
+
+
+class Version(NamedTuple):
+    inode: int
+    size: int
+    changed: int
+
+    @staticmethod
+    def of(about: os.stat_result) -> "Version":
+        return Version(about.st_ino, about.st_size, about.st_mtime_ns)
+
+
+Versions = dict[str, Version | None]
+"""By path. A folder has no version."""
+
+
+def is_within(path: str, folders: Iterable[str]) -> bool:
+    return any(f"{path}/".startswith(f"{folder.rstrip('/')}/") for folder in folders)
+
+
+def parents(path: str) -> Iterator[str]:
+    """Without `/` and `.`."""
+    while (path := os.path.dirname(path)).strip("/"):
+        yield path
+
+
+class Workspace:
+    """The files of one process. Calls run between `enter` and `leave`."""
+
+    def __init__(self) -> None:
+        self._layout: Layout | None = load_from_site(LAYOUT)
+        # Only in the sandbox can the copies have the caller's own paths.
+        self._root = "" if _IS_SANDBOX else f"{_JOB_FOLDER}/root"
+        self._top = "/" if _IS_SANDBOX else _JOB_FOLDER
+        self._cwd = _JOB_FOLDER
+        self._named: list[str] = []
+        if self._layout:
+            self._cwd = self._root + self._layout.cwd
+            self._named = self._layout.named
+            self._unpack(self._layout)
+            _restore_origins(load_from_site(ORIGINS))
+        above = {parent for path in self._named for parent in parents(path)}
+        self._absent_parents = {parent for parent in above if not os.path.exists(parent)}
+        self._known = self._scan()
+        self._watch = Watch(self._redirect)
+        self._watch.install()
+
+    def enter(self) -> None:
+        os.chdir(self._cwd)
+        self._watch.is_on = True
+
+    def leave(self) -> dict[str, object]:
+        """Returns the files that go to the caller, and the paths of which it should know."""
+        watch = self._watch
+        watch.is_on = False
+        watch.flush()
+        os.chdir(self._cwd)
+        found = self._scan()
+        changed = {path for path, _ in found.items() - self._known.items()}
+        changed |= watch.rewritten & found.keys()
+        written = self._written(changed, found)
+        dropped = {path for path in changed - written.keys() if found[path]}
+        removed = self._known.keys() - found.keys()
+        listed = {path for path in watch.listed if is_above(path) or is_within(path, [self._top])}
+        report: dict[str, object] = {
+            "written": list(written.values()),
+            "sought": self._for_caller(watch.missed | listed - {SITE}),
+            "dropped": self._for_caller(dropped),
+            "removed": self._for_caller(removed),
+            "outside": self._outside(),
+        }
+        self._known = found
+        watch.clear()
+        return report
+
+    def _unpack(self, layout: Layout) -> None:
+        for folder in ["/", *layout.folders]:
+            # `makedirs` would take the library, which the runtime shows as `/usr`, for a folder.
+            if self._root + folder not in ("/", "/tmp", "/out"):
+                os.mkdir(self._root + folder)
+        if _IS_SANDBOX:
+            # Files in `/` count as output unless `/out` hides them: specs/execution.md §3.
+            for path in [*layout.folders, *(path for path, _, _ in layout.files)]:
+                if os.path.dirname(path) == "/":
+                    os.makedirs(f"/out{path}", exist_ok=True)
+        with open_in_site(CONTENTS) as contents:
+            for path, size, changed in layout.files:
+                with open(self._root + path, "wb") as file:
+                    for at in range(0, size, _COPY_BYTES):
+                        file.write(contents.read(min(size - at, _COPY_BYTES)))
+                if not _IS_SANDBOX:
+                    os.chmod(self._root + path, 0o700)
+                    os.utime(self._root + path, ns=(changed, changed))
+
+    def _redirect(self, path: str) -> str:
+        if not (self._root and self._named and os.path.isabs(path)):
+            return path
+        plain = os.path.normpath(path)
+        is_copied = is_within(plain, self._named) or plain in self._absent_parents
+        if is_copied and not is_within(plain, [_JOB_FOLDER, sys.prefix, sys.base_prefix]):
+            return self._root + plain
+        return path
+
+    def _scan(self) -> Versions:
+        """All that calls can have changed in the task's own files."""
+        found: Versions = {}
+        queue = [self._top, self._cwd, *(self._root + path for path in self._named)]
+        for path in queue:
+            if path in found or path in (SITE, "/in", "/usr") or path.endswith("/__pycache__"):
+                continue
+            with suppress(FileNotFoundError):
+                about = os.lstat(path)
+                if stat.S_ISDIR(about.st_mode):
+                    found[path] = None
+                    queue += [os.path.join(path, name) for name in os.listdir(path)]
+                else:
+                    found[path] = Version.of(about)
+        return found
+
+    def _written(self, changed: set[str], found: Versions) -> dict[str, Written]:
+        if not (self._layout and self._layout.writes):
+            return {}
+        prefix = os.path.join(self._root + self._layout.writes, "")
+        with_parents = changed.union(*map(parents, changed))
+        written: dict[str, Written] = {}
+        for path in sorted(path for path in with_parents if path.startswith(prefix)):
+            name = path.removeprefix(prefix)
+            if not found[path]:
+                written[path] = name, None, "replace"
+            elif os.path.isfile(path):
+                mode = self._watch.mode(path)
+                before = self._known.get(path)
+                with open(path, "rb") as file:
+                    file.seek(before.size if mode == "append" and before else 0)
+                    written[path] = name, file.read(), mode
+        return written
+
+    def _outside(self) -> dict[str, int]:
+        """The inodes of what native calls wrote elsewhere on this device, except for caches."""
+        ignored = [self._top, "/proc", sys.prefix, os.path.expanduser("~/.cache")]
+        paths = self._watch.rewritten | self._watch.appended
+        files = [path for path in paths if not is_within(path, ignored) and os.path.isfile(path)]
+        return {path: os.stat(path).st_ino for path in sorted(files)[:PATHS_MAX]}
+
+    def _for_caller(self, paths: set[str]) -> list[str]:
+        """Paths among the job's files become relative."""
+        # Libraries probe these to learn about the system.
+        probed = ["/proc", "/sys", "/dev", "/etc", "/usr/share", f"{sys.base_prefix}/lib"]
+        names = []
+        for path in sorted(path for path in paths if not is_within(path, probed))[:PATHS_MAX]:
+            if self._layout and self._root and is_within(path, [self._root]):
+                path = path.removeprefix(self._root) or "/"
+            elif is_within(path, [_JOB_FOLDER]):
+                path = os.path.relpath(path, _JOB_FOLDER)
+            names.append(path)
+        return names
+
+
+def _restore_origins(origins: dict[str, str]) -> None:
+    """Gives the user's modules their `__file__`, by which they find the folders beside them."""
+    execute = SourceFileLoader.exec_module
+
+    def exec_module(self: SourceFileLoader, module: ModuleType) -> None:
+        if module.__name__ in origins:
+            module.__file__ = origins[module.__name__]
+        execute(self, module)
+
+    SourceFileLoader.exec_module = exec_module  # type: ignore[method-assign,assignment]

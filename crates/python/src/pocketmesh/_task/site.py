@@ -1,0 +1,27 @@
+"""The folder, among a job's files, that has its modules and all else that the executor adds."""
+
+import os
+import pickle
+from typing import Any, BinaryIO
+
+SITE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+
+# A job has each of these files only if it needs it. No name is that of a module.
+CONTENTS = "folders.bin"
+INITIALIZER = "initializer.pickle"
+LAYOUT = "folders.pickle"
+ORIGINS = "origins.pickle"
+PRECOMPILED = "precompiled.pickle"
+ZONE = "zone.tzif"
+
+
+def open_in_site(name: str) -> BinaryIO:
+    return open(os.path.join(SITE, name), "rb")
+
+
+def load_from_site(name: str) -> Any:
+    """Returns `None` if the job has no such pickle."""
+    if not os.path.exists(os.path.join(SITE, name)):
+        return None
+    with open_in_site(name) as file:
+        return pickle.load(file)

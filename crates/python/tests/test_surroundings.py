@@ -1,0 +1,283 @@
+"""A call means what it means in a local pool, or its owner is told: objects, time and files."""
+
+import datetime
+import glob
+import logging
+import os
+import random
+import shutil
+import time
+from pathlib import Path
+
+import joblib
+import numpy as np
+import pytest
+from dateutil import parser
+
+import pocketmesh.joblib  # noqa: F401
+from pocketmesh import BadResult, Client, Error, Executor
+from pocketmesh._executor import output
+from pocketmesh._executor.effects import Effects, Report
+from pocketmesh._executor.folders import Folders
+from pocketmesh._executor.pieces import Packer
+from pocketmesh._task import main
+from pocketmesh._task.pieces import Loader
+from pocketmesh._task.plain import encode
+
+MODEL = None
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    """The working directory. Native tasks of another user cannot look into it."""
+    (tmp_path / "data/deep").mkdir(parents=True)
+    for name, text in {"data/1.txt": "1", "data/deep/é.txt": "20", "secret": "300"}.items():
+        (tmp_path / name).write_text(text)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    return tmp_path
+
+
+def test_an_object_that_function_and_arguments_share_stays_one(road):
+    class Node:
+        NOTHING = object()
+
+        def __init__(self):
+            self.value = Node.NOTHING
+
+    def as_one_chunk(calls):
+        return [function(*values) for function, *values in map(Loader().load, calls)]
+
+    nodes = [Node() for _ in range(8)]
+    weights = {node: at for at, node in enumerate(nodes)}
+    large = {"padding": [bytes(1000) for _ in range(300)]} | weights
+    with Executor(**road) as ex:
+        assert ex.submit(lambda a, b, c: a is b[0] is c, nodes[0], nodes, c=nodes[0]).result()
+        calls = [Packer(ex._road, lambda table: nodes[7] in table).pack([large])]
+        for check in (lambda node: node in weights, lambda node: node.value is node.NOTHING):
+            calls += map(Packer(ex._road, check).pack, zip(nodes))
+        assert ex.submit(as_one_chunk, calls).result() == [True] * 17
+        assert list(ex.map(lambda node, table: table.get(node), nodes, [large] * 3)) == [0, 1, 2]
+    client = Client(road["daemon"])
+    sent = client._send("GET", f"/v1/jobs/{client.jobs()[0]['id']}/tasks/0/input")
+    assert len(sent.content) < 4000
+
+
+def test_an_initializer_runs_once_before_the_calls_of_a_process(road):
+    def load(rate):
+        global MODEL
+        MODEL = 1 / rate
+        os.environ["LOADS"] = os.getenv("LOADS", "") + "x"
+
+    calls = [joblib.delayed(lambda: (MODEL, os.getenv("LOADS")))()] * 3
+    with joblib.parallel_config(backend="pocketmesh", **road):
+        assert joblib.Parallel(initializer=load, initargs=(4,))(calls) == [(0.25, "x")] * 3
+        assert joblib.Parallel()(calls) == [(None, None)] * 3
+        with pytest.raises(ZeroDivisionError):
+            joblib.Parallel(initializer=load, initargs=(0,))(calls[:1])
+
+
+@pytest.mark.parametrize("zone", ["America/New_York", "ACST-9:30ACDT,M10.1.0,M4.1.0/3"])
+def test_local_time_is_that_of_the_caller(road, zone):
+    def describe(stamp):
+        moment = datetime.datetime.fromtimestamp(stamp)
+        fields = time.localtime(stamp)
+        return [
+            repr((moment, moment.astimezone(), moment.astimezone(datetime.UTC), fields)),
+            (moment.timestamp(), datetime.date.fromtimestamp(stamp), time.ctime(stamp)),
+            (time.mktime(fields), time.mktime((2023, 19, 35, 0, 0, 0, 0, 0, 0))),
+            time.strftime("%H %z %Z %%Z %s", fields),
+            (time.timezone, time.altzone, time.daylight, time.tzname),
+            [abs(now().timestamp() - time.time()) < 1000 for now in (moment.now, moment.today)],
+        ]
+
+    # In New York, the last two are the same time of the night in which summer ends.
+    stamps = [1700010000.5, 1690000000, 1699162200, 1699165800]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TZ", zone)
+        time.tzset()
+        wanted = list(map(describe, stamps))
+        ex = Executor(**road)
+    time.tzset()
+    with ex:
+        assert ex.submit(lambda: list(map(describe, stamps))).result() == wanted
+
+
+def test_a_package_takes_its_own_randomness_and_date_at_import(data_dir, tmp_path, monkeypatch):
+    about = tmp_path / "site-packages/dice-1.dist-info"
+    about.mkdir(parents=True)
+    (about / "METADATA").write_text("Metadata-Version: 2.1\nName: dice\nVersion: 1\n")
+    (about / "RECORD").write_text("dice.py,,\n")
+    source = "import random, time\nSOURCE = random.Random()\nLOADED = time.time_ns()"
+    (about.parent / "dice.py").write_text(source)
+    monkeypatch.syspath_prepend(about.parent)
+    import dice
+
+    with Executor(data_dir) as ex:
+        drawn = dict(ex.map(lambda _: (dice.SOURCE.random(), dice.LOADED), range(4)))
+    assert len(set(drawn.values())) == 4 and min(drawn.values()) > dice.LOADED - 10**10
+
+
+def test_dateutil_knows_the_century_after_a_warm_up(monkeypatch):
+    # In the largest runtime, pandas imports it in the warm-up.
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "localtime", lambda: time.gmtime(0))
+        monkeypatch.setattr(parser.DEFAULTPARSER, "info", parser.parserinfo())
+    assert parser.parse("1/2/25").year == 1925
+    monkeypatch.setattr(time, "sleep", lambda _: None)
+    main._set_clock()
+    assert parser.parse("1/2/25").year == 2025
+
+
+def test_a_memmap_a_generator_and_another_version_are_named(data_dir, project, caplog, monkeypatch):
+    monkeypatch.setattr("importlib.metadata.version", lambda _: "1.0")
+    table = np.memmap("table", "u1", "w+", shape=4)
+    gauss = random.gauss
+    with Executor(data_dir) as ex:
+        assert ex.submit(lambda: int(table.sum()) * gauss()).result() == 0
+        for array in (table, np.asarray(table)[1:]):
+            assert "read-only" in str(ex.submit(array.fill, 1).exception())
+        assert ex.submit(table.copy().fill, 1).result() is None
+    for name in (f"memmap `{project}/table`", "generator `gauss`", "has numpy", "you have 1.0"):
+        assert name in caplog.text
+
+
+def test_what_calls_miss_or_lose_is_named(road, project, caplog, monkeypatch):
+    def work():
+        with open(os.getenv("TMPDIR", "/tmp") + "/lost.txt", "w") as file:
+            file.write(os.getenv("MODEL_RATE", "") + os.getenv("NEVER_SET", ""))
+        return list(Path("deep").glob("*")), os.path.exists("../secret"), os.path.exists("nowhere")
+
+    monkeypatch.chdir("data")
+    monkeypatch.setenv("MODEL_RATE", "5")
+    with Executor(**road) as ex:
+        assert ex.submit(work).result() == ([], False, False)
+    for name in ("data/deep`", "secret`", "lost.txt`, which is dropped", "`MODEL_RATE`"):
+        assert name in caplog.text
+    assert "nowhere" not in caplog.text and "NEVER_SET" not in caplog.text
+
+
+@pytest.mark.parametrize("is_absolute", [False, True])
+def test_named_folders_go_and_written_files_come_back(road, project, caplog, is_absolute):
+    base = project if is_absolute else Path()
+
+    def work(x):
+        paths = sorted((base / "data").rglob("*.txt"))
+        total = sum(int(path.read_text()) for path in paths)
+        os.makedirs(base / f"out/{x}/empty")
+        (base / f"out/ready/{x}.part").write_text(f"{x * total} {Path('unit').read_text()}")
+        os.replace(base / f"out/ready/{x}.part", base / f"out/ready/{x}")
+        shutil.copy(paths[0], base / f"out/{x}")
+        logging.basicConfig(filename=base / "out/log", format="%(message)s")
+        logging.warning(x)
+        return paths
+
+    Path("out/ready").mkdir(parents=True)
+    Path("out/log").write_text("old\n")
+    Path("data/link.txt").symlink_to(project / "secret")
+    with Executor(**road, reads=["data"], writes="out", files={"unit": b"kg"}) as ex:
+        for x, paths in enumerate(ex.map(work, range(3))):
+            assert paths == [base / "data/1.txt", base / "data/deep/é.txt"]
+            assert Path(f"out/ready/{x}").read_text() == f"{x * 21} kg"
+            assert sorted(os.listdir(f"out/{x}")) == ["1.txt", "empty"]
+    assert sorted(Path("out/log").read_text().split()) == [*"012", "old"]
+    assert "link.txt` stays here" in caplog.text and "a call" not in caplog.text
+
+
+def test_calls_see_folders_as_they_are_now_and_change_only_the_output(road, project, caplog):
+    source = "import pathlib\nFILE = pathlib.Path(__file__).parent / 'data/1.txt'"
+    name = f"beside_{road['native']}"
+    Path(f"{name}.py").write_text(source)
+    module = __import__(name)
+
+    def copy():
+        if not os.path.exists("out/copy"):
+            Path("out/copy").write_text(module.FILE.read_text())
+
+    def spoil():
+        for path in ("data/1.txt", "out/copy"):
+            Path(path).write_text("no")
+        os.remove("data/deep/é.txt")
+
+    with Executor(**road, reads=["data"], writes="out") as ex:
+        Path("out/copy").write_text("precious")
+        ex.submit(copy).result()
+        [backup] = Path("out").glob(".copy.before-*")
+        assert backup.read_text() == "precious" and backup.name in caplog.text
+        os.remove("out/copy")
+        ex.submit(copy).result()
+        assert Path("out/copy").read_text() == "1"
+        module.FILE.write_text("55")
+        assert ex.submit(lambda: module.FILE.read_text()).result() == "55"
+        ex.submit(spoil).result()
+    assert module.FILE.read_text() == "55" and glob.glob("data/deep/*")
+    for warning in ("1.txt`, which is dropped", "é.txt`: the original stays", "several calls"):
+        assert warning in caplog.text
+
+
+def test_the_copies_do_not_count_as_output(data_dir, monkeypatch):
+    # Unlike `tmp_path`, this folder is not below `/tmp`, which the sandbox discards anyway.
+    monkeypatch.chdir("/usr/share")
+    zone = "zoneinfo/America/New_York"
+    with Executor(data_dir, reads=[zone], limits={"output": 1000}) as ex:
+        assert ex.submit(os.path.getsize, zone).result() == os.path.getsize(zone) > 1000
+
+
+def test_a_file_that_a_native_call_left_on_another_device_is_named(project, caplog):
+    inode = os.stat("secret").st_ino
+    report = Report.read({"outside": {"secret": inode, "data/1.txt": inode}})
+    Effects(Folders([], None, {}), []).apply(report)
+    assert "`data/1.txt` on another device" in caplog.text and "secret" not in caplog.text
+
+
+def test_unusable_folders_are_refused(data_dir, project):
+    with pytest.raises(FileNotFoundError, match="nowhere"):
+        Executor(data_dir, reads=["nowhere"])
+    with pytest.raises(ValueError, match="could replace code"):
+        Executor(data_dir, writes=".")
+    os.truncate("data/1.txt", 2 << 30)
+    with Executor(data_dir, reads=["data"]) as ex, pytest.raises(Error, match="1 GiB"):
+        ex.submit(abs, 1).result()
+
+
+NAMES = ["", ".", "..", "../x", "/x", "a/../../x", "a//x", "a/", "a", "b/x", "..\\x", "x\0", "x\n"]
+NAMES += ["\x1b[2J", "\ud800", "é" * 128, "a/" * 10**6, b"x", None]
+FORGED = [{"written": [("a", None, "replace"), (name, b"", "replace")]} for name in NAMES] + [
+    {"written": [(str(x), b"", "replace") for x in range(output.ENTRIES_MAX + 1)]},
+    {"written": [("a" + "/a" * depth, None, "replace") for depth in range(40)]},
+    {"written": [("a", b"", "replace"), ("a/x", b"", "replace")]},
+    {"sought": ["x"] * 1000},
+    {"dropped": [1]},
+    {"outside": []},
+]
+
+
+@pytest.mark.parametrize("report", FORGED)
+def test_a_forged_report_is_refused(report):
+    with pytest.raises(BadResult):
+        Report.read(report)
+
+
+def test_a_forged_file_never_lands_outside_the_folder(data_dir, project):
+    def forge(answer):
+        os.write(1, answer)
+        os._exit(0)
+
+    def outcome(ex, *written):
+        odd = ["\0", "\ud800", "x" * 10_000]
+        report = {"written": list(written), "sought": odd, "dropped": odd}
+        return type(ex.submit(forge, encode(([encode(1)], 0.0, "", "", report))).exception())
+
+    with Executor(data_dir, writes="out") as ex:
+        os.symlink("../data", "out/folder")
+        os.symlink("../secret", "out/soft")
+        os.link("data/1.txt", "out/hard")
+        assert outcome(ex, ("fine", b"x", "replace"), ("../secret", b"x", "replace")) is BadResult
+        assert outcome(ex, ("folder", None, "replace"), ("folder/1.txt", b"x", "replace")) is Error
+        for link in ("soft", "hard"):
+            assert outcome(ex, (link, b"x", "append")) is Error
+            assert outcome(ex, (link, b"x", "replace")) is type(None)
+    with Executor(data_dir) as ex:
+        assert outcome(ex, ("secret", b"x", "replace")) is BadResult
+    assert sorted(os.listdir("out")) == ["folder", "hard", "soft"]
+    assert (Path("secret").read_text(), Path("data/1.txt").read_text()) == ("300", "1")

@@ -39,7 +39,7 @@ def change(file, old, new):
 
 
 def test_statistics_are_exact_without_noise_and_their_error_bars_hold_with_it(ages):
-    noisy = [study.trial("ages.toml", "sample.csv")["table"] for _ in range(60)]
+    noisy = [study.trial("ages.toml", "sample.csv", seed=seed)["table"] for seed in range(60)]
     exact = study.trial(change("ages.toml", "epsilon = 1", 'epsilon = "none"'), "sample.csv")
     values = [it["value"] for it in exact["table"]]
     assert values[:7] == pytest.approx([6000, ages.mean(), *np.bincount(ages // 20)], abs=0.001)
@@ -55,8 +55,13 @@ def test_statistics_are_exact_without_noise_and_their_error_bars_hold_with_it(ag
     assert held.mean(axis=0).min() > 0.75
 
 
-def test_models_learn_with_the_default_rates_and_their_file_predicts(ages):
-    score = study.trial("heart.toml", "sample.csv", output="out")["rounds"][-1]["score"]
+@pytest.mark.parametrize("method", ["newton", "descent"])
+def test_models_learn_with_the_default_rates_and_their_file_predicts(ages, method):
+    change("heart.toml", r"\[model\]", f'[model]\nmethod = "{method}"')
+    report = study.trial("heart.toml", "sample.csv", runs=2, seed=1, output="out")
+    score = report["rounds"][-1]["score"]
+    assert report["baseline"] == np.mean(ages[:1000] < 60)
+    assert report["spread"][-1]["low"] <= score <= report["spread"][-1]["high"]
     file = Path("out/model.safetensors").read_bytes()
     start = 8 + int.from_bytes(file[:8], "little")
     header = json.loads(file[8:start])
@@ -69,7 +74,7 @@ def test_models_learn_with_the_default_rates_and_their_file_predicts(ages):
     assert score == np.mean((inputs @ weight.T + bias).argmax(1) == (ages[:1000] >= 60)) > 0.85
 
     change("heart.toml", r"ill = .*", "pressure = { min = 50, max = 250 }")
-    linear = study.trial(change("heart.toml", '"ill"', '"pressure"'), "sample.csv")
+    linear = study.trial(change("heart.toml", '"ill"', '"pressure"'), "sample.csv", runs=1, seed=1)
     assert linear["score"] == "mean error"
     assert linear["rounds"][-1]["score"] < 10
 

@@ -8,10 +8,13 @@ from exits import Scene
 from jobs import DUAL_STACK, Job, at_home, bulky, primes, start_relay
 from lab import BINARY, MIB, STRICT, get, until, write
 from sites import Site
+from studies import invite
 
 RELEASE = os.environ["POCKETMESH_RELEASE"]
 both_ways = pytest.mark.parametrize(
-    ("client", "server"), [(RELEASE, BINARY), (BINARY, RELEASE)], ids=["old-new", "new-old"]
+    ("client", "server"),
+    [(RELEASE, BINARY), (BINARY, RELEASE)],
+    ids=["old-new", "new-old"],
 )
 MIRRORED = [("done_for_us", "done_by_us"), ("owed_by_us", "owes_us")]
 
@@ -21,7 +24,10 @@ def public(lab, binary):
 
 
 def mirrors(one, other):
-    return all(one.account(other, ours) == other.account(one, theirs) for ours, theirs in MIRRORED)
+    return all(
+        one.account(other, ours) == other.account(one, theirs)
+        for ours, theirs in MIRRORED
+    )
 
 
 def wallets_agree(client, payee):
@@ -54,7 +60,12 @@ def test_an_old_worker_runs_a_job_with_names_of_inputs_or_leaves_it_to_new_ones(
     old, new = [public(lab, it) for it in (RELEASE, BINARY)]
     write(lab.folder, {"7": "x"})
     job = Job(new, ["builtin:textgen", "-i", lab.folder / "7", "--", "{input.name}"])
-    until(lambda: job.has_ended() or "other_profile" in str(new.json("job", "explain", job.id)))
+    until(
+        lambda: (
+            job.has_ended()
+            or "other_profile" in str(new.json("job", "explain", job.id))
+        )
+    )
     if not old.status()["work"]["executed"]:
         public(lab, BINARY)
     assert job.wait() == 1
@@ -82,9 +93,13 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     for keeper in keepers:
         keeper.cli("keep", "space", "1GiB")
         keeper.cli("keep", "allow", owner.id)
-    words = owner.json("storage", "init", *(f"--with={it.id}" for it in keepers))["words"]
+    words = owner.json("storage", "init", *(f"--with={it.id}" for it in keepers))[
+        "words"
+    ]
     files = {"large": random.randbytes(9 * MIB), "small": b"hello"}
-    until(lambda: len(owner.json("storage", "status")["own"]["keepers"]) == len(keepers))
+    until(
+        lambda: len(owner.json("storage", "status")["own"]["keepers"]) == len(keepers)
+    )
     owner.cli("storage", "put", write(lab.folder / "files", files))
     owner.cli("storage", "check", "--all")
     owner.cli("storage", "get", "files", lab.folder / "back")
@@ -93,7 +108,9 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     heir.cli("storage", "restore", input=words)
     heir.cli("storage", "get", "files", lab.folder / "restored")
     for folder in ("back", "restored"):
-        assert {it.name: it.read_bytes() for it in (lab.folder / folder).iterdir()} == files
+        assert {
+            it.name: it.read_bytes() for it in (lab.folder / folder).iterdir()
+        } == files
 
     # A running keeper of the release does not notice this by itself.
     heir.cli("storage", "sync")
@@ -103,7 +120,9 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
                 block.unlink()
     assert "lost" in heir.cli("storage", "sync", code=3).stderr
     heir.cli("storage", "put", lab.folder / "files")
-    assert heir.json("storage", "get", "files", lab.folder / "healed")["files"] == len(files)
+    assert heir.json("storage", "get", "files", lab.folder / "healed")["files"] == len(
+        files
+    )
 
 
 @both_ways
@@ -127,3 +146,28 @@ def test_an_exit_carries_a_download(lab, client, server):
     assert scene.curl("https://www.example.org/") == scene.exit.host.ip
     assert len(scene.curl("http://www.example.org/20")) == 20 * MIB
     wallets_agree(scene.client, scene.exit)
+
+
+@both_ways
+def test_a_released_study_file_runs_with_holders_of_both_releases(lab, client, server):
+    researcher, *holders = [public(lab, it) for it in (client, client, server, server)]
+    write(lab.folder, {"rows.csv": "age,ill\n20,no\n70,yes\n"})
+    for peer in holders:
+        peer.cli("data", "add", "rows", lab.folder / "rows.csv", "--epsilon", "none")
+    terms = 'holders = 3\nepsilon = "none"\n'
+    terms += 'columns = { age = { min = 0, max = 100 }, ill = ["no", "yes"] }\n'
+    invite(researcher, holders, "ages", terms + 'statistics = [{ mean = "age" }]')
+    [mean] = researcher.json("study", "run", "ages")["table"]
+    assert mean["value"] == pytest.approx(45, abs=0.001)
+    invite(researcher, holders, "heart", terms + 'rounds = 2\nmodel.target = "ill"')
+    page = researcher.cli("study", "run", "heart").stdout
+    if client == BINARY:
+        assert "a holder has an older release" in page
+        for name, work in {
+            "newton": 'model = { target = "ill", method = "newton" }',
+            "sum": 'statistics = [{ sum = "age" }]',
+        }.items():
+            code = invite(researcher, [], name, terms + work)
+            assert (
+                "newer release" in holders[-1].cli("study", "join", code, code=1).stderr
+            )

@@ -43,6 +43,7 @@ def test_holders_behind_routers_come_and_go_and_each_answer_is_paid_once(lab):
         "model.safetensors",
         "report.json",
         "rounds.svg",
+        "table.csv",
     }
     for peer in holders:
         [data] = peer.json("data", "log")

@@ -34,6 +34,8 @@ def trial(
     *,
     holders: int | None = None,
     person: str | None = None,
+    runs: int | None = None,
+    seed: int | None = None,
     output: _Path | None = None,
     data_dir: _Path | None = None,
 ) -> StudyReport:
@@ -41,7 +43,15 @@ def trial(
     return cast(
         StudyReport,
         _call(
-            "try", file, sample, holders=holders, person=person, output=output, data_dir=data_dir
+            "try",
+            file,
+            sample,
+            holders=holders,
+            person=person,
+            runs=runs,
+            seed=seed,
+            output=output,
+            data_dir=data_dir,
         ),
     )
 

@@ -334,7 +334,7 @@ step("studies show their table or plot, and data what has left it", async () => 
   await card("Study heart")
     .getByRole("img", { name: /accuracy went from/ })
     .waitFor();
-  await see(/1\ssum of 2\snumbers/, card("Data visits"));
+  await see(/1\ssum of 6\snumbers/, card("Data visits"));
   await inspect(page, "studies");
 });
 

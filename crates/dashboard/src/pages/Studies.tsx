@@ -12,6 +12,12 @@ import { RoundsChart } from "./studies/RoundsChart";
 const epsilon = (value?: number | null) =>
   value == null ? "unlimited" : `ε\u00a0=\u00a0${number(value)}`;
 
+/** A report writes 1e300 for a range without a bound. */
+function figure(value: number): string {
+  if (Math.abs(value) >= 1e300) return number(value * Infinity);
+  return Math.abs(value) < 1e15 ? number(value) : value.toExponential(2);
+}
+
 export function Studies() {
   const studies = usePoll(() => answer(api.GET("/v1/studies")), SELDOM_MS);
   return (
@@ -55,7 +61,13 @@ function Own({ study: { name, text, trouble, report } }: { study: OwnStudy }) {
       }
     >
       <Problem text={trouble ?? report.rounds.at(-1)?.failure} />
+      {report.warnings?.map((warning) => (
+        <p>
+          <b>Warning:</b> <Foreign text={warning} />
+        </p>
+      ))}
       {report.score && <RoundsChart report={report} />}
+      {report.baseline != null && <p>A constant prediction scores {number(report.baseline)}.</p>}
       <Table
         rows={report.table}
         empty={null}
@@ -71,11 +83,11 @@ function Own({ study: { name, text, trouble, report } }: { study: OwnStudy }) {
               </>
             ),
           },
-          { title: "Value", kind: "number", cell: ({ value }) => number(value) },
+          { title: "Value", kind: "number", cell: ({ value }) => figure(value) },
           {
             title: "95 % within",
             kind: "number",
-            cell: ({ low, high }) => `${number(low)} to ${number(high)}`,
+            cell: ({ low, high }) => `${figure(low)} to ${figure(high)}`,
           },
         ]}
       />

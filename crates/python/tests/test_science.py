@@ -15,6 +15,8 @@ from scipy import fft, integrate, linalg, optimize, signal, sparse, spatial, spe
 from sklearn import cluster, datasets, decomposition, ensemble, linear_model, metrics, svm
 from sklearn.model_selection import GridSearchCV
 from test_frames import VALUES, assert_same
+from test_models import MODELS, assert_same_model, fitted
+from test_results import OF_SCIPY
 
 import pocketmesh.joblib
 
@@ -104,6 +106,19 @@ def test_large_counts_do_not_overflow(ex, name):
     x, y = np.random.default_rng(0).integers(2, size=(2, 200_000))
     work = OF_LABELS[name]
     np.testing.assert_allclose(ex.submit(work, x, y).result(), work(x, y), 1e-7)
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", MODELS)
+def test_a_model_is_fitted_there_and_used_here(ex, name):
+    model, *data = MODELS[name]
+    assert_same_model(ex.submit(model.fit, *data).result(), fitted(name), data[0])
+
+
+@pytest.mark.parametrize("name", OF_SCIPY)
+def test_a_result_of_scipy_is_made_there_and_used_here(ex, name):
+    make, use = OF_SCIPY[name]
+    np.testing.assert_allclose(use(ex.submit(make).result()), use(make()), 1e-5, 1e-8)
 
 
 def test_errors_of_compiled_code_are_exceptions(ex):

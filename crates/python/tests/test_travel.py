@@ -7,6 +7,7 @@ import sys
 import threading
 import traceback
 
+import mpmath
 import nbclient
 import nbformat
 import numpy as np
@@ -84,6 +85,22 @@ print(pocketmesh.Executor({str(data_dir)!r}).submit(f, '!').result())"""
     assert python(tmp_path / "main.py").stdout == "é€!\n"
 
 
+def test_objects_return_from_the_sandbox_unless_their_class_is_a_package_s(data_dir):
+    class Tally:
+        __slots__ = ("values", "itself")
+
+        def add(self, values):
+            self.values = np.ma.masked_less(values, 0)
+            self.itself = self
+            return self
+
+    with Executor(data_dir) as ex:
+        tally = ex.submit(lambda: Tally().add([3, -1])).result()
+        with pytest.raises(TypeError, match="`MPContext` cannot come back"):
+            ex.submit(lambda: mpmath.mp).result()
+    assert (type(tally), tally.itself, tally.values.tolist()) == (Tally, tally, [3, None])
+
+
 def cannot_travel():
     lock = threading.Lock()
 
@@ -126,11 +143,12 @@ def test_what_cannot_travel_is_named_before_anything_is_submitted(data_dir, func
     ("function", "kind", "message"),
     [
         (lambda: (x for x in "a"), TypeError, "the type `generator` cannot come back"),
-        (lambda: np.array([None]), TypeError, "an array of `object` cannot come back"),
+        (lambda: print, TypeError, "the function or class `print` cannot come back"),
         (lambda: (a := []).append(a) or a, ValueError, "more than 100 deep, or contains itself"),
         (lambda: threading.Thread().start(), RuntimeError, "can't start new thread"),
         (lambda: open("x", "w"), OSError, "Read-only file system"),
         (lambda: bytearray(1 << 30), MemoryError, "MemoryError"),
+        (lambda: np.ones(1 << 27), MemoryError, "MemoryError"),
         (lambda: bytes(17 << 20), TaskFailed, "its result is too large"),
         (lambda: sys.exit(3), RemoteError, "SystemExit: 3"),
         (lambda: os._exit(3), TaskFailed, "it ended with exit code 3"),

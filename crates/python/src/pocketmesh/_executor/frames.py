@@ -14,9 +14,8 @@ import numpy
 import pandas
 
 from .._task.frames import UNSORTED_LABELS_MAX
-
-_RANGE_MAX = 1 << 27
-"""A range has no bytes to bound its length. Listing this one takes 1 GiB."""
+from .arrays import checked
+from .forms import bounded_range
 
 _FREQUENCY = re.compile(r"-?\d{0,12}[A-Za-z]{1,4}(-\w{1,4}){0,4}")
 
@@ -36,10 +35,7 @@ def build(items: list[Any]) -> object:
         case ["series", column, pandas.Index() as index, name]:
             return _series(column, index, name)
         case ["range", int(start), int(stop), int(step), name]:
-            is_long = max(map(int.bit_length, (start, stop, step))) > 64
-            if is_long or range(start, stop, step)[_RANGE_MAX:]:
-                raise ValueError("an index has a huge range")
-            return pandas.RangeIndex(start, stop, step, name=name)
+            return pandas.RangeIndex.from_range(bounded_range(start, stop, step), name)
         case ["levels", list(levels), list(codes), list(names)]:
             labels = list(map(_labels, levels))
             codes = [_codes(*level) for level in zip(codes, labels, strict=True)]
@@ -104,10 +100,7 @@ def _types(values: Any) -> set[type]:
 
 
 def _vector(array: object, kinds: str) -> Any:
-    if isinstance(array, numpy.ndarray) and array.ndim == 1:
-        if array.dtype.kind in kinds and array.dtype.isnative:
-            return array
-    raise ValueError("a column is not plain data")
+    return checked(array, kinds, (None,))
 
 
 def _codes(codes: object, labels: Any) -> Any:

@@ -1,6 +1,6 @@
 """Reads plain data from strangers, in time and memory that are proportional to its length.
 
-It never unpickles or imports what the data names. specs/executor.md §4 has format and bounds.
+It never unpickles. specs/executor.md §4 has the format and its bounds.
 """
 
 import struct
@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._errors import BadResult
+from .._task.instances import has_identity
 from .._task.plain import DEPTH_MAX, HEAD
-from . import forms
+from . import forms, instances
 from .display import printable
 
 _INTEGER_BYTES_MAX = 256 << 10
@@ -20,6 +21,9 @@ _HASHING_SECONDS = 1.0
 """The processor time for filling the sets and dicts of one result, ..."""
 _KEY_SECONDS = 20e-6
 """... and what each key adds to it. An honest key takes about a microsecond."""
+
+_DISTRIBUTIONS_MAX = 1000
+"""scipy generates code for each, which takes a millisecond and few bytes to ask for."""
 
 _ATOMS: dict[bytes, Callable[[bytes], object]] = {
     b"n": {b"": None}.__getitem__,
@@ -46,9 +50,21 @@ class _Reader:
         self._at = 0
         self._classes = classes
         self._hashing_seconds = _HASHING_SECONDS
+        self._distributions = 0
+        self._shared: list[object] = []
 
     def whole(self) -> object:
         value = self._value(0)
+        if self._shared and isinstance(value, BaseException):
+            raise ValueError("an exception would change after its text was checked")
+        # The list grows meanwhile. Its objects are linked last, because hashing or printing a
+        # graph can take exponential time.
+        links: list[Any] = [self._value(0) for _ in self._shared]
+        for shared, attributes in zip(self._shared, links, strict=True):
+            if type(attributes) is not dict:
+                raise ValueError("it is not plain data")
+            instances.fill(shared, attributes)
+            instances.check_fields(shared)
         if self._at != len(self._data):
             raise ValueError("bytes follow its end")
         return value
@@ -67,6 +83,8 @@ class _Reader:
             raise ValueError("an integer has more than two million bits: return its bytes")
         if tag in _ATOMS:
             return _ATOMS[tag](self._take(count))
+        if tag == b"r":
+            return self._shared[count]
         if tag not in b"ltszdo":
             raise ValueError("it is not plain data")
         items = [self._value(depth + 1) for _ in range(count)]
@@ -81,6 +99,22 @@ class _Reader:
                 return frozenset(self._keys(items))
             case b"d":
                 return dict(zip(self._keys(items[: count // 2]), items[count // 2 :], strict=True))
+        return self._form(items)
+
+    def _form(self, items: list[Any]) -> object:
+        # An array would compare each of its items with a name.
+        if not items or type(items[0]) is not str:
+            raise ValueError("it is not plain data")
+        match items:
+            case ["shared", str(label), dict(attributes)]:
+                if has_identity(kind := self._classes.find(label, object)):
+                    self._shared.append(object.__new__(kind))
+                    instances.fill(self._shared[-1], attributes)
+                    return self._shared[-1]
+            case ["scipy", "distribution" | "fit", *_]:
+                self._distributions += 1
+                if self._distributions > _DISTRIBUTIONS_MAX:
+                    raise ValueError("it has too many distributions: return their parameters")
         return forms.build(items, self._classes)
 
     def _keys(self, keys: list[object]) -> Iterator[object]:

@@ -5,10 +5,13 @@ specs/executor.md §4 has the format. `_executor/plain.py` reads it.
 
 import enum
 import errno
+import functools
 import struct
 import sys
 from collections.abc import Callable
 from typing import Any
+
+from . import catalogue, instances
 
 DEPTH_MAX = 100
 """Far below Python's limit on recursion, so that comparing and printing a result work."""
@@ -23,6 +26,10 @@ def _pairs(value: Any) -> tuple[object, ...]:
     return (dict(value),)
 
 
+def _bounds(value: Any) -> tuple[object, ...]:
+    return value.start, value.stop, value.step
+
+
 def _text(value: Any) -> tuple[object, ...]:
     return (str(value),)
 
@@ -31,9 +38,11 @@ def _text(value: Any) -> tuple[object, ...]:
 _PARTS: dict[str, Callable[[Any], tuple[object, ...]]] = {
     "builtins.bytearray": lambda value: (bytes(value),),
     "builtins.complex": lambda value: (value.real, value.imag),
+    "builtins.range": _bounds,
+    "builtins.slice": _bounds,
     "collections.Counter": _pairs,
     "collections.OrderedDict": _pairs,
-    "collections.defaultdict": _pairs,
+    "collections.defaultdict": lambda value: (dict(value), repr(value.default_factory)),
     "collections.deque": lambda value: (list(value), value.maxlen),
     "datetime.date": _text,
     "datetime.datetime": _text,
@@ -42,18 +51,39 @@ _PARTS: dict[str, Callable[[Any], tuple[object, ...]]] = {
     "decimal.Decimal": _text,
     "fractions.Fraction": lambda value: (value.numerator, value.denominator),
     "pathlib.PosixPath": _text,
+    "types.SimpleNamespace": lambda value: (vars(value),),
     "uuid.UUID": _text,
 }
+
+
+class _Shared:
+    """The objects of a result that keep their identity. Each is written once."""
+
+    def __init__(self) -> None:
+        self.numbers: dict[int, int] = {}
+        self.links: list[tuple[object, dict[str, object]]] = []
+        """Each object, with the attributes that follow the result. So no graph is too deep."""
+
+    def add(self, value: object) -> tuple[object, ...]:
+        later = instances.attributes(value)
+        # The hash of another object may depend on a name or a number of this one.
+        now = {key: later.pop(key) for key in list(later) if type(later[key]) in (str, int, float)}
+        self.numbers[id(value)] = len(self.links)
+        self.links.append((value, later))
+        return "shared", catalogue.label(type(value)), now
 
 
 def encode(value: object) -> bytes:
     """Raises `TypeError` or `ValueError` if the value is not plain data."""
     out = bytearray()
-    _write(value, out, 0)
+    shared = _Shared()
+    _write(value, out, 0, shared)
+    for _, attributes in shared.links:
+        _write(attributes, out, 0, shared)
     return bytes(out)
 
 
-def _write(value: Any, out: bytearray, depth: int) -> None:
+def _write(value: Any, out: bytearray, depth: int, shared: _Shared | None) -> None:
     if depth > DEPTH_MAX:
         raise ValueError(f"the result is nested more than {DEPTH_MAX} deep, or contains itself")
     kind = type(value)
@@ -71,29 +101,35 @@ def _write(value: Any, out: bytearray, depth: int) -> None:
         tag, data = b"n", b""
     elif kind is list and set(map(type, value)) == {float}:
         tag, data = b"F", struct.pack(f"<{len(value)}d", *value)
+    elif shared and id(value) in shared.numbers:
+        out += HEAD.pack(b"r", shared.numbers[id(value)])
+        return
     else:
         if kind in _CONTAINERS:
             tag, items = _CONTAINERS[kind], value
         elif kind is dict:
             tag, items = b"d", (*value, *value.values())
         else:
-            tag, items = b"o", _take_apart(value)
+            tag, items = b"o", _take_apart(value, shared)
+            # The reader checks these at once, so their parts cannot follow later.
+            if items[0] == "exception" or (items[0] == "instance" and instances.is_model(kind)):
+                shared = None
         out += HEAD.pack(tag, len(items))
         for item in items:
-            _write(item, out, depth + 1)
+            _write(item, out, depth + 1, shared)
         return
     out += HEAD.pack(tag, len(data))
     out += data
 
 
-def _take_apart(value: Any) -> tuple[object, ...]:
+def _take_apart(value: Any, shared: _Shared | None) -> tuple[object, ...]:
     """Returns the name of a form, and the parts from which the reader builds it."""
     kind = type(value)
     name = f"{kind.__module__.partition('.')[0]}.{kind.__name__}"
     if name in _PARTS:
         return name, *_PARTS[name](value)
     numpy = sys.modules.get("numpy")
-    if name == "numpy.ndarray":
+    if name == "numpy.ndarray" and value.dtype != object:
         return "array", _dtype(value.dtype), value.shape, value.tobytes()
     if numpy and isinstance(value, numpy.generic):
         return "scalar", numpy.asarray(value)
@@ -102,10 +138,16 @@ def _take_apart(value: Any) -> tuple[object, ...]:
 
         if parts := frames.take_apart(value):
             return "pandas", *parts
-    label = vars(kind).get("__pocketmesh__", f"{kind.__module__}:{kind.__qualname__}")
+    if name.startswith(("numpy.", "scipy.")):
+        from . import science
+
+        library = name.partition(".")[0]
+        if parts := (science.of_numpy if library == "numpy" else science.of_scipy)(value):
+            return library, *parts
+    label = catalogue.label(kind)
     if isinstance(value, enum.Enum):
         return "enum", label, value.value if isinstance(value, enum.Flag) else value.name
-    if isinstance(value, tuple) and hasattr(kind, "_fields"):
+    if isinstance(value, tuple) and hasattr(kind, "_make"):
         return "namedtuple", label, tuple(value)
     if isinstance(value, BaseException):
         # Only `__reduce__` has the file name of an `OSError`.
@@ -115,11 +157,23 @@ def _take_apart(value: Any) -> tuple[object, ...]:
             args = (errno.errorcode[value.errno], *args[1:])
         attributes = {key: _or_repr(item) for key, item in vars(value).items()}
         return "exception", label, tuple(map(_or_repr, args)), attributes
-    if hasattr(kind, "__dataclass_fields__"):
-        slots = [slot for base in kind.__mro__ for slot in vars(base).get("__slots__", ())]
-        held = {key: getattr(value, key) for key in slots if key in kind.__dataclass_fields__}
-        return "dataclass", label, held | getattr(value, "__dict__", {})
-    raise not_plain(f"a value of the type `{kind.__name__}`")
+    if instances.is_plain(kind):
+        if shared and instances.has_identity(kind):
+            return shared.add(value)
+        return "instance", label, instances.contents(value), instances.attributes(value)
+    if kind is functools.partial and not value.args:
+        return "function", _function(value.func), value.keywords
+    return "function", _function(value), {}
+
+
+def _function(value: Any) -> str:
+    """Models have functions and types as parameters."""
+    if not (callable(value) and hasattr(value, "__name__")):
+        raise not_plain(f"a value of the type `{type(value).__name__}`")
+    name = f"{getattr(value, '__module__', '')}:{value.__name__}"
+    if not catalogue.has_function(name):
+        raise not_plain(f"the function or class `{value.__name__}`")
+    return name
 
 
 def _dtype(dtype: Any) -> object:
@@ -139,7 +193,7 @@ def _or_repr(value: object) -> object:
     if isinstance(value, BaseException):
         return repr(value)
     try:
-        encode(value)
+        _write(value, bytearray(), 0, None)
     except (TypeError, ValueError):
         return repr(value)
     return value
@@ -148,5 +202,5 @@ def _or_repr(value: object) -> object:
 def not_plain(what: str) -> TypeError:
     return TypeError(
         f"{what} cannot come back from the sandbox: return numbers, text, containers, `ndarray`, "
-        "`DataFrame` or dataclasses, or use `Executor(native=True)`"
+        "`DataFrame` or objects of your own classes, or use `Executor(native=True)`"
     )

@@ -2,6 +2,7 @@
 
 import functools
 import json
+import re
 import sys
 import sysconfig
 from collections.abc import Collection, Iterable
@@ -15,6 +16,10 @@ from .._errors import CannotTravel
 
 # These fall back to Python where their compiled part is missing.
 _OPTIONAL_SPEED_UPS = {"charset-normalizer", "markupsafe", "msgpack", "pyyaml", "simplejson"}
+
+_EXTRAS_FOR_MAKERS = re.compile(
+    r"test|lint|bench|example|maint|mypy|typing|\b(dev|develop\w*|docs?|documentation|build|ci)\b"
+)
 
 
 class Package:
@@ -59,6 +64,23 @@ class Package:
     def requirements(self) -> list[Requirement]:
         return [Requirement(line) for line in self._distribution.requires or ()]
 
+    @functools.cached_property
+    def extras(self) -> dict[str, list[Requirement]]:
+        """What each optional feature adds, except the tools of the package's own makers."""
+        optional = [it for it in self.requirements if not _applies(it, "")]
+        return {
+            extra: [wanted for wanted in optional if _applies(wanted, extra)]
+            for extra in self._distribution.metadata.get_all("Provides-Extra") or ()
+            if not _EXTRAS_FOR_MAKERS.search(canonicalize_name(extra))
+        }
+
+    def has_module(self, name: str) -> bool:
+        path = Path(str(self._distribution.locate_file(name.replace(".", "/"))))
+        return path.is_dir() or path.with_suffix(".py").is_file()
+
+    def meets(self, wanted: Requirement) -> bool:
+        return wanted.specifier.contains(self._distribution.version, prereleases=True)
+
     def holds(self, path: Path) -> bool:
         """False for an editable installation, whose files are the user's."""
         root = Path(str(self._distribution.locate_file("")))
@@ -77,8 +99,40 @@ def packages_for(module: str, leaves: Collection[str] = ()) -> list[Package]:
     """The packages that provide a top-level module, and what they depend on, except `leaves` do."""
     if module not in _providers():
         raise CannotTravel(f"the module `{module}` is not installed here: install it with pip")
+    return _with_dependencies(_providers()[module], leaves)
+
+
+def optional_for(module: str) -> list[Package]:
+    """The installed packages that a module may import on demand, as pandas does with pyarrow."""
+    top, *inner = module.split(".")
+    names = {
+        wanted.name
+        for package in map(_package, _providers().get(top, ()))
+        for extra, requirements in package.extras.items()
+        # `dask[array]` serves only `dask.array`.
+        if extra in inner or not package.has_module(f"{top}.{extra}")
+        for wanted in requirements
+    }
+    groups = (_with_dependencies([name]) for name in sorted(names))
+    # The calls may never use it, so one that workers cannot install must not fail them.
+    return [package for group in groups if all(map(_is_installable, group)) for package in group]
+
+
+def _is_installable(package: Package) -> bool:
+    needed = (wanted for wanted in package.requirements if _applies(wanted, ""))
+    try:
+        return package.is_published and all(_package(it.name).meets(it) for it in needed)
+    except metadata.PackageNotFoundError:
+        return False
+
+
+def _applies(wanted: Requirement, extra: str) -> bool:
+    return wanted.marker is None or wanted.marker.evaluate({"extra": extra})
+
+
+def _with_dependencies(names: Iterable[str], leaves: Collection[str] = ()) -> list[Package]:
     found: dict[str, Package] = {}
-    queue = [(name, "") for name in _providers()[module]]
+    queue = [(name, "") for name in names]
     for name, extra in queue:
         try:
             package = _package(name)
@@ -94,7 +148,7 @@ def packages_for(module: str, leaves: Collection[str] = ()) -> list[Package]:
 
 def _dependencies(package: Package, extra: str) -> Iterable[tuple[str, str]]:
     for wanted in package.requirements:
-        if wanted.marker is None or wanted.marker.evaluate({"extra": extra}):
+        if _applies(wanted, extra):
             yield from ((wanted.name, its_extra) for its_extra in ("", *wanted.extras))
 
 

@@ -14,8 +14,8 @@ use pocketmesh_types::parts::{InvalidTable, Sources};
 use pocketmesh_types::{BlobId, Hash, JobId, Outcome, Output, TaskIndex, limits};
 use std::io::{self, Read};
 
-/// Outputs with no more bytes than this in total are reduced here, because distributing them would
-/// take longer. *Guess*.
+/// Outputs with no more bytes than this in total are reduced here whatever the fan-in, because
+/// distributing them would take longer. *Guess*.
 const HERE_BYTES_MAX: u64 = 8 << 20;
 /// The input of one run of a level, if sizes decide: large enough to be worth a task, and small
 /// enough to be sent. *Guess*.
@@ -91,12 +91,16 @@ impl Outputs<'_> {
             }
             tasks += 1;
         }
+        let is_merged_here = match fan_in {
+            FanIn::All => true,
+            // A level of one run would send all outputs away again, and do nothing in parallel.
+            FanIn::Sizes => total <= NODE_BYTES,
+            FanIn::Count(_) => total <= HERE_BYTES_MAX,
+        };
         match last {
             // The last level had a single task, so its output is the result.
             Some(outcome) if is_level && tasks == 1 => Ok(Gathered::Reduced(outcome)),
-            _ if fan_in == FanIn::All || total <= HERE_BYTES_MAX => {
-                Ok(Gathered::Joined(self.join(total, owner)?))
-            }
+            _ if is_merged_here => Ok(Gathered::Joined(self.join(total, owner)?)),
             _ => Ok(Gathered::Level(self.group(fan_in, owner)?)),
         }
     }
@@ -330,9 +334,10 @@ mod tests {
     }
 
     #[test]
-    fn small_outputs_are_reduced_in_one_run() {
+    fn outputs_that_fit_one_run_are_reduced_here() {
         let rig = Rig::new();
-        let outputs: Vec<Vec<u8>> = (0..100u8).map(|n| vec![n; 1000]).collect();
+        let mut outputs: Vec<Vec<u8>> = (0..100u8).map(|n| vec![n; 1000]).collect();
+        outputs.push(vec![0; 10 << 20]);
         let gathered =
             rig.outputs(&outputs, Exit::Code(0))
                 .gather(FanIn::Sizes, false, Hash::default());

@@ -6,6 +6,7 @@ mod incoming;
 mod link;
 mod memory;
 mod outgoing;
+mod spares;
 #[cfg(test)]
 mod tests;
 
@@ -220,7 +221,7 @@ impl Tunnel {
         if !has_room {
             return Poll::Pending;
         }
-        match ready!(link.poll_receive(cx))? {
+        match ready!(link.poll_receive(cx, self.incoming.spares()))? {
             Some(Frame::Segment(segment)) => self.incoming.push(segment),
             Some(Frame::Ack(count)) if self.outgoing.on_ack(count).is_ok() => {}
             _ => {

@@ -1,5 +1,6 @@
 //! The frames of a tunnel: one byte for the kind, a value of three bytes, and any data.
 
+use super::spares::Spares;
 use std::{
     io, mem,
     pin::Pin,
@@ -64,6 +65,7 @@ impl Reader {
         &mut self,
         cx: &mut Context<'_>,
         stream: &mut (impl AsyncRead + Unpin),
+        spares: &Spares,
     ) -> Poll<io::Result<Option<Frame>>> {
         if self.data.is_empty() {
             ready!(poll_fill(cx, stream, &mut self.header, &mut self.filled))?;
@@ -71,7 +73,11 @@ impl Reader {
         let value = u64::from(u32::from_be_bytes(self.header)) & COUNT_MASK;
         let frame = match (self.header[0], value as usize) {
             (KIND_DATA, len @ 1..=DATA_BYTES_MAX) => {
-                self.data.resize(len, 0);
+                if self.data.is_empty() {
+                    // Its old bytes are all overwritten before the frame is passed on.
+                    self.data = spares.take(len);
+                    self.data.resize(len, 0);
+                }
                 ready!(poll_fill(cx, stream, &mut self.data, &mut self.filled))?;
                 Some(Frame::Segment(Segment::Data(mem::take(&mut self.data))))
             }

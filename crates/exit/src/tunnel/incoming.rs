@@ -3,6 +3,7 @@
 use super::{
     frame::Segment,
     memory::{Memory, Share, WINDOW_BYTES_MIN, weight},
+    spares::Spares,
 };
 use std::{
     collections::VecDeque,
@@ -49,6 +50,10 @@ impl Incoming {
             failure: None,
             share: Share::new(memory),
         }
+    }
+
+    pub fn spares(&self) -> &Spares {
+        self.share.spares()
     }
 
     pub fn has_room(&self) -> bool {
@@ -130,7 +135,9 @@ impl Incoming {
                 self.request_ack();
             }
         }
-        self.segments.pop_front();
+        if let Some(Segment::Data(data)) = self.segments.pop_front() {
+            self.spares().put(data);
+        }
         self.offset = 0;
         self.delivered += 1;
         Poll::Ready(written)

@@ -3,6 +3,7 @@
 use super::{
     frame::{self, Frame, Header, Reader},
     outgoing::Outgoing,
+    spares::Spares,
 };
 use futures::FutureExt;
 use pocketmesh_io::BoxStream;
@@ -42,8 +43,12 @@ impl Link {
     }
 
     /// Reads the next frame. `None` stands for a malformed one.
-    pub fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame>>> {
-        self.reader.poll(cx, &mut self.stream)
+    pub fn poll_receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        spares: &Spares,
+    ) -> Poll<io::Result<Option<Frame>>> {
+        self.reader.poll(cx, &mut self.stream, spares)
     }
 
     /// Writes acknowledgements and segments, until all are flushed or the link is broken.

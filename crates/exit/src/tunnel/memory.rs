@@ -1,5 +1,6 @@
 //! Bounds the queues of each tunnel, and those of many tunnels together.
 
+use super::spares::Spares;
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
@@ -21,7 +22,10 @@ pub const fn weight(len: usize) -> usize {
 
 /// The bytes that the tunnels of an exit, or of a proxy, have queued. Clones share the count.
 #[derive(Clone, Default)]
-pub struct Memory(Arc<AtomicUsize>);
+pub struct Memory {
+    queued: Arc<AtomicUsize>,
+    spares: Spares,
+}
 
 /// The part of a [`Memory`] that one queue holds.
 ///
@@ -40,14 +44,18 @@ impl Share {
         }
     }
 
+    pub fn spares(&self) -> &Spares {
+        &self.memory.spares
+    }
+
     pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes;
-        self.memory.0.fetch_add(bytes, Relaxed);
+        self.memory.queued.fetch_add(bytes, Relaxed);
     }
 
     pub fn release(&mut self, bytes: usize) {
         self.bytes -= bytes;
-        self.memory.0.fetch_sub(bytes, Relaxed);
+        self.memory.queued.fetch_sub(bytes, Relaxed);
     }
 
     /// A sender takes at most a quarter of the free memory, so paused downloads leave some.
@@ -66,7 +74,7 @@ impl Share {
     }
 
     fn free(&self) -> usize {
-        SHARED_BYTES_MAX.saturating_sub(self.memory.0.load(Relaxed))
+        SHARED_BYTES_MAX.saturating_sub(self.memory.queued.load(Relaxed))
     }
 }
 
@@ -90,10 +98,10 @@ mod tests {
             }
             assert!((WINDOW_BYTES_MIN..=WINDOW_BYTES_MAX).contains(&share.bytes));
         }
-        assert!(memory.0.load(Relaxed) <= SHARED_BYTES_MAX + 200 * WINDOW_BYTES_MIN);
+        assert!(memory.queued.load(Relaxed) <= SHARED_BYTES_MAX + 200 * WINDOW_BYTES_MIN);
         assert!(!shares[0].may_receive());
         assert!(shares[199].may_receive());
         drop(shares);
-        assert_eq!(memory.0.load(Relaxed), 0);
+        assert_eq!(memory.queued.load(Relaxed), 0);
     }
 }

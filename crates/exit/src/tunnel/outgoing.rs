@@ -4,6 +4,7 @@ use super::{
     BadCount,
     frame::{self, COUNT_MASK, HEADER_BYTES},
     memory::{Memory, Share, WINDOW_BYTES_MAX, WINDOW_BYTES_MIN, weight},
+    spares::FRAME_BYTES_MAX,
 };
 use std::{
     collections::VecDeque,
@@ -15,7 +16,6 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// The peer passes on only whole frames, so they begin small, and grow with the window.
 const FRAMES_PER_WINDOW: usize = 16;
-const FRAME_BYTES_MAX: usize = 64 << 10;
 
 pub struct Outgoing {
     /// The unacknowledged segments, with their headers.
@@ -57,7 +57,8 @@ impl Outgoing {
         socket: &mut (impl AsyncRead + Unpin),
     ) -> Poll<io::Result<usize>> {
         if self.next.is_empty() {
-            self.next = Vec::with_capacity(FRAME_BYTES_MAX.min(self.window / FRAMES_PER_WINDOW));
+            let bytes = FRAME_BYTES_MAX.min(self.window / FRAMES_PER_WINDOW);
+            self.next = self.share.spares().take(bytes);
             self.next.resize(HEADER_BYTES, 0);
         }
         let len = ready!(pin!(socket.read_buf(&mut self.next)).poll(cx))?;
@@ -104,6 +105,7 @@ impl Outgoing {
             self.share.release(bytes);
             self.window = WINDOW_BYTES_MAX.min(self.window + bytes);
             self.is_end_acknowledged |= frame == frame::END;
+            self.share.spares().put(frame);
         }
         self.sent -= count;
         self.acknowledged += count as u64;

@@ -1,4 +1,4 @@
-"""Regressions of studies beside statsmodels, on its own tables. specs/regressions.md §4.
+"""Regressions of studies beside statsmodels, on its own tables. specs/regression.md §4.
 
 With STUDY_RUNS=200, it prints the figures of that page.
 """

@@ -1,4 +1,4 @@
-//! Statistics and regressions on tables whose results are known. specs/regressions.md.
+//! Statistics and regressions on tables whose results are known. specs/regression.md.
 
 mod sample;
 

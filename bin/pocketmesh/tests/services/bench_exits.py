@@ -8,15 +8,28 @@ import shutil
 from statistics import median
 from subprocess import DEVNULL
 
+import pytest
 from exits import Scene
 from lab import MIB, run, sized, until
 
 PORTS = {"exit": 1080, "chacha20-poly1305": 1081, "aes128-gcm": 1082}
 
 
-def test_throughput_and_the_time_for_a_connection(lab):
-    scene = Scene(lab, lab.server(), lab.server())
+@pytest.mark.parametrize("blocked", sized(["udp"], ["tcp", "udp"]))
+def test_throughput_and_the_time_for_a_connection(lab, blocked):
+    # QUIC and TCP race, and differ much in their cost. So each is measured alone.
+    hosts = lab.server(), lab.server()
+    for host, other in (hosts, hosts[::-1]):
+        host.sh(f"""nft 'table ip wall {{ chain mesh {{
+            type filter hook input priority 0
+            tcp sport 22 accept
+            tcp dport 22 accept
+            ip saddr {other.ip} ip protocol {blocked} drop
+        }}; }}'""")
+    scene = Scene(lab, *hosts)
     scene.open()
+    until(lambda: scene.exit.id in scene.client.direct_peers())
+    print("over", scene.client.connection(scene.exit)["address"])
     key = lab.folder / "key"
     run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", key)
     lab.mount("-t", "tmpfs", "run", "/run")

@@ -17,8 +17,8 @@ class Devices(ExitStack):
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.env = dict(os.environ)
         self.as_user = []
-        for program in (binary, shutil.which("uv")):
-            shutil.copy(program, self.folder)
+        shutil.copy(binary, self.folder / "pocketmesh")
+        shutil.copy(shutil.which("uv"), self.folder)
         self.env["XDG_CACHE_HOME"] = str(self.folder / "cache")
         if os.geteuid() == 0:
             os.chown(self.folder, 65534, 65534)

@@ -5,7 +5,7 @@
 | `executor` | the public class |
 | `roads` | what differs between the sandbox and native tasks |
 | `pieces`, `pickling`, `sources`, `classes` | turn functions and arguments into bytes |
-| `modules`, `installed` | find the code that these need |
+| `modules`, `installed`, `extras` | find the code that these need |
 | `zone`, `folders` | send the caller's time zone and folders |
 | `effects`, `output` | store the files that calls wrote, and warn of what they missed |
 | `pitfalls` | warns of state that tasks will not share |

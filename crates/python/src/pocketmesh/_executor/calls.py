@@ -63,6 +63,8 @@ class Setup:
 
     fields: dict[str, Any]
     files: dict[str, bytes]
+    extras: tuple[str, ...] = ()
+    """Further requirements, until a device fails to install them."""
 
 
 class Batch:
@@ -96,6 +98,11 @@ class Batch:
         """Runs a failed chunk again in parts, so that in the end only the guilty calls fail."""
         size = math.ceil(len(chunk) / 8)
         self._again.extend(chunk[at : at + size] for at in range(0, len(chunk), size))
+
+    def put_back(self, chunk: Chunk) -> None:
+        """Takes back a chunk whose task never began."""
+        self._again.append(chunk)
+        self._probes -= 1
 
     def fail(self, error: BaseException) -> None:
         for chunk in (self._waiting, *self._again):

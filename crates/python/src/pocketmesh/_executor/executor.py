@@ -22,6 +22,7 @@ from .daemon import Daemon
 from .dispatcher import Dispatcher
 from .display import Progress, disclose, say_once
 from .effects import Effects
+from .extras import requirements
 from .folders import Folders
 from .modules import Import, Needs, follow
 from .pickling import Uses
@@ -231,7 +232,7 @@ class Executor(concurrent.futures.Executor):
             fields = self._road.prepare(needs)
             fields["env"] = list((fields["env"] | self._env).items())
             code = {f"{SITE}/{path}": data for path, data in (needs.files | task_files()).items()}
-            self._setup = Setup(fields | self._options, code)
+            self._setup = Setup(fields | self._options, code, requirements(needs))
             self._imports |= uses.imports
             self._needs = needs
         self._road.classes.sent.update(uses.classes)
@@ -240,7 +241,7 @@ class Executor(concurrent.futures.Executor):
             "code": uses.code,
             "variables": [*uses.variables, *self._env],
             "modules": self._needs.own,
-            "packages": self._needs.packages,
+            "packages": self._needs.packages | {it.requirement for it in self._needs.optional},
             "files": [*self._folders.files, *self._folders.reads],
             "paths": {self._folders.cwd, *self._folders.named} if self._folders.named else (),
         }

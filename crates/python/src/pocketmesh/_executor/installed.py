@@ -6,18 +6,20 @@ import re
 import sys
 import sysconfig
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from importlib import metadata
 from pathlib import Path
 
-from packaging.requirements import Requirement
+from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
+from packaging.version import InvalidVersion
 
 from .._errors import CannotTravel
 
 # These fall back to Python where their compiled part is missing.
 _OPTIONAL_SPEED_UPS = {"charset-normalizer", "markupsafe", "msgpack", "pyyaml", "simplejson"}
 
-_EXTRAS_FOR_MAKERS = re.compile(
+_DEVELOPMENT_EXTRAS = re.compile(
     r"test|lint|bench|example|maint|mypy|typing|\b(dev|develop\w*|docs?|documentation|build|ci)\b"
 )
 
@@ -66,12 +68,12 @@ class Package:
 
     @functools.cached_property
     def extras(self) -> dict[str, list[Requirement]]:
-        """What each optional feature adds, except the tools of the package's own makers."""
+        """What each optional feature adds, except the tools for developing the package."""
         optional = [it for it in self.requirements if not _applies(it, "")]
         return {
             extra: [wanted for wanted in optional if _applies(wanted, extra)]
             for extra in self._distribution.metadata.get_all("Provides-Extra") or ()
-            if not _EXTRAS_FOR_MAKERS.search(canonicalize_name(extra))
+            if not _DEVELOPMENT_EXTRAS.search(canonicalize_name(extra))
         }
 
     def has_module(self, name: str) -> bool:
@@ -113,17 +115,19 @@ def optional_for(module: str) -> list[Package]:
         if extra in inner or not package.has_module(f"{top}.{extra}")
         for wanted in requirements
     }
-    groups = (_with_dependencies([name]) for name in sorted(names))
-    # The calls may never use it, so one that workers cannot install must not fail them.
-    return [package for group in groups if all(map(_is_installable, group)) for package in group]
+    found = []
+    for name in sorted(names):
+        # One package that workers cannot install would cost the calls all the others.
+        with suppress(metadata.PackageNotFoundError, InvalidRequirement, InvalidVersion):
+            group = _with_dependencies([name])
+            if all(map(_is_installable, group)):
+                found += group
+    return found
 
 
 def _is_installable(package: Package) -> bool:
     needed = (wanted for wanted in package.requirements if _applies(wanted, ""))
-    try:
-        return package.is_published and all(_package(it.name).meets(it) for it in needed)
-    except metadata.PackageNotFoundError:
-        return False
+    return package.is_published and all(_package(it.name).meets(it) for it in needed)
 
 
 def _applies(wanted: Requirement, extra: str) -> bool:

@@ -13,7 +13,7 @@ from typing import Any
 
 from .._errors import ApiError, BadResult, Error, RemoteError, RemoteTraceback, TaskFailed
 from .._task.main import NONCE_BYTES
-from . import forms, plain
+from . import extras, forms, plain
 from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
 from .display import echo, printable, say
@@ -47,6 +47,7 @@ class Job:
         self._nonce = os.urandom(NONCE_BYTES)
         self.id = ""
         self._may_exist = False
+        self._has_extras = False
         self._digests: dict[int, bytes] = {}
         self._began = self._last_news = self.due = time.monotonic()
         self._reasons: set[str] = set()
@@ -83,7 +84,11 @@ class Job:
     def _submit(self) -> str:
         shared = {piece: f"{_digest(piece).hex()}.pickle" for piece in self.batch.shared}
         files = self.batch.setup.files | {f"{SITE}/{name}": data for data, name in shared.items()}
-        setup = self._effects.folders.add_to(Setup(self.batch.setup.fields, files))
+        fields = self.batch.setup.fields
+        self._has_extras = self._road.with_extras and bool(self.batch.setup.extras)
+        if self._has_extras:
+            fields = extras.add_to(fields, self.batch.setup.extras)
+        setup = self._effects.folders.add_to(Setup(fields, files))
         lines = b"".join(self._line(chunk, shared) for chunk in self._open.values())
         try:
             return self._post(setup, lines)
@@ -141,6 +146,9 @@ class Job:
     def _deliver(self, task: int, advance: Callable[[int], None]) -> None:
         chunk = self._open[task]
         data = self._client.job(self.id).output(task)
+        if self._has_extras and not data and self._give_up_extras(task):
+            self.batch.put_back(chunk)
+            return
         try:
             answers, seconds, stdout, stderr, report = read_chunk(data, len(chunk))
         except BadResult as refusal:
@@ -166,6 +174,19 @@ class Job:
             return
         for call, answer in zip(chunk, answers, strict=True):
             _settle(call, answer, self._road)
+
+    def _give_up_extras(self, task: int) -> bool:
+        """Does so if the task never began, because its device could not install the packages.
+
+        The job goes on: other devices may be running its calls, which must not run twice.
+        """
+        stderr = self._stream(self.id, task, "stderr").decode(errors="replace")
+        if not extras.is_install_failure(stderr):
+            return False
+        if self._road.with_extras:
+            self._road.with_extras = False
+            extras.warn(stderr)
+        return True
 
     def _failure(self, task: int) -> TaskFailed | None:
         """Says why a task has no answer, unless it claims to have one."""

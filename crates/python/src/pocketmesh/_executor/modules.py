@@ -38,6 +38,8 @@ class Needs:
     """Installed packages that go along, as requirements for pip."""
     libraries: set[str] = field(default_factory=set)
     """The imported modules that are not the user's."""
+    optional: set[installed.Package] = field(default_factory=set)
+    """What the packages may import on demand."""
 
     def is_stale(self) -> bool:
         """Whether the user has edited a module since it was read."""
@@ -49,6 +51,7 @@ class Needs:
             self.own | other.own,
             self.packages | other.packages,
             self.libraries | other.libraries,
+            self.optional | other.optional,
         )
 
 

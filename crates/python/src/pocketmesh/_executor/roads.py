@@ -49,6 +49,8 @@ def _module_at(path: str) -> str:
 class Road(abc.ABC):
     chunk_seconds: float
     """How long a task should take, by its own clock."""
+    with_extras = False
+    """Whether new jobs get optional dependencies."""
 
     def __init__(self, daemon: Daemon) -> None:
         self._daemon = daemon
@@ -178,7 +180,7 @@ class Native(Road):
 
     def __init__(self, daemon: Daemon, with_extras: bool = True) -> None:
         super().__init__(daemon)
-        self._with_extras = with_extras
+        self.with_extras = with_extras
 
     def slots(self) -> int:
         return max(1, int(self._daemon.client.get("/v1/native")["slots"]))
@@ -187,8 +189,9 @@ class Native(Road):
         needs = Needs()
         if top(module) in sys.stdlib_module_names:
             return needs
-        optional = installed.optional_for(module) if self._with_extras else []
-        for package in installed.packages_for(top(module)) + optional:
+        if self.with_extras:
+            needs.optional = set(installed.optional_for(module))
+        for package in installed.packages_for(top(module)):
             # With cloudpickle among the files, a call that uses no package needs no download.
             if package.is_published and package.name != "cloudpickle":
                 needs.packages.add(package.requirement)

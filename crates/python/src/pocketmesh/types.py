@@ -1082,17 +1082,6 @@ class JobTransfer(TypedDict):
     wait: TransferWait | None
 
 
-class JoinedStudy(TypedDict):
-    answers: int
-    data: str
-    id: StudyId
-    name: str
-    researcher: PeerId
-    state: StudyState
-    text: str
-    trouble: str | None
-
-
 class Keeper(TypedDict):
     confirmed: UnixTime | None
     held: int
@@ -1451,17 +1440,23 @@ class StoredFile(TypedDict):
     mode: int | None
     modified: tuple[int, ModifiedItem] | None
     path: str
+    removed: UnixTime | None
     source: str | None
     stored: UnixTime | None
 
 
 class StudyReport(TypedDict):
+    baseline: float | None
+    cells: list[Figure]
+    converged: bool | None
     cost: int
     delta: float
     epsilon: float | None
     rounds: list[StudyRound]
     score: str
+    spread: list[Figure]
     table: list[Figure]
+    warnings: list[str]
 
 
 class Submitted(TypedDict):
@@ -1592,8 +1587,10 @@ class DataSet(TypedDict):
     budget: float | None
     log: list[DataUse]
     name: str
+    overlaps: list[str]
     path: str
     person: str | None
+    spending_unknown: bool
     spent: float | None
     spent_rho: Rho | None
 
@@ -1750,6 +1747,18 @@ class JobSummary(TypedDict):
     waits_for: str | None
 
 
+class JoinedStudy(TypedDict):
+    answers: int
+    data: str
+    id: StudyId
+    name: str
+    researcher: PeerId
+    state: StudyState
+    text: str
+    transfer: NotRequired[Transfer | None]
+    trouble: str | None
+
+
 class Keeping(TypedDict):
     findings: list[Finding]
     folder: str
@@ -1816,6 +1825,7 @@ class OwnStudy(TypedDict):
     rounds: int
     state: StudyState
     text: str
+    transfer: NotRequired[Transfer | None]
     trouble: str | None
 
 
@@ -1920,6 +1930,7 @@ class StorageTransfers(TypedDict):
     cancellations: int
     download: Transfer
     sent_bytes_per_s: int
+    silent: list[PeerId]
     upload: Transfer
 
 

@@ -58,7 +58,8 @@ impl<'a> Estimate<'a> {
         let floor = noise_level.max(CURVATURE_MIN * units);
         let (values, vectors) = matrix::eigen(sums.hessian.clone());
         let directions = values.iter().zip(vectors.rows()).map(|(&value, vector)| {
-            let is_flat = value < floor;
+            // Among so few rows, an eigenvalue above the floor is an outlier of the noise.
+            let is_flat = value < floor || sums.units < noise_level;
             let is_rounding = is_flat && !query.has_noise;
             Direction {
                 vector: vector.dot(&query.whitening),

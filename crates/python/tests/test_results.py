@@ -68,6 +68,23 @@ def test_an_object_keeps_its_slots_its_items_and_what_overrides_its_class():
     assert not hasattr(route, "unset")
 
 
+class Lazy:
+    def __get__(self, circle, _):
+        return circle and vars(circle).setdefault("area", 3 * circle.radius**2)
+
+
+@dataclasses.dataclass
+class Circle:
+    radius: int
+    area = Lazy()
+
+
+def test_a_dataclass_may_have_lazy_attributes_and_a_docstring_of_its_own():
+    circle = Circle(2)
+    circle.__doc__ = f"It covers {circle.area}."
+    assert vars(returned(circle)) == {"radius": 2, "area": 12}
+
+
 def test_an_exception_keeps_its_type_whatever_it_holds():
     loop = Town("loop")
     loop.roads[loop] = 1

@@ -19,7 +19,10 @@ from pocketmesh import BadResult, Client, Error, Executor
 from pocketmesh._executor import output
 from pocketmesh._executor.effects import Effects, Report
 from pocketmesh._executor.folders import Folders
+from pocketmesh._executor.modules import Needs
 from pocketmesh._executor.pieces import Packer
+from pocketmesh._executor.roads import Native
+from pocketmesh._executor.zone import zone_file
 from pocketmesh._task import main
 from pocketmesh._task.pieces import Loader
 from pocketmesh._task.plain import encode
@@ -63,6 +66,30 @@ def test_an_object_that_function_and_arguments_share_stays_one(road):
     assert len(sent.content) < 4000
 
 
+@pytest.mark.parametrize("size", [0, 20_000])
+def test_a_generator_may_change_an_argument_that_the_function_has_too(own, size):
+    state = {"padding": bytes(size), "step": 0}
+
+    def states():
+        for state["step"] in range(6):
+            yield state
+
+    with Executor(own, native=True) as ex:
+        assert list(ex.map(lambda it: it is state and it["step"], states())) == list(range(6))
+
+
+def test_a_call_may_leave_broken_files_and_its_caller_need_no_folder(own, project):
+    def work():
+        os.mkdir("locked", 0)
+        os.kept = open("/dev/full", "w")
+        return os.kept.write("x")
+
+    os.chdir("data/deep")
+    shutil.rmtree(project / "data")
+    with Executor(own, native=True, files={"unit": b"kg"}) as ex:
+        assert ex.submit(work).result() == 1
+
+
 def test_an_initializer_runs_once_before_the_calls_of_a_process(road):
     def load(rate):
         global MODEL
@@ -80,8 +107,11 @@ def test_an_initializer_runs_once_before_the_calls_of_a_process(road):
 @pytest.mark.parametrize("zone", ["America/New_York", "ACST-9:30ACDT,M10.1.0,M4.1.0/3"])
 def test_local_time_is_that_of_the_caller(road, zone):
     def describe(stamp):
+        class Formatter(logging.Formatter):
+            converter = time.localtime
+
         moment = datetime.datetime.fromtimestamp(stamp)
-        fields = time.localtime(stamp)
+        fields = Formatter().converter(stamp)
         return [
             repr((moment, moment.astimezone(), moment.astimezone(datetime.UTC), fields)),
             (moment.timestamp(), datetime.date.fromtimestamp(stamp), time.ctime(stamp)),
@@ -101,6 +131,16 @@ def test_local_time_is_that_of_the_caller(road, zone):
     time.tzset()
     with ex:
         assert ex.submit(lambda: list(map(describe, stamps))).result() == wanted
+
+
+def test_a_zone_that_has_no_file_is_not_taken_for_utc(monkeypatch, caplog):
+    # Android has no `/etc/localtime`.
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "is_file", lambda _: False)
+        patch.setattr(time, "timezone", -3600)
+        assert zone_file.__wrapped__(None) is None
+        assert "TZ" not in Native(None).prepare(Needs())["env"]
+    assert "time zone has no file" in caplog.text
 
 
 def test_a_package_takes_its_own_randomness_and_date_at_import(data_dir, tmp_path, monkeypatch):
@@ -135,9 +175,9 @@ def test_a_memmap_a_generator_and_another_version_are_named(data_dir, project, c
     gauss = random.gauss
     with Executor(data_dir) as ex:
         assert ex.submit(lambda: int(table.sum()) * gauss()).result() == 0
-        for array in (table, np.asarray(table)[1:]):
-            assert "read-only" in str(ex.submit(array.fill, 1).exception())
-        assert ex.submit(table.copy().fill, 1).result() is None
+        assert ex.submit(lambda: table.fill(1) or table.flush() or int(table.sum())).result() == 4
+        assert Packer(ex._road, np.asarray(table)[1:].fill).uses.memmaps
+        assert not Packer(ex._road, table.copy().fill).uses.memmaps
     for name in (f"memmap `{project}/table`", "generator `gauss`", "has numpy", "you have 1.0"):
         assert name in caplog.text
 

@@ -85,7 +85,7 @@ print(pocketmesh.Executor({str(data_dir)!r}).submit(f, '!').result())"""
     assert python(tmp_path / "main.py").stdout == "é€!\n"
 
 
-def test_objects_return_from_the_sandbox_unless_their_class_is_a_package_s(data_dir):
+def test_objects_return_from_the_sandbox_unless_a_package_defines_their_class(data_dir):
     class Tally:
         __slots__ = ("values", "itself")
 
@@ -99,6 +99,16 @@ def test_objects_return_from_the_sandbox_unless_their_class_is_a_package_s(data_
         with pytest.raises(TypeError, match="`MPContext` cannot come back"):
             ex.submit(lambda: mpmath.mp).result()
     assert (type(tally), tally.itself, tally.values.tolist()) == (Tally, tally, [3, None])
+
+
+def test_a_dataclass_returns_from_a_module_with_a_standard_name(data_dir, tmp_path, monkeypatch):
+    source = "import dataclasses\n@dataclasses.dataclass\nclass Letter:\n    words: int"
+    (tmp_path / "mailbox.py").write_text(source)
+    monkeypatch.syspath_prepend(tmp_path)
+    from mailbox import Letter
+
+    with Executor(data_dir) as ex:
+        assert ex.submit(Letter, 3).result() == Letter(3)
 
 
 def cannot_travel():

@@ -8,7 +8,7 @@ import pickle
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
@@ -169,7 +169,8 @@ class Executor(concurrent.futures.Executor):
             raise ValueError("`buffersize` must be at least 1")
         deadline = None if timeout is None else time.monotonic() + timeout
         rows = zip(*iterables, strict=False)
-        calls = deque(self._schedule(fn, itertools.islice(rows, buffersize)))
+        is_lazy = not all(isinstance(iterable, Sized) for iterable in iterables)
+        calls = deque(self._schedule(fn, itertools.islice(rows, buffersize), is_lazy=is_lazy))
 
         def results() -> Iterator[T]:
             try:
@@ -178,7 +179,7 @@ class Executor(concurrent.futures.Executor):
                     calls.popleft()
                     if buffersize and len(calls) <= buffersize // 2:
                         more = itertools.islice(rows, buffersize - len(calls))
-                        calls.extend(self._schedule(fn, more))
+                        calls.extend(self._schedule(fn, more, is_lazy=is_lazy))
             finally:
                 for call in calls:
                     call.cancel()
@@ -203,9 +204,14 @@ class Executor(concurrent.futures.Executor):
         self.shutdown(cancel_futures=kind is not None)
 
     def _schedule(
-        self, fn: Callable[..., Any], rows: Iterable[Sequence[Any]], keywords: tuple[str, ...] = ()
+        self,
+        fn: Callable[..., Any],
+        rows: Iterable[Sequence[Any]],
+        keywords: tuple[str, ...] = (),
+        *,
+        is_lazy: bool = False,
     ) -> list[Call]:
-        packer = Packer(self._road, fn)
+        packer = Packer(self._road, fn, is_lazy=is_lazy)
         calls = []
         for row in rows:
             function, *arguments = packer.pack(row)

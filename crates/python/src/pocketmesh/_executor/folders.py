@@ -32,12 +32,15 @@ class Folders:
     def __init__(
         self, reads: Sequence[Place], writes: Place | None, files: dict[str, bytes]
     ) -> None:
-        self.cwd = os.getcwd()
+        try:
+            self.cwd = os.getcwd()
+        except FileNotFoundError:
+            self.cwd = "/"
         self.reads = [os.path.abspath(path) for path in reads]
         self.writes = None if writes is None else os.path.abspath(writes)
         self.named = self.reads + ([self.writes] if self.writes else [])
         self.files = files
-        self._loose = {os.path.abspath(name): data for name, data in files.items()}
+        self._loose = {os.path.normpath(Path(self.cwd, name)): data for name, data in files.items()}
         for path in self.reads:
             if not os.path.exists(path) and path != self.writes:
                 raise FileNotFoundError(f"`reads` names `{path}`, which does not exist")

@@ -11,6 +11,7 @@ from .._task import catalogue, instances
 from .modules import top
 
 _SCIPY_PACKAGES = ("scipy.integrate", "scipy.optimize", "scipy.stats")
+_METHOD_DESCRIPTORS = (classmethod, functools.partialmethod, functools.singledispatchmethod)
 
 
 @dataclasses.dataclass
@@ -106,7 +107,9 @@ def _may_hide(owner: type, member: object) -> bool:
     if top(owner.__module__) == "sklearn":
         # Flags are defaults of parameters. Other constants choose the code that runs.
         return isinstance(member, bool)
-    return not hasattr(member, "__get__")
+    # Any other descriptor is a lazy attribute of the user's own making.
+    is_method = callable(member) or isinstance(member, _METHOD_DESCRIPTORS)
+    return not (is_method and hasattr(member, "__get__"))
 
 
 def check_fields(value: Any) -> None:

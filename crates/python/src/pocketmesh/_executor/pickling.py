@@ -60,6 +60,8 @@ class Uses:
             # Other values are pickled with their class, which passes here.
             home = getattr(value, "__module__", None) or type(value).__module__
             self.imports.add(modules.Import(home))
+        elif file := _file_written_by(value):
+            self.memmaps.add(file)
 
     def _note_function(self, function: types.FunctionType) -> None:
         if classes.is_generated(function) or _is_generic(function):
@@ -93,10 +95,6 @@ class _Reducer:
             case functools.cached_property():
                 # In Python 3.11 it has a lock.
                 return functools.cached_property, (value.func,), {"attrname": value.attrname}
-            case _ if file := _file_written_by(value):
-                # What a call wrote to its copy would be lost.
-                self._uses.memmaps.add(file)
-                return rebuild.read_only, (sys.modules["numpy"].array(value),)
         return None
 
     def _reduce_function(self, function: types.FunctionType) -> tuple[Any, ...]:

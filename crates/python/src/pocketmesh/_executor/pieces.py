@@ -26,6 +26,9 @@ _ATOMS = (int, float, str, bytes)
 _PROBE_BYTES = 200
 """A probe takes about as long as a copy of the memo for this much of a pickle. Guess."""
 
+_CHEAP_BYTES = 16 << 10
+"""Up to this size, pickling a function again for each call costs little. Guess."""
+
 Memo = dict[int, tuple[int, Any]]
 """For the `id` of each object in a pickle: its index, and the object."""
 
@@ -70,7 +73,8 @@ class _Piece:
 class Packer:
     """Packs calls of one function, or raises `CannotTravel`."""
 
-    def __init__(self, road: Road, function: object) -> None:
+    def __init__(self, road: Road, function: object, *, is_lazy: bool = False) -> None:
+        """With `is_lazy`, a generator makes the arguments, and may change objects between calls."""
         if not callable(function):
             kind = type(function).__name__
             raise TypeError(f"a `{kind}` is not callable: pass the function itself")
@@ -78,6 +82,9 @@ class Packer:
         self._road = road
         self._function = function
         self._first = self._pickle(function, {})
+        self._is_lazy = is_lazy
+        self._has_changed = False
+        self._sharing_calls = 0
 
     def pack(self, arguments: Sequence[object]) -> list[bytes]:
         values = [self._function, *arguments]
@@ -86,11 +93,27 @@ class Packer:
             if type(value) not in _ATOMS:
                 pieces[position] = self._pickle(value, {})
         if len(pieces) > 1:
+            if self._is_lazy:
+                pieces[0] = self._current_function(pieces)
             self._link(values, pieces)
         return [
             pieces[position].data if position in pieces else pickle.dumps(value, 5)
             for position, value in enumerate(values)
         ]
+
+    def _current_function(self, pieces: dict[int, _Piece]) -> _Piece:
+        """An argument must not refer to an earlier state of itself in the function's pickle."""
+        known = self._first.memo
+        common = (key for at in pieces if at for key in pieces[at].memo.keys() & known.keys())
+        if any(_has_identity(known[key][1]) for key in common):
+            self._sharing_calls += 1
+            # While a large function stays the same, the checks become rarer.
+            is_due = self._has_changed or self._sharing_calls.bit_count() == 1
+            if is_due or len(self._first.data) < _CHEAP_BYTES:
+                current = self._pickle(self._function, {})
+                self._has_changed |= current.data != self._first.data
+                self._first = current
+        return self._first
 
     def _link(self, values: list[object], pieces: dict[int, _Piece]) -> None:
         """Leaves each common object in one piece, and lets the others refer to it."""

@@ -22,8 +22,8 @@ def pitfalls(uses: Uses, needs: Needs) -> Iterator[str]:
             )
     for file in uses.memmaps:
         yield (
-            f"calls get a read-only copy of the memmap `{file}`: return what they would write to "
-            'it, or open it with `mode="r"`'
+            f"calls get a copy of the memmap `{file}`, so what they write to it is lost: return "
+            'that, or open it with `mode="r"`'
         )
     for module in needs.own.keys() & sys.modules.keys():
         path = module.replace(".", "/")

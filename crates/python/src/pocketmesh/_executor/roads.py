@@ -20,6 +20,7 @@ from .daemon import Daemon
 from .display import say, say_once
 from .modules import Needs, top
 from .pickling import NativePickler, SourcePickler, Uses
+from .zone import is_utc
 
 SITE = "_pocketmesh"
 """The folder, among a job's files, from which its tasks import."""
@@ -208,10 +209,11 @@ class Native(Road):
         python = {"version": modules.VERSION, "requirements": sorted(needs.packages)}
         # Each core has a process of its own, so libraries should not start threads too.
         threads = {f"{name}_NUM_THREADS": "1" for name in ("OMP", "OPENBLAS", "MKL")}
+        zone = {"TZ": "UTC"} if ZONE not in needs.files and is_utc() else {}
         return {
             "native": {"python": python, "resident": True},
             "args": ["python", "-P", "-c", "from pocketmesh._task import main; main.resident()"],
-            "env": {"PYTHONPATH": SITE, **threads},
+            "env": {"PYTHONPATH": SITE, **threads, **zone},
         }
 
     def decode(self, data: bytes) -> Any:

@@ -3,25 +3,37 @@
 import functools
 import io
 import struct
+import time
 import zoneinfo
 from pathlib import Path
 
 from .display import say
 
 
+def is_utc() -> bool:
+    return not (time.timezone or time.daylight)
+
+
 @functools.cache
 def zone_file(setting: str | None) -> bytes | None:
-    """Reads a value of `TZ` as the C library does. Returns `None` for UTC."""
+    """Reads a value of `TZ` as the C library does. Returns `None` for UTC, or with a warning."""
     name = "/etc/localtime" if setting is None else setting.removeprefix(":")
     paths = [Path(folder, name) for folder in (*zoneinfo.TZPATH, "/")]
     path = next(filter(Path.is_file, paths), None)
-    if name in ("", "UTC") or (setting is None and path is None):
+    if setting is None and path is None:
+        if not is_utc():
+            say(
+                "this device's time zone has no file, so calls may have another zone: pass a rule, "
+                'such as `env={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"}`'
+            )
+        return None
+    if name in ("", "UTC"):
         return None
     data = path.read_bytes() if path else _file_of_rule(name)
     try:
         zone = zoneinfo.ZoneInfo.from_file(io.BytesIO(data))
     except (ValueError, struct.error):
-        say(f"the time zone `{name}` is unknown, so calls use UTC: correct the variable `TZ`")
+        say(f"the time zone `{name}` has no file here, so calls may use UTC: check `TZ`")
         return None
     return None if zone.tzname(None) == "UTC" and not zone.utcoffset(None) else data
 

@@ -87,7 +87,8 @@ class Workspace:
         """Returns the files that go to the caller, and the paths of which it should know."""
         watch = self._watch
         watch.is_on = False
-        watch.flush()
+        if self._layout:
+            watch.flush()
         os.chdir(self._cwd)
         found = self._scan()
         changed = {path for path, _ in found.items() - self._known.items()}
@@ -142,7 +143,8 @@ class Workspace:
         for path in queue:
             if path in found or path in (SITE, "/in", "/usr") or path.endswith("/__pycache__"):
                 continue
-            with suppress(FileNotFoundError):
+            # Without folders, no file comes back, so one that cannot be read does no harm.
+            with suppress(FileNotFoundError if self._layout else OSError):
                 about = os.lstat(path)
                 if stat.S_ISDIR(about.st_mode):
                     found[path] = None
@@ -173,8 +175,12 @@ class Workspace:
         """The inodes of what native calls wrote elsewhere on this device, except for caches."""
         ignored = [self._top, "/proc", sys.prefix, os.path.expanduser("~/.cache")]
         paths = self._watch.rewritten | self._watch.appended
-        files = [path for path in paths if not is_within(path, ignored) and os.path.isfile(path)]
-        return {path: os.stat(path).st_ino for path in sorted(files)[:PATHS_MAX]}
+        inodes: dict[str, int] = {}
+        for path in sorted(path for path in paths if not is_within(path, ignored)):
+            with suppress(OSError):  # Another process may remove it at any time.
+                if len(inodes) < PATHS_MAX and os.path.isfile(path):
+                    inodes[path] = os.stat(path).st_ino
+        return inodes
 
     def _for_caller(self, paths: set[str]) -> list[str]:
         """Paths among the job's files become relative."""

@@ -1,5 +1,6 @@
 """Takes objects apart that consist of their attributes. `_executor/instances.py` builds them."""
 
+import functools
 import os
 import sys
 import types
@@ -7,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from . import catalogue
+from .site import SITE
 
 PACKAGES_VARIABLE = "POCKETMESH_PACKAGES"
 """Lists the top-level modules among the job's files that are not the user's."""
@@ -20,11 +22,15 @@ _STATELESS_MODULES = ("abc", "collections.abc", "typing")
 _REBUILT = {"_base_loss", "_loss", "_loss_function_", "_tree", "f_"}
 
 
+@functools.lru_cache
 def _is_own(kind: type) -> bool:
     package = kind.__module__.partition(".")[0]
+    # A module of the user's may have the name of one of Python's, such as `statistics`.
+    spec = getattr(sys.modules.get(kind.__module__), "__spec__", None)
+    was_sent = str(spec and spec.origin).startswith(f"{SITE}/")
     return "__pocketmesh__" in vars(kind) or not (
         "<locals>" in kind.__qualname__
-        or package in sys.stdlib_module_names
+        or (package in sys.stdlib_module_names and not was_sent)
         or package in _RUNTIME_PACKAGES
         or package in os.environ.get(PACKAGES_VARIABLE, "").split(",")
     )
@@ -77,8 +83,8 @@ def attributes(value: object) -> dict[str, Any]:
         for name, slot in vars(base).items() if "__slots__" in vars(base) else ():
             if isinstance(slot, types.MemberDescriptorType) and hasattr(value, name):
                 found[name] = getattr(value, name)
-    # `Box[int]()` notes its type here.
-    found.pop("__orig_class__", None)
+    # Python's own, such as the `__orig_class__` of a `Box[int]()`. The reader refuses them.
+    found = {name: item for name, item in found.items() if not name.startswith("__")}
     if kind.__module__.startswith("scipy.") and "_xp" in found:
         found["_xp"] = None
     if is_model(kind) and any(map(is_library_model, kind.__mro__)):

@@ -83,15 +83,25 @@ def resident() -> None:
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     _capture()
-    zone = os.path.join(SITE, ZONE)
-    os.environ.setdefault("TZ", f":{zone}" if os.path.exists(zone) else "UTC")
-    time.tzset()
+    _set_zone()
     variables.watch()
     workspace = Workspace()
     while head := requests.read(8):
         answer = _run(requests.read(int.from_bytes(head, "little")), _pickle, workspace)
         answers.writelines([len(answer).to_bytes(8, "little"), answer])
         answers.flush()
+
+
+def _set_zone() -> None:
+    path = os.path.join(SITE, ZONE)
+    if "TZ" in os.environ or not os.path.exists(path):
+        return
+    os.environ["TZ"] = f":{path}"
+    if hasattr(sys, "getandroidapilevel"):
+        # Its C library reads no such file. The last line has the zone's present rule.
+        with open(path, "rb") as file:
+            os.environ["TZ"] = file.read().splitlines()[-1].decode()
+    time.tzset()
 
 
 def _pickle(value: object) -> bytes:

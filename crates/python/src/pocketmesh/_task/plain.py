@@ -190,7 +190,8 @@ def _dtype(dtype: Any) -> object:
 
 def _or_repr(value: object) -> object:
     """An exception should keep its type even if it holds something that is not plain data."""
-    if isinstance(value, BaseException):
+    # The requester may refuse a model, and the exception with it.
+    if isinstance(value, BaseException) or instances.is_model(type(value)):
         return repr(value)
     try:
         _write(value, bytearray(), 0, None)

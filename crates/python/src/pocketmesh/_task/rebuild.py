@@ -179,11 +179,6 @@ def fill_generic(made: Any, cases: dict[type, object]) -> None:
         made.register(kind, case)
 
 
-def read_only(array: Any) -> object:
-    array.flags.writeable = False
-    return array
-
-
 def method(unbound: types.FunctionType, owner: object) -> types.MethodType:
     return types.MethodType(unbound, owner)
 

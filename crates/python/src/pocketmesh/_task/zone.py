@@ -25,7 +25,8 @@ _in_c = dict(vars(dates.datetime))
 
 def install() -> None:
     for function in (asctime, ctime, localtime, mktime, strftime):
-        setattr(time, function.__name__, function)
+        # Like a built-in function, it must not become a method, as in `logging.Formatter`.
+        setattr(time, function.__name__, staticmethod(function))
     year = time.gmtime().tm_year
     seasons = [localtime(mktime((year, month, 1, 0, 0, 0, 0, 0, -1))) for month in (1, 7)]
     winter, summer = sorted(seasons, key=lambda season: season.tm_gmtoff)
@@ -34,7 +35,7 @@ def install() -> None:
     time.daylight = int(time.timezone != time.altzone)
     time.tzname = (winter.tm_zone, summer.tm_zone)
     if logging := sys.modules.get("logging"):
-        logging.Formatter.converter = staticmethod(localtime)
+        logging.Formatter.converter = time.localtime
 
     # A subclass would not do: numpy, pandas and unpickled arguments have these very types.
     # `today` calls `fromtimestamp`.

@@ -3,6 +3,7 @@
 import copy
 import functools
 import json
+import types
 
 import numpy as np
 import pandas as pd
@@ -180,6 +181,8 @@ FORGED = [
     ("search", lambda it: setattr(it.scorer_, "_response_method", "dump"), "predicts nothing"),
     ("pipeline", changed(memory="cache"), "names a folder"),
     ("pipeline", changed(steps=[("table", TABLE)]), "holds a table"),
+    ("search", changed(best_estimator_=types.SimpleNamespace(step=TABLE)), "holds a table"),
+    ("search", changed(param_grid={"inner__memory": ["cache"]}), "would open files"),
     ("text", changed(input="filename"), "would open files"),
 ]
 

@@ -289,6 +289,7 @@ FORGED = [{"written": [("a", None, "replace"), (name, b"", "replace")]} for name
     {"sought": ["x"] * 1000},
     {"dropped": [1]},
     {"outside": []},
+    {"variables": {"PATH": np.ones(2)}},
 ]
 
 
@@ -314,6 +315,8 @@ def test_a_forged_file_never_lands_outside_the_folder(data_dir, project):
         os.link("data/1.txt", "out/hard")
         assert outcome(ex, ("fine", b"x", "replace"), ("../secret", b"x", "replace")) is BadResult
         assert outcome(ex, ("folder", None, "replace"), ("folder/1.txt", b"x", "replace")) is Error
+        for name in ("__init__.py", ".Git"):
+            assert outcome(ex, ("fine", b"x", "replace"), (name, b"x", "replace")) is BadResult
         for link in ("soft", "hard"):
             assert outcome(ex, (link, b"x", "append")) is Error
             assert outcome(ex, (link, b"x", "replace")) is type(None)

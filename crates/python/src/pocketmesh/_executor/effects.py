@@ -8,6 +8,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from types import NoneType
 from typing import NamedTuple
 
 from .._errors import BadResult
@@ -51,7 +52,10 @@ class Report(NamedTuple):
                 "outside": dict(outside),
                 "variables": dict(variables),
             } if all(map(_are_paths, (sought, dropped, removed, outside))):
-                return Report(output.check(written), sought, dropped, removed, outside, variables)
+                if set(map(type, [*outside.values(), *variables.values()])) <= {int, str, NoneType}:
+                    return Report(
+                        output.check(written), sought, dropped, removed, outside, variables
+                    )
         raise BadResult("a result was refused: its report on files is malformed")
 
 
@@ -80,6 +84,8 @@ class Effects:
         self._warn_of(_REMOVED, (path for path in report.removed if is_within(path, named)))
         elsewhere = (path for path, inode in report.outside.items() if _inode(path) != inode)
         self._warn_of(_OUTSIDE, elsewhere)
+        if not self.folders.accepts_code:
+            output.refuse_code(report.written)
         for entry in report.written:
             self._store(entry)
 

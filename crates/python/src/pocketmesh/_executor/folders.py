@@ -40,6 +40,7 @@ class Folders:
         self.writes = None if writes is None else os.path.abspath(writes)
         self.named = self.reads + ([self.writes] if self.writes else [])
         self.files = files
+        self.accepts_code = True
         self._loose = {os.path.normpath(Path(self.cwd, name)): data for name, data in files.items()}
         for path in self.reads:
             if not os.path.exists(path) and path != self.writes:
@@ -52,6 +53,7 @@ class Folders:
 
     def refuse_code_in_output(self) -> None:
         """A stranger who may write there could run code on this device."""
+        self.accepts_code = False
         for place in (self.cwd, os.path.expanduser("~"), *sys.path):
             if self.writes and is_within(os.path.realpath(place), [os.path.realpath(self.writes)]):
                 raise ValueError(

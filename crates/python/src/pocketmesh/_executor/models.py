@@ -6,6 +6,7 @@ names, and opens paths. So each such part is checked here, or made anew.
 
 import collections
 import functools
+import types
 from collections.abc import Callable
 from typing import Any
 
@@ -13,7 +14,8 @@ import numpy
 import scipy.sparse
 import sklearn
 
-from .._task.catalogue import SKLEARN_VERSION
+from .._task.catalogue import SKLEARN_VERSION, has_class
+from .._task.instances import is_library_model, is_model
 from . import trees
 from .arrays import checked, indices
 from .trees import require, width
@@ -24,7 +26,7 @@ _JOBS_MAX = 1024
 _RESPONSES = {"predict", "predict_proba", "predict_log_proba", "decision_function", "drop", None}
 
 # With `warm_start`, their `fit` hands old state to compiled code, whatever the new data's shape.
-_COLD_ONLY = {"BaseGradientBoosting", "BaseHistGradientBoosting", "BaseSGD", "ElasticNet"}
+_NO_WARM_START = {"BaseGradientBoosting", "BaseHistGradientBoosting", "BaseSGD", "ElasticNet"}
 
 
 def restore(model: Any) -> None:
@@ -47,7 +49,10 @@ def restore(model: Any) -> None:
 
 def _check_parts(part: Any) -> None:
     """A table could pose as a step of a pipeline, and its `transform` calls methods by name."""
-    require(type(part).__name__ not in ("DataFrame", "Series"), "it holds a table of pandas")
+    kind: type = type(part)
+    require(kind.__name__ not in ("DataFrame", "Series"), "it holds a table of pandas")
+    if _is_record(kind):
+        _check_parts(getattr(part, "__dict__", {}))
     items: Any = ()
     if isinstance(part, dict):
         items = (*part, *part.values())
@@ -55,11 +60,19 @@ def _check_parts(part: Any) -> None:
         items = part
     elif isinstance(part, functools.partial):
         items = part.keywords.values()
-    elif type(part).__module__.startswith(("numpy", "pandas")) and hasattr(part, "dtype"):
+    elif kind.__module__.startswith(("numpy", "pandas")) and hasattr(part, "dtype"):
         items = numpy.asarray(part).flat if part.dtype.name == "object" else ()
     for item in items:
         if type(item) not in (str, int, float):
             _check_parts(item)
+
+
+@functools.lru_cache
+def _is_record(kind: type) -> bool:
+    """Whether a forger can give it any attributes, and `restore` has not seen them."""
+    if is_model(kind) and is_library_model(kind):
+        return False
+    return issubclass(kind, types.SimpleNamespace | BaseException) or has_class(kind)
 
 
 def _check_settings(model: Any, bases: set[str]) -> None:
@@ -71,7 +84,12 @@ def _check_settings(model: Any, bases: set[str]) -> None:
     require(state.get("memory") is None, "its `memory` names a folder")
     require(state.get("input", "content") == "content", "its `input` would open files")
     require((state.get("n_jobs") or 1) <= _JOBS_MAX, "its `n_jobs` is huge")
-    require(not (bases & _COLD_ONLY and state.get("warm_start")), "it has `warm_start` set")
+    require(not (bases & _NO_WARM_START and state.get("warm_start")), "it has `warm_start` set")
+    for attribute in ("param_grid", "param_distributions"):
+        grids = state.get(attribute, [])
+        for grid in [grids] if isinstance(grids, dict) else grids:
+            settings = {name.rpartition("__")[2] for name in grid}
+            require(not settings & {"memory", "input"}, "its next `fit` would open files")
     for attribute in ("stack_method_", "_response_method"):
         names = state.get(attribute, ())
         names = names if type(names) in (list, tuple) else [names]
@@ -92,9 +110,9 @@ def _support_vectors(model: Any) -> None:
     require(is_whole, "its classes do not fit its support vectors")
     pairs = classes * (classes - 1) // 2
     checked(model._intercept_, "f", (pairs,))
-    has_odds = model._effective_probability or len(model._probA)
-    for odds in (model._probA, model._probB):
-        checked(odds, "f", (pairs if has_odds else 0,))
+    has_probabilities = model._effective_probability or len(model._probA)
+    for sigmoid in (model._probA, model._probB):
+        checked(sigmoid, "f", (pairs if has_probabilities else 0,))
     if model._sparse:
         require(model.kernel != "precomputed", "its precomputed kernel is sparse")
         for matrix in (model.support_vectors_, model._dual_coef_):
@@ -118,7 +136,7 @@ def _centres(model: Any) -> None:
     model._n_threads = _openmp_effective_n_threads()
 
 
-def _descent(model: Any) -> None:
+def _sgd_weights(model: Any) -> None:
     """`partial_fit` writes into the weights."""
     for name in ("coef_", "_standard_coef", "_average_coef"):
         if (weights := vars(model).get(name)) is not None:
@@ -154,7 +172,7 @@ def _density(model: Any) -> None:
 def _points(model: Any, points: Any) -> Any:
     require(type(model.metric) is str, "its `metric` is a function")
     require(not model.metric_params, "its `metric_params` cannot be checked")
-    require(model.metric != "haversine" or points.shape[1] == 2, "its points are on no sphere")
+    require(model.metric != "haversine" or points.shape[1] == 2, "haversine needs two columns")
     is_sparse = scipy.sparse.issparse(points) and points.format == "csr"
     return points if is_sparse else checked(points, "biuf", (None, None))
 
@@ -177,7 +195,7 @@ _FITTED: list[tuple[str, str, Callable[[Any], None]]] = [
     ("_BinMapper", "bin_thresholds_", trees.bins),
     ("BaseLibSVM", "support_vectors_", _support_vectors),
     ("_BaseKMeans", "cluster_centers_", _centres),
-    ("BaseSGD", "coef_", _descent),
+    ("BaseSGD", "coef_", _sgd_weights),
     ("NeighborsBase", "_fit_X", _neighbours),
     ("KernelDensity", "tree_", _density),
     ("IsotonicRegression", "f_", _isotonic),

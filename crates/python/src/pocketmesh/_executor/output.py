@@ -1,6 +1,7 @@
 """Stores the files that calls wrote. A stranger may have named them: specs/executor.md §6."""
 
 import os
+import re
 import stat
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -14,6 +15,9 @@ ENTRIES_MAX = 20_000
 _DEPTH_MAX = 32
 _NAME_BYTES_MAX = 255
 _PATH_BYTES_MAX = 2048
+
+# Python prefers `results/__init__.py` to a `results.py`, and git runs commands from its settings.
+_CODE = re.compile(r"\.(py|pyc|pth|so|git)$", re.IGNORECASE)
 
 
 def is_portable(name: str) -> bool:
@@ -41,6 +45,16 @@ def check(entries: list[object]) -> list[Written]:
             case _:
                 raise BadResult("a result was refused: it lists something that is no file")
     return list(checked.values())
+
+
+def refuse_code(entries: list[Written]) -> None:
+    """Raises `BadResult` if a file could run here without the user asking for it."""
+    for path, _, _ in entries:
+        if _CODE.search(path):
+            raise BadResult(
+                f"a result was refused: the file {path[:200]!r} could run a stranger's code here: "
+                "give it another ending, or set `fleet_only=True`"
+            )
 
 
 def store(root: str, entry: Written, backup: str | None) -> None:

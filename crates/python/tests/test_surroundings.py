@@ -6,7 +6,10 @@ import logging
 import os
 import random
 import shutil
+import sqlite3
+import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import joblib
@@ -131,6 +134,16 @@ def test_local_time_is_that_of_the_caller(road, zone):
     time.tzset()
     with ex:
         assert ex.submit(lambda: list(map(describe, stamps))).result() == wanted
+
+
+def test_local_time_in_numpy_is_warned_of(data_dir, caplog):
+    def work(day):
+        return np.datetime_as_string(np.datetime64(day, "s"), timezone="local")
+
+    for zone, warnings in (("UTC", 0), ("JST-9", 2)):
+        with Executor(data_dir, env={"TZ": zone}) as ex:
+            ex.submit(work, "today").cancel()
+        assert caplog.text.count("in the sandbox, numpy takes") == warnings
 
 
 def test_a_zone_that_has_no_file_is_not_taken_for_utc(monkeypatch, caplog):
@@ -268,6 +281,24 @@ def test_a_file_that_a_native_call_left_on_another_device_is_named(project, capl
     report = Report.read({"outside": {"secret": inode, "data/1.txt": inode}})
     Effects(Folders([], None, {}), []).apply(report)
     assert "`data/1.txt` on another device" in caplog.text and "secret" not in caplog.text
+
+
+def test_absolute_paths_that_miss_their_copies_are_named(own, project, caplog):
+    def work():
+        subprocess.run(["cat", project / "data/1.txt", project / "secret"])
+        os.system(f"cat <'{project}/data/deep/é.txt'")
+        with suppress(sqlite3.OperationalError):
+            sqlite3.connect(project / "out/a.db").close()
+        # As pyarrow does with each path.
+        eval(f"os.path.expanduser('{project}/out/b/table')", {"__name__": "pyarrow", "os": os})
+
+    with Executor(own, native=True, reads=["data"], writes="out") as ex:
+        assert ex.submit(subprocess.check_output, ["cat", "data/1.txt"]).result() == b"1"
+        assert "a call" not in caplog.text
+        ex.submit(work).result()
+    for name in ("data/1.txt", "data/deep/é.txt", "out/a.db", "out/b/table"):
+        assert f"a call gave `{project}/{name}` to another program" in caplog.text
+    assert f"gave `{project}/secret`" not in caplog.text
 
 
 def test_unusable_folders_are_refused(data_dir, project):

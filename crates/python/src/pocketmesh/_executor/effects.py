@@ -27,6 +27,10 @@ _SOUGHT = "a call looked for `{}`, which stays on this device: name it in `reads
 _DROPPED = "a call wrote `{}`, which is dropped: only files in the folder of `writes=` come back"
 _REMOVED = "a call removed or renamed its copy of `{}`: the original stays"
 _OUTSIDE = "a call wrote `{}` on another device: name its folder in `writes=`"
+_BYPASSED = (
+    "a call gave `{}` to another program or to compiled code, which uses that path on its own "
+    "device instead of the copy of your folder: pass a relative path"
+)
 _REPLACED = "several calls wrote `{}`, each to its own copy: the last one to arrive stays"
 _KEPT = "a call replaced a file that `reads` does not name: the earlier one is now `{}`"
 _VARIABLE = "a call read the variable `{}`, whose value stays on this device: pass it in `env=`"
@@ -37,25 +41,26 @@ class Report(NamedTuple):
     sought: list[str]
     dropped: list[str]
     removed: list[str]
+    bypassed: list[str]
     outside: dict[str, object]
     variables: dict[str, object]
 
     @staticmethod
     def read(fields: dict[str, object]) -> "Report":
         """Raises `BadResult`. A task leaves out the fields that are empty."""
-        match Report([], [], [], [], {}, {})._asdict() | fields:
+        match Report([], [], [], [], [], {}, {})._asdict() | fields:
             case {
                 "written": list(written),
                 "sought": list(sought),
                 "dropped": list(dropped),
                 "removed": list(removed),
+                "bypassed": list(bypassed),
                 "outside": dict(outside),
                 "variables": dict(variables),
-            } if all(map(_are_paths, (sought, dropped, removed, outside))):
+            } if all(map(_are_paths, (sought, dropped, removed, bypassed, outside))):
                 if set(map(type, [*outside.values(), *variables.values()])) <= {int, str, NoneType}:
-                    return Report(
-                        output.check(written), sought, dropped, removed, outside, variables
-                    )
+                    files = output.check(written)
+                    return Report(files, sought, dropped, removed, bypassed, outside, variables)
         raise BadResult("a result was refused: its report on files is malformed")
 
 
@@ -80,6 +85,7 @@ class Effects:
         # Before the files are stored: a call may have looked for one, and then made it.
         self._warn_of(_SOUGHT, filter(self._is_withheld, self._local(report.sought)))
         self._warn_of(_DROPPED, report.dropped)
+        self._warn_of(_BYPASSED, report.bypassed)
         named = self.folders.named
         self._warn_of(_REMOVED, (path for path in report.removed if is_within(path, named)))
         elsewhere = (path for path, inode in report.outside.items() if _inode(path) != inode)

@@ -16,7 +16,7 @@ import pickle
 import sys
 import types
 import typing
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import cloudpickle
@@ -26,6 +26,7 @@ from .._task import rebuild
 from . import classes, modules, sources
 
 _CACHED = type(functools.cache(len))
+_WORD_CHARACTERS_MAX = 32
 
 
 @dataclasses.dataclass
@@ -41,6 +42,8 @@ class Uses:
     """The classes that go as source, by the label under which results name them."""
     memmaps: set[str] = dataclasses.field(default_factory=set)
     """The files behind arrays that are writable here."""
+    words: set[str] = dataclasses.field(default_factory=set)
+    """The names and short texts in the functions that go by value, and among the arguments."""
     namespaces: dict[int, dict[str, object]] = dataclasses.field(default_factory=dict)
     """What stands for the globals of functions, by their `id`."""
 
@@ -60,6 +63,8 @@ class Uses:
             # Other values are pickled with their class, which passes here.
             home = getattr(value, "__module__", None) or type(value).__module__
             self.imports.add(modules.Import(home))
+            if isinstance(value, type | types.BuiltinFunctionType):
+                self.words.add(value.__name__)
         elif file := _file_written_by(value):
             self.memmaps.add(file)
 
@@ -67,6 +72,7 @@ class Uses:
         if classes.is_generated(function) or _is_generic(function):
             return
         self.imports |= _imports_of(function.__code__, function.__globals__.get("__package__"))
+        self.words |= words_in(function.__code__) | short_texts(function.__defaults__ or ())
         for name, value in (_globals_of(function) | _enclosed_by(function)).items():
             if inspect.isroutine(value):
                 # A bound method takes its object along.
@@ -180,6 +186,16 @@ class SourcePickler(pickle.Pickler):
 def _bytecode_of(code: types.CodeType, file: str) -> tuple[bytes, dict[int, str]]:
     numbers = {line for inner in sources.nested(code) for *_, line in inner.co_lines() if line}
     return marshal.dumps(code), {number: linecache.getline(file, number) for number in numbers}
+
+
+@functools.lru_cache(maxsize=4096)
+def words_in(code: types.CodeType) -> frozenset[str]:
+    parts = (inner.co_names + inner.co_consts for inner in sources.nested(code))
+    return frozenset().union(*map(short_texts, parts))
+
+
+def short_texts(values: Iterable[object]) -> set[str]:
+    return {value for value in values if type(value) is str and len(value) <= _WORD_CHARACTERS_MAX}
 
 
 def _file_written_by(value: Any) -> str | None:

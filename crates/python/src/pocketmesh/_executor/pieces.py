@@ -16,7 +16,7 @@ from typing import Any
 from .._errors import CannotTravel
 from .._task.pieces import Reference
 from .calls import SHARED_BYTES_MIN
-from .pickling import Uses, is_importable
+from .pickling import Uses, is_importable, short_texts
 from .roads import Road
 
 # A copy of these is as good as the original. The items of a tuple count on their own.
@@ -87,6 +87,7 @@ class Packer:
         self._sharing_calls = 0
 
     def pack(self, arguments: Sequence[object]) -> list[bytes]:
+        self.uses.words |= short_texts(arguments)
         values = [self._function, *arguments]
         pieces = {0: self._first}
         for position, value in enumerate(arguments, 1):

@@ -78,6 +78,10 @@ class Workspace:
         self._known = self._scan()
         self._watch = Watch(self._redirect)
         self._watch.install()
+        if not _IS_SANDBOX:
+            from . import compiled
+
+            compiled.install(self._watch)
 
     def enter(self) -> None:
         os.chdir(self._cwd)
@@ -102,6 +106,7 @@ class Workspace:
             "sought": self._for_caller(watch.missed | listed - {SITE}),
             "dropped": self._for_caller(dropped),
             "removed": self._for_caller(removed),
+            "bypassed": sorted(watch.bypassed)[:PATHS_MAX],
             "outside": self._outside(),
         }
         self._known = found

@@ -32,6 +32,8 @@ class Watch:
         self.listed: set[str] = set()
         self.rewritten: set[str] = set()
         self.appended: set[str] = set()
+        self.bypassed: set[str] = set()
+        """The caller's paths that went to code which cannot be redirected to their copies."""
         self.writers: weakref.WeakSet[Any] = weakref.WeakSet()
 
     def install(self) -> None:
@@ -66,7 +68,7 @@ class Watch:
     def clear(self) -> None:
         """A file that is open for appending, such as a log, outlives its chunk."""
         self.appended -= self.rewritten
-        for paths in (self.missed, self.listed, self.rewritten):
+        for paths in (self.missed, self.listed, self.rewritten, self.bypassed):
             paths.clear()
 
 

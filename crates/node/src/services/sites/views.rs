@@ -173,6 +173,16 @@ fn findings(
             "keep the daemon running",
         );
     }
+    edge_findings(name, own, publisher, edges)
+}
+
+fn edge_findings(
+    name: SiteName,
+    own: &Own,
+    publisher: &Publisher,
+    edges: &[SiteEdge],
+) -> Vec<Finding> {
+    let head = &own.head.body;
     let mut findings = Vec::from_iter(publisher.tabs().struck_off(wall()).map(|edge| {
         let text = format!(
             "{} has altered a file, so it was dropped without pay",

@@ -122,6 +122,23 @@ def test_the_user_s_estimators_come_back_and_inherit_the_checks():
         returned(model)
 
 
+class Step:
+    pass
+
+
+def test_no_table_hides_in_an_object_of_the_user_s(monkeypatch):
+    step = Step()
+    step.steps = [("table", TABLE)]
+    model = make_pipeline(step)
+    with pytest.raises(BadResult, match="holds a table"):
+        returned(model)
+    # The encoder then shares the step, whose attributes follow the model's checks.
+    monkeypatch.setattr(instances, "is_model", lambda _: False)
+    monkeypatch.setattr(instances, "has_identity", lambda kind: kind is Step)
+    with pytest.raises(BadResult, match="would change after"):
+        returned(model)
+
+
 def taken_apart(name):
     """A copy with the attributes that a task would send."""
     model = copy.deepcopy(fitted(name))

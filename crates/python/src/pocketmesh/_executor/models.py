@@ -5,7 +5,10 @@ names, and opens paths. So each such part is checked here, or made anew.
 """
 
 import collections
+import dis
+import enum
 import functools
+import inspect
 import types
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +21,10 @@ from .._task.catalogue import SKLEARN_VERSION, has_class
 from .._task.instances import is_library_model, is_model
 from . import trees
 from .arrays import checked, indices
+from .modules import top
 from .trees import require, width
+
+_LIBRARIES = ("builtins", "numpy", "pandas", "scipy", "sklearn")
 
 _JOBS_MAX = 1024
 """A model starts this many processes or threads."""
@@ -38,7 +44,7 @@ def restore(model: Any) -> None:
         )
     bases = {it.__name__ for it in type(model).__mro__ if it.__module__.startswith("sklearn.")}
     try:
-        _check_parts(vars(model))
+        _check_parts(vars(model), set())
         _check_settings(model, bases)
         for base, attribute, restore_fitted in _FITTED:
             if base in bases and attribute in vars(model):
@@ -47,12 +53,15 @@ def restore(model: Any) -> None:
         raise ValueError(f"a `{type(model).__name__}` is not safe to use: {error}") from None
 
 
-def _check_parts(part: Any) -> None:
+def _check_parts(part: Any, seen: set[int]) -> None:
     """A table could pose as a step of a pipeline, and its `transform` calls methods by name."""
     kind: type = type(part)
     require(kind.__name__ not in ("DataFrame", "Series"), "it holds a table of pandas")
-    if _is_record(kind):
-        _check_parts(getattr(part, "__dict__", {}))
+    if _is_record(kind) and id(part) not in seen:
+        seen.add(id(part))
+        for name, item in getattr(part, "__dict__", {}).items():
+            if name not in _own_attributes(kind):
+                _check_parts(item, seen)
     items: Any = ()
     if isinstance(part, dict):
         items = (*part, *part.values())
@@ -64,15 +73,30 @@ def _check_parts(part: Any) -> None:
         items = numpy.asarray(part).flat if part.dtype.name == "object" else ()
     for item in items:
         if type(item) not in (str, int, float):
-            _check_parts(item)
+            _check_parts(item, seen)
 
 
 @functools.lru_cache
 def _is_record(kind: type) -> bool:
     """Whether a forger can give it any attributes, and `restore` has not seen them."""
-    if is_model(kind) and is_library_model(kind):
+    if is_model(kind) and any(map(is_library_model, kind.__mro__)):
         return False
-    return issubclass(kind, types.SimpleNamespace | BaseException) or has_class(kind)
+    if issubclass(kind, types.SimpleNamespace | BaseException) or has_class(kind):
+        return True
+    return top(kind.__module__) not in _LIBRARIES and not issubclass(kind, type | enum.Enum)
+
+
+@functools.lru_cache
+def _own_attributes(kind: type) -> set[str]:
+    """Those that the user's methods set may be tables. Others could only be meant for a library."""
+    own_bases = (base for base in kind.__mro__ if top(base.__module__) not in _LIBRARIES)
+    return {
+        instruction.argval
+        for base in own_bases
+        for method in filter(inspect.isfunction, vars(base).values())
+        for instruction in dis.get_instructions(inspect.unwrap(method))
+        if instruction.opname == "STORE_ATTR"
+    }
 
 
 def _check_settings(model: Any, bases: set[str]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._errors import BadResult
-from .._task.instances import has_identity
+from .._task.instances import has_identity, is_model
 from .._task.plain import DEPTH_MAX, HEAD
 from . import forms, instances
 from .display import printable
@@ -52,6 +52,7 @@ class _Reader:
         self._hashing_seconds = _HASHING_SECONDS
         self._distributions = 0
         self._shared: list[object] = []
+        self._last_shared_at = -1
 
     def whole(self) -> object:
         value = self._value(0)
@@ -84,9 +85,11 @@ class _Reader:
         if tag in _ATOMS:
             return _ATOMS[tag](self._take(count))
         if tag == b"r":
+            self._last_shared_at = self._at
             return self._shared[count]
         if tag not in b"ltszdo":
             raise ValueError("it is not plain data")
+        start = self._at
         items = [self._value(depth + 1) for _ in range(count)]
         match tag:
             case b"l":
@@ -99,7 +102,10 @@ class _Reader:
                 return frozenset(self._keys(items))
             case b"d":
                 return dict(zip(self._keys(items[: count // 2]), items[count // 2 :], strict=True))
-        return self._form(items)
+        value = self._form(items)
+        if self._last_shared_at > start and is_model(type(value)):
+            raise ValueError("a model would change after it was checked")
+        return value
 
     def _form(self, items: list[Any]) -> object:
         # An array would compare each of its items with a name.
@@ -108,6 +114,7 @@ class _Reader:
         match items:
             case ["shared", str(label), dict(attributes)]:
                 if has_identity(kind := self._classes.find(label, object)):
+                    self._last_shared_at = self._at
                     self._shared.append(object.__new__(kind))
                     instances.fill(self._shared[-1], attributes)
                     return self._shared[-1]

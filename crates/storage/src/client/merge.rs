@@ -1,6 +1,6 @@
 //! Joins histories that have diverged. specs/history.md §3.
 //!
-//! A merge only adds: every version of either history is a version of the result.
+//! A merge only adds: the result has every version and every pack of either history.
 
 use super::chain::Chain;
 use crate::{
@@ -55,19 +55,35 @@ impl Merge {
         self.main.index.lineage.contains(commit)
     }
 
-    /// Takes what only `branch` has. Returns whether it had any such version.
+    /// Takes what only `branch` has. Returns whether it had any such version or pack.
     pub fn add(&mut self, branch: &Chain) -> bool {
+        // A very old ancestor would bring back the files that were removed since.
+        let lineage = &mut self.main.index.lineage;
+        if lineage.has_forgotten(self.main.head, branch.head, &branch.index.lineage) {
+            lineage.extend(&branch.index.lineage);
+            return false;
+        }
         let changes = self.missing(branch);
         let versions = changes
             .iter()
             .filter(|it| branch.index.last_change(&it.path).is_some());
         let paths: BTreeSet<_> = versions.map(|change| change.path.clone()).collect();
-        if paths.is_empty() {
+        // A file's first packs are committed before its version, which may still be in a spool.
+        let named = branch.beyond(&self.main).flat_map(|step| &step.packs);
+        let mut packs = Vec::from_iter(named.map(|pack| pack.id));
+        packs.retain(|id| !self.main.packs.contains_key(id));
+        if paths.is_empty() && packs.is_empty() {
             self.main.index.lineage.extend(&branch.index.lineage);
             return false;
         }
         let rivals = Vec::from_iter(paths.iter().filter_map(|path| self.rivals(branch, path)));
-        self.take_packs(branch, &changes);
+        let entries = changes.iter().flat_map(|change| &change.entry);
+        packs.extend(
+            entries
+                .flat_map(|entry| &entry.extents)
+                .map(|&Extent(id, ..)| id),
+        );
+        self.take_packs(branch, &packs);
         self.serial = self.serial.max(branch.head.serial + 1);
         let ancestors = branch.index.lineage.record(&self.main.index.lineage);
         for change in changes.into_iter().chain(ancestors) {
@@ -85,13 +101,6 @@ impl Merge {
     /// The changes of `branch` that the result lacks so far.
     fn missing(&self, branch: &Chain) -> Vec<Change> {
         let index = &self.main.index;
-        // A very old ancestor would bring back the files that were removed since.
-        if index
-            .lineage
-            .has_forgotten(self.main.head, branch.head, &branch.index.lineage)
-        {
-            return Vec::new();
-        }
         // Retries and compaction repeat a version, and the last one counts.
         let mut seen = BTreeSet::new();
         let all = Vec::from_iter(branch.beyond(&self.main).flat_map(|step| &step.changes));
@@ -122,14 +131,13 @@ impl Merge {
         (!is_settled).then_some([ours, theirs])
     }
 
-    fn take_packs(&mut self, branch: &Chain, changes: &[Change]) {
+    fn take_packs(&mut self, branch: &Chain, wanted: &[PackId]) {
         let ours = self.main.beyond(branch).flat_map(|step| &step.packs);
         self.packs.extend(
             ours.map(|pack| pack.id)
                 .filter(|id| !branch.packs.contains_key(id)),
         );
-        let entries = changes.iter().flat_map(|change| &change.entry);
-        for Extent(id, ..) in entries.flat_map(|entry| &entry.extents) {
+        for id in wanted {
             if let Some(pack) = branch.packs.get(id)
                 && self
                     .main

@@ -96,3 +96,16 @@ fn an_ancestor_in_an_earlier_chain_brings_no_removed_file_back() {
     // A device that was restored from an empty keeper shares no commit with the others either.
     assert!(Merge::new(chain(1, &[step("b", 40, "new")])).add(&ancestor));
 }
+
+#[test]
+fn a_pack_stays_although_no_version_uses_it_yet() {
+    let keys = crate::Words::generate().unwrap().keys();
+    let (pack, _) = Pack::seal(&keys, 7, 0, 1, vec![0; 100]);
+    let theirs = Step {
+        packs: vec![pack],
+        changes: Vec::new(),
+        ..step("large", 2, "unfinished")
+    };
+    let packs = merged(step("b", 2, "ours"), theirs).finish(&[]).packs;
+    assert_eq!(Vec::from_iter(packs.iter().map(|pack| pack.id)), [7]);
+}

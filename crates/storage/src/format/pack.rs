@@ -52,8 +52,6 @@ impl Pack {
             dropped: None,
         };
         let run = pack.shard_len() as usize;
-        // By itself, the padding would double the capacity, and so move the whole pack.
-        bytes.reserve_exact(needed * run - bytes.len());
         bytes.resize(needed * run, 0);
         let mut shards: Vec<_> = (1..needed)
             .rev()

@@ -8,17 +8,17 @@ use crate::{
     request::{Answer, UPLOAD_STEP_BYTES},
 };
 use parking_lot::Mutex;
-use pocketmesh_io::{Framed, STALL_TIMEOUT, atomic_file::PendingFile};
+use pocketmesh_io::{Framed, atomic_file::PendingFile};
 use pocketmesh_types::{
     Hash, limits,
     rental::{DAY, Refusal},
 };
 use std::{
-    io::{self, Write},
+    io::Write,
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use tokio::{io::AsyncReadExt, time::Instant};
+use tokio::time::Instant;
 
 /// The broken uploads that wait for each locker. Each has an open file.
 const WAITING_MAX: usize = 4;
@@ -118,18 +118,11 @@ impl Arrival {
         }
         stream.send(&invitation).await.or(Err(Refusal::Invalid))?;
         let mut last_answer = Instant::now();
-        // One buffer serves all steps. A new one has to be cleared, and often gets fresh pages.
-        let mut step = Vec::new();
         while offset < self.len {
             let len = UPLOAD_STEP_BYTES.min((self.len - offset) as usize);
-            step.resize(len, 0);
-            fill(stream, &mut step).await.or(Err(Refusal::Invalid))?;
+            let step = stream.read(len, len).await.or(Err(Refusal::Invalid))?;
             let this = Arc::clone(self);
-            step = blocking(move || {
-                this.append(offset, &step);
-                step
-            })
-            .await;
+            blocking(move || this.append(offset, &step)).await;
             offset += len as u64;
             if resumes && offset < self.len && last_answer.elapsed() >= SIGN_OF_LIFE_EVERY {
                 stream
@@ -173,12 +166,4 @@ impl Arrival {
             .finish(file, &written.list, self.hash)
             .map_err(refusal)
     }
-}
-
-async fn fill(stream: &mut Framed, buffer: &mut [u8]) -> io::Result<usize> {
-    let activity = stream.activity().clone();
-    let mut watched = activity.watch(stream.get_mut());
-    activity
-        .unless_stalled(STALL_TIMEOUT, watched.read_exact(buffer))
-        .await?
 }

@@ -34,8 +34,12 @@ use std::{
         fs::{PermissionsExt, symlink},
     },
     path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 use tokio::io::AsyncWriteExt;
+
+/// Until then, a keeper that has sent nothing may only be hard to dial over a slow line.
+const DIALLING: Duration = Duration::from_secs(15);
 
 pub async fn run(context: &Context, args: &Get) -> Outcome {
     let client = context.client();
@@ -130,12 +134,18 @@ pub(super) async fn fetch(
         Ok(())
     };
     let total = found.files.iter().map(|file| file.len).sum();
+    let began = Instant::now();
     let describe = |now: StorageTransfers| {
         let done = fetcher.done.get().max(fetcher.downloads.received(&now));
         let mut transfer = sync::rescaled(now.download, done, total);
         let silent = Vec::from_iter(now.silent.iter().map(|it| it.short().to_string()));
         let silence = transfer.wait.take_if(|it| *it == Wait::SilentPeer);
-        let wait = silence.map(|_| format!(" (waiting for silent keepers: {})", silent.join(", ")));
+        let whom = if began.elapsed() < DIALLING {
+            "keepers"
+        } else {
+            "silent keepers"
+        };
+        let wait = silence.map(|_| format!(" (waiting for {whom}: {})", silent.join(", ")));
         format!(
             "fetching: {}{}",
             progress::line(&transfer),

@@ -175,7 +175,9 @@ impl<'a> Race<'a> {
 
     /// The reads in `running` have overtaken this one, and need no further hedge.
     fn withdraw(&mut self, loser: &Read<'_>) {
-        if loser.is_hedged {
+        // After a stall of our own line, equal keepers race, and the loser's uplink is still needed.
+        let far_ahead = HEDGE_GAIN * loser.received.rate();
+        if loser.is_hedged && self.running.iter().any(|it| it.received.rate() > far_ahead) {
             self.tenancy.links.link(loser.source.peer).note_slow();
         }
         self.withdrawn.push(loser.source);

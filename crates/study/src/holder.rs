@@ -277,10 +277,10 @@ impl Participant {
             sleep(backoff).await;
             // Slowly while the researcher is away, so that the pause is a small part of any outage.
             backoff = match self.status.borrow().stage {
-Stage::Unreached => REDIAL_MAX.min(backoff + backoff / 16),
-_ => RETRY_MAX.min(2 * backoff),
-};
-}
+                Stage::Unreached => REDIAL_MAX.min(backoff + backoff / 16),
+                _ => RETRY_MAX.min(2 * backoff),
+            };
+        }
     }
 
     /// The table as its files are now.

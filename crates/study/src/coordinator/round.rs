@@ -120,8 +120,8 @@ impl<'a> Round<'a> {
         is_valid: impl Fn(PeerId, &A) -> bool,
     ) -> BTreeMap<usize, A> {
         let transfer_max = transfer_max(self.study.terms.vector_len(), self.seats.len());
-let mut deadline = Instant::now() + transfer_max;
-let grace = std::mem::take(&mut self.grace);
+        let mut deadline = Instant::now() + transfer_max;
+        let grace = std::mem::take(&mut self.grace);
         let mut calls = FuturesUnordered::new();
         for (&at, seat) in &mut self.seats {
             seat.queue(&question(at));

@@ -1,6 +1,5 @@
 //! A holder's steps of one round. This file has all that leaves its device. specs/studies.md §3.
 
-use std::{pin::pin, sync::Arc};
 use super::{AnswerError, Cache, Participant, RETRY_MIN, Session, Stage, while_wanted};
 use crate::{
     Invitation,
@@ -15,6 +14,7 @@ use crate::{
     terms::{Aggregate, Terms, Work},
 };
 use pocketmesh_types::{Bytes, study::Denial};
+use std::{pin::pin, sync::Arc};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, sleep_until, timeout_at},

@@ -70,7 +70,7 @@ pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
 pub use services::storage::{
     backups::schedule::{Schedule, Schedules},
-    entries::SEEN_FILES,
+    entries::{HELD_REMOVALS, SEEN_FILES},
 };
 pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
 pub use views::{reasons, wallet};

@@ -1,6 +1,7 @@
 //! `storage put`: sends those files of a tree that the keepers do not have as they are. The daemon
 //! runs it for each scheduled backup too. specs/backups.md.
 
+mod held;
 mod plan;
 mod seen;
 mod send;
@@ -18,6 +19,7 @@ use crate::{
     terminal::one_line,
 };
 use futures::{StreamExt, stream};
+use held::Held;
 use indicatif::ProgressBar;
 use plan::{Item, Plan, is_file};
 use pocketmesh_api::{
@@ -61,12 +63,9 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
     } = prepare(context, args).await?;
     let shown = one_line(if top.is_empty() { "/" } else { &top });
     plan.notes.iter().for_each(|note| context.note(note));
-    if args.unattended && !plan.doubts.is_empty() && plan.removals().next().is_some() {
-        // Nobody may read the warning before the removed files have expired.
-        plan.deleted.clear();
-        plan.displaced.clear();
-        plan.doubts[0] += ", so nothing is removed";
-    }
+    let held = args
+        .unattended
+        .then(|| Held::apply(&context.dir, &top, &mut plan));
     let mut tally = Tally {
         unchanged: plan.unchanged,
         problems: plan.problems.clone(),
@@ -78,6 +77,11 @@ pub async fn run(context: &Context, args: &Put) -> Outcome {
         return rehearse(context, &plan, tally, &shown);
     }
     review(context, &plan, args).await?;
+    if let Some(Err(error)) = held.as_ref().map(Held::save) {
+        return Err(Error::failed(format!(
+            "cannot write to the data folder: {error}; see `pocketmesh doctor`"
+        )));
+    }
     let sent = cancellations
         .guard(send_all(context, &plan, &mut tally))
         .await?;

@@ -62,6 +62,20 @@ fn slips_are_named(scene: &Scene) {
     assert_eq!(scene.ok(OWNER, "storage get anna/a.tmp -"), "first");
 }
 
+/// After the first run, the new files outnumber the vanished ones.
+fn a_held_removal_stays_held(scene: &Scene) {
+    (0..3).for_each(|number| scene.write(&format!("home/{number}"), b"plain"));
+    scene.ok(OWNER, "storage put home");
+    fs::remove_dir_all(scene.path("home")).expect("removed");
+    (0..4).for_each(|number| scene.write(&format!("home/{number}.locked"), b"encrypted"));
+    for _ in 0..2 {
+        let held = scene.json(OWNER, "storage put home --delete --unattended");
+        assert_eq!(held["removed"], 0);
+        assert_contains(&held["warnings"].to_string(), "nothing is removed");
+    }
+    assert_eq!(scene.json(OWNER, "storage put home --delete")["removed"], 3);
+}
+
 fn too_much_blocks_nothing(scene: &Scene) {
     // A stranger gets a quarter, of which 2 MiB are kept for commits.
     (1..=3).for_each(|keeper| drop(scene.ok(keeper, "keep space 12MiB")));
@@ -95,6 +109,7 @@ fn put_and_get_see_files_as_they_are_and_warn_of_slips() {
     let scene = Scene::new(3);
     contents_decide(&scene);
     slips_are_named(&scene);
+    a_held_removal_stays_held(&scene);
     too_much_blocks_nothing(&scene);
 }
 

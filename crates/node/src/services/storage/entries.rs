@@ -10,7 +10,14 @@ const APPOINT_AGAIN: &str =
 pub const SCHEDULE_AGAIN: &str =
     "run `pocketmesh storage schedule` for its folder again, or remove the file";
 
-pub const ALL: &[Entry] = &[FOLDER, S3, SCHEDULES, BACKUP_RUNS, SEEN_FILES];
+pub const ALL: &[Entry] = &[
+    FOLDER,
+    S3,
+    SCHEDULES,
+    BACKUP_RUNS,
+    SEEN_FILES,
+    HELD_REMOVALS,
+];
 
 /// An old copy would bring an old head back, and lockers whose rental has ended.
 pub const FOLDER: Entry = Entry {
@@ -104,6 +111,17 @@ pub const SEEN_FILES: Entry = Entry {
     name: "storage/seen/",
     contents: "the files that `storage put` need not read again",
     bound: "32 bytes for each file, for 90 days ([backups](backups.md))",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Kept,
+    checks: &[],
+};
+
+/// The command line writes it. Damage needs no check, because it holds every removal back.
+pub const HELD_REMOVALS: Entry = Entry {
+    name: "storage/held/",
+    contents: "the removals that scheduled backups hold back",
+    bound: "their paths ([backups](backups.md#2-slips-and-room))",
     quota: Quota::Own,
     backup: Backup::Needless,
     restore: Restore::Kept,

@@ -46,6 +46,8 @@ pub struct Item {
 pub struct Plan {
     /// By stored path.
     pub items: BTreeMap<String, Item>,
+    /// All stored paths that the source lacks, whether this `put` removes them or not.
+    pub gone: BTreeSet<String>,
     /// Files that have become folders, and the reverse. They go even without `--delete`.
     pub displaced: Vec<String>,
     pub deleted: Vec<String>,
@@ -126,6 +128,7 @@ impl Plan {
         let moved: HashSet<Likeness> = added.map(|(_, source)| likeness(source)).collect();
         let mut vanished = Vec::new();
         for file in to.stored.iter().filter(|it| tree.lacks(&it.path)) {
+            self.gone.insert(file.path.clone());
             if tree.displaces(&file.path) {
                 self.displaced.push(file.path.clone());
             } else if deletes {

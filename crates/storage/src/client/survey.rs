@@ -94,10 +94,19 @@ pub async fn all(tenancy: &Tenancy) -> Faults {
 /// Surveys what a keeper has on its disk. One of the first release answers from its memory, until
 /// a read shows it that a block is gone.
 async fn of_disk(tenancy: &Tenancy, keeper: PeerId) -> Result<(), Fault> {
-    let survey = one(tenancy, keeper, false).await?;
-    if !tenancy.links.link(keeper).is_basic() {
-        return Ok(());
-    }
+    let surveying = async {
+        let survey = ask_about_all(tenancy, keeper, false).await?;
+        let is_basic = tenancy.links.link(keeper).is_basic();
+        if is_basic && has_overstated(tenancy, keeper, &survey).await? {
+            return ask_about_all(tenancy, keeper, false).await;
+        }
+        Ok(survey)
+    };
+    recorded(tenancy, keeper, surveying).await.map(drop)
+}
+
+/// Asks a keeper about each block that it claims.
+async fn has_overstated(tenancy: &Tenancy, keeper: PeerId, survey: &Survey) -> Result<bool, Fault> {
     let claimed = survey
         .shards
         .iter()
@@ -106,10 +115,7 @@ async fn of_disk(tenancy: &Tenancy, keeper: PeerId) -> Result<(), Fault> {
     blocks.extend(tenancy.state().commits.iter().map(|&(hash, _)| hash));
     let probes = stream::iter(blocks).map(|block| is_on_disk(tenancy, keeper, block));
     let found: Vec<bool> = probes.buffer_unordered(CALLS_MAX).try_collect().await?;
-    if found.contains(&false) {
-        one(tenancy, keeper, false).await?;
-    }
-    Ok(())
+    Ok(found.contains(&false))
 }
 
 async fn is_on_disk(tenancy: &Tenancy, keeper: PeerId, block: Hash) -> Result<bool, Fault> {
@@ -128,16 +134,30 @@ async fn is_on_disk(tenancy: &Tenancy, keeper: PeerId, block: Hash) -> Result<bo
 
 /// Surveys one keeper. Unless it `is_thorough`, it may trust earlier answers about dropped packs.
 pub async fn one(tenancy: &Tenancy, keeper: PeerId, is_thorough: bool) -> Result<Survey, Fault> {
+    recorded(tenancy, keeper, ask_about_all(tenancy, keeper, is_thorough)).await
+}
+
+/// Enters a survey in the census when it has ended. One that is dropped before confirms nothing.
+async fn recorded(
+    tenancy: &Tenancy,
+    keeper: PeerId,
+    surveying: impl Future<Output = Result<Survey, Fault>>,
+) -> Result<Survey, Fault> {
     let began = tenancy.census.begin(keeper);
-    let surveyed = async {
-        let mut survey = ask(tenancy, keeper).await?;
-        ask_about_undo(tenancy, keeper, &mut survey.shards, is_thorough).await?;
-        Ok::<_, Fault>(survey)
-    };
-    let surveyed = surveyed.await;
+    let surveyed = surveying.await;
     let inventory = surveyed.as_ref().ok().map(Survey::inventory);
     tenancy.census.record(keeper, began, inventory);
     surveyed
+}
+
+async fn ask_about_all(
+    tenancy: &Tenancy,
+    keeper: PeerId,
+    is_thorough: bool,
+) -> Result<Survey, Fault> {
+    let mut survey = ask(tenancy, keeper).await?;
+    ask_about_undo(tenancy, keeper, &mut survey.shards, is_thorough).await?;
+    Ok(survey)
 }
 
 impl Survey {

@@ -145,3 +145,26 @@ async fn a_successor_is_not_whole_before_it_has_the_removed_files_too() {
         assert!(scene.read(removed).await.unwrap() == bytes);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_older_keeper_counts_only_after_the_last_question_about_its_blocks() {
+    let scene = Scene::new(1, Mode::Basic).await;
+    scene.store("file", 50_000).await;
+    let tenancy = scene.locker.tenancy();
+    scene.set_all(Mode::Away);
+    tenancy.survey().await;
+    let keeper = &scene.keepers[0];
+    let counts = || tenancy.heard(keeper.peer()).is_whole.is_some();
+    assert!(!counts());
+
+    *keeper.mode.lock() = Mode::Basic;
+    let until_it_counts = async {
+        while !counts() {
+            sleep(SECOND / 1000).await;
+        }
+        scene.network.up.take()
+    };
+    let ((), asked_before) = tokio::join!(tenancy.survey(), until_it_counts);
+    assert!(asked_before > 0);
+    assert_eq!(scene.network.up.take(), 0);
+}

@@ -106,14 +106,14 @@ pub async fn hear(tenancy: &Tenancy, keeper: PeerId) -> Result<Heard, Fault> {
     Ok(heard)
 }
 
-/// Learns the heads that a keeper had at an earlier time, when it had the papers `then`. It takes
-/// none that is greater than this device's.
+/// Notes a keeper's places at an earlier time, when it had the papers `then`. Returns those of its
+/// heads of that time that are less than this device's.
 pub async fn hear_earlier(
     tenancy: &Tenancy,
     keeper: PeerId,
     then: &Papers,
     until: UnixTime,
-) -> Result<(), Fault> {
+) -> Result<Vec<Signed<Head>>, Fault> {
     let mut heads = match tenancy.links.call(keeper, Ask::Displaced { until }).await {
         Ok((Answer::Heads(heads), _)) if are_valid(tenancy, &heads) => heads,
         Ok(_) => return Err(Fault::Wrong),
@@ -127,11 +127,11 @@ pub async fn hear_earlier(
     let ours = tenancy.papers();
     heads.branches.extend(then.head.clone());
     heads.branches.retain(|head| Some(head.body) < ours.head());
-    learn_branches(tenancy, keeper, &ours, heads.branches).await;
-    Ok(())
+    Ok(heads.branches)
 }
 
-async fn learn_branches(
+/// Fetches and merges these heads, if the keeper gives their commits.
+pub async fn learn_branches(
     tenancy: &Tenancy,
     keeper: PeerId,
     papers: &Papers,

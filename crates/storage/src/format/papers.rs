@@ -153,6 +153,11 @@ impl Papers {
         self.roster.as_ref().map_or(&[], |roster| &roster.body.sets)
     }
 
+    /// Whether a peer has a place in any set.
+    pub fn has_keeper(&self, peer: PeerId) -> bool {
+        self.sets().iter().any(|set| set.place_of(peer).is_some())
+    }
+
     /// Whether a peer is the writer or the custodian.
     pub fn empowers(&self, peer: PeerId) -> bool {
         [self.deed.body.writer, self.deed.body.custodian].contains(&peer)

@@ -204,7 +204,7 @@ pub struct Retrieval {
     /// Replace files that exist, and have other contents
     #[arg(short, long)]
     pub force: bool,
-    /// Give up if the keepers stay out of reach for this long [default: 20s, and 10m once begun]
+    /// Give up if the keepers stay away for this long [default: 20s; 10m once begun, or offline]
     #[arg(long, value_name = "T", value_parser = quantity::duration)]
     pub timeout: Option<Duration>,
 }

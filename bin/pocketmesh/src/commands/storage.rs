@@ -1,6 +1,7 @@
 //! `storage`: the owner's files at other peers.
 
 mod contents;
+mod download;
 mod export;
 mod get;
 pub mod jobs;
@@ -363,6 +364,16 @@ enum Trouble {
     /// The others may still work.
     File(String),
     All(Error),
+}
+
+/// For a command that cannot do without any of its files.
+impl From<Trouble> for Error {
+    fn from(trouble: Trouble) -> Self {
+        match trouble {
+            Trouble::File(why) => Self::failed(why),
+            Trouble::All(error) => error,
+        }
+    }
 }
 
 impl From<io::Error> for Trouble {

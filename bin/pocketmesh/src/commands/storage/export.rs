@@ -1,16 +1,18 @@
 //! `storage export`: copies the encrypted blocks to a folder. specs/storage.md §2.
 
+use super::{download::Downloads, sync};
 use crate::{
     activity::Activity,
     context::Context,
     exit::{Error, Exit, Outcome},
-    output,
+    output, progress,
 };
 use futures::TryStreamExt;
-use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, GET_EXPORTED};
+use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};
 use pocketmesh_types::{Hash, size::Size};
 use serde_json::json;
 use std::{
+    cell::Cell,
     fs::{self, File},
     io::{self, Write},
     path::Path,
@@ -56,7 +58,9 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
         .and_then(|()| write(dir, "read_export.py", READER.as_bytes()))
         .map_err(unwritable)?;
     let activity = Activity::new(context, &[]);
-    activity.show_transfer("exporting", bytes);
+    activity.show("exporting");
+    let downloads = Downloads::new(client.clone(), None).await?;
+    let done = Cell::new(0);
     let copy = async {
         for file in &files {
             match file {
@@ -65,20 +69,20 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
                     if fs::metadata(dir.join(block.hash.to_string()))
                         .is_ok_and(|it| it.len() == block.len) => {}
                 Exported::Block(block) => {
-                    let chunks = client.call(GET_EXPORTED, block).await?;
-                    let bytes = chunks
-                        .map_ok(Vec::from)
-                        .try_concat()
-                        .await
-                        .map_err(Error::failed)?;
+                    let bytes = downloads.block(block).await?;
                     write(dir, &block.hash.to_string(), &bytes).map_err(unwritable)?;
                 }
             }
-            activity.skip(len(file));
+            done.set(done.get() + len(file));
         }
         Ok::<_, Error>(())
     };
-    activity.wait_for(copy).await?;
+    let describe = |now: StorageTransfers| {
+        let done = done.get().max(downloads.received(&now));
+        let transfer = sync::rescaled(now.download, done, bytes);
+        format!("exporting: {}", progress::line(&transfer))
+    };
+    sync::showing(&client, &activity, describe, copy).await?;
     drop(activity);
     let note = format!(
         "{} exported; {} turns them into files, with the words",

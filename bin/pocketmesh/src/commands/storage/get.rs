@@ -1,10 +1,11 @@
 //! `storage get`: writes stored files. Each appears whole under its name, or not at all.
 
-mod download;
 mod names;
 
 use super::{
-    FILES_AT_ONCE, Tally, Trouble, contents, on_disk,
+    FILES_AT_ONCE, Tally, Trouble, contents,
+    download::Downloads,
+    on_disk,
     paths::{self, Found, Kind},
     sync,
 };
@@ -15,7 +16,6 @@ use crate::{
     exit::{Error, Exit, Outcome},
     output, progress,
 };
-use download::Downloads;
 use futures::{StreamExt, stream};
 use names::{Names, clash, in_the_way};
 use pocketmesh_api::{
@@ -72,14 +72,10 @@ pub async fn run(context: &Context, args: &Get) -> Outcome {
 async fn print(downloads: Downloads, file: &StoredFile) -> Outcome {
     let mut download = downloads.start(file, 0);
     let mut sink = output::Sink::stdout();
-    loop {
-        match download.chunk().await {
-            Ok(Some(chunk)) => sink.write(&chunk)?,
-            Ok(None) => return sink.finish().map(|()| Exit::Complete),
-            Err(Trouble::File(why)) => return Err(Error::failed(why)),
-            Err(Trouble::All(error)) => return Err(error),
-        }
+    while let Some(chunk) = download.chunk().await? {
+        sink.write(&chunk)?;
     }
+    sink.finish().map(|()| Exit::Complete)
 }
 
 pub(super) async fn fetch(

@@ -22,8 +22,8 @@ use std::{
 use tokio::time::{sleep, timeout};
 
 /// How long a command waits for keepers that refuse, and for keepers that it cannot reach.
-const REFUSAL_PATIENCE: Duration = Duration::from_secs(60);
-pub const OUTAGE_PATIENCE: Duration = Duration::from_secs(600);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
+pub const OUTAGE_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(500);
 
 /// Returns when the keepers have confirmed all that is stored so far.
@@ -61,9 +61,9 @@ pub async fn until_sent(context: &Context, patience: Patience) -> Result<SyncUpd
                 continue;
             };
             let usual = if update.is_outage {
-                OUTAGE_PATIENCE
+                OUTAGE_TIMEOUT
             } else {
-                REFUSAL_PATIENCE
+                REFUSAL_TIMEOUT
             };
             if moved.elapsed() >= patience.timeout.unwrap_or(usual) {
                 let state = match update.waiting_bytes {

@@ -1,10 +1,13 @@
-//! Reads stored files from the daemon, and waits through outages.
+//! Reads stored files and blocks from the daemon, and waits through outages.
 
-use crate::commands::storage::{Trouble, sync::OUTAGE_PATIENCE};
+use super::{Trouble, sync::OUTAGE_TIMEOUT};
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Chunk, Chunks, Client, ClientError, Code,
-    storage::{GET_STORAGE_TRANSFERS, GET_STORED, GetStored, StorageTransfers, StoredFile},
+    storage::{
+        ExportedBlock, GET_EXPORTED, GET_STORAGE_TRANSFERS, GET_STORED, GetStored,
+        StorageTransfers, StoredFile,
+    },
     transfer::Wait,
 };
 use std::{
@@ -14,16 +17,19 @@ use std::{
 use tokio::time::sleep;
 
 /// Keepers that give not even a first byte are more likely off than cut off.
-const FIRST_PATIENCE: Duration = Duration::from_secs(20);
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_secs(2);
 
-/// The downloads of one command. They share their patience, or each file would wait anew.
+type Reply = Result<Chunks, ClientError>;
+
+/// The downloads of one command. They share their timeout, or each file would wait anew.
 pub struct Downloads {
     client: Client,
     timeout: Option<Duration>,
     /// The daemon's count of bytes from keepers, when the command began.
     received_before: u64,
-    has_delivered: Cell<bool>,
+    /// Whether keepers have delivered, or our own line has failed. Then they are probably not off.
+    expects_keepers: Cell<bool>,
     failing_since: Cell<Option<Instant>>,
     has_given_up: Cell<bool>,
 }
@@ -35,7 +41,7 @@ impl Downloads {
             client,
             timeout,
             received_before: transfers.download.bytes_done,
-            has_delivered: Cell::new(false),
+            expects_keepers: Cell::new(false),
             failing_since: Cell::new(None),
             has_given_up: Cell::new(false),
         })
@@ -58,18 +64,49 @@ impl Downloads {
         }
     }
 
+    /// One encrypted block of an export.
+    pub async fn block(&self, block: &ExportedBlock) -> Result<Vec<u8>, Trouble> {
+        let chunks = self.ask(|| self.client.call(GET_EXPORTED, block)).await??;
+        let bytes = chunks.map_ok(Vec::from).try_concat().await?;
+        // Commits come from this device's disk.
+        if block.pack.is_some() {
+            self.note_delivery();
+        }
+        Ok(bytes)
+    }
+
+    fn note_delivery(&self) {
+        self.expects_keepers.set(true);
+        self.failing_since.set(None);
+    }
+
+    /// Repeats a request while the keepers cannot be reached, and returns the first other reply.
+    async fn ask<F: Future<Output = Reply>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<Reply, Trouble> {
+        loop {
+            match request().await {
+                Err(ClientError::Failed(failure)) if failure.code == Code::Unreachable => {
+                    self.pause(failure.message).await?;
+                }
+                reply => return Ok(reply),
+            }
+        }
+    }
+
     /// Pauses before another attempt, or fails with the reason for which the last one has.
     async fn pause(&self, why: String) -> Result<(), Trouble> {
         let since = self.failing_since.get().unwrap_or_else(Instant::now);
         self.failing_since.set(Some(since));
         let transfers = self.client.call(GET_STORAGE_TRANSFERS, ()).await?;
-        // Bytes alone prove nothing: they may come from too few keepers to give a file.
-        let is_cut_off =
-            self.received(&transfers) > 0 && transfers.download.wait == Some(Wait::Offline);
-        let usual = if is_cut_off || self.has_delivered.get() {
-            OUTAGE_PATIENCE
+        if let Some(Wait::Offline | Wait::RelayLimit) = transfers.download.wait {
+            self.expects_keepers.set(true);
+        }
+        let usual = if self.expects_keepers.get() {
+            OUTAGE_TIMEOUT
         } else {
-            FIRST_PATIENCE
+            FIRST_BYTE_TIMEOUT
         };
         if self.has_given_up.get() || since.elapsed() + RETRY > self.timeout.unwrap_or(usual) {
             self.has_given_up.set(true);
@@ -98,8 +135,7 @@ impl Download<'_> {
                 None => self.open().await?,
             };
             if let Ok(Some(chunk)) = chunks.try_next().await {
-                self.all.has_delivered.set(true);
-                self.all.failing_since.set(None);
+                self.all.note_delivery();
                 self.offset += chunk.len() as u64;
                 self.chunks = Some(chunks);
                 return Ok(Some(chunk));
@@ -115,19 +151,15 @@ impl Download<'_> {
     }
 
     async fn open(&self) -> Result<Chunks, Trouble> {
-        loop {
-            let request = GetStored {
-                path: format!("/{}", self.file.path),
-                offset: self.offset,
-                at: self.file.stored,
-            };
-            match self.all.client.call(GET_STORED, request).await {
-                Err(ClientError::Failed(failure)) if failure.code == Code::Unreachable => {
-                    self.all.pause(failure.message).await?;
-                }
-                Err(ClientError::Failed(failure)) => return Err(Trouble::File(failure.message)),
-                opened => return Ok(opened?),
-            }
+        let request = || GetStored {
+            path: format!("/{}", self.file.path),
+            offset: self.offset,
+            at: self.file.stored,
+        };
+        let client = &self.all.client;
+        match self.all.ask(|| client.call(GET_STORED, request())).await? {
+            Err(ClientError::Failed(failure)) => Err(Trouble::File(failure.message)),
+            opened => Ok(opened?),
         }
     }
 }

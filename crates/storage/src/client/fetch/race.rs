@@ -86,8 +86,10 @@ impl<'a> Race<'a> {
                 }
             }
         }
-        for overtaken in self.running {
-            links.link(overtaken.source.peer).note_slow();
+        // A keeper that is still being dialled has shown nothing of its speed.
+        let overtaken = self.running.iter().map(|read| read.source.peer);
+        for keeper in overtaken.filter(|&keeper| links.host.is_connected(keeper)) {
+            links.link(keeper).note_slow();
         }
         Ok(self.known)
     }

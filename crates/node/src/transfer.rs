@@ -17,7 +17,7 @@ pub fn offline(code: &str) -> Finding {
     Finding::new(
         code,
         "this device is offline, as no peer on the internet answers",
-        "it reconnects by itself; check its line, and `pocketmesh status`",
+        "it reconnects by itself; check its line, and that a public peer of the mesh runs",
     )
 }
 

@@ -93,6 +93,8 @@ def test_commands_that_begin_in_an_outage_name_it_and_a_publication_waits(lab):
         publish = lab.spawn(home.host, *command, stderr=subprocess.PIPE, text=True)
         assert any(OFFLINE in line for line in publish.stderr)
         until(lambda: site.edges()[server.id]["state"] == "failing")
+        # The end of its only public peer would look the same.
+        assert "offline, or no edge serves" in home.cli("doctor", code=1).stdout
         job = Job(home, primes(1, span=10))
         until(lambda: OFFLINE in job.summary()["message"])
         assert "peers connect" not in job.summary()["message"]

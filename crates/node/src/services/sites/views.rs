@@ -341,10 +341,14 @@ fn add_site(health: &mut Health, site: Site, is_offline: bool) {
         .edges
         .iter()
         .all(|edge| edge.state == EdgeState::Failing);
-    // A device that is offline cannot know how its edges are.
-    let is_offline = is_offline || site.findings.iter().any(|it| it.code == CUT_OFF);
+    // A device that its rules keep offline cannot know how its edges are.
     if all_fail && !site.edges.is_empty() && !site.is_removed && !is_offline {
-        let text = format!("no edge serves the site {label}");
+        // If the edges are its only peers on the internet, their end looks like an outage here.
+        let text = if site.findings.iter().any(|it| it.code == CUT_OFF) {
+            format!("this device is offline, or no edge serves the site {label}")
+        } else {
+            format!("no edge serves the site {label}")
+        };
         let remedy = format!("see `pocketmesh site status {label}`");
         return health
             .failures

@@ -133,7 +133,7 @@ impl Activity {
         self.line.set_length(bytes);
         // A template that does not parse is a bug, but no reason to stop an upload.
         if let Ok(style) = ProgressStyle::with_template(
-            "  {wide_bar:.cyan/blue} {bytes} of {total_bytes} uploaded",
+            "  {wide_bar:.cyan/blue} {bytes} of {total_bytes} uploaded, {eta} left",
         ) {
             self.line.set_style(style.progress_chars("━╸─"));
         }

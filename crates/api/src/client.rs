@@ -104,7 +104,9 @@ impl Client {
         let request = Outgoing::with(endpoint, input);
         async move {
             let body = self.send(request?, Some(file)).await?;
-            let reason: Option<String> = decode(&transport::collect(body).await?)?;
+            // The answer ends only when the daemon has written the whole file.
+            let answer = transport::collect(body, Duration::MAX).await?;
+            let reason: Option<String> = decode(&answer)?;
             Ok(reason.map(io::Error::other).map_or(Ok(()), Err))
         }
         .boxed()

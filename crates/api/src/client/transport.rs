@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
+use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
@@ -78,10 +79,8 @@ impl Client {
 
 /// Reads a whole JSON answer.
 pub(crate) async fn json<T: DeserializeOwned>(body: Body) -> Reply<T> {
-    let bytes = timeout(QUICK, collect(body))
-        .await
-        .map_err(|_| ClientError::Slow(QUICK))??;
-    decode(&bytes)
+    // A custodian's answer may cross a slow line, so only pauses are limited.
+    decode(&collect(body, QUICK).await?)
 }
 
 /// Decodes JSON that a daemon has sent.
@@ -89,10 +88,12 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Reply<T> {
     serde_json::from_slice(bytes).map_err(|error| ClientError::Foreign(error.to_string()))
 }
 
-pub(super) async fn collect(body: Body) -> Reply<Vec<u8>> {
+/// Reads a whole answer, which may pause for up to `pause_max`.
+pub(super) async fn collect(body: Body, pause_max: Duration) -> Reply<Vec<u8>> {
     let mut body = body.into_data_stream();
     let mut bytes = Vec::new();
-    while let Some(chunk) = body.next().await {
+    let slow = |_| ClientError::Slow(pause_max);
+    while let Some(chunk) = timeout(pause_max, body.next()).await.map_err(slow)? {
         let chunk = chunk.map_err(broke_off)?;
         if bytes.len() + chunk.len() > ANSWER_BYTES_MAX {
             return Err(ClientError::Foreign(format!(

@@ -12,12 +12,16 @@ use serde_json::Value;
 use std::io;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// The largest JSON request: a job with thousands of named sources.
 const JSON_BYTES_MAX: usize = 4 << 20;
-/// The time within which JSON or a form must have arrived as a whole.
+/// The time for JSON or a form, besides that which its bytes earn.
 const WHOLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A request to a custodian may cross a slow line. This is a second for each kilobyte.
+const TIME_PER_BYTE: Duration = Duration::from_millis(1);
+/// The longest pause within JSON or a form.
+const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The longest pause within an upload. It is long because a person may be typing the upload.
 const UPLOAD_SILENCE_MAX: Duration = Duration::from_secs(600);
 /// How long the rest of a refused upload is read and discarded.
@@ -77,10 +81,8 @@ impl Incoming {
     /// Reads a body of at most `max` bytes into memory. `advice` is for the sender of a larger one.
     pub async fn whole(&mut self, media_type: &str, max: usize, advice: &str) -> Answer<Vec<u8>> {
         let mut body = self.take_body(media_type)?.into_data_stream();
-        let collected = timeout(WHOLE_TIMEOUT, collect(&mut body, max, advice)).await;
-        let bytes = collected
-            .map_err(|_| Failure::new(Code::Timeout, "the request did not arrive in time"))?;
-        if bytes.is_err() {
+        let bytes = collect(&mut body, max, advice).await;
+        if bytes.as_ref().is_err_and(|it| it.code != Code::Timeout) {
             drain(body).await;
         }
         bytes
@@ -115,7 +117,9 @@ impl Incoming {
 
 async fn collect(body: &mut BodyDataStream, max: usize, advice: &str) -> Answer<Vec<u8>> {
     let mut bytes = Vec::new();
-    while let Some(chunk) = body.next().await {
+    let mut deadline = Instant::now() + WHOLE_TIMEOUT;
+    let late = |_| Failure::new(Code::Timeout, "the request did not arrive in time");
+    while let Some(chunk) = timeout_at(deadline, body.next()).await.map_err(late)? {
         let chunk = chunk.map_err(|error| {
             Failure::new(Code::Invalid, format!("the request ended early: {error}"))
         })?;
@@ -124,6 +128,8 @@ async fn collect(body: &mut BodyDataStream, max: usize, advice: &str) -> Answer<
             return Err(Failure::new(Code::TooLarge, message));
         }
         bytes.extend_from_slice(&chunk);
+        // Time that is saved up must not let a silent sender keep its memory.
+        deadline = (deadline + TIME_PER_BYTE * chunk.len() as u32).min(Instant::now() + PAUSE_MAX);
     }
     Ok(bytes)
 }
@@ -157,4 +163,27 @@ async fn feed(mut body: BodyDataStream, sender: mpsc::Sender<io::Result<Chunk>>)
         }
     }
     drain(body).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::sleep;
+
+    /// Receives 20 chunks, each after a pause.
+    async fn receive(chunk_len: usize, pause_s: u64) -> Result<usize, Code> {
+        let chunks = stream::iter(0..20).then(move |_| async move {
+            sleep(Duration::from_secs(pause_s)).await;
+            io::Result::Ok(vec![0_u8; chunk_len])
+        });
+        let mut body = Body::from_stream(chunks).into_data_stream();
+        let bytes = collect(&mut body, JSON_BYTES_MAX, "").await;
+        bytes.map(|it| it.len()).map_err(|it| it.code)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn json_may_cross_a_slow_line_but_not_trickle() {
+        assert_eq!(receive(32_000, 5).await, Ok(640_000));
+        assert_eq!(receive(1, 1).await, Err(Code::Timeout));
+    }
 }

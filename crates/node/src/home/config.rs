@@ -25,6 +25,11 @@ use toml_edit::{DocumentMut, Item, Value};
 
 /// The commented default configuration.
 const TEMPLATE: &str = include_str!("config.toml");
+/// How the template begins, and its last table.
+const FIRST_WORDS: &str = "# The settings of this device.";
+const LAST_TABLE: &str = "[sandbox]";
+/// A full disk cuts a file at a multiple of this.
+const SECTOR_BYTES: usize = 512;
 /// The largest configuration that is read or written.
 pub(super) const FILE: Limit = Limit {
     bytes: 1 << 20,
@@ -257,6 +262,11 @@ pub enum ConfigError {
     TooMany(&'static str),
     #[error("{0}")]
     Range(&'static str),
+    #[error(
+        "its end is cut off, perhaps with rules and denials: restore it, or add the line \
+         `{LAST_TABLE}` to accept the defaults for all that is missing"
+    )]
+    CutOff,
 }
 
 impl From<toml_edit::TomlError> for ConfigError {
@@ -386,6 +396,9 @@ impl Config {
 
     /// Reads and checks a configuration.
     pub(super) fn parse(text: &str) -> Result<Self, ConfigError> {
+        if is_cut_off(text) {
+            return Err(ConfigError::CutOff);
+        }
         let mut config: Self = toml::from_str(text).map_err(|error| {
             let line = error.span().map_or(1, |span| {
                 text[..span.start.min(text.len())].matches('\n').count() + 1
@@ -442,6 +455,15 @@ impl Config {
         }
         Ok(())
     }
+}
+
+/// Whether a file from the template has lost its end by accident. Such a file still parses, and the
+/// defaults would give more than its owner allows. An owner who deletes tables leaves whole lines.
+fn is_cut_off(text: &str) -> bool {
+    let last_line = text.rsplit('\n').next().unwrap_or_default();
+    text.starts_with(FIRST_WORDS)
+        && !text.contains(LAST_TABLE)
+        && (text.len().is_multiple_of(SECTOR_BYTES) || last_line.starts_with('#'))
 }
 
 /// Checks a network's name.
@@ -576,6 +598,20 @@ mod tests {
             assert!(error.contains(expected), "{expected}: {error}");
             assert!(!error.contains('\n'), "{expected}: {error}");
         }
+    }
+
+    #[test]
+    fn a_file_whose_end_is_cut_off_does_not_fall_back_on_the_defaults() {
+        let whole = Config::template("main", 1);
+        let end = whole.find(LAST_TABLE).expect("the last table");
+        assert!(!whole[end..].contains("\n["));
+        let in_a_comment = whole[..end].rfind("\n#").expect("a comment") + 2;
+        for len in (0..end).step_by(SECTOR_BYTES).chain([in_a_comment]) {
+            let cut = String::from_utf8_lossy(&whole.as_bytes()[..len]);
+            assert!(Config::parse(&cut).is_err(), "{len}");
+        }
+        let shortened = &whole[..whole.find("\n[deny]").expect("a table")];
+        assert!(Config::parse(shortened).is_ok());
     }
 
     #[test]

@@ -33,7 +33,7 @@ use tokio::{
 
 const DRAWS: u8 = 7;
 /// How long the web server of an edge may make no progress.
-const HTTP_PATIENCE: Duration = Duration::from_secs(20);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause before an edge that waits for our line is asked again.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The longest pause that an upload adds between two questions.
@@ -225,7 +225,7 @@ impl Challenge<'_> {
         })?;
         let line = self.links.line(self.edge);
         match line
-            .while_moving(HTTP_PATIENCE, self.get(sample, signed.len()))
+            .while_moving(HTTP_TIMEOUT, self.get(sample, signed.len()))
             .await
             .unwrap_or(Err("no answer".into()))
         {

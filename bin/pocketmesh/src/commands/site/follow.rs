@@ -18,7 +18,7 @@ use tokio::time::sleep;
 const POLL_FIRST: Duration = Duration::from_millis(25);
 pub const POLL_LAST: Duration = Duration::from_millis(250);
 /// How long a command waits for edges, without a transfer to them.
-const PATIENCE: Duration = Duration::from_secs(300);
+const STANDSTILL_TIMEOUT: Duration = Duration::from_secs(300);
 /// After an outage, the edges get this long to be found again.
 const RECONNECT: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ pub async fn until(
         loop {
             let own = context.client().call(api::GET_SITES, ()).await?.own;
             let site = match own.into_iter().find(|it| it.name == name) {
-                Some(site) if !is_done(&site) && moved.elapsed() < PATIENCE => site,
+                Some(site) if !is_done(&site) && moved.elapsed() < STANDSTILL_TIMEOUT => site,
                 last => return Ok(last),
             };
             // The daemon ends a transfer that makes no progress.

@@ -29,11 +29,12 @@ def run(*args, code=0, **options):
 
 
 class Peer:
-    def __init__(self, home, bootstrap):
+    def __init__(self, home, bootstrap, network):
         self.home = home
         self.bootstrap = ["--bootstrap", bootstrap.address] if bootstrap else []
         self.address = "/ip4/127.0.0.1/tcp/0"
-        self.id = self.cli("init", "--network", "test")["peer"]
+        # A test may have unpacked a fixture there.
+        self.id = self.cli(*["id"] if home.exists() else ["init", "--network", network])["peer"]
 
     def cli(self, *args, **options):
         return json.loads(run(BINARY, "--json", "--data-dir", self.home, *args, **options))
@@ -70,6 +71,7 @@ class Peer:
 class Mesh:
     def __init__(self, folder):
         self.folder = folder
+        self.network = "test"
         self.peers = []
 
     def __enter__(self):
@@ -79,8 +81,8 @@ class Mesh:
         for peer in self.peers:
             peer.kill()
 
-    def add(self, bootstrap=None):
-        peer = Peer(self.folder / str(len(self.peers)), bootstrap)
+    def add(self, bootstrap=None, home=None):
+        peer = Peer(home or self.folder / str(len(self.peers)), bootstrap, self.network)
         self.peers.append(peer)
         peer.start()
         return peer

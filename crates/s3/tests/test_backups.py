@@ -125,6 +125,18 @@ def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
     assert (tmp_path / "rest/tree/a+b").read_text() == "changed"
 
 
+def test_the_words_alone_open_an_export_of_format_1(mesh, tmp_path):
+    fixture = ROOT / "bin/pocketmesh/tests/fixtures/storage-1.tar.gz"
+    run("tar", "--no-same-owner", "-xpf", fixture, "-C", tmp_path)
+    words = (tmp_path / "words").read_text()
+    mesh.network = "fixture"
+    first = mesh.add(home=tmp_path / "keeper-a")
+    mesh.add(first, home=tmp_path / "keeper-b")
+    mesh.heir(words, first).cli("storage", "export", tmp_path / "export")
+    read_export(tmp_path / "export", tmp_path / "back", words)
+    assert survey(tmp_path / "back/files") == survey(tmp_path / "files")
+
+
 def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_path):
     owner = mesh.owner(keepers=3)
     (tree / "link").symlink_to(tmp_path)

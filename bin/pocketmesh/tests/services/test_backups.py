@@ -2,6 +2,8 @@
 
 import random
 import shlex
+import subprocess
+import time
 
 import pytest
 from lab import CABLE, DSL, IS_LONG, MIB, get, run, sized, until, write
@@ -76,6 +78,34 @@ def test_a_backup_outlasts_an_outage_and_a_restart_and_comes_back(lab):
     run("diff", "--recursive", folder, lab.folder / "back")
 
 
+def test_one_address_leads_a_new_device_to_all_keepers_of_a_private_fleet(lab):
+    private = {"provide.private": True}
+    keepers = [lab.install(lab.server(), private).start() for _ in range(3)]
+    owner = lab.install(lab.home(CABLE), private).start()
+    for keeper in keepers:
+        # Private peers relay nothing, and serve no look-ups.
+        owner.cli("peers", "connect", keeper.address_with(keeper.host.ip))
+        keeper.cli("fleet", "join", owner.json("fleet", "invite")["code"])
+    words = rent(owner, keepers)
+    folder = write(lab.folder / "letters", {"first": noise(1, 100_000)})
+    owner.cli("storage", "put", folder)
+    owner.kill()
+
+    address = keepers[-1].address_with(keepers[-1].host.ip)
+    heir = lab.install(lab.home(DSL), {"bootstrap": [address]}).launch()
+    said = heir.cli("storage", "restore", "--from", address, input=words).stderr
+    assert "no quorum" not in said
+    keepers[-1].kill()
+    command = heir.command("storage", "get", "letters", lab.folder / "back")
+    with heir.host.router.outage():
+        fetch = lab.spawn(heir.host, *command, stderr=subprocess.PIPE, text=True)
+        assert any("this device is offline" in line for line in fetch.stderr)
+        # Longer than it would wait for keepers that are off.
+        time.sleep(sized(0, 60))
+    assert fetch.wait() == 0
+    run("diff", "--recursive", folder, lab.folder / "back")
+
+
 @pytest.mark.parametrize("tool", sized(["put"], ["put", "restic"]))
 def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
     keeper, owner = (lab.install(lab.server()).start() for _ in range(2))
@@ -99,7 +129,7 @@ def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
     changed = sent_by(*store)
     print(f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB")
     assert renamed < MIB
-    assert changed < size * 2 // 3
+    assert changed < 4 * MIB
 
 
 def test_a_keeper_leaves_free_space_on_its_chosen_disk(lab):

@@ -75,8 +75,8 @@ def test_a_job_from_anywhere_gives_the_local_result(lab, work):
         assert report["voided"] == 0
 
 
-def finds_keeper(client, keeper):
-    client.cli("storage", "init", "--with", keeper.id)
+def finds_keeper(client, *flags):
+    client.cli("storage", "init", *flags)
     folder = write(client.lab.folder / "letters", {"first": "hello"})
     until(lambda: client.cli("storage", "put", folder, code=None).returncode == 0)
 
@@ -121,7 +121,7 @@ def test_homes_go_on_without_the_public_peer_and_are_found_when_it_returns(lab):
     newcomer.start()
     finds_exit(newcomer, gateway)
     finds_site(newcomer, site)
-    finds_keeper(newcomer, keeper)
+    finds_keeper(newcomer, "--with", keeper.id)
     seconds = time.monotonic() - began
     print(f"a newcomer has found an exit, a site and a keeper {seconds:.0f} s after the return")
     if IS_LONG:
@@ -172,11 +172,20 @@ def test_a_job_finds_a_worker_at_a_round_trip_of_over_a_second(lab):
     assert worker.status()["work"]["executed"]
 
 
+def test_free_space_at_other_homes_is_found_without_the_names_of_their_keepers(lab):
+    start_relay(lab)
+    keepers = [at_home(lab, CABLE, {"keep.space": "1GiB"}) for _ in range(3)]
+    stranger = at_home(lab, DSL)
+    finds_keeper(stranger)
+    hired = stranger.json("storage", "status")["own"]["keepers"]
+    assert {it["peer"] for it in hired} == {it.id for it in keepers}
+
+
 def test_a_keeper_at_home_that_gave_its_space_before_it_started_is_found(lab):
     start_relay(lab)
     # It can punch no hole, so it does not have the keeper as a neighbour anyway.
     friend = at_home(lab, CABLE._replace(is_symmetric=True))
     keeper = at_home(lab, CABLE, {"keep.space": "1GiB"})
     keeper.cli("keep", "allow", friend.id)
-    finds_keeper(friend, keeper)
+    finds_keeper(friend, "--with", keeper.id)
     assert [it["peer"] for it in friend.json("storage", "status")["own"]["keepers"]] == [keeper.id]

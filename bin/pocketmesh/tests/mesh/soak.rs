@@ -1,4 +1,4 @@
-//! Daemons that run small jobs for a long time do not grow without end. specs/performance.md §2.
+//! Daemons that run small jobs for a long time do not grow without end. specs/performance.md §4.
 
 use super::memory::bytes_in_status;
 use crate::program::names;

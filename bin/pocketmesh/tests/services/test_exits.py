@@ -72,11 +72,12 @@ def test_the_server_sees_the_exit_and_nothing_once_that_is_gone(scene, browser):
 
 def test_nothing_at_the_exits_home_is_reached(scene):
     home = scene.exit.host
-    # A public address of its own, on which the mesh does not listen.
-    home.sh("ip address add 11.9.9.9/32 dev lo")
     private = [scene.lab.serve(host, lambda: Web(80)) for host in (home, home.router)]
     private.append(scene.lab.serve(scene.site, lambda: Web(25)))
     scene.open()
+    # With a public address of its own, the exit leaves its relay until that address is tested.
+    until(lambda: scene.exit.id in scene.client.direct_peers())
+    home.sh("ip address add 11.9.9.9/32 dev lo")
     targets = ["127.0.0.1", "0.0.0.0", home.ip, home.ip[:-1] + "1", home.router.ip, "11.9.9.9"]
     for ip in targets:
         scene.answers |= {"inner.example.org": [ip], "both.example.org": [f"{scene.site.ip} {ip}"]}

@@ -75,8 +75,6 @@ def test_nothing_at_the_exits_home_is_reached(scene):
     private = [scene.lab.serve(host, lambda: Web(80)) for host in (home, home.router)]
     private.append(scene.lab.serve(scene.site, lambda: Web(25)))
     scene.open()
-    # With a public address of its own, the exit leaves its relay until that address is tested.
-    until(lambda: scene.exit.id in scene.client.direct_peers())
     home.sh("ip address add 11.9.9.9/32 dev lo")
     targets = ["127.0.0.1", "0.0.0.0", home.ip, home.ip[:-1] + "1", home.router.ip, "11.9.9.9"]
     for ip in targets:

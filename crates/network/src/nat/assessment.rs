@@ -81,7 +81,7 @@ impl Evidence {
         // The first peer of a mesh has nobody to ask for a test.
         let is_likely = |socket: &Socket| {
             let mut seen = self.observations.iter();
-            self.listening.contains(socket)
+            (self.listening.contains(socket) && !self.is_translated(socket.ip.is_ipv4()))
                 || seen.any(|seen| seen.got_in && seen.seen_at == *socket)
         };
         let mut public = self.candidates();
@@ -94,6 +94,13 @@ impl Evidence {
         });
         public.extend(&self.announced);
         public
+    }
+
+    /// Whether most neighbours see us at a router's address. Then a public address of our own, such
+    /// as that of a tunnel, is no reason to leave the relays before it is tested.
+    fn is_translated(&self, is_v4: bool) -> bool {
+        let is_own = |ip| self.listening.iter().any(|own| own.ip == ip);
+        self.outer_ip(is_v4).is_some_and(|ip| !is_own(ip))
     }
 
     /// Whether a neighbour has dialled this address of our own, from a prefix for which no dial of
@@ -203,6 +210,15 @@ mod tests {
         let mut home = evidence("10.0.0.2:7", &[(1, "9.9.9.9:50")]);
         home.tested.insert(tcp("9.9.9.9:7"), true);
         assert_eq!(home.public(), [tcp("9.9.9.9:7")].into());
+    }
+
+    #[test]
+    fn behind_a_router_a_public_address_of_our_own_counts_only_after_its_test() {
+        let mut home = evidence("10.0.0.2:7", &[(1, "9.9.9.9:7")]);
+        home.listening.push(tcp("11.9.9.9:7"));
+        assert_eq!(home.nat(), Nat::Cone);
+        home.tested.insert(tcp("11.9.9.9:7"), true);
+        assert_eq!(home.public(), [tcp("11.9.9.9:7")].into());
     }
 
     #[test]

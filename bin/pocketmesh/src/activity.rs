@@ -3,7 +3,10 @@
 use crate::{context::Context, progress_log::ProgressLog};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use pocketmesh_api::Builtin;
-use pocketmesh_node::{home::Size, local::Module};
+use pocketmesh_node::{
+    home::Size,
+    local::{Module, Step},
+};
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -93,17 +96,31 @@ impl Activity {
         }
     }
 
-    /// Shows that a program is being compiled, and for how long.
-    pub fn show_compiling(&self, program: Preparing) {
-        self.show(match program {
-            Preparing::Runtime(runtime) => format!(
-                "compiling {}, once for this device; that can take minutes",
-                runtime.name()
-            ),
+    /// Shows that a program is being compiled, how far that is, and for how long.
+    pub fn show_compiling(&self, program: Preparing, percent: u8) {
+        let step = match program {
+            Preparing::Runtime(runtime) => {
+                format!("compiling {}, once for this device", runtime.name())
+            }
             Preparing::Program(len) => format!("compiling the program ({})", Size(len)),
+        };
+        // A log gets a line for each change.
+        let grain = if self.is_logged { 10 } else { 1 };
+        self.show(match percent / grain * grain {
+            0 => step,
+            percent => format!("{step}: {percent} %"),
         });
-        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}: {elapsed}") {
+        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
             self.line.set_style(style);
+        }
+    }
+
+    /// Shows a step of a task that runs without a daemon.
+    pub fn show_local(&self, program: Preparing, step: Step) {
+        match step {
+            Step::Check => self.show_checking(program),
+            Step::Compile { percent } => self.show_compiling(program, percent),
+            Step::Run => self.show_unlogged("running"),
         }
     }
 

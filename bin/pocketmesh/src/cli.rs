@@ -170,7 +170,12 @@ pub enum Command {
     /// Needs no daemon, no data folder and no network, except to repeat a task of a job.
     Exec(Box<Exec>),
     /// List the built-in programs: Python, examples, and those for AI models
-    Programs,
+    Programs {
+        /// Compile these now, e.g. python-numpy, so that no first task waits for that [default:
+        /// all Python runtimes]
+        #[arg(long, value_name = "NAME", num_args = 0..)]
+        compile: Option<Vec<String>>,
+    },
     /// Submit job files; list, watch, fetch, stop, repeat and remove jobs
     #[command(subcommand)]
     Job(Job),

@@ -82,7 +82,10 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Native(command) => native::dispatch(&context, command).await,
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
-        Command::Programs => programs::list(&context),
+        Command::Programs { compile: None } => programs::list(&context),
+        Command::Programs {
+            compile: Some(names),
+        } => programs::compile(&context, &names).await,
         Command::Job(command) => job::dispatch(&context, command).await,
         Command::Model(command) => model::dispatch(&context, command).await,
         Command::Chat(args) => chat::run(&context, args).await,

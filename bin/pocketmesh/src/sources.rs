@@ -74,12 +74,7 @@ impl Program {
     pub fn read(path: &Path, what: &str) -> Result<Self, Error> {
         require_local(path)?;
         if let Some(name) = path.to_str().and_then(|path| path.strip_prefix(BUILTIN)) {
-            let found = Builtin::all().find(|builtin| builtin.name() == name);
-            return found.map(Self::builtin).ok_or_else(|| {
-                Error::usage(format!(
-                    "there is no built-in program `{name}`: `pocketmesh programs` lists them"
-                ))
-            });
+            return builtin_named(name).map(Self::builtin);
         }
         let shown = path.display();
         if let Some(is) = what_else_it_names(path) {
@@ -120,6 +115,16 @@ impl Program {
         let chunks = stream::iter([Ok(self.module.to_vec().into())]);
         Ok(client.call(PUT_BLOB, chunks.boxed()).await?)
     }
+}
+
+/// The built-in program of this name, which lacks [`BUILTIN`].
+pub fn builtin_named(name: &str) -> Result<Builtin, Error> {
+    let found = Builtin::all().find(|builtin| builtin.name() == name);
+    found.ok_or_else(|| {
+        Error::usage(format!(
+            "there is no built-in program `{name}`: `pocketmesh programs` lists them"
+        ))
+    })
 }
 
 fn stem(path: &Path) -> String {

@@ -16,8 +16,8 @@ pub(crate) const QUICK: Duration = Duration::from_secs(20);
 pub const DIAL: Duration = Duration::from_secs(60);
 /// For a submission: the daemon may have to cut a large input into a million parts.
 pub const SUBMIT: Duration = Duration::from_secs(600);
-/// For programs that have to be compiled. The daemon gives up sooner.
-pub const COMPILE: Duration = Duration::from_secs(3600);
+/// For programs that have to be compiled. The daemon limits that time, except for built-in ones.
+pub const COMPILE: Duration = Duration::MAX;
 
 /// One request of the API. `I` is its [`Input`], and `O` its [`Output`].
 ///

@@ -82,7 +82,8 @@ pub use server::{Api, Local, Loopback, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
 pub use submit::{
-    CheckedPrograms, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob, Submitted,
+    CheckedPrograms, Compiling, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob,
+    Submitted,
 };
 pub use task::{JobTask, RerunJob, TaskStream};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};

@@ -19,6 +19,11 @@ pub const CHECK_PROGRAMS: Endpoint<Json<JobPrograms>, CheckedPrograms> = Endpoin
 pub const COMPILE_PROGRAMS: Endpoint<Json<JobPrograms>, ()> =
     Endpoint::post("/v1/programs/compile", "Compile programs").within(COMPILE);
 
+pub const LIST_COMPILING: Endpoint<(), Vec<Compiling>> = Endpoint::get(
+    "/v1/programs/compiling",
+    "List the programs that are being compiled",
+);
+
 /// The job is on disk when the answer comes. One that breaks a rule is refused with a
 /// [`Refusal`](crate::Refusal).
 pub const SUBMIT_JOB: Endpoint<Json<SubmitJob>, Submitted> =
@@ -137,6 +142,14 @@ pub struct JobPrograms {
 pub struct CheckedPrograms {
     /// Whether all of them are compiled. Otherwise a job starts only after seconds or minutes.
     pub compiled: bool,
+}
+
+/// A program of this device's jobs that is being compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Compiling {
+    pub program: BlobId,
+    /// The share of its functions that are done.
+    pub percent: u8,
 }
 
 /// The input, which the daemon divides into tasks.

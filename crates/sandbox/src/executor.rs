@@ -51,6 +51,14 @@ impl std::fmt::Debug for Submission {
     }
 }
 
+/// A program that is being compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Compiling {
+    pub program: BlobId,
+    /// The share of its functions that are done.
+    pub percent: u8,
+}
+
 /// The executor's queue is full. No callback will be called. Try again when a task is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the executor's queue is full")]
@@ -74,6 +82,11 @@ pub trait Executor: Send + Sync {
 
     /// Compiles a program of the owner ahead of its first task.
     fn prepare(&self, program: BlobId, on_prepared: OnPrepared) -> Result<(), QueueFull>;
+
+    /// The owner's program that is being compiled, if the executor knows how far that is.
+    fn compiling(&self) -> Option<Compiling> {
+        None
+    }
 
     /// Whether it can [suspend](Ticket::suspend) a running task.
     fn suspends(&self) -> bool {

@@ -47,7 +47,8 @@ pub use contents::Contents;
 pub use deadline::StopFlag;
 pub use engine::{Config, Deadline, Engine, EngineError, LoadError};
 pub use executor::{
-    Executor, Loader, OnDone, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
+    Compiling, Executor, Loader, OnDone, OnPrepared, OutputStore, Priority, QueueFull, Submission,
+    Ticket,
 };
 pub use pocketmesh_kernels::Form;
 pub use pool::{Pool, PoolConfig};

@@ -200,6 +200,10 @@ impl Executor for Sabotaged {
         self.executor.prepare(program, on_prepared)
     }
 
+    fn compiling(&self) -> Option<crate::Compiling> {
+        self.executor.compiling()
+    }
+
     fn suspends(&self) -> bool {
         self.executor.suspends()
     }

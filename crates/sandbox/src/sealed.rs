@@ -24,7 +24,7 @@ pub use seal::Seal;
 use crate::LoadError;
 use crate::cache::DiskCache;
 use crate::executor::{
-    Executor, Loader, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
+    Compiling, Executor, Loader, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
 };
 use crate::profile::{self, Backend};
 use parent::cores::Cores;
@@ -33,7 +33,6 @@ use parent::launch::{Launch, START_WAIT};
 use parent::link::Wait;
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, ProfileId, limits};
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroUsize;
@@ -75,8 +74,10 @@ pub struct SealedConfig {
     pub compile_time: Duration,
     /// How much memory compiling a program may take, in bytes.
     pub compile_memory: u64,
-    /// Known programs that may take another amount.
-    pub compile_memory_of: BTreeMap<BlobId, u64>,
+    /// Whether a program is part of this binary. Compiling it then has no time limit.
+    pub is_builtin: fn(BlobId) -> bool,
+    /// How much memory compiling such a program may take, in bytes.
+    pub builtin_compile_memory: u64,
     /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
     /// and files, and starting another one takes milliseconds. After a task with large files, it is
     /// kept longer: specs/memory.md §3.
@@ -97,7 +98,8 @@ impl SealedConfig {
             memory: limits::TASK_MEMORY_BYTES_MAX,
             compile_time: Duration::from_secs(1200),
             compile_memory: 3 << 30,
-            compile_memory_of: BTreeMap::new(),
+            is_builtin: |_| false,
+            builtin_compile_memory: 3 << 30,
             idle_time: Duration::from_secs(60),
         }
     }
@@ -191,7 +193,6 @@ fn launch(config: &SealedConfig, priority: Priority) -> Launch {
             .saturating_mul(2)
             .saturating_add(RUNNER_OWN_BYTES),
         compiler_bytes: config.compile_memory,
-        compiler_bytes_of: config.compile_memory_of.clone(),
     }
 }
 
@@ -212,6 +213,10 @@ impl Executor for Sealed {
 
     fn prepare(&self, program: BlobId, on_prepared: OnPrepared) -> Result<(), QueueFull> {
         self.normal.shared().prepare(program, on_prepared)
+    }
+
+    fn compiling(&self) -> Option<Compiling> {
+        self.normal.shared().programs().compiling()
     }
 
     fn suspends(&self) -> bool {

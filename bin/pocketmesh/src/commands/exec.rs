@@ -17,7 +17,7 @@ use futures::StreamExt;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{
-    self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask, Step,
+    self, LocalError, LocalFile, LocalRun, LocalTask, Options, RepeatedTask,
 };
 use pocketmesh_types::{job::TaskLimits, placeholder};
 use std::io::{self, IsTerminal};
@@ -115,11 +115,7 @@ fn execute(
         sandbox,
         cores,
         cache_dir: Home::shared_cache(),
-        on_step: &|step| match step {
-            Step::Check => activity.show_checking(program),
-            Step::Compile => activity.show_compiling(program),
-            Step::Run => activity.show_unlogged("running"),
-        },
+        on_step: &|step| activity.show_local(program, step),
     };
     match task {
         Work::New(task) => local::run(*task, options),

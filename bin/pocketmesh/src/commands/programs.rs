@@ -1,11 +1,16 @@
-//! `programs`: lists the programs in this binary. It needs no daemon.
+//! `programs`: lists or compiles the programs in this binary. It needs no daemon.
 
+use crate::activity::{Activity, Preparing};
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use crate::sources::BUILTIN;
+use crate::sources::{BUILTIN, builtin_named};
 use crate::table::Table;
-use pocketmesh_api::Builtin;
+use pocketmesh_api::{Builtin, builtin::Runtime};
+use pocketmesh_node::Home;
+use pocketmesh_node::home::Sandbox;
+use pocketmesh_node::local::{self, Module, Options};
+use std::sync::Arc;
 
 /// Prints the list.
 pub fn list(context: &Context) -> Outcome {
@@ -20,5 +25,45 @@ pub fn list(context: &Context) -> Outcome {
     }
     output::text(table.to_string())?;
     context.note("try one: `pocketmesh exec builtin:primes -- 7 --text`");
+    Ok(Exit::Complete)
+}
+
+/// Compiles the named programs, or all runtimes, into the cache that this user's daemons share.
+pub async fn compile(context: &Context, names: &[String]) -> Outcome {
+    let builtins = match names {
+        [] => Vec::from_iter(Runtime::all().iter().map(Builtin::Python)),
+        _ => {
+            let names = names.iter().map(|it| it.trim_start_matches(BUILTIN));
+            names.map(builtin_named).collect::<Result<_, _>>()?
+        }
+    };
+    let cache = Home::shared_cache()
+        .ok_or_else(|| Error::failed("there is no folder for compiled programs: set HOME"))?;
+    for &builtin in &builtins {
+        let activity = Arc::new(Activity::new(context, &[]));
+        let shown = Arc::clone(&activity);
+        let cache_dir = Some(cache.clone());
+        let program = Preparing::of(&Module::Builtin(builtin));
+        let compiling = tokio::task::spawn_blocking(move || {
+            let options = Options {
+                cache_dir,
+                on_step: &|step| shown.show_local(program, step),
+                ..Sandbox::default().into()
+            };
+            local::compile_builtin(builtin, options)
+        });
+        let compiled = activity.wait_for(compiling).await.map_err(Error::failed)?;
+        drop(activity);
+        if !compiled.map_err(Error::failed)? {
+            return Err(Error::failed(format!(
+                "cannot keep compiled programs in {}: check its owner, and the room on its disk",
+                cache.display()
+            )));
+        }
+        context.note(format!("{BUILTIN}{} is compiled", builtin.name()));
+    }
+    if context.json {
+        output::json(&Vec::from_iter(builtins.into_iter().map(Builtin::describe)))?;
+    }
     Ok(Exit::Complete)
 }

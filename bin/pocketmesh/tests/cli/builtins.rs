@@ -59,3 +59,19 @@ fn a_name_that_is_no_webassembly_leads_to_the_right_command() {
         place.run_with(path, &typed(line, &[])).fails(2, &[next]);
     }
 }
+
+#[test]
+fn a_program_is_compiled_ahead_of_its_first_task() {
+    let place = Place::new();
+    let compile = |cache: &Path, name| {
+        let cache = ("XDG_CACHE_HOME", cache.to_str().unwrap());
+        place.run_with(cache, &["programs", "--compile", name])
+    };
+    let cache = place.path("cache");
+    compile(&cache, "builtin:noop").succeeds();
+    assert_eq!(names(&cache.join("pocketmesh/compiled")).len(), 1);
+    compile(&cache, "nope").fails(2, &["pocketmesh programs"]);
+
+    let no_folder = place.file("file", "");
+    compile(Path::new(&no_folder), "noop").fails(1, &["cannot keep compiled programs"]);
+}

@@ -5,13 +5,15 @@
 //! daemon would use. Its epoch and its seed are fixed. So a task has the same outcome at any time
 //! and on any machine. specs/local.md.
 
+mod compile;
 mod private;
 
+pub use compile::compile_builtin;
 pub use private::PrivateSandbox;
 
 use crate::{
     compute::{
-        checks::{memory_left, program_refusal},
+        checks::memory_left,
         last_words::LastWords,
         runner::task_of,
         sandbox::{self, ExecutorOptions, StartError},
@@ -19,11 +21,10 @@ use crate::{
     home::Sandbox,
 };
 use bytes::Bytes;
+use compile::compile;
 use pocketmesh_api::{Builtin, Refusal};
 use pocketmesh_protocol::{Run, RunId};
-use pocketmesh_sandbox::{
-    Blob, Executor, Failure, LoadError, Priority, Stdin, Submission, Task, sealed::Sealed,
-};
+use pocketmesh_sandbox::{Blob, Failure, Priority, Stdin, Submission, Task, sealed::Sealed};
 use pocketmesh_types::{
     BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
     TaskIndex, TaskInput, UnixTime,
@@ -143,8 +144,10 @@ pub struct LocalRun {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     Check,
-    /// Left out if the program is compiled already.
-    Compile,
+    /// Left out if the program is compiled already, and otherwise repeated as it advances.
+    Compile {
+        percent: u8,
+    },
     Run,
 }
 
@@ -304,34 +307,6 @@ pub(crate) fn execute(
         ran_in,
         processor_time: executed.took,
     })
-}
-
-fn compile(
-    executor: &dyn Executor,
-    program: BlobId,
-    limits: &TaskLimits,
-    on_step: &dyn Fn(Step),
-) -> Result<(), LocalError> {
-    on_step(Step::Check);
-    let checked = executor.check(program, limits);
-    let is_compiled = checked.map_err(|error| why_not_loaded(error.into()))?;
-    if !is_compiled {
-        on_step(Step::Compile);
-        let compiled = wait(|on_prepared| {
-            executor
-                .prepare(program, on_prepared)
-                .map_err(|_| LocalError::Gone)
-        })?;
-        compiled.map_err(why_not_loaded)?;
-    }
-    Ok(())
-}
-
-fn why_not_loaded(failure: Failure) -> LocalError {
-    match failure {
-        Failure::Load(LoadError::Program(error)) => program_refusal("the program", error).into(),
-        other => other.into(),
-    }
 }
 
 /// The same program with hardly any fuel and without input.

@@ -1,7 +1,7 @@
 //! Starts the executor of programs, as the owner's settings say and as the system allows.
 
 use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
-use pocketmesh_api::{Builtin, builtin::Runtime};
+use pocketmesh_api::Builtin;
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::{
     Backend, Config, Engine, EngineError, Executor, LoadError, Loader, OutputStore, Pool,
@@ -104,9 +104,6 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
     let usual = SealedConfig::new(command, vec![EXECUTOR_COMMAND.into()], plan.executors);
     let platform = Platform::detect();
     let provided = plan.provided_memory.unwrap_or(u64::MAX);
-    // A runtime is compiled only once, and on a laptop a quarter would be too little for it.
-    let runtimes = Runtime::all().iter().map(|it| Builtin::Python(it).id());
-    let for_runtime = provided.min(usual.compile_memory);
     Ok(SealedConfig {
         queue: plan.queue.saturating_sub(plan.executors.get()),
         cache_dir: plan.cache_dir,
@@ -115,7 +112,9 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
         memory: plan.memory,
         // Compiling runs beside the tasks, and no requester pays for its memory yet.
         compile_memory: (provided / 4).min(usual.compile_memory),
-        compile_memory_of: runtimes.map(|id| (id, for_runtime)).collect(),
+        is_builtin: |id| Builtin::with_id(id).is_some(),
+        // A runtime is compiled only once, and on a laptop a quarter would be too little for it.
+        builtin_compile_memory: provided.min(usual.builtin_compile_memory),
         ..usual
     })
 }

@@ -9,7 +9,7 @@ use crate::{
 use pocketmesh_api::builtin::LIST_PROGRAMS;
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, LIST_JOBS};
 use pocketmesh_api::quote::{QUOTE_JOB, TRY_JOB};
-use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, SUBMIT_JOB};
+use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, LIST_COMPILING, SUBMIT_JOB};
 use pocketmesh_api::{
     Answer, Api, Failure, JobDetail, JobSummary, ResultScope,
     task::{LIST_ORIGINS, RERUN_JOB},
@@ -21,6 +21,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(LIST_PROGRAMS, server, programs::list);
     api.on(CHECK_PROGRAMS, server, programs::check);
     api.on(COMPILE_PROGRAMS, server, programs::compile);
+    api.on(LIST_COMPILING, server, programs::compiling);
     api.on(QUOTE_JOB, server, quote::quote);
     api.on(TRY_JOB, server, quote::trial);
     api.on(SUBMIT_JOB, server, submit::submit);

@@ -11,7 +11,9 @@ use crate::{
     },
 };
 use pocketmesh_api::builtin::BuiltinProgram;
-use pocketmesh_api::{Answer, Builtin, CheckedPrograms, Code, Failure, JobPrograms, Refusal};
+use pocketmesh_api::{
+    Answer, Builtin, CheckedPrograms, Code, Compiling, Failure, JobPrograms, Refusal,
+};
 use pocketmesh_sandbox::{self as sandbox, LoadError};
 use pocketmesh_types::{BlobId, ProfileId, job::TaskLimits};
 use std::sync::Arc;
@@ -42,6 +44,12 @@ pub async fn compile(server: &ControlServer, programs: JobPrograms) -> Answer<()
         compile_one(server, id, what).await?;
     }
     Ok(())
+}
+
+/// How far the compiler of the owner's programs is.
+pub async fn compiling(server: &ControlServer, (): ()) -> Answer<Vec<Compiling>> {
+    let view = |sandbox::Compiling { program, percent }| Compiling { program, percent };
+    Ok(Vec::from_iter(server.executor.compiling().map(view)))
 }
 
 /// The profile of a job whose programs are compiled.

@@ -27,6 +27,7 @@ pub(super) mod kind {
     pub(in crate::sealed) const FIT: u8 = 136;
     pub(in crate::sealed) const PIECE: u8 = 137;
     pub(in crate::sealed) const STDERR: u8 = 138;
+    pub(in crate::sealed) const PROGRESS: u8 = 139;
 }
 
 /// The length of a reason in words.
@@ -102,6 +103,21 @@ pub(super) fn decode_needs(mut fields: Fields<'_>) -> Result<Needs, Malformed> {
     let needs = Needs::from_bits(fields.u64()?);
     fields.end()?;
     Ok(needs)
+}
+
+/// The percentage of a program's functions that a compiler has done.
+pub(super) fn encode_progress(percent: u8) -> Head {
+    Head::default().u8(percent)
+}
+
+/// It must exceed the one `before`, so a compiler cannot send these without end.
+pub(super) fn decode_progress(mut fields: Fields<'_>, before: u8) -> Result<u8, Malformed> {
+    let percent = fields.u8()?;
+    fields.end()?;
+    if percent <= before || percent > 100 {
+        return Err(Malformed);
+    }
+    Ok(percent)
 }
 
 /// Why the bytes are not a program.

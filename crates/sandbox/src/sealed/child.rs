@@ -7,6 +7,7 @@
 mod compiler;
 mod inbox;
 mod outbox;
+mod progress;
 mod runner;
 mod threads;
 
@@ -92,9 +93,7 @@ fn serve() -> io::Result<()> {
         }
         Role::Compiler => {
             compiler::start_threads(&engine);
-            work_sealed(seal, &engine, |engine, outbox| {
-                compiler::serve(engine, outbox)
-            })
+            work_sealed(seal, &engine, compiler::serve)
         }
     }
 }

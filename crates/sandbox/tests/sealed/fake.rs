@@ -15,6 +15,7 @@ const READY: u8 = 129;
 const COMPILED: u8 = 130;
 const HELD: u8 = 132;
 const DONE: u8 = 134;
+const PROGRESS: u8 = 139;
 
 pub fn main(mut args: impl Iterator<Item = String>) -> ExitCode {
     let mode = args.next().unwrap_or_default();
@@ -66,7 +67,10 @@ fn relay(mode: &str, notes: Option<String>) -> io::Result<()> {
         let frame = read_frame(&mut from)?;
         match frame[0] {
             COMPILED if mode == "killed" => kill_process(getpid(), Signal::KILL)?,
-            READY | COMPILED | HELD => io::stdout().write_all(&frame)?,
+            // The compiler then waits, so that a test sees how far it is.
+            COMPILED if mode == "unfinished" => {}
+            PROGRESS if mode == "stuck" => io::stdout().write_all(&frame.repeat(2))?,
+            READY | PROGRESS | COMPILED | HELD => io::stdout().write_all(&frame)?,
             _ => lie(mode, frame)?,
         }
         io::stdout().flush()?;

@@ -6,11 +6,11 @@ use crate::watch::{
     ROOM, TIMEOUT, Watched, children, config, honest, honest_with, kill, prepare, refusal, start,
     start_with, task_of, wait_until_childless,
 };
-use pocketmesh_sandbox::{Executor as _, Failure, LoadError, ProgramError};
+use pocketmesh_sandbox::{Compiling, Executor as _, Failure, LoadError, ProgramError};
 use pocketmesh_types::BlobId;
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub const CLAIMS: &[Claim] = claims![
     a_program_is_compiled_once_and_never_again_after_a_restart,
@@ -25,6 +25,10 @@ pub const CLAIMS: &[Claim] = claims![
     a_prepared_program_is_ready,
     a_program_that_takes_too_long_to_compile_is_refused,
     a_program_that_takes_too_much_memory_to_compile_is_refused,
+    a_builtin_program_has_no_time_limit_for_compiling,
+    a_builtin_program_is_not_blamed_for_a_lack_of_memory,
+    a_compiler_says_how_far_it_is,
+    a_compiler_that_repeats_its_progress_is_ended,
     more_programs_than_a_runner_holds_are_run,
 ];
 
@@ -284,6 +288,50 @@ fn a_program_that_takes_too_much_memory_to_compile_is_refused() {
         ProgramError::TooExpensive
     );
     prepare(&sealed, &good).expect("a program");
+}
+
+fn a_builtin_program_has_no_time_limit_for_compiling() {
+    let wasm = guest("wordcount");
+    let config = honest_with(|config| {
+        config.compile_time = Duration::ZERO;
+        config.is_builtin = |_| true;
+    });
+    prepare(&start(config, &[&wasm]), &wasm).expect("a program");
+}
+
+fn a_builtin_program_is_not_blamed_for_a_lack_of_memory() {
+    let wasm = long_function();
+    let config = honest_with(|config| {
+        config.builtin_compile_memory = 160 << 20;
+        config.is_builtin = |_| true;
+    });
+    let refused = refusal(&start(config, &[&wasm]), &wasm, &task().limits);
+    assert!(
+        matches!(&refused, ProgramError::NoCompiler(why) if why.contains("160 MiB")),
+        "{refused}"
+    );
+}
+
+fn a_compiler_says_how_far_it_is() {
+    let wasm = guest("wordcount");
+    let program = BlobId::of(&wasm);
+    let sealed = start(config(1, &["fake", "unfinished"]), &[&wasm]);
+    assert_eq!(sealed.compiling(), None);
+    let queued = sealed.prepare(program, Box::new(drop));
+    queued.expect("room in the queue");
+    let deadline = Instant::now() + TIMEOUT;
+    let percent = 99;
+    while sealed.compiling() != Some(Compiling { program, percent }) {
+        assert!(Instant::now() < deadline, "{:?}", sealed.compiling());
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+fn a_compiler_that_repeats_its_progress_is_ended() {
+    let wasm = guest("wordcount");
+    let sealed = start(config(1, &["fake", "stuck"]), &[&wasm]);
+    assert!(prepare(&sealed, &wasm).is_err());
+    assert_eq!(sealed.compiling(), None);
 }
 
 fn more_programs_than_a_runner_holds_are_run() {

@@ -10,7 +10,7 @@ use crate::origins;
 use crate::script::Script;
 use crate::sources::{self, Program, Source, checks};
 use crate::terminal::one_line;
-use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS};
+use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, LIST_COMPILING};
 use pocketmesh_api::{
     self as api, Attached, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce, RunJob,
     Split, SubmitJob,
@@ -21,9 +21,12 @@ use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
 use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price, placeholder};
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
+
+const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
 /// A job whose arguments, program and inputs have been checked.
 #[derive(Debug)]
@@ -151,7 +154,8 @@ impl Plan {
         };
         let all = self.reduce.iter().chain([main]);
         let largest = all.max_by_key(|program| program.module.size());
-        let preparing = Preparing::of(&largest.unwrap_or(main).module);
+        let shown = largest.unwrap_or(main);
+        let preparing = Preparing::of(&shown.module);
         activity.show_checking(preparing);
         let programs = JobPrograms {
             program: main.id,
@@ -176,10 +180,11 @@ impl Plan {
             checked => checked?,
         };
         if !checked.compiled {
-            activity.show_compiling(preparing);
-            activity
-                .wait_for(client.call(COMPILE_PROGRAMS, &programs))
-                .await?;
+            activity.show_compiling(preparing, 0);
+            tokio::select! {
+                compiled = activity.wait_for(client.call(COMPILE_PROGRAMS, &programs)) => compiled?,
+                never = follow_compiler(activity, client, shown) => match never {},
+            }
         }
         Ok(())
     }
@@ -446,6 +451,17 @@ impl Task {
             wall_ms,
         }
     }
+}
+
+/// Shows how far the daemon has compiled the program. An older daemon does not say.
+async fn follow_compiler(activity: &Activity, client: &Client, program: &Program) -> Infallible {
+    while let Ok(all) = client.call(LIST_COMPILING, ()).await {
+        if let Some(ours) = all.iter().find(|it| it.program == program.id) {
+            activity.show_compiling(Preparing::of(&program.module), ours.percent);
+        }
+        tokio::time::sleep(PROGRESS_EVERY).await;
+    }
+    std::future::pending().await
 }
 
 fn millis(span: Duration) -> u64 {

@@ -23,6 +23,11 @@ def is_notebook() -> bool:
     return ipython is not None and hasattr(ipython.get_ipython(), "kernel")
 
 
+def is_watched() -> bool:
+    """Whether a person sees standard error, so that a bar makes sense."""
+    return is_notebook() or bool(sys.stderr and sys.stderr.isatty())
+
+
 def printable(text: str) -> str:
     """Escapes what a terminal would obey."""
     return _UNPRINTABLE.sub(lambda found: ascii(found[0])[1:-1], text)
@@ -65,9 +70,7 @@ class Progress:
     """One bar for all calls that are under way."""
 
     def __init__(self, is_shown: bool | None) -> None:
-        if is_shown is None:
-            is_shown = is_notebook() or bool(sys.stderr and sys.stderr.isatty())
-        self._is_shown = is_shown
+        self._is_shown = is_watched() if is_shown is None else is_shown
         self._bar: Any = None
 
     def expect(self, name: str, calls: int) -> None:

@@ -6,7 +6,6 @@ import io
 import os
 import pickle
 import sys
-import time
 from importlib import metadata
 from pathlib import Path
 from typing import Any
@@ -16,8 +15,9 @@ from .._errors import BadResult, CannotTravel, Error
 from .._task.instances import PACKAGES_VARIABLE
 from .._task.site import PRECOMPILED, ZONE
 from . import forms, installed, modules, plain
+from .compiler import compile_runtime
 from .daemon import Daemon
-from .display import say, say_once
+from .display import say_once
 from .modules import Needs, top
 from .pickling import NativePickler, SourcePickler, Uses
 from .zone import is_utc
@@ -127,7 +127,7 @@ class Sandbox(Road):
             # Its warm-up takes up to 14 gigafuel.
             self.chunk_seconds = 60
         if runtime["id"] not in self._compiled:
-            self._compile(runtime)
+            compile_runtime(self._daemon, runtime["id"], runtime["name"])
             self._compiled.add(runtime["id"])
         self._compare_versions(runtime["python"]["packages"], built_in)
         # Other modules may take the date or random numbers at import, so they are only compiled.
@@ -158,15 +158,6 @@ class Sandbox(Road):
                         f"the sandbox has {name} {versions[name]}, and you have {own}: results "
                         "may differ. Install that version, or use `Executor(native=True)`"
                     )
-
-    def _compile(self, runtime: dict[str, Any]) -> None:
-        body = {"program": runtime["id"]}
-        checked = self._daemon.patiently(lambda client: client.post("/v1/programs/check", body))
-        if not checked["compiled"]:
-            say(f"compiling {runtime['name']} for this device, once. This can take minutes")
-            began = time.monotonic()
-            self._daemon.patiently(lambda client: client.post("/v1/programs/compile", body))
-            say(f"compiled in {time.monotonic() - began:.0f} s")
 
     def decode(self, data: bytes) -> Any:
         return plain.decode(data, self.classes)

@@ -6,10 +6,11 @@
 
 use super::super::answer;
 use super::super::request::Request;
-use super::Outbox;
+use super::{Outbox, progress};
 use crate::engine::Engine;
 use crate::program::ProgramError;
 use std::io;
+use std::sync::Arc;
 
 /// A module with one function. Compiling it starts all threads that the compiler will ever use.
 /// They must exist before the last seal, after which no thread can start, but after the seals that
@@ -22,7 +23,7 @@ pub(super) fn start_threads(engine: &Engine) {
 }
 
 /// Answers one request.
-pub(super) fn serve(engine: &Engine, outbox: &Outbox) -> io::Result<()> {
+pub(super) fn serve(engine: &Engine, outbox: &Arc<Outbox>) -> io::Result<()> {
     match Request::read(&mut io::stdin().lock())? {
         Some(Request::Check(wasm)) => match engine.inspect(&wasm) {
             Ok(needs) => {
@@ -31,18 +32,23 @@ pub(super) fn serve(engine: &Engine, outbox: &Outbox) -> io::Result<()> {
             }
             Err(error) => refuse(outbox, &error),
         },
-        Some(Request::Compile(wasm)) => match engine.artifact(&wasm) {
-            Ok(artifact) => {
-                let head = answer::encode_needs(artifact.needs);
-                outbox.send(
-                    |to| super::push(to, answer::kind::COMPILED, &head, &artifact.code),
-                    true,
-                )
-            }
-            Err(error) => refuse(outbox, &error),
-        },
+        Some(Request::Compile(wasm)) => compile(engine, &wasm, outbox),
         Some(_) => Err(io::Error::other("this is a compiler")),
         None => Ok(()),
+    }
+}
+
+fn compile(engine: &Engine, wasm: &[u8], outbox: &Arc<Outbox>) -> io::Result<()> {
+    progress::report(wasm, outbox);
+    match engine.artifact(wasm) {
+        Ok(artifact) => {
+            let head = answer::encode_needs(artifact.needs);
+            outbox.send(
+                |to| super::push(to, answer::kind::COMPILED, &head, &artifact.code),
+                true,
+            )
+        }
+        Err(error) => refuse(outbox, &error),
     }
 }
 

@@ -20,7 +20,11 @@ pub(in crate::sealed) fn compile_programs(shared: &Shared) {
             let _woken = wait_for(None, Some(&shared.wakers[number]), None);
             continue;
         };
-        let wait = shared.wait(number, shared.programs.compile_deadline(), &is_interrupted);
+        let wait = shared.wait(
+            number,
+            shared.programs.compile_deadline(id),
+            &is_interrupted,
+        );
         let loaded = catch_panic(|| Ok(shared.programs.load(id, &*shared.loader, &wait)?));
         match loaded {
             Ok(_) => shared.on_compiled(id, None),

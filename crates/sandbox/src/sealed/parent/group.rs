@@ -43,7 +43,7 @@ impl Group {
             .collect::<Result<_, _>>()
             .map_err(SealedError::Thread)?;
         let priority = launch.priority;
-        let programs = ProgramStore::new(launch, config.compile_time, disk);
+        let programs = ProgramStore::new(launch, config, disk);
         let shared = Arc::new(Shared::new(
             programs,
             trees,

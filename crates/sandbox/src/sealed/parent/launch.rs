@@ -5,8 +5,6 @@ use crate::executor::Priority;
 use crate::profile::{self, Backend};
 use crate::sealed::answer::{self, Ready};
 use crate::sealed::request::{self, Role, Start};
-use pocketmesh_types::BlobId;
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
@@ -43,20 +41,9 @@ pub(in crate::sealed) struct Launch {
     pub(in crate::sealed) runner_bytes: u64,
     /// How much memory a compiler may write to, in bytes.
     pub(in crate::sealed) compiler_bytes: u64,
-    /// The same for programs that are exceptions.
-    pub(in crate::sealed) compiler_bytes_of: BTreeMap<BlobId, u64>,
 }
 
 impl Launch {
-    /// The limits for the compiler of this program.
-    pub(super) fn for_program(&self, id: BlobId) -> Self {
-        let exception = self.compiler_bytes_of.get(&id).copied();
-        Self {
-            compiler_bytes: exception.unwrap_or(self.compiler_bytes),
-            ..self.clone()
-        }
-    }
-
     /// A process with pipes for its output, no environment, and `/` as its directory.
     pub(super) fn command(&self) -> Command {
         let mut command = Command::new(&self.command);
@@ -66,7 +53,7 @@ impl Launch {
     }
 
     /// Starts a child and waits until its seals are applied. The child dies with the calling
-    /// thread. `cpu_s` limits the processor time of a compiler, in seconds.
+    /// thread. `cpu_s` limits the processor time of a compiler, in seconds, unless it is 0.
     pub(in crate::sealed) fn start(
         &self,
         role: Role,

@@ -12,7 +12,9 @@ use crate::cache::{
     CacheKey, Cacheable, CompiledFile, CompiledFileWriter, DiskCache, Fingerprint, MemoryCache,
     Needs,
 };
+use crate::executor::Compiling;
 use crate::program::{self, ProgramError};
+use crate::sealed::SealedConfig;
 use crate::sealed::answer::{self, Ready};
 use crate::sealed::frame::Head;
 use crate::sealed::request::{self, Role};
@@ -20,7 +22,7 @@ use crate::sealed::seal::Seal;
 use pocketmesh_types::BlobId;
 use std::convert::Infallible;
 use std::io::{self, Read};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Limits on the programs whose files are kept open: their number, and their size together.
@@ -41,6 +43,8 @@ const BEGINNING_BYTES: u64 = 4 << 10;
 /// Processor time for compiling, in seconds: a base, and more for each mebibyte of the program.
 const COMPILE_CPU_S: u64 = 45;
 const COMPILE_CPU_S_PER_MIB: u64 = 15;
+/// The wait for a compiler that has no time limit. Every wait for a child needs a deadline.
+const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Opens a program.
 type Load = dyn Fn(BlobId) -> io::Result<Blob> + Send + Sync;
@@ -61,6 +65,9 @@ pub(in crate::sealed) struct Checked {
 pub(in crate::sealed) struct ProgramStore {
     launch: Launch,
     compile_time: Duration,
+    is_builtin: fn(BlobId) -> bool,
+    builtin_compile_memory: u64,
+    compiling: Mutex<Option<Compiling>>,
     open_files: MemoryCache<Arc<CompiledFile>>,
     disk: Option<Arc<DiskCache>>,
     /// Reported by the first child. Children with another one are rejected.
@@ -74,12 +81,15 @@ pub(in crate::sealed) struct ProgramStore {
 impl ProgramStore {
     pub(in crate::sealed) fn new(
         launch: Launch,
-        compile_time: Duration,
+        config: &SealedConfig,
         disk: Option<Arc<DiskCache>>,
     ) -> Self {
         Self {
             launch,
-            compile_time,
+            compile_time: config.compile_time,
+            is_builtin: config.is_builtin,
+            builtin_compile_memory: config.builtin_compile_memory,
+            compiling: Mutex::default(),
             open_files: MemoryCache::new(PROGRAMS_MAX, PROGRAM_BYTES_MAX),
             disk,
             fingerprint: OnceLock::new(),
@@ -91,6 +101,17 @@ impl ProgramStore {
     /// The restrictions that the kernel applied to the first child; `None` if none was started yet.
     pub(in crate::sealed) fn seal(&self) -> Option<Seal> {
         self.seal.get().copied()
+    }
+
+    /// The program that is being compiled. The compiler thread does one at a time.
+    pub(in crate::sealed) fn compiling(&self) -> Option<Compiling> {
+        *self.lock_compiling()
+    }
+
+    fn lock_compiling(&self) -> MutexGuard<'_, Option<Compiling>> {
+        self.compiling
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts a runner.
@@ -167,7 +188,9 @@ impl ProgramStore {
             Some(stored) => Ok(stored),
             None => self
                 .ask_compiler(id, load(id)?, wait, |link, wasm, wait| {
-                    self.compile(link, wasm, wait)
+                    let compiled = self.compile(link, wasm, wait);
+                    *self.lock_compiling() = None;
+                    compiled
                 })
                 .map(Arc::new),
         })
@@ -180,7 +203,7 @@ impl ProgramStore {
             .outside_caller
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let wait = Wait::until(self.compile_deadline());
+        let wait = Wait::until(self.compile_deadline(id));
         self.probe(&wait).map_err(no_compiler)?;
         let compiled = self.get(id);
         Ok(Checked {
@@ -193,8 +216,16 @@ impl ProgramStore {
     }
 
     /// The deadline for a compiler that is started now, including the time it may take to start.
-    pub(super) fn compile_deadline(&self) -> Instant {
-        Instant::now() + super::launch::START_WAIT + self.compile_time
+    pub(super) fn compile_deadline(&self, id: BlobId) -> Instant {
+        Instant::now() + super::launch::START_WAIT + self.compile_time_of(id)
+    }
+
+    fn compile_time_of(&self, id: BlobId) -> Duration {
+        if (self.is_builtin)(id) {
+            FOREVER
+        } else {
+            self.compile_time
+        }
     }
 
     fn key(&self, id: BlobId) -> Option<CacheKey> {
@@ -217,11 +248,17 @@ impl ProgramStore {
         exchange: impl FnOnce(&mut Link, Wasm, &Wait<'_>) -> Exchange<T>,
     ) -> Result<T, LoadError> {
         let wasm = Wasm::new(id, wasm)?;
-        let cpu_s = cpu_s_of(wasm.len);
+        let is_builtin = (self.is_builtin)(id);
+        let mut launch = self.launch.clone();
+        let mut cpu_s = cpu_s_of(wasm.len);
+        if is_builtin {
+            launch.compiler_bytes = self.builtin_compile_memory;
+            cpu_s = 0;
+        }
         let mut link = self
-            .start(&self.launch.for_program(id), Role::Compiler, cpu_s, wait)
+            .start(&launch, Role::Compiler, cpu_s, wait)
             .map_err(no_compiler)?;
-        let wait = wait.at_most(self.compile_time);
+        let wait = wait.at_most(self.compile_time_of(id));
         let answer = exchange(&mut link, wasm, &wait);
         // Our limit on processor time kills too. Far below it, the program is not to blame.
         let was_killed = matches!(answer, Err(LinkError::Died(_)))
@@ -241,6 +278,12 @@ impl ProgramStore {
                 LinkError::Interrupted | LinkError::Abandoned => {
                     ProgramError::NoCompiler(error.to_string()).into()
                 }
+                LinkError::Died(_) if is_builtin => ProgramError::NoCompiler(format!(
+                    "its compiler ended early, probably for lack of memory. It may use {} MiB: \
+                     close other programs, or raise `provide.memory`",
+                    launch.compiler_bytes >> 20
+                ))
+                .into(),
                 LinkError::TimedOut | LinkError::Died(_) | LinkError::StoreFailed(_) => {
                     ProgramError::TooExpensive.into()
                 }
@@ -258,11 +301,23 @@ impl ProgramStore {
             .saturating_add(CODE_BYTES_LEAST)
             .min(CODE_BYTES_MAX);
         wasm.send(request::kind::COMPILE, link, wait)?;
-        let (frame, code_len) = link.receive_head(code_max as usize, wait)?;
-        let needs = match frame.kind {
-            answer::kind::COMPILED if code_len > 0 => answer::decode_needs(frame.fields())?,
-            answer::kind::UNFIT => return Ok(Err(answer::decode_unfit(frame.fields())?)),
-            _ => return Err(LinkError::Died("it sent an unexpected answer".into())),
+        let mut percent = 0;
+        let (needs, code_len) = loop {
+            *self.lock_compiling() = Some(Compiling {
+                program: id,
+                percent,
+            });
+            let (frame, bulk_len) = link.receive_head(code_max as usize, wait)?;
+            match (frame.kind, bulk_len) {
+                (answer::kind::PROGRESS, 0) => {
+                    percent = answer::decode_progress(frame.fields(), percent)?;
+                }
+                (answer::kind::COMPILED, 1..) => {
+                    break (answer::decode_needs(frame.fields())?, bulk_len);
+                }
+                (answer::kind::UNFIT, _) => return Ok(Err(answer::decode_unfit(frame.fields())?)),
+                _ => return Err(LinkError::Died("it sent an unexpected answer".into())),
+            }
         };
         let key = self.key(id).expect("the child has reported it");
         let mut incoming = match &self.disk {

@@ -133,7 +133,6 @@ mod tests {
             priority: Priority::Normal,
             runner_bytes: 0,
             compiler_bytes: 0,
-            compiler_bytes_of: [].into(),
         };
         let waker = Waker::new().expect("a waker");
         let throttle = Throttle::unlimited();

@@ -171,9 +171,9 @@ pub async fn restore(
     drop(activity);
     let exit = status::show(context).await;
     let findings = status::own(context).await?.findings;
-    if findings.iter().any(|it| it.code == "restore_no_quorum") {
-        // Also with `--quiet`, and for a script that discards the status.
-        output::note("warning: no quorum of keepers has answered, so newer files may be missing");
+    // Also with `--quiet`, and for a script that discards the status.
+    for warning in findings.iter().filter_map(|it| warning_of(&it.code, at)) {
+        output::note(format!("warning: {warning}"));
     }
     if at.is_some() {
         context.note("\nKeepers of an earlier release go back to the start of that hour.");
@@ -184,4 +184,19 @@ pub async fn restore(
         context.program
     ));
     exit
+}
+
+/// What a finding means for a restore of the state `at` that time, or of the latest.
+fn warning_of(code: &str, at: Option<UnixTime>) -> Option<&'static str> {
+    match code {
+        "restore_no_quorum" => {
+            Some("no quorum of keepers has answered, so newer files may be missing")
+        }
+        // Both are signed with the same words, so only the owner can tell them apart.
+        "histories_unmerged" if at.is_some() => Some(
+            "the keepers show two histories for that time, and you see the files of both. If a \
+             thief has the words, one may be theirs: compare with `storage ls --versions`",
+        ),
+        _ => None,
+    }
 }

@@ -4,6 +4,7 @@ import contextlib
 import math
 import threading
 from collections import deque
+from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
 from dataclasses import dataclass
 from typing import Any
@@ -17,6 +18,8 @@ JOB_TASKS_MAX = 100_000
 SHARED_BYTES_MIN = 256 << 10
 """From this size, a value that all calls have is a file of the job. That costs a new warm-up."""
 
+_UNTIMED_PER_SLOT = 8
+"""A batch with no more calls for each slot is one job of single calls."""
 _PROBE_SECONDS = 3
 """If no call has returned by then, calls are probably long, and more devices should get some."""
 _SLOW_PROBES = 256
@@ -32,7 +35,14 @@ class Call(Future[Any]):
         self.pieces = pieces
         """Pickles of the function, the values of the keywords, and the other arguments."""
         self.keywords = keywords
+        self.on_wait: Callable[[], None] | None = None
+        """Set while the call is held back for further ones. A caller that waits adds none."""
         self._has_notified = False
+
+    def result(self, timeout: float | None = None) -> Any:
+        if (on_wait := self.on_wait) and timeout != 0:
+            on_wait()
+        return super().result(timeout)
 
     def cancel(self) -> bool:
         if not super().cancel():
@@ -89,6 +99,10 @@ class Batch:
             self._waiting.popleft()
         return not (self._waiting or self._again)
 
+    def is_small(self) -> bool:
+        """Whether it becomes a job of single calls, however many slots there are."""
+        return self._total <= _UNTIMED_PER_SLOT
+
     def learn(self, calls: int, seconds: float, answer_bytes: int) -> None:
         self._answered += calls
         self._seconds += seconds
@@ -113,7 +127,7 @@ class Batch:
     def take(self, slots: int, chunk_seconds: float, now: float) -> list[Chunk]:
         """Returns the chunks of the next job. There are none while the first calls are timed."""
         most = JOB_TASKS_MAX
-        if not self._answered and self._total > 8 * slots:
+        if not self._answered and self._total > _UNTIMED_PER_SLOT * slots:
             is_slow = now - self._began > _PROBE_SECONDS
             most = 2 * slots + is_slow * _SLOW_PROBES - self._probes
         chunks: list[Chunk] = []

@@ -66,6 +66,7 @@ class Dispatcher:
                     self._first_gathered = self._last_gathered
                     self._lock.notify_all()
                 self._gathered.append((name, setup, calls[0]))
+                calls[0].on_wait = self._end_gathering
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name=_THREAD, daemon=True)
                 self._thread.start()
@@ -81,6 +82,19 @@ class Dispatcher:
         with self._lock:
             if wait and self._thread is not threading.current_thread():
                 self._lock.wait_for(lambda: self._thread is None)
+
+    def _end_gathering(self) -> None:
+        with self._lock:
+            if not self._gathered:
+                return
+            # Each setup of an executor includes those before it.
+            name, setup, _ = self._gathered[-1]
+            calls = [call for _, _, call in self._gathered]
+            for call in calls:
+                call.on_wait = None
+            self._arrived.append((name, setup, calls))
+            self._gathered = []
+            self._lock.notify_all()
 
     def _run(self) -> None:
         try:
@@ -101,7 +115,8 @@ class Dispatcher:
             try:
                 for batch in self._batches:
                     self._cut(batch)
-                for job in self._jobs:
+                # A new job goes first, so that the daemon runs it while we see to the others.
+                for job in sorted(self._jobs, key=lambda job: bool(job.id)):
                     if job.due <= time.monotonic():
                         self._step(job)
                 pause = min((job.due for job in self._jobs), default=0) - time.monotonic()
@@ -125,14 +140,11 @@ class Dispatcher:
             if not self._arrived:
                 self._lock.wait(_GATHER_SECONDS if self._gathered else max(pause, 0.001))
             now = time.monotonic()
-            if self._gathered and (
+            if (
                 now - self._last_gathered >= _GATHER_SECONDS
                 or now - self._first_gathered >= _GATHER_SECONDS_MAX
             ):
-                # Each setup of an executor includes those before it.
-                name, setup, _ = self._gathered[-1]
-                self._arrived.append((name, setup, [call for _, _, call in self._gathered]))
-                self._gathered = []
+                self._end_gathering()
             for name, setup, calls in self._arrived:
                 self._batches.append(Batch(name, setup, calls, now))
                 self._progress.expect(name, len(calls))
@@ -144,11 +156,12 @@ class Dispatcher:
         if batch.is_empty():
             return
         try:
-            self._slots = self._slots or self._road.slots()
+            if not (self._slots or batch.is_small()):
+                self._slots = self._road.slots()
         except Exception as error:
             self._raise_if_passing(error)
             batch.fail(error)
-        if chunks := batch.take(self._slots, self._road.chunk_seconds, time.monotonic()):
+        if chunks := batch.take(self._slots or 1, self._road.chunk_seconds, time.monotonic()):
             self._jobs.append(Job(self._daemon, self._road, self._effects, batch, chunks))
 
     def _step(self, job: Job) -> None:

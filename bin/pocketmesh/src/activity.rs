@@ -75,7 +75,11 @@ impl Activity {
 
     /// Shows the next step.
     pub fn show(&self, step: impl Into<Cow<'static, str>>) {
-        self.line.set_style(ProgressStyle::default_spinner());
+        self.show_as(ProgressStyle::default_spinner(), step);
+    }
+
+    fn show_as(&self, style: ProgressStyle, step: impl Into<Cow<'static, str>>) {
+        self.line.set_style(style);
         self.line.set_message(step);
         self.is_muted.store(false, Relaxed);
         self.is_counted.store(false, Relaxed);
@@ -106,13 +110,15 @@ impl Activity {
         };
         // A log gets a line for each change.
         let grain = if self.is_logged { 10 } else { 1 };
-        self.show(match percent / grain * grain {
+        let step = match percent / grain * grain {
             0 => step,
             percent => format!("{step}: {percent} %"),
-        });
-        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
-            self.line.set_style(style);
-        }
+        };
+        let timed = ProgressStyle::with_template("{spinner} {msg} ({elapsed})");
+        self.show_as(
+            timed.unwrap_or_else(|_| ProgressStyle::default_spinner()),
+            step,
+        );
     }
 
     /// Shows a step of a task that runs without a daemon.

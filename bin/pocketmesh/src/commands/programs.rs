@@ -8,7 +8,6 @@ use crate::sources::{BUILTIN, builtin_named};
 use crate::table::Table;
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_node::Home;
-use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::local::{self, Module, Options};
 use std::sync::Arc;
 
@@ -39,6 +38,9 @@ pub async fn compile(context: &Context, names: &[String]) -> Outcome {
     };
     let cache = Home::shared_cache()
         .ok_or_else(|| Error::failed("there is no folder for compiled programs: set HOME"))?;
+    // An interpreting daemon needs other code. The command also works before there is a peer.
+    let home = context.home().ok();
+    let sandbox = home.map(|home| home.config().sandbox).unwrap_or_default();
     for &builtin in &builtins {
         let activity = Arc::new(Activity::new(context, &[]));
         let shown = Arc::clone(&activity);
@@ -48,7 +50,7 @@ pub async fn compile(context: &Context, names: &[String]) -> Outcome {
             let options = Options {
                 cache_dir,
                 on_step: &|step| shown.show_local(program, step),
-                ..Sandbox::default().into()
+                ..sandbox.into()
             };
             local::compile_builtin(builtin, options)
         });

@@ -883,6 +883,11 @@ class CollectedBlobs(TypedDict):
     partial: int
 
 
+class Compiling(TypedDict):
+    percent: int
+    program: BlobId
+
+
 class Configuration(TypedDict):
     needs_restart: list[str]
     settings: list[Setting]

@@ -280,7 +280,7 @@ impl ProgramStore {
                 }
                 LinkError::Died(_) if is_builtin => ProgramError::NoCompiler(format!(
                     "its compiler ended early, probably for lack of memory. It may use {} MiB: \
-                     close other programs, or raise `provide.memory`",
+                     close other programs, or raise a daemon's `provide.memory`",
                     launch.compiler_bytes >> 20
                 ))
                 .into(),

@@ -52,6 +52,19 @@ pub struct Runtime {
     modules: BTreeSet<String>,
 }
 
+/// The ids that runtimes had in earlier releases, the oldest first. Stored jobs, studies and the
+/// owner's lists of programs name them.
+const FORMER_IDS: [(&str, &str); 2] = [
+    (
+        "python-numpy",
+        "1944dc5b81aa40eb95da4e0a23ccb002c43bded5f327c18b1714236483111757",
+    ),
+    (
+        "python-science",
+        "1d86b29226056c8e55a3b1a6272668cb39689136487aad7d763967b2aa41baa7",
+    ),
+];
+
 impl Runtime {
     /// All of them, beginning with the smallest.
     pub fn all() -> &'static [Self] {
@@ -60,6 +73,24 @@ impl Runtime {
                 .expect("a test reads this list")
         });
         &ALL
+    }
+
+    /// The runtime that has this id, or had it in an earlier release.
+    pub fn with_any_id(id: BlobId) -> Option<&'static Self> {
+        let mut all = Self::all().iter();
+        all.find(|runtime| runtime.ids().any(|it| it == id))
+    }
+
+    /// Its ids in all releases, the oldest first.
+    pub fn ids(&self) -> impl Iterator<Item = BlobId> {
+        let former = FORMER_IDS.iter().filter(|(name, _)| *name == self.name);
+        let parse = |(_, id): &(_, &str)| id.parse().expect("a test reads these");
+        former.map(parse).chain([self.id])
+    }
+
+    /// The id that every release with this runtime knows.
+    pub fn first_id(&self) -> BlobId {
+        self.ids().next().unwrap_or(self.id)
     }
 
     /// Whether a task can import this top-level module.
@@ -80,6 +111,11 @@ impl Runtime {
         let found = PACKED.iter().find(|(name, _)| *name == self.name);
         found.expect("a test unpacks every listed runtime").1
     }
+}
+
+/// The ids that stand for the same program in an owner's list: for a runtime, those of all releases.
+pub fn versions_of(program: BlobId) -> Vec<BlobId> {
+    Runtime::with_any_id(program).map_or(vec![program], |runtime| runtime.ids().collect())
 }
 
 /// A program from `crates/guests/wasm`.

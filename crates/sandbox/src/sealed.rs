@@ -74,7 +74,7 @@ pub struct SealedConfig {
     pub compile_time: Duration,
     /// How much memory compiling a program may take, in bytes.
     pub compile_memory: u64,
-    /// Whether a program is part of this binary. Compiling it then has no time limit.
+    /// Whether a program is built into some release. Compiling it then has no time limit.
     pub is_builtin: fn(BlobId) -> bool,
     /// How much memory compiling such a program may take, in bytes.
     pub builtin_compile_memory: u64,

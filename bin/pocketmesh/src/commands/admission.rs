@@ -8,7 +8,9 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::sources::Program;
-use pocketmesh_api::{ClientError, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET};
+use pocketmesh_api::{
+    ClientError, builtin::versions_of, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET,
+};
 use pocketmesh_node::home::{Home, List};
 use pocketmesh_types::{BlobId, PeerId};
 use serde_json::json;
@@ -46,7 +48,14 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
     if let Admission::Add { name } | Admission::Rm { name } = &command {
         let mut list = section.list(&home).clone();
         let (key, value) = if let Some(program) = program(name)? {
-            edit(&mut list.programs, program, section, &command)?;
+            let mut versions = versions_of(program).into_iter();
+            let listed = versions.find(|id| list.programs.contains(id));
+            edit(
+                &mut list.programs,
+                listed.unwrap_or(program),
+                section,
+                &command,
+            )?;
             ("programs", json!(list.programs))
         } else {
             let peer = requester(context, &list, name).await?;

@@ -2,7 +2,8 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, guest, list, names, text_of, typed};
-use pocketmesh_api::{Builtin, Client, builtin::LIST_PROGRAMS, submit::COMPILE_PROGRAMS};
+use pocketmesh_api::builtin::{LIST_PROGRAMS, Runtime};
+use pocketmesh_api::{Builtin, Client, submit::COMPILE_PROGRAMS};
 use pocketmesh_node::Home;
 use pocketmesh_types::Output;
 use std::path::Path;
@@ -65,7 +66,7 @@ fn a_program_is_compiled_ahead_of_its_first_task() {
     let place = Place::new();
     let compile = |cache: &Path, name| {
         let cache = ("XDG_CACHE_HOME", cache.to_str().unwrap());
-        place.run_with(cache, &["programs", "--compile", name])
+        place.run_with(cache, &["-q", "programs", "--compile", name])
     };
     let cache = place.path("cache");
     compile(&cache, "builtin:noop").succeeds();
@@ -74,4 +75,16 @@ fn a_program_is_compiled_ahead_of_its_first_task() {
 
     let no_folder = place.file("file", "");
     compile(Path::new(&no_folder), "noop").fails(1, &["cannot keep compiled programs"]);
+}
+
+#[test]
+fn a_runtime_that_an_earlier_release_has_listed_is_removed_by_its_name() {
+    let place = Place::new();
+    place.ok(&["init"]);
+    for runtime in Runtime::all() {
+        let former = runtime.first_id().to_string();
+        let name = format!("builtin:{}", Builtin::Python(runtime).name());
+        assert_contains(&place.ok(&["deny", "add", &former]), &former);
+        assert_eq!(place.ok(&["deny", "rm", &name]), "");
+    }
 }

@@ -1,7 +1,7 @@
 //! Starts the executor of programs, as the owner's settings say and as the system allows.
 
 use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
-use pocketmesh_api::Builtin;
+use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::{
     Backend, Config, Engine, EngineError, Executor, LoadError, Loader, OutputStore, Pool,
@@ -112,7 +112,7 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
         memory: plan.memory,
         // Compiling runs beside the tasks, and no requester pays for its memory yet.
         compile_memory: (provided / 4).min(usual.compile_memory),
-        is_builtin: |id| Builtin::with_id(id).is_some(),
+        is_builtin: |id| Runtime::with_any_id(id).is_some() || Builtin::with_id(id).is_some(),
         // A runtime is compiled only once, and on a laptop a quarter would be too little for it.
         builtin_compile_memory: provided.min(usual.builtin_compile_memory),
         ..usual

@@ -10,6 +10,7 @@ use crate::services::{
     sites::settings::{Edge, Site},
     storage::settings::{Keep, Rent},
 };
+use pocketmesh_api::builtin::versions_of;
 use pocketmesh_device::Rules;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_network::check_network_name;
@@ -367,17 +368,26 @@ fn total_memory() -> Option<u64> {
         .checked_mul(1024)
 }
 
+/// An upgrade neither lets a denied runtime in nor shuts an allowed one out.
+fn with_all_versions(list: &List) -> List {
+    let programs = list.programs.iter().copied();
+    List {
+        requesters: list.requesters.clone(),
+        programs: programs.flat_map(versions_of).collect(),
+    }
+}
+
 impl Config {
     /// The requesters and programs that the device works for.
     pub(crate) fn admission(&self, me: PeerId) -> Admission {
-        let mut allow = self.allow.clone();
+        let mut allow = with_all_versions(&self.allow);
         if self.provide.private {
             // An empty list would admit everybody. The fleet needs no entry.
             allow.requesters = [me].into();
         }
         Admission {
             allow,
-            deny: self.deny.clone(),
+            deny: with_all_versions(&self.deny),
         }
     }
 
@@ -612,6 +622,18 @@ mod tests {
         }
         let shortened = &whole[..whole.find("\n[deny]").expect("a table")];
         assert!(Config::parse(shortened).is_ok());
+    }
+
+    #[test]
+    fn a_listed_runtime_stands_for_its_versions_in_all_releases() {
+        let runtime = &pocketmesh_api::builtin::Runtime::all()[1];
+        let present = pocketmesh_api::Builtin::Python(runtime).id();
+        let me = PeerId([1; 32]);
+        let mut config = Config::parse(&Config::template("main", 1)).expect("valid");
+        config.allow.programs = [runtime.first_id()].into();
+        assert!(config.admission(me).admits(&me, &present));
+        config.deny = std::mem::take(&mut config.allow);
+        assert!(!config.admission(me).admits(&me, &present));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::script::Script;
 use crate::sources::Program;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
-use pocketmesh_api::{Builtin, Chunks, Client, JobTask, TaskStream, blob::GET_BLOB};
+use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB, builtin::Runtime};
 use pocketmesh_node::local::{LocalFile, RepeatedTask};
 use pocketmesh_types::tree::Tree;
 use pocketmesh_types::{Outcome, Output};
@@ -41,7 +41,7 @@ pub async fn fetch(
 /// Puts a script in place of the job's own script or program.
 fn replace_script(task: &mut RepeatedTask, script: &Script) -> Result<(), Error> {
     let spec = &mut task.spec;
-    let was_python = matches!(Builtin::with_id(spec.program), Some(Builtin::Python(_)));
+    let was_python = Runtime::with_any_id(spec.program).is_some();
     if was_python && spec.args.first().is_some_and(|arg| arg.starts_with("/in/")) {
         spec.args.remove(0);
     }

@@ -4,7 +4,7 @@ use crate::{
     context::Context, exit::Error, fresh_folder::parent, input_files::InputFiles, script::Script,
     terminal::one_line, wait, whole_file,
 };
-use pocketmesh_api::{Builtin, model::ModelKind};
+use pocketmesh_api::model::ModelKind;
 use pocketmesh_node::study::{
     file::{Draft, Executable, FileError, Inputs, StudyFile},
     program::Files,
@@ -86,7 +86,8 @@ fn executable(path: &Path, args: &[String]) -> Result<Executable, Error> {
         for file in &script.files {
             files.insert(file.place.clone(), read(&file.path)?);
         }
-        Builtin::Python(script.runtime).id()
+        // Holders of every release know this id, and each runs its own version.
+        script.runtime.first_id()
     } else {
         let bytes = read(path)?;
         let module = BlobId::of(&bytes);

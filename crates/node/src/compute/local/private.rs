@@ -6,7 +6,7 @@ use crate::{
     compute::sandbox::{self, ExecutorOptions},
     home::{self, Home},
 };
-use pocketmesh_api::{Builtin, model::MODEL_PATH};
+use pocketmesh_api::{Builtin, builtin::Runtime, model::MODEL_PATH};
 use pocketmesh_sandbox::{Executor, Priority, Submission, Task};
 use pocketmesh_study::{
     program::{Fault, Files, Runner, Sandbox, SandboxError},
@@ -137,8 +137,8 @@ impl Sandbox for PrivateSandbox {
         let own = files
             .extract_if(.., |_, bytes| BlobId::of(bytes) == program.module)
             .next();
-        let runtime = Builtin::with_id(program.module)
-            .filter(|builtin| matches!(builtin, Builtin::Python(_)));
+        // Nobody repeats a holder's run, so this release's version of the runtime will do.
+        let runtime = Runtime::with_any_id(program.module).map(Builtin::Python);
         let module = own
             .map(|(_, bytes)| Module::Bytes(bytes))
             .or(runtime.map(Module::Builtin))

@@ -10,7 +10,7 @@ use crate::origins;
 use crate::script::Script;
 use crate::sources::Program;
 use pocketmesh_api::task::{DESCRIBE_TASK, LIST_ORIGINS};
-use pocketmesh_api::{Builtin, Client, Origin, RerunJob};
+use pocketmesh_api::{Builtin, Client, Origin, RerunJob, builtin::Runtime};
 use pocketmesh_types::placeholder;
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ impl Earlier {
         let first = snapshot(client, job).await?.first_index;
         let spec = client.call(DESCRIBE_TASK, (job, first)).await?.spec;
         let origins = client.call(LIST_ORIGINS, job).await?;
-        let is_built_in = matches!(Builtin::with_id(spec.program), Some(Builtin::Python(_)));
+        let is_built_in = Runtime::with_any_id(spec.program).is_some();
         let script = spec.args.iter().enumerate().find_map(|(at, arg)| {
             let arg = placeholder::fill(arg, |_| "");
             let relative =

@@ -23,7 +23,7 @@ import cloudpickle
 
 from .._errors import CannotTravel
 from .._task import rebuild
-from . import classes, modules, sources
+from . import classes, modules, search_trees, sources
 
 _CACHED = type(functools.cache(len))
 _WORD_CHARACTERS_MAX = 32
@@ -169,7 +169,7 @@ class SourcePickler(pickle.Pickler):
                 # pandas keeps text in pyarrow if that is installed, and the sandbox has none.
                 texts = value.to_numpy(object, na_value=None)
                 return sys.modules["pandas"].array, (texts, value.dtype.name)
-        return self._reducer.reduce(value) or NotImplemented
+        return search_trees.reduce(value) or self._reducer.reduce(value) or NotImplemented
 
     def _reduce_code(self, code: types.CodeType) -> tuple[Any, ...]:
         if found := sources.find(code):

@@ -323,7 +323,7 @@ fn a_compiler_says_how_far_it_is() {
     let percent = 99;
     while sealed.compiling() != Some(Compiling { program, percent }) {
         assert!(Instant::now() < deadline, "{:?}", sealed.compiling());
-        std::thread::sleep(Duration::from_millis(10));
+        std::thread::yield_now();
     }
 }
 

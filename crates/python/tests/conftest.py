@@ -103,9 +103,19 @@ def data_dir(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 @pytest.fixture(scope="session")
+def alone(tmp_path_factory):
+    """The data folder of a daemon without peers."""
+    folder = tmp_path_factory.mktemp("alone") / "daemon"
+    with lone_daemon(folder):
+        yield folder
+
+
+@pytest.fixture(scope="session")
 def devices():
     with Devices(BINARY) as devices:
-        devices.offer_packages("scikit-learn", "dask", "mpmath", "-c", PROJECT / "requirements.txt")
+        devices.offer_packages(
+            "scikit-learn", "pandas", "dask", "mpmath", "-c", PROJECT / "requirements.txt"
+        )
         yield devices
 
 

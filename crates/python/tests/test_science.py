@@ -10,9 +10,18 @@ import joblib
 import numpy as np
 import pandas as pd
 import pytest
-from conftest import lone_daemon
+from differences import assert_alike
 from scipy import fft, integrate, linalg, optimize, signal, sparse, spatial, special, stats
-from sklearn import cluster, datasets, decomposition, ensemble, linear_model, metrics, svm
+from sklearn import (
+    cluster,
+    datasets,
+    decomposition,
+    ensemble,
+    linear_model,
+    metrics,
+    neighbors,
+    svm,
+)
 from sklearn.model_selection import GridSearchCV
 from test_frames import VALUES, assert_same
 from test_models import MODELS, assert_same_model, fitted
@@ -24,15 +33,8 @@ pytestmark = pytest.mark.skipif(not os.getenv("POCKETMESH_SCIENCE"), reason="is 
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("science") / "daemon"
-    with lone_daemon(folder):
-        yield folder
-
-
-@pytest.fixture(scope="module")
-def ex(folder):
-    with pocketmesh.Executor(folder) as ex:
+def ex(alone):
+    with pocketmesh.Executor(alone) as ex:
         yield ex
 
 
@@ -80,7 +82,7 @@ OF_MATRIX = {
     "pca": lambda a: decomposition.PCA(3).fit_transform(a),
 }
 
-# The squares of these counts would overflow the sandbox's 32-bit indices.
+# The squares of these counts exceed 32 bits.
 OF_LABELS = {
     "kendalltau": lambda x, y: tuple(stats.kendalltau(x, y)),
     "mannwhitneyu": lambda x, y: tuple(stats.mannwhitneyu(x, y)),
@@ -115,6 +117,20 @@ def test_a_model_is_fitted_there_and_used_here(ex, name):
     assert_same_model(ex.submit(model.fit, *data).result(), fitted(name), data[0])
 
 
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", [it for it in MODELS if hasattr(MODELS[it][0], "predict")])
+def test_a_model_is_fitted_here_and_used_there(ex, name):
+    model, rows = fitted(name), MODELS[name][1]
+    assert_alike(ex.submit(model.predict, rows).result(), model.predict(rows))
+
+
+@pytest.mark.parametrize("kind", [spatial.KDTree, neighbors.KDTree, neighbors.BallTree])
+def test_a_search_tree_from_here_breaks_its_ties_alike_there(ex, kind):
+    grid = np.indices((30, 30)).reshape(2, -1).T.astype(float)
+    tree = kind(grid)
+    assert_alike(ex.submit(tree.query, grid + 0.5).result(), tree.query(grid + 0.5))
+
+
 @pytest.mark.parametrize("name", OF_SCIPY)
 def test_a_result_of_scipy_is_made_there_and_used_here(ex, name):
     make, use = OF_SCIPY[name]
@@ -129,11 +145,11 @@ def test_errors_of_compiled_code_are_exceptions(ex):
         ex.submit(lambda: spatial.distance.pdist(np.eye(2), w=[-1, 1])).result()
 
 
-def test_a_grid_search_gives_the_local_result(folder):
+def test_a_grid_search_gives_the_local_result(alone):
     def search():
         found = GridSearchCV(svm.SVC(), {"C": [0.1, 1, 10]})
         return list(found.fit(*datasets.load_iris(return_X_y=True)).cv_results_["mean_test_score"])
 
     local = search()
-    with joblib.parallel_config(backend="pocketmesh", daemon=folder):
+    with joblib.parallel_config(backend="pocketmesh", daemon=alone):
         assert search() == local

@@ -129,7 +129,10 @@ def _take_apart(value: Any, shared: _Shared | None) -> tuple[object, ...]:
     if name in _PARTS:
         return name, *_PARTS[name](value)
     numpy = sys.modules.get("numpy")
-    if name == "numpy.ndarray" and value.dtype != object:
+    if numpy and name == "numpy.ndarray" and value.dtype != object:
+        # Indices and counts have 64 bits at the requester. Older runtimes take them for `int32`.
+        if value.dtype.type is numpy.intp is not numpy.int32:
+            value = value.astype(numpy.int64)
         return "array", _dtype(value.dtype), value.shape, value.tobytes()
     if numpy and isinstance(value, numpy.generic):
         return "scalar", numpy.asarray(value)

@@ -1,0 +1,1 @@
+"""Modules of a user, which travel with the calls."""

@@ -8,22 +8,22 @@ from tqdm import tqdm
 
 from .._errors import Error
 from .daemon import Daemon
-from .display import is_watched, say
+from .display import say
 
 _PROGRESS_SECONDS = 0.5
 _BAR = "{percentage:3.0f}%|{bar}| {elapsed}, about {remaining} left"
 _LOG_PERCENT = 25
-"""Without a terminal, each such step is a line."""
+"""Without a bar, each such step is a line."""
 
 
-def compile_runtime(daemon: Daemon, program: str, name: str) -> None:
+def compile_runtime(daemon: Daemon, program: str, name: str, has_bar: bool) -> None:
     body = {"program": program}
     if daemon.patiently(lambda client: client.post("/v1/programs/check", body))["compiled"]:
         return
     say(f"compiling {name}, once for this device")
     began = time.monotonic()
     done = threading.Event()
-    follower = threading.Thread(target=_follow, args=(daemon, program, done), daemon=True)
+    follower = threading.Thread(target=_follow, args=(daemon, program, done, has_bar), daemon=True)
     follower.start()
     try:
         daemon.patiently(lambda client: client.post("/v1/programs/compile", body))
@@ -33,8 +33,7 @@ def compile_runtime(daemon: Daemon, program: str, name: str) -> None:
     say(f"compiled in {time.monotonic() - began:.0f} s")
 
 
-def _follow(daemon: Daemon, program: str, done: threading.Event) -> None:
-    has_bar = is_watched()
+def _follow(daemon: Daemon, program: str, done: threading.Event, has_bar: bool) -> None:
     shown = 0
     bar = tqdm(total=100, bar_format=_BAR, smoothing=0, leave=False, disable=not has_bar)
     # An older daemon lacks the request. The caller's own request reports any other failure.

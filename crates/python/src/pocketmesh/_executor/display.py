@@ -69,8 +69,8 @@ def disclose(audience: str, leaving: Mapping[str, Iterable[str]]) -> None:
 class Progress:
     """One bar for all calls that are under way."""
 
-    def __init__(self, is_shown: bool | None) -> None:
-        self._is_shown = is_watched() if is_shown is None else is_shown
+    def __init__(self, is_shown: bool) -> None:
+        self._is_shown = is_shown
         self._bar: Any = None
 
     def expect(self, name: str, calls: int) -> None:

@@ -20,7 +20,7 @@ from ..types import Limits, Verification
 from .calls import SHARED_BYTES_MIN, Call, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
-from .display import Progress, disclose, say_once
+from .display import Progress, disclose, is_watched, say_once
 from .effects import Effects
 from .extras import requirements
 from .folders import Folders
@@ -101,9 +101,10 @@ class Executor(concurrent.futures.Executor):
         contents = {path: _read(data) for path, data in (files or {}).items()}
         self._folders = Folders(reads, writes, contents)
         self._daemon = Daemon(daemon, start_daemon)
-        self._road = Native(self._daemon, extras) if native else Sandbox(self._daemon)
+        has_bar = is_watched() if progress is None else progress
+        self._road = Native(self._daemon, extras) if native else Sandbox(self._daemon, has_bar)
         effects = Effects(self._folders, env or {})
-        self._dispatcher = Dispatcher(self._daemon, self._road, effects, Progress(progress))
+        self._dispatcher = Dispatcher(self._daemon, self._road, effects, Progress(has_bar))
         if native or (
             fleet_only is None and self._daemon.settings.get("jobs.fleet_only") == "true"
         ):

@@ -81,8 +81,9 @@ class Sandbox(Road):
     # Its clock counts a gigafuel as a second, and each task pays for the warm-up's fuel.
     chunk_seconds = 10
 
-    def __init__(self, daemon: Daemon) -> None:
+    def __init__(self, daemon: Daemon, has_bar: bool = False) -> None:
         super().__init__(daemon)
+        self._has_bar = has_bar
         runtimes = [row for row in daemon.client.get("/v1/programs") if row.get("python")]
         if not runtimes:
             raise Error("the daemon has no Python: start the one that came with this package")
@@ -127,7 +128,7 @@ class Sandbox(Road):
             # Its warm-up takes up to 14 gigafuel.
             self.chunk_seconds = 60
         if runtime["id"] not in self._compiled:
-            compile_runtime(self._daemon, runtime["id"], runtime["name"])
+            compile_runtime(self._daemon, runtime["id"], runtime["name"], self._has_bar)
             self._compiled.add(runtime["id"])
         self._compare_versions(runtime["python"]["packages"], built_in)
         # Other modules may take the date or random numbers at import, so they are only compiled.

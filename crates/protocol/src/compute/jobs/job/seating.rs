@@ -127,6 +127,9 @@ impl Seating<'_> {
             let mut room = self
                 .room(context, &lease)
                 .min(self.unreserved_room(context, &lease));
+            if room == 0 {
+                continue;
+            }
             overdue.retain(|&task| {
                 let is_taken = room > 0 && self.may_seat(task, &lease);
                 if is_taken {
@@ -425,6 +428,11 @@ impl Seating<'_> {
         };
         let may_work = self.course.is_some() && !context.capacity.is_disk_full();
         if !may_work || granted.is_gone() || self.roster.is_excluded(&granted.worker()) {
+            return 0;
+        }
+        // Each sweep asks about every lease, and most are full. The sum below would make that
+        // quadratic.
+        if granted.running().len() >= granted.quota() {
             return 0;
         }
         // Near the end of the job, no worker may hold more than its share of the remaining tasks.

@@ -19,6 +19,7 @@ mod run;
 pub mod site;
 pub mod storage;
 pub mod study;
+mod support;
 mod testnet;
 
 pub use admission::Admission;
@@ -38,6 +39,7 @@ use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
 pub use run::{Layout, Privacy, Run, Submitting, Task};
 use std::path::PathBuf;
+pub use support::Support;
 pub use testnet::{Cheats, Demo, Testnet};
 
 /// A fully decentralised compute mesh: share what your devices can spare, and run programs on those
@@ -148,6 +150,11 @@ pub enum Command {
     /// Never serve or hire certain peers, or never run certain programs
     #[command(subcommand)]
     Deny(Admission),
+    /// Give a project a share of this device, without debt; show who gave what
+    ///
+    /// Your own jobs and your fleet still come first, and a share that the project does not use
+    /// goes to others. What the project already owes for computing is forgiven.
+    Support(Support),
     /// Check this machine: what it can provide, what is missing, and how to fix it
     Doctor,
     /// List the connected peers, ping one, or connect to one

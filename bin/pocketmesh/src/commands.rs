@@ -40,6 +40,7 @@ mod site;
 mod status;
 pub mod storage;
 mod study;
+mod support;
 mod testnet;
 mod upgrade;
 mod wallet;
@@ -75,6 +76,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Key(Key::Import { file }) => identity::import(&context, &file),
         Command::Allow(command) => admission::dispatch(&context, Section::Allow, command).await,
         Command::Deny(command) => admission::dispatch(&context, Section::Deny, command).await,
+        Command::Support(args) => support::run(&context, args).await,
         Command::Doctor => doctor::run(&context).await,
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,

@@ -3,6 +3,7 @@
 use crate::{
     Finding,
     endpoint::{Endpoint, SUBMIT},
+    support::Gifts,
 };
 use pocketmesh_types::{Credits, PeerId, Service, UnixTime};
 use schemars::JsonSchema;
@@ -23,8 +24,11 @@ pub struct Earnings {
     pub credit: Credits,
     /// The part of it that needs no trust: a vault holds it, or we owe the same peer.
     pub covered: Credits,
-    /// What the credit buys, all spent on one service.
+    /// What the credit buys, all spent on one service, if the peers that owe it sell that.
     pub buys: Vec<Purchase>,
+    /// What this device has given is part of `total`, but not of `credit`.
+    #[serde(default)]
+    pub gifts: Gifts,
     /// The one change that would raise the earnings most.
     pub advice: Finding,
 }

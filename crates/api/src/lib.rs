@@ -44,6 +44,7 @@ pub mod status;
 pub mod storage;
 pub mod study;
 pub mod submit;
+pub mod support;
 pub mod task;
 pub mod transfer;
 pub mod verification;

@@ -82,7 +82,7 @@ pub struct Status {
 /// Something about a service that its owner has to look after.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceProblem {
-    /// Such as `storage` or `sites`.
+    /// Such as `storage`, `sites` or `computing`.
     pub service: String,
     /// Whether the service fails. If not, this is a warning.
     pub is_failure: bool,

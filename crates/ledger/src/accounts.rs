@@ -5,15 +5,18 @@
 //! audit finds every record that does not follow from those before it.
 
 mod catching_up;
+mod gifts;
 mod opening;
 mod standing;
 
+pub use gifts::Gift;
 pub use opening::{LaneState, Opening};
 pub use standing::Standing;
 
 use crate::{
     agreements::Agreements,
     books::{Account, Book, Books, Refused, ReservationId, Series, Transfer},
+    debts::Debts,
     driver::Dealings,
     lanes::{Broken, Lane, Step},
     record::{Debtor, Entry, Opened},
@@ -47,6 +50,9 @@ pub struct Accounts {
     received: BTreeMap<PeerId, BTreeMap<u32, Lane>>,
     seats: Seats,
     agreements: Agreements,
+    debts: Debts,
+    /// By peer, and by the side whose debts they have cancelled.
+    gifts: BTreeMap<(PeerId, Debtor), Gift>,
     /// The reservation for delivered, unpaid results with each peer, by the side that will pay.
     under_way: BTreeMap<(PeerId, Debtor), ReservationId>,
     halted: Option<String>,
@@ -91,6 +97,8 @@ pub enum Wrong {
         given = .given.0
     )]
     PaymentAck { given: Credits, found: Credits },
+    #[error("the sum of all gifts has decreased, or exceeds what was promised")]
+    Gift,
     /// A checkpoint states impossible accounts, or a record closes accounts that are in use.
     #[error("the stated accounts are impossible")]
     Opening,
@@ -108,6 +116,8 @@ impl Accounts {
             received: BTreeMap::new(),
             seats: Seats::forgetful(),
             agreements: Agreements::default(),
+            debts: Debts::default(),
+            gifts: BTreeMap::new(),
             under_way: BTreeMap::new(),
             halted: None,
         }
@@ -147,16 +157,34 @@ impl Accounts {
         let of = |book| self.books.balance(Account::With(*peer, book));
         let receivable = of(Book::Receivable);
         let payable = of(Book::Payable);
+        // A gift is booked like a voucher of its giver, but promises nothing.
+        let without_gifts = |sum: Credits, debtor| {
+            let promised = sum.checked_sub(self.gift(peer, debtor).amount);
+            promised.unwrap_or_default()
+        };
         Standing {
             owes_us: receivable.debit_balance(),
             owed_by_us: payable.credit_balance(),
             reserved_by_us: receivable.debits_reserved,
             reserved_for_it: payable.credits_reserved,
-            received: receivable.debits,
-            given: payable.credits,
+            received: without_gifts(receivable.debits, Debtor::Us),
+            given: without_gifts(payable.credits, Debtor::Them),
             settled: of(Book::Settled).debits,
             settled_by_us: of(Book::Settled).credits,
         }
+    }
+
+    /// The part of what `client` owes us that is for this service, or for computing if that is
+    /// `None`.
+    pub fn owed_for(&self, client: &PeerId, service: Option<Service>) -> Credits {
+        let owed = match service {
+            Some(service) => {
+                let mut debts = self.debts.of(client);
+                debts.find_map(|(of, debt)| (of == service).then_some(debt))
+            }
+            None => (self.standing(client).owes_us).checked_sub(self.debts.total(client)),
+        };
+        owed.unwrap_or_default()
     }
 
     /// The balance with `peer`, and what our newest voucher to it pays for.
@@ -263,6 +291,7 @@ impl Accounts {
             Entry::Spent(..) => Ok(Applied::Now),
             Entry::Forgotten(peer) => self.on_forgotten(peer),
             Entry::CaughtUp(payment) => self.on_caught_up(payment),
+            &Entry::Gift(peer, debtor, total) => self.on_gift(peer, debtor, total),
         }
     }
 
@@ -332,6 +361,7 @@ impl Accounts {
         self.post(payee, Series::Given, Account::Expense, payable, added)?;
         self.given.entry(payee).or_default().insert(lane.0, next);
         self.take_charges(payee, payment);
+        self.debts.repay(&payee, added);
         self.net(payee);
         Ok(Applied::Now)
     }
@@ -357,6 +387,9 @@ impl Accounts {
             .or_default()
             .insert(lane.0, next);
         self.take_charges(client, payment);
+        for usage in payment.usages() {
+            self.debts.add(client, usage);
+        }
         self.net(client);
         Ok(Applied::Now)
     }
@@ -391,11 +424,12 @@ impl Accounts {
     /// Checks that the books can take what a payment adds. Otherwise an absurd promise would be
     /// stored, and the next start would refuse the journal.
     fn check_room(&self, payment: &Opened, added: Credits) -> Result<(), Wrong> {
-        let promised = match self.debtor_of(payment) {
-            Debtor::Us => self.standing(&payment.voucher.payee).given,
-            Debtor::Them => self.standing(&payment.voucher.client).received,
+        let of = |peer, book| self.books.balance(Account::With(peer, book));
+        let booked = match self.debtor_of(payment) {
+            Debtor::Us => of(payment.voucher.payee, Book::Payable).credits,
+            Debtor::Them => of(payment.voucher.client, Book::Receivable).debits,
         };
-        if promised.0.saturating_add(added.0) > limits::BALANCE_MAX {
+        if booked.0.saturating_add(added.0) > limits::BALANCE_MAX {
             return Err(Refused::Overflow.into());
         }
         Ok(())
@@ -532,6 +566,9 @@ impl Accounts {
             Debtor::Us => (Account::With(peer, Book::Payable), closed),
         };
         self.post(peer, Series::Closing, debit, credit, amount)?;
+        if by == Debtor::Them {
+            self.debts.repay(&peer, amount);
+        }
         Ok(Applied::Now)
     }
 
@@ -549,6 +586,7 @@ impl Accounts {
             let credit = Account::With(peer, Book::Receivable);
             self.post(peer, Series::Netting, debit, credit, amount)
                 .expect("both accounts hold this amount, and no total can overflow");
+            self.debts.limit_to(&peer, Credits(owes_us.0 - amount.0));
         }
     }
 

@@ -24,9 +24,9 @@ use series::{Progress, Seen};
 /// An account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Account {
-    /// What all peers have promised us for work.
+    /// What all peers have promised us for work, or given back to us.
     Revenue,
-    /// What we have promised all peers for work.
+    /// What we have promised all peers for work, or given back to them.
     Expense,
     /// An account with one counterparty.
     With(PeerId, Book),

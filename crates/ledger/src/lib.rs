@@ -19,6 +19,7 @@ pub mod accounts;
 pub mod agreements;
 pub mod audit;
 pub mod books;
+mod debts;
 pub mod driver;
 pub mod journal;
 pub mod lanes;

@@ -1,8 +1,8 @@
-//! Who is served first, and who is served without credit. specs/settlement.md §5.
+//! How far a peer's credit goes, and who is served without any. specs/settlement.md §5.
 //!
-//! Credit usually decides the order of service, not whether a peer is served. A peer earns credit
-//! by work for us, which our accounts show. Its promises do not count: they cost it nothing, and
-//! neither does a new name.
+//! Credit usually decides how much a peer is served, not whether it is. A peer earns credit by work
+//! for us, which our accounts show. Its promises do not count: they cost it nothing, and neither
+//! does a new name.
 
 mod allowance;
 
@@ -16,7 +16,7 @@ use serde::Deserialize;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unpaid {
-    /// Serve them when nobody else waits.
+    /// Serve them, with the least weight while others wait.
     #[default]
     Idle,
     /// Serve them within an allowance that refills over time.
@@ -36,15 +36,15 @@ impl Unpaid {
     }
 }
 
-/// How soon a peer is served, the first class first.
+/// What backs the work for a peer, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// The cost is covered by what we owe the peer or by what it has secured.
     Covered,
     /// The peer is served on trust, or from its allowance.
     Trusted,
-    /// The peer is served when nobody else waits.
-    Idle,
+    /// The peer owes more than is accepted on trust.
+    OverLimit,
 }
 
 /// What the settlement driver says about a peer, in atto-credits.
@@ -93,15 +93,10 @@ pub fn priority(
             Some(if is_covered(standing, trusted, cost) {
                 Priority::Trusted
             } else {
-                Priority::Idle
+                Priority::OverLimit
             })
         }
         Unpaid::Allowance => draw(cost).then_some(Priority::Trusted),
         Unpaid::None => None,
     }
-}
-
-/// Sorts waiting peers by priority, then by their debt, smallest first. Equals keep their order.
-pub fn order<T>(waiting: &mut [(Priority, Standing, T)]) {
-    waiting.sort_by_key(|(priority, standing, _)| (*priority, standing.debt()));
 }

@@ -7,7 +7,7 @@
 //! A checkpoint states sums instead of statements. Its owner vouches for them, and an audit
 //! compares them with the earlier records.
 
-use crate::accounts::Opening;
+use crate::accounts::{Gift, Opening};
 use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
     Bytes, Credits, Hash, JobId, PaymentAck, PeerId, Receipt, ReceiptId, Signed, Statement,
@@ -72,6 +72,14 @@ pub enum Content {
     /// A voucher, by us or to us, that does not follow from the records before it: one side was
     /// restored from a backup. Its lane continues at its sum. It may come without receipts.
     CaughtUp(Payment),
+    /// A worker has given a project back what that had promised for its work.
+    Gift {
+        peer: PeerId,
+        /// The side that is the project.
+        debtor: Debtor,
+        /// With all earlier gifts.
+        total: Gift,
+    },
 }
 
 /// Sealed receipts and the sealed voucher that pays them.
@@ -116,6 +124,7 @@ pub enum Entry {
     Spent(JobId, Credits),
     Forgotten(PeerId),
     CaughtUp(Opened),
+    Gift(PeerId, Debtor, Gift),
 }
 
 /// A payment whose signatures were checked.
@@ -238,6 +247,11 @@ impl Record {
             &Content::Spent { job, amount } => Entry::Spent(job, amount),
             &Content::Forgotten(peer) => Entry::Forgotten(peer),
             Content::CaughtUp(payment) => Entry::CaughtUp(payment.open(open)?),
+            &Content::Gift {
+                peer,
+                debtor,
+                total,
+            } => Entry::Gift(peer, debtor, total),
         })
     }
 }

@@ -32,6 +32,7 @@ mod sources;
 mod status;
 mod steering;
 mod submit;
+mod support;
 mod tasks;
 mod why;
 
@@ -61,6 +62,7 @@ pub fn api(server: ControlServer, services: &Services) -> Api {
     run::register(&mut api, server);
     status::register(&mut api, server);
     steering::register(&mut api, server);
+    support::register(&mut api, server);
     tasks::register(&mut api, server);
     why::register(&mut api, server);
     // Last, because their handlers call those above.

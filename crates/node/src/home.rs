@@ -17,6 +17,7 @@ mod manual;
 mod network;
 mod profile;
 mod socket;
+mod support;
 
 pub(crate) use binding::{is_foreign_journal, journal_context};
 pub use config::{
@@ -28,14 +29,16 @@ pub use edit::EditError;
 pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
 pub use key::{KeyError, Seed};
 pub(crate) use network::change_network;
-pub use pocketmesh_protocol::admission::List;
+pub use pocketmesh_protocol::{admission::List, support::Support};
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};
 pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
+pub use support::Supported;
 
 use folder::{CONFIG, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
 use pocketmesh_io::atomic_file;
+use pocketmesh_protocol::admission::Admission;
 use pocketmesh_store::FolderLock;
 use pocketmesh_types::{PeerId, text::quoted};
 use std::io;
@@ -150,6 +153,21 @@ impl Home {
     /// The configuration as it was when the folder was opened, or last edited through this value.
     pub fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// The lists that are in force for the peer `me`. A chain would cash what a project promises,
+    /// so a device that has joined one supports nobody.
+    pub(crate) fn admission(&self, me: PeerId) -> Admission {
+        let mut admission = self.config.admission(me);
+        if !admission.support.is_empty() && self.has_joined_chain() {
+            admission.support.clear();
+        }
+        admission
+    }
+
+    /// Whether `chain join` was run in this folder, even if this build cannot settle there.
+    pub(crate) fn has_joined_chain(&self) -> bool {
+        self.dir().join(layout::CHAIN_SETTINGS).exists()
     }
 
     /// The path of the configuration.

@@ -73,4 +73,4 @@ pub use services::storage::{
     entries::{HELD_REMOVALS, SEEN_FILES},
 };
 pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
-pub use views::{reasons, wallet};
+pub use views::{reasons, support, wallet};

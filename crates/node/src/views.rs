@@ -10,5 +10,6 @@ pub mod promise;
 pub mod reasons;
 pub mod report;
 pub mod reputation;
+pub mod support;
 pub mod wallet;
 pub mod why;

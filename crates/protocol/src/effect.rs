@@ -139,6 +139,11 @@ impl From<settlement::Effect> for Effect {
                 message: Payment { statements }.into(),
                 attached: Vec::new(),
             },
+            settlement::Effect::Tell { to, message } => Self::Send {
+                to,
+                message: *message,
+                attached: Vec::new(),
+            },
             settlement::Effect::AckPayment(ack) => Self::AckPayment(ack),
             settlement::Effect::Notify(event) => Self::Notify(Event::Credit(event)),
         }

@@ -41,6 +41,7 @@ pub mod record;
 pub mod reputation;
 pub mod services;
 pub mod settlement;
+pub mod support;
 pub mod timers;
 
 pub use compute::{

@@ -341,6 +341,10 @@ impl Peer {
     }
 
     fn on_admission_changed(&mut self, admission: Admission) {
+        let projects = admission.supported().map(|it| it.project).collect();
+        let mesh = &self.context.mesh;
+        let settlement = &mut self.context.settlement;
+        settlement.set_projects(projects, |peer| mesh.is_connected(peer));
         self.context.admission = admission;
         self.compute.on_admission_changed(&mut self.context);
         self.review_denied();
@@ -395,7 +399,7 @@ impl Peer {
         self.context.mesh.on_disconnected(&peer);
         self.context.measures.on_disconnected(peer);
         self.context.consent.on_disconnected(&peer);
-        self.context.settlement.set_strict(peer, false);
+        self.context.settlement.on_disconnected(peer);
         self.services.on_disconnected(&mut self.context, peer);
         self.clocks.forget(&peer);
         self.compute.on_disconnected(&mut self.context, peer);
@@ -425,6 +429,8 @@ impl Peer {
                 }
                 self.compute.on_payment(context, from);
             }
+            Message::Gift(notice) => context.settlement.on_gift(from, notice),
+            Message::DebtLimits(notice) => context.settlement.on_debt_limits(from, notice),
             Message::Bill(Bill(usage)) => self.services.on_bill(context, from, &usage),
             Message::RelayBill(bill) => self.services.on_bill(context, from, &bill.into()),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),

@@ -13,12 +13,16 @@
 //! | `shown.rs` | as a client: whether payees hold what its journal says, or one side was restored |
 //! | `spent.rs` | as a client: what its jobs have cost |
 //! | `worker.rs` | as a worker: what is unpaid, and which payments match its results |
-//! | `priority.rs` | as a worker: whom it serves without payment, and who comes first |
+//! | `priority.rs` | as a worker: whom it serves without payment, and how far credit goes |
+//! | `gifts.rs` | as a worker or a project: which work leaves no debt |
+//! | `debt_limits.rs` | on both sides: who has reached a limit of debt |
 //! | `meters.rs` | as the payee or the client of a service: what was served, billed and paid |
 
 mod bookkeeper;
 mod config;
+mod debt_limits;
 mod effect;
+mod gifts;
 mod granted;
 mod meters;
 mod outgoing;
@@ -28,6 +32,7 @@ mod spent;
 mod worker;
 
 pub use config::SettlementConfig;
+pub use debt_limits::DebtLimits;
 pub use effect::{Effect, Event, Refusal, StoreId};
 pub use meters::{Agreement, Meters, Overbilled, Paid, PurchaseTerms, SaleTerms, Turnover};
 pub use worker::{Begin, first_cost};
@@ -38,6 +43,8 @@ use alloc::{
     vec::Vec,
 };
 use bookkeeper::Bookkeeper;
+use core::time::Duration;
+use gifts::Gifts;
 use granted::Granted;
 use outgoing::{Outgoing, Sent};
 use pocketmesh_ledger::{
@@ -50,6 +57,7 @@ use pocketmesh_ledger::{
 use pocketmesh_types::{
     Bytes, Credits, Fuel, Instant, JobId, LeaseId, PeerId, Statement, Tariff, TaskIndex, limits,
 };
+use pocketmesh_wire::message;
 use priority::Priorities;
 use shown::Shown;
 use spent::Spent;
@@ -99,6 +107,8 @@ pub struct State {
     worker: Worker,
     priorities: Priorities,
     meters: Meters,
+    gifts: Gifts,
+    debt_limits: DebtLimits,
 }
 
 impl State {
@@ -113,12 +123,15 @@ impl State {
             worker: Worker::default(),
             priorities: Priorities::new(unpaid, allowances),
             meters: Meters::default(),
+            gifts: Gifts::default(),
+            debt_limits: DebtLimits::default(),
         }
     }
 
     /// Takes what a chain says about all peers, and books the payments that are new.
     pub fn on_backings(&mut self, backings: BTreeMap<PeerId, Backing>) {
         self.bookkeeper.on_backings(backings);
+        self.review_all_limits();
     }
 
     /// The accounts, for reading.
@@ -214,14 +227,26 @@ impl State {
     /// Resends the payment that a reconnected peer may have missed. Returns whether there is one.
     ///
     /// The peer also gets to see the newest voucher of each direction, in case it was restored from
-    /// a backup. Ours goes first, because it sets the other off.
+    /// a backup. Ours goes first, because it sets the other off. Our gifts and limits follow.
     pub fn on_connected(&mut self, peer: PeerId) -> bool {
         let is_resent = self.outgoing.on_connected(&mut self.bookkeeper, peer);
         if !is_resent && !self.shown.is_strict(&peer) {
             self.bookkeeper.show_newest(peer, Debtor::Us);
         }
         self.bookkeeper.show_newest(peer, Debtor::Them);
+        if self.priorities.is_project(&peer) {
+            self.gifts.forgive(&mut self.bookkeeper, peer);
+        }
+        self.gifts.tell(&mut self.bookkeeper, peer);
+        self.debt_limits.on_connected(&peer);
+        self.review_limits(peer);
         is_resent
+    }
+
+    /// The connection to a peer has ended.
+    pub fn on_disconnected(&mut self, peer: PeerId) {
+        self.shown.set_strict(peer, false);
+        self.debt_limits.on_disconnected(&peer);
     }
 
     /// Says whether a peer is connected and has a release that cannot catch up with a voucher.
@@ -284,6 +309,34 @@ impl State {
         }
     }
 
+    /// A worker says what it has given us.
+    pub fn on_gift(&mut self, from: PeerId, notice: message::Gift) {
+        self.gifts.on_notice(&mut self.bookkeeper, from, notice);
+    }
+
+    /// A payee says which of its limits of debt we have reached.
+    pub fn on_debt_limits(&mut self, from: PeerId, notice: message::DebtLimits) {
+        self.debt_limits.on_notice(&self.bookkeeper, from, notice);
+    }
+
+    /// The limits of debt that are reached, in both directions.
+    pub fn debt_limits(&self) -> &DebtLimits {
+        &self.debt_limits
+    }
+
+    fn review_limits(&mut self, client: PeerId) {
+        let reached = self.priorities.reached(&self.bookkeeper, &client);
+        self.debt_limits
+            .update(&mut self.bookkeeper, client, reached);
+    }
+
+    /// Something has changed that may lift limits without a payment.
+    fn review_all_limits(&mut self) {
+        for client in self.debt_limits.clients() {
+            self.review_limits(client);
+        }
+    }
+
     /// Whether a payee has shown a voucher that our journal lacks, and that is not booked yet.
     pub fn is_behind(&self, payee: &PeerId) -> bool {
         self.shown.is_lost(self.accounts(), payee)
@@ -306,16 +359,22 @@ impl State {
         self.bookkeeper.set_newest(&voucher, sealed);
         self.outgoing.send(&mut self.bookkeeper, sent);
         self.granted.mark_unsettled(payee);
+        self.review_limits(payee);
     }
 
     /// A record that [`Effect::Store`] asked for is on disk. If it is a payment to us, we can rely
     /// on it now. Returns the bills that it pays.
     pub fn on_stored(&mut self, id: StoreId) -> Vec<Paid> {
+        self.gifts.on_stored(&mut self.bookkeeper, id);
         let Some(opened) = self.bookkeeper.on_received(id) else {
             return Vec::new();
         };
         self.worker.on_received(&mut self.bookkeeper, &opened);
         let client = opened.voucher.client;
+        let is_project = self.priorities.is_project(&client);
+        self.gifts
+            .on_received(&mut self.bookkeeper, &opened, is_project);
+        self.review_limits(client);
         if self.shown.is_waiting(&client) {
             self.granted.mark_unsettled(client);
         }
@@ -323,7 +382,9 @@ impl State {
             Some(Paid {
                 agreement: Agreement::of(client, usage),
                 units: self.meters.on_received(client, usage)?,
-                is_trusted: self.priorities.trusts(&self.bookkeeper, &client),
+                is_trusted: self
+                    .priorities
+                    .trusts(&self.bookkeeper, &client, usage.service),
             })
         });
         paid.collect()
@@ -511,6 +572,9 @@ impl State {
         terms: Terms,
         fuel_max: Fuel,
     ) -> bool {
+        if self.priorities.is_project(&applicant.peer) {
+            self.gifts.on_taken(lease);
+        }
         let bookkeeper = &mut self.bookkeeper;
         self.worker
             .on_taken(bookkeeper, lease, applicant, tariff, terms, fuel_max)
@@ -538,6 +602,13 @@ impl State {
         self.worker.on_abandoned(lease, task);
     }
 
+    /// A task of a client has taken this much processor time. That counts if it is a gift.
+    pub fn on_executed(&mut self, client: PeerId, took: Duration) {
+        if self.priorities.is_project(&client) {
+            self.gifts.on_executed(client, took);
+        }
+    }
+
     /// The outcome of a task was claimed. Corrects what its execution has drawn from the allowance.
     pub fn on_claimed(&mut self, lease: &LeaseId, row: Row, now: Instant) {
         self.worker
@@ -554,7 +625,7 @@ impl State {
         self.accounts().standing(client).reserved_by_us
     }
 
-    /// How soon we do work of this cost for a peer; `None` if we refuse it. Work that we have done
+    /// What backs work of this cost for a peer; `None` if we refuse it. Work that we have done
     /// for the peer and that is unpaid counts as its debt.
     ///
     /// This draws the cost from the peer's allowance. [`would_serve`](Self::would_serve) does not.
@@ -579,23 +650,34 @@ impl State {
             .would_serve(&self.bookkeeper, applicant, cost, now)
     }
 
-    /// Orders clients by how soon their tasks run. The least comes first.
-    pub fn rank(&self, client: &PeerId) -> (Priority, Credits) {
+    /// What backs the work for a client now. Its weight follows from that.
+    pub fn rank(&self, client: &PeerId) -> Priority {
         self.priorities.rank(&self.bookkeeper, client)
     }
 
     /// Changes how peers without credit are served.
     pub fn set_unpaid(&mut self, unpaid: Unpaid) {
         self.priorities.set_unpaid(unpaid);
+        self.review_all_limits();
     }
 
-    /// Whether a peer has never worked for us, and has no credit with us.
+    /// Changes whose tasks are gifts. The debt of a project is forgiven when it is connected, for
+    /// which `is_here` holds.
+    pub fn set_projects(&mut self, projects: BTreeSet<PeerId>, is_here: impl Fn(&PeerId) -> bool) {
+        for &project in projects.iter().filter(|project| is_here(project)) {
+            self.gifts.forgive(&mut self.bookkeeper, project);
+        }
+        self.priorities.set_projects(projects);
+        self.review_all_limits();
+    }
+
+    /// Whether a peer is no project, has never worked for us, and has no credit with us.
     pub fn is_stranger(&self, peer: &PeerId) -> bool {
-        priority::is_stranger(&self.bookkeeper, peer)
+        self.priorities.is_stranger(&self.bookkeeper, peer)
     }
 
     /// The owner to whom work for a peer is attributed.
     pub fn owner(&self, applicant: Applicant) -> Owner {
-        Owner::of(self.bookkeeper.with_history(applicant))
+        self.priorities.owner(&self.bookkeeper, applicant)
     }
 }

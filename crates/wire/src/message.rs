@@ -1,6 +1,7 @@
 //! All messages between peers. specs/wire.md §4 lists them in a table.
 
 pub mod auction;
+pub mod credit;
 pub mod fleet;
 pub mod lease;
 pub mod meter;
@@ -10,6 +11,7 @@ pub mod relay;
 pub mod verdict;
 
 pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
+pub use credit::{DebtLimits, Gift};
 pub use fleet::{FleetJoin, FleetList};
 pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
@@ -168,6 +170,10 @@ messages! {
     NativeConsent, "native-consent", sealed: false, max: limits::BID_BYTES_MAX;
     /// A lease of a native job, for a member that has consented.
     NativeLease, "native-lease", sealed: true, max: limits::MESSAGE_BYTES_TARGET;
+    /// A worker tells a project how much of its work was a gift.
+    Gift, "gift", sealed: false, max: limits::BID_BYTES_MAX;
+    /// A payee tells a client which limits of debt it has reached.
+    DebtLimits, "debt-limits", sealed: false, max: limits::BID_BYTES_MAX;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

@@ -22,7 +22,9 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Share this device",
-        &["provide", "keep", "edge", "exit", "allow", "deny", "native"],
+        &[
+            "provide", "support", "keep", "edge", "exit", "allow", "deny", "native",
+        ],
     ),
     (
         "Connect to others",

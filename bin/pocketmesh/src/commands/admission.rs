@@ -58,7 +58,7 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
             )?;
             ("programs", json!(list.programs))
         } else {
-            let peer = requester(context, &list, name).await?;
+            let peer = requester(context, list.requesters.clone(), name).await?;
             edit(&mut list.requesters, peer, section, &command)?;
             named_peer = Some(peer);
             ("requesters", json!(list.requesters))
@@ -120,12 +120,16 @@ fn program(name: &str) -> Result<Option<BlobId>, Error> {
 }
 
 /// A short name may mean a listed peer, a connected one, or the author of a recent offer.
-async fn requester(context: &Context, list: &List, name: &str) -> Result<PeerId, Error> {
+pub async fn requester(
+    context: &Context,
+    listed: BTreeSet<PeerId>,
+    name: &str,
+) -> Result<PeerId, Error> {
     // Without a daemon, a whole id still works.
     let client = context.client();
     let connected = client.call(LIST_PEERS, ()).await.unwrap_or_default();
     let market = client.call(GET_MARKET, ()).await.unwrap_or_default();
-    let mut known = list.requesters.clone();
+    let mut known = listed;
     known.extend(connected.iter().map(|peer| peer.peer));
     known.extend(market.heard.iter().map(|auction| auction.requester));
     peers::named(name, known)
@@ -135,9 +139,11 @@ async fn requester(context: &Context, list: &List, name: &str) -> Result<PeerId,
 fn meaning(section: Section, list: &List) -> String {
     let allowed = match (list.requesters.is_empty(), list.programs.is_empty()) {
         (true, true) => "works for everybody who is not denied",
-        (false, true) => "works only for these requesters",
+        (false, true) => "works only for these requesters and its projects",
         (true, false) => "runs only these programs",
-        (false, false) => "runs only these programs, and only for these requesters",
+        (false, false) => {
+            "runs only these programs, and only for these requesters and its projects"
+        }
     };
     let denied = match (list.requesters.is_empty(), list.programs.is_empty()) {
         (true, _) => "runs none of these programs",

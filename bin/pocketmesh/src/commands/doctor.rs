@@ -174,7 +174,8 @@ async fn fresh_status(context: &Context) -> Result<Status, ClientError> {
 }
 
 fn problem(problem: &ServiceProblem) -> Finding {
-    let mut names = ServiceKind::ALL.into_iter().map(ServiceKind::name);
+    let services = ServiceKind::ALL.into_iter().map(ServiceKind::name);
+    let mut names = services.chain(["computing"]);
     // A newer daemon may have further services.
     let what = names
         .find(|name| *name == problem.service)

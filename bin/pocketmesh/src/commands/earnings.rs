@@ -1,6 +1,6 @@
 //! `earnings`: what this device has given, and what its credit means.
 
-use super::storage::status::day;
+use super::{storage::status::day, support::gift_tables};
 use crate::{
     activity::Activity,
     context::Context,
@@ -33,7 +33,7 @@ fn name(service: Option<Service>) -> &'static str {
 }
 
 /// With three digits that matter.
-fn amount(Quantity { amount, unit }: &Quantity) -> String {
+pub fn amount(Quantity { amount, unit }: &Quantity) -> String {
     if *amount == 1.0 {
         let singular = unit.split(' ').map(|it| it.trim_end_matches('s'));
         return format!("1 {}", Vec::from_iter(singular).join(" "));
@@ -58,11 +58,13 @@ fn page(earnings: &Earnings) -> String {
         table.row([label.into(), String::new(), String::new(), nano(sum)]);
     }
     let mut page = format!(
-        "{table}\ncredit   {} nano-credits, to spend at the peers that owe them; credit is not money\n",
+        "{table}\n{}\
+         credit   {} nano-credits, to spend at the peers that owe them; credit is not money\n",
+        gift_tables(&earnings.gifts),
         nano(earnings.credit)
     );
     if earnings.credit < earnings.total {
-        page += "         the rest has paid for what you used, or is settled\n";
+        page += "         the rest has paid for what you used, is settled, or was a gift\n";
     }
     for (at, it) in earnings.buys.iter().enumerate() {
         let label = if at == 0 { "buys" } else { "or" };
@@ -78,6 +80,7 @@ fn page(earnings: &Earnings) -> String {
         );
     }
     if earnings.credit.0 > 0 {
+        page += "         credit buys only what the peers that owe it sell\n";
         page += &format!(
             "covered  {} of them, by a vault or by what you owe; any others are promises\n",
             nano(earnings.covered)

@@ -216,6 +216,8 @@ fn name(what: history::RowKind) -> &'static str {
         history::RowKind::Settled => "settled",
         history::RowKind::Forfeited => "forfeited",
         history::RowKind::CaughtUp => "caught up",
+        history::RowKind::GiftGiven => "gift given",
+        history::RowKind::GiftReceived => "gift received",
     }
 }
 

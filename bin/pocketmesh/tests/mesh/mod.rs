@@ -32,6 +32,7 @@ mod rules;
 mod sharing;
 mod soak;
 mod storage;
+mod support;
 mod trap;
 mod why;
 mod words;

@@ -1,14 +1,14 @@
 //! The accounts as a checkpoint states them, in place of all earlier records. specs/ledger.md §4.
 
-use super::{Accounts, Applied, Standing, Wrong};
+use super::{Accounts, Applied, Gift, Standing, Wrong};
 use crate::{
     agreements::PaidUntil,
     books::Sums,
     lanes::Lane,
-    record::{Content, Payment},
+    record::{Content, Debtor, Payment},
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
-use pocketmesh_types::{Bytes, Credits, Hash, PeerId, merkle::Frontier};
+use pocketmesh_types::{Bytes, Credits, Hash, PeerId, Service, merkle::Frontier};
 use serde::{Deserialize, Serialize};
 
 /// Ranges of tasks in one record. They take some 10 MiB at most; a journal record may have 64 MiB.
@@ -34,6 +34,12 @@ pub struct Opening {
     /// How far the agreements with it are paid, the most recently paid one last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agreements: Vec<PaidUntil>,
+    /// The parts of its debt that are for services. Earlier releases did not keep them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub debts: Vec<(Service, Credits)>,
+    /// By the side whose debts they have cancelled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gifts: Vec<(Debtor, Gift)>,
 }
 
 /// The state of one lane of vouchers.
@@ -112,7 +118,14 @@ impl Accounts {
             newest_given: None,
             unacknowledged: None,
             agreements: self.agreements.with(&peer).to_vec(),
+            debts: self.debts.of(&peer).collect(),
+            gifts: self.gifts_with(peer).collect(),
         }
+    }
+
+    fn gifts_with(&self, peer: PeerId) -> impl Iterator<Item = (Debtor, Gift)> {
+        let gifts = self.gifts.range((peer, Debtor::Us)..=(peer, Debtor::Them));
+        gifts.map(|(&(_, debtor), &gift)| (debtor, gift))
     }
 
     pub(super) fn on_opening(&mut self, opening: &Opening) -> Result<Applied, Wrong> {
@@ -132,6 +145,10 @@ impl Accounts {
         }
         self.books.open(opening.peer, &opening.sums)?;
         self.agreements.set(opening.peer, &opening.agreements);
+        self.debts.set(opening.peer, opening.debts.clone());
+        for &(debtor, gift) in &opening.gifts {
+            self.gifts.insert((opening.peer, debtor), gift);
+        }
         if !given.is_empty() {
             self.given.insert(opening.peer, given);
         }
@@ -149,8 +166,8 @@ impl Accounts {
     /// The client whose accounts may be closed to make room for another peer's, and what it owes
     /// us.
     ///
-    /// It never did anything for us, nothing is in progress with it, and it owes at most `waived`.
-    /// Of several such clients, this is the one with the oldest last transfer.
+    /// It never did anything for us or got a gift, nothing is in progress with it, and it owes at
+    /// most `waived`. Of several such clients, this is the one with the oldest last transfer.
     pub fn idlest(
         &self,
         waived: Credits,
@@ -167,14 +184,14 @@ impl Accounts {
             let is_busy = is_paying(peer) || self.books.has_reservations(peer);
             // A chain keeps its totals, and new accounts would book them again.
             let has_history = self.given.contains_key(peer) || settled > Credits::default();
-            is_small && !is_busy && !has_history
+            is_small && !is_busy && !has_history && self.gifts_with(*peer).next().is_none()
         };
         let peer = self.books.peers_by_age().find(may_go)?;
         Some((peer, self.standing(&peer).owes_us))
     }
 
     pub(super) fn on_forgotten(&mut self, peer: &PeerId) -> Result<Applied, Wrong> {
-        if self.given.contains_key(peer) {
+        if self.given.contains_key(peer) || self.gifts_with(*peer).next().is_some() {
             return Err(Wrong::Opening);
         }
         self.books.close(peer)?;

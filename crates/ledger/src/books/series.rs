@@ -30,7 +30,7 @@ pub enum Series {
     Received,
     /// Mutual debts were set off against each other.
     Netting,
-    /// A debt was written off or settled outside the books.
+    /// A debt was written off, given back, or settled outside the books.
     Closing,
 }
 

@@ -3,7 +3,7 @@
 
 use pocketmesh_ledger::{
     Accounts, Entry,
-    accounts::{Applied, Wrong},
+    accounts::{Applied, Gift, Wrong},
     books::{Account, Book, Books, Posted, Refused, ReservationId, Series, Transfer},
     lanes::Broken,
     record::{Debtor, Opened},
@@ -747,4 +747,64 @@ fn the_agreement_that_was_not_paid_for_the_longest_time_is_forgotten() {
         client.check_payment(&again).is_err()
     };
     assert_eq!([0, 1, 2].map(is_remembered), [true, false, true]);
+}
+
+fn gift(number: u8, debtor: Debtor, amount: u128) -> Entry {
+    let total = Gift {
+        amount: Credits(amount),
+        time_ms: 1_000,
+    };
+    Entry::Gift(peer(number), debtor, total)
+}
+
+#[test]
+fn a_gift_leaves_no_debt_and_uses_up_no_credit_in_whatever_order() {
+    let mut project = Accounts::new(peer(1));
+    let mut giver = Accounts::new(peer(2));
+    let by_project = payment(&project, vec![for_tasks(0, 0, 5)]);
+    let by_giver = payment(&giver, vec![receipt(2, 1, 1, vec![(0, 1)], 40)]);
+    // The giver sets the two payments off first, and the project hears of the gift first.
+    for entry in [
+        Entry::Paid(by_giver.clone()),
+        Entry::Received(by_project.clone()),
+        gift(1, Debtor::Them, 300),
+    ] {
+        giver.apply(&entry).unwrap();
+    }
+    for entry in [
+        Entry::Paid(by_project),
+        gift(2, Debtor::Us, 300),
+        Entry::Received(by_giver),
+    ] {
+        project.apply(&entry).unwrap();
+    }
+    let of_project = checkpointed(&giver).standing(&peer(1));
+    let of_giver = checkpointed(&project).standing(&peer(2));
+    assert_eq!([of_project.owed_by_us, of_giver.owes_us], [Credits(120); 2]);
+    assert_eq!([of_project.given, of_giver.received], [Credits(120); 2]);
+    assert_eq!([of_project.received, of_giver.given], [Credits(300); 2]);
+    assert!(project.books().are_balanced() && giver.books().are_balanced());
+    for amount in [299, 301] {
+        let refused = project.apply(&gift(2, Debtor::Us, amount));
+        assert_eq!(refused, Err(Wrong::Gift));
+    }
+}
+
+#[test]
+fn work_repays_the_debt_for_a_service_first_and_a_gift_does_not() {
+    let mut client = Accounts::new(peer(1));
+    let mut payee = Accounts::new(peer(2));
+    let paid = payment(&client, vec![usage(0, 0..1), for_tasks(0, 0, 5)]);
+    client.apply(&Entry::Paid(paid.clone())).unwrap();
+    payee.apply(&Entry::Received(paid)).unwrap();
+    let owed = |accounts: &Accounts| {
+        [Some(Service::Relay), Some(Service::Exit), None]
+            .map(|service| checkpointed(accounts).owed_for(&peer(1), service).0)
+    };
+    let relayed = Credits::NANO.0;
+    assert_eq!(owed(&payee), [relayed, 0, 300]);
+    pay(&mut payee, vec![receipt(2, 1, 1, vec![(0, 1)], 40)]).unwrap();
+    assert_eq!(owed(&payee), [relayed - 120, 0, 300]);
+    payee.apply(&gift(1, Debtor::Them, 300)).unwrap();
+    assert_eq!(owed(&payee), [relayed - 120, 0, 0]);
 }

@@ -646,12 +646,13 @@ fn credit_decides_the_order_and_only_none_refuses_service() {
         priority::priority(unpaid, standing, credit, Credits(cost), |_| has_allowance)
     };
     let in_debt = owing(100);
-    let [covered, trusted, idle] = [Priority::Covered, Priority::Trusted, Priority::Idle].map(Some);
+    let [covered, trusted, over_limit] =
+        [Priority::Covered, Priority::Trusted, Priority::OverLimit].map(Some);
     for unpaid in [Unpaid::Idle, Unpaid::Allowance, Unpaid::None] {
         assert_eq!(of(unpaid, &owed, 0, 100, false), covered, "{unpaid:?}");
     }
     assert_eq!(of(Unpaid::Idle, &owed, 0, 160, false), trusted);
-    assert_eq!(of(Unpaid::Idle, &in_debt, 0, 1, false), idle);
+    assert_eq!(of(Unpaid::Idle, &in_debt, 0, 1, false), over_limit);
     assert_eq!(of(Unpaid::Allowance, &in_debt, 0, 1, true), trusted);
     assert_eq!(of(Unpaid::Allowance, &in_debt, 0, 1, false), None);
     assert_eq!(of(Unpaid::None, &in_debt, 0, 1, true), None);
@@ -661,29 +662,6 @@ fn credit_decides_the_order_and_only_none_refuses_service() {
     let read = |text: &'static str| Unpaid::deserialize(StrDeserializer::<Error>::new(text));
     assert_eq!(read("idle"), Ok(Unpaid::Idle));
     assert!(read("free").is_err());
-}
-
-#[test]
-fn waiting_peers_are_served_by_priority_then_debt_then_arrival() {
-    let mut waiting = [
-        (Priority::Idle, owing(9), "debtor"),
-        (Priority::Idle, owing(1), "first small debtor"),
-        (Priority::Covered, owing(0), "creditor"),
-        (Priority::Idle, owing(1), "second small debtor"),
-        (Priority::Trusted, owing(5), "trusted"),
-    ];
-    priority::order(&mut waiting);
-    let names = waiting.map(|(_, _, name)| name);
-    assert_eq!(
-        names,
-        [
-            "creditor",
-            "trusted",
-            "first small debtor",
-            "second small debtor",
-            "debtor"
-        ]
-    );
 }
 
 #[test]

@@ -29,7 +29,7 @@ async fn change_config(server: &ControlServer, change: ChangeSetting) -> Answer<
     config(server, ()).await
 }
 
-fn failure_of(error: EditError) -> Failure {
+pub(super) fn failure_of(error: EditError) -> Failure {
     match error {
         EditError::Io(..) => Failure::internal(error),
         _ => Failure::new(Code::Invalid, error.to_string()),

@@ -4,7 +4,7 @@ use super::{damage, jobs, server::ControlServer};
 use crate::{
     answers::stopping,
     driver::{Driver, Request},
-    views::{detail, earnings, why::earning},
+    views::{detail, earnings, reasons::debt, why::earning},
 };
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
@@ -34,7 +34,7 @@ async fn status(server: &ControlServer, (): ()) -> Answer<Status> {
         storage,
         damage: damage::findings(server, &set_aside).await?,
         set_aside,
-        problems: problems.await?,
+        problems: [problems.await?, status.problems].concat(),
         ..status
     })
 }
@@ -141,7 +141,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
         native: super::native::status_of(driver),
         exit: driver.services().running.exit.status(),
         working: engagements(driver),
-        problems: Vec::new(),
+        problems: debt::problems(driver.peer().settlement().debt_limits()),
         identity_elsewhere: driver.peer().has_double(),
     }
 }

@@ -4,6 +4,7 @@ use super::{ReadError, open_unchecked, owner, scan};
 use crate::{credit::sum, home::Home};
 use pocketmesh_exit::log::day_of;
 use pocketmesh_ledger::Entry;
+use pocketmesh_protocol::support::GIFT_PRICE;
 use pocketmesh_types::{Charge, Credits, Service, UnitPrice};
 use std::collections::BTreeMap;
 
@@ -49,7 +50,10 @@ pub fn read(home: &Home, first_day: u64) -> Result<Receipts, ReadError> {
                         (Some(usage.service), usage.count(), usage.price)
                     }
                 };
-                all.prices.insert(service, price);
+                // Nobody sells at the price of a gift.
+                if service.is_some() || price.nano > GIFT_PRICE.0 {
+                    all.prices.insert(service, price);
+                }
                 if receipt.payee == me {
                     let row = all.days.entry((day, service)).or_default();
                     row.units += units as f64;

@@ -32,6 +32,10 @@ pub enum RowKind {
     Forfeited,
     /// Payments whose receipts are lost, because one side was restored from a backup.
     CaughtUp,
+    /// We gave a project back what it had promised.
+    GiftGiven,
+    /// A volunteer gave us back what we had promised.
+    GiftReceived,
 }
 
 /// One row of the history.
@@ -121,6 +125,10 @@ pub fn visit(home: &Home, mut show: impl FnMut(Row)) -> Result<u64, ReadError> {
             let entry = record.open(&open_sealed)?;
             let added = match &entry {
                 Entry::CaughtUp(payment) => accounts.check_catch_up(payment)?,
+                Entry::Gift(peer, debtor, total) => {
+                    let before = accounts.gift(peer, *debtor).amount;
+                    total.amount.checked_sub(before).unwrap_or_default()
+                }
                 _ => Credits::default(),
             };
             accounts.apply(&entry)?;
@@ -157,7 +165,7 @@ fn with_charge(row: Row, charge: &Charge) -> Row {
     }
 }
 
-/// The rows of an entry that was applied. If a lane has caught up, `added` says by how much.
+/// The rows of an entry that was applied. If it states a total, `added` is the new part of that.
 fn rows(record: u64, at: UnixTime, entry: &Entry, added: Credits, accounts: &Accounts) -> Vec<Row> {
     let row = |what, peer, amount| {
         let Standing {
@@ -206,6 +214,8 @@ fn rows(record: u64, at: UnixTime, entry: &Entry, added: Credits, accounts: &Acc
             }]
         }
         &Entry::WrittenOff(peer, amount) => vec![row(RowKind::WrittenOff, peer, amount)],
+        &Entry::Gift(peer, Debtor::Them, _) => vec![row(RowKind::GiftGiven, peer, added)],
+        &Entry::Gift(peer, Debtor::Us, _) => vec![row(RowKind::GiftReceived, peer, added)],
         // The balances after the record show whose debt it was.
         &Entry::Settled(peer, Debtor::Us | Debtor::Them, amount) => {
             vec![row(RowKind::Settled, peer, amount)]

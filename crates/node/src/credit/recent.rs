@@ -62,7 +62,9 @@ impl Reader {
                 self.before_change(record.at);
                 self.on_payment(record.at, payment);
             }
-            Entry::WrittenOff(..) | Entry::Settled(..) => self.before_change(record.at),
+            Entry::WrittenOff(..) | Entry::Settled(..) | Entry::Gift(..) => {
+                self.before_change(record.at)
+            }
             _ => {}
         }
         self.accounts.apply(&entry)?;

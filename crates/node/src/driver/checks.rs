@@ -40,16 +40,18 @@ impl Driver {
             Some(named) => self.handle(Input::ConsentChanged(named)),
             None => Vec::new(),
         };
-        let Some(home) = self.rules.reload_settings() else {
-            return effects;
-        };
-        self.home = home;
-        let config = self.home.config();
-        self.disk.set_keep_free(config.storage.keep_free);
-        let terms = Input::TermsChanged(config.provide.terms());
-        let admission = Input::AdmissionChanged(config.admission(self.peer.me()));
-        effects.extend(self.handle(admission));
-        effects.extend(self.handle(terms));
+        if let Some(home) = self.rules.reload_settings() {
+            self.home = home;
+            let config = self.home.config();
+            self.disk.set_keep_free(config.storage.keep_free);
+            let terms = Input::TermsChanged(config.provide.terms());
+            effects.extend(self.handle(terms));
+        }
+        // Joining a chain changes the lists, but no setting.
+        let admission = self.home.admission(self.peer.me());
+        if admission != *self.peer.admission() {
+            effects.extend(self.handle(Input::AdmissionChanged(admission)));
+        }
         effects
     }
 

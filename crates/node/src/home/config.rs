@@ -2,7 +2,7 @@
 //! is also the manual.
 
 use super::{
-    Size, Span,
+    Size, Span, Supported,
     address::{self, AddressError},
 };
 use crate::services::{
@@ -86,6 +86,8 @@ pub struct Config {
     pub allow: List,
     #[serde(default)]
     pub deny: List,
+    #[serde(default)]
+    pub support: Supported,
     #[serde(default)]
     pub storage: Storage,
     #[serde(default)]
@@ -379,15 +381,18 @@ fn with_all_versions(list: &List) -> List {
 
 impl Config {
     /// The requesters and programs that the device works for.
-    pub(crate) fn admission(&self, me: PeerId) -> Admission {
+    pub(super) fn admission(&self, me: PeerId) -> Admission {
         let mut allow = with_all_versions(&self.allow);
+        let mut support = self.support.projects.clone();
         if self.provide.private {
             // An empty list would admit everybody. The fleet needs no entry.
             allow.requesters = [me].into();
+            support.clear();
         }
         Admission {
             allow,
             deny: with_all_versions(&self.deny),
+            support,
         }
     }
 
@@ -459,6 +464,7 @@ impl Config {
         if !(1..=1_000_000).contains(&self.keep.price) {
             return Err(ConfigError::Range("keep.price: use 1 to 1000000"));
         }
+        self.support.check().map_err(ConfigError::Range)?;
         self.edge.check().map_err(ConfigError::Range)?;
         if self.storage.quota.0 < 1 << 20 {
             return Err(ConfigError::Range("storage.quota: use at least 1 MiB"));

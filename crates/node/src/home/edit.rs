@@ -1,8 +1,9 @@
-//! Changes the configuration file of a data folder: single settings, profiles and bootstrap peers.
+//! Changes the configuration file of a data folder: settings, profiles, support and bootstrap peers.
 
-use super::{Config, Home, OpenError, Profile, address, config, manual};
+use super::{Config, Home, OpenError, Profile, Support, address, config, manual, support};
 use pocketmesh_api::Setting;
 use pocketmesh_io::atomic_file;
+use pocketmesh_protocol::support::WHOLE;
 use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::text::excerpt;
 use std::{io, path::PathBuf};
@@ -36,6 +37,14 @@ pub enum EditError {
     /// A key lacks its section, or has the wrong one. These keys have the same name.
     #[error("there is no such setting: write `{}`", .0.join("` or `"))]
     Section(Vec<String>),
+    #[error("only {left} % of this device are left to give: give less, or lower another share")]
+    ShareTooLarge { left: u32 },
+    #[error("that is this device, whose own jobs come first anyway: name another peer")]
+    SupportOfSelf,
+    #[error(
+        "this device has joined a chain, which would cash the gift: give from another --data-dir"
+    )]
+    SupportOnChain,
     /// A setting cannot have this value.
     #[error("{0}")]
     Value(String),
@@ -94,6 +103,24 @@ impl Home {
             .settings()
             .iter()
             .try_for_each(|setting| self.change_setting(setting.key, Some(&setting.value)))
+    }
+
+    /// Replaces what a project gets, and saves the file. A share of 0 ends its support.
+    pub fn set_support(&mut self, support: Support) -> Result<(), EditError> {
+        let mut all = self.reread()?.support;
+        all.projects.retain(|it| it.project != support.project);
+        if support.share > 0 {
+            let left = u32::from(WHOLE) - all.total();
+            if self.has_joined_chain() {
+                return Err(EditError::SupportOnChain);
+            } else if Self::peer_in(self.dir()) == Some(support.project) {
+                return Err(EditError::SupportOfSelf);
+            } else if u32::from(support.share) > left {
+                return Err(EditError::ShareTooLarge { left });
+            }
+            all.projects.push(support);
+        }
+        self.change_setting(support::KEY, all.value().as_deref())
     }
 
     /// Adds an address to the bootstrap list and saves the list. Returns whether the address was

@@ -13,6 +13,9 @@ pub use pattern::Pattern;
 use super::Seed;
 use std::{io, path::Path};
 
+/// The file with which a data folder has joined a chain. That service declares its entry.
+pub(crate) const CHAIN_SETTINGS: &str = "chain/settings.toml";
+
 pub const ALL: &[Entry] = &[
     VERSION,
     KEY,

@@ -3,7 +3,8 @@
 //! A checkpoint follows from the records before it, and from nothing else. It describes the peer
 //! that a restart would restore from them. So anybody who has these records can compute the
 //! checkpoint again, and `ledger audit` does. Earlier releases also dropped old jobs that had
-//! finished, so the audit takes from the checkpoint which of those it has kept.
+//! finished, and did not say which service a debt is for. So the audit takes from the checkpoint
+//! which of those jobs it has kept, and whether it says that.
 //!
 //! A checkpoint has four parts, in this order:
 //!
@@ -99,7 +100,7 @@ pub fn condense(
     records: &mut Records<'_>,
     put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
 ) -> Result<(Content, Vec<JobId>), BoxError> {
-    condense_among(me, records, put, |_| true)
+    condense_among(me, records, put, |_| true, true)
 }
 
 /// The hash that the checkpoint of `records` must have, with which the segment `next` begins.
@@ -109,17 +110,24 @@ pub fn recompute(
     next: &mut Records<'_>,
 ) -> Result<Content, BoxError> {
     let mut named = BTreeSet::new();
+    let mut splits_debts = false;
     // The audit of that segment reports any damage in it, with its place.
     let _ = next(&mut |_, payload| {
-        if !Entry::is_credit(payload)
-            && let Ok(Entry::Protocol(record)) = Entry::decode_without_batch(payload)
+        if Entry::is_credit(payload) {
+            if let Ok(Entry::Credit { record, .. }) = Entry::decode(payload)
+                && let ledger::record::Content::Opening(opening) = &record.content
+            {
+                splits_debts |= !opening.debts.is_empty();
+            }
+        } else if let Ok(Entry::Protocol(record)) = Entry::decode_without_batch(payload)
             && let Some(Record::Submitted { job, .. }) = record.as_compute()
         {
             named.insert(JobId(envelope::id(&job.clone().into())));
         }
         Ok(())
     });
-    let (content, _) = condense_among(me, records, &mut |_| Ok(()), |job| named.contains(job))?;
+    let stays = |job: &JobId| named.contains(job);
+    let (content, _) = condense_among(me, records, &mut |_| Ok(()), stays, splits_debts)?;
     Ok(content)
 }
 
@@ -128,6 +136,7 @@ fn condense_among(
     records: &mut Records<'_>,
     put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
     stays: impl Fn(&JobId) -> bool,
+    splits_debts: bool,
 ) -> Result<(Content, Vec<JobId>), BoxError> {
     let mut records = |look: &mut Visitor<'_>| records(&mut translating(look));
     let mut restored = Restored::new(me);
@@ -142,7 +151,10 @@ fn condense_among(
         content.add(payload);
         put(payload)
     };
-    for statement in credit {
+    for mut statement in credit {
+        if !splits_debts && let ledger::record::Content::Opening(opening) = &mut statement {
+            opening.debts.clear();
+        }
         put(&cbor::encode(&Entry::Credit {
             at: restored.at,
             record: Box::new(ledger::Record::new(statement)),
@@ -258,7 +270,13 @@ mod tests {
             next.push(payload.to_vec());
             Ok(())
         };
-        let condensed = condense_among(me, &mut replay(&journal), &mut put, |job| *job != old);
+        let condensed = condense_among(
+            me,
+            &mut replay(&journal),
+            &mut put,
+            |job| *job != old,
+            false,
+        );
         let (content, dropped) = condensed.expect("condensed");
         assert_eq!(dropped, [old]);
         let recomputed = recompute(me, &mut replay(&journal), &mut replay(&next));

@@ -2,6 +2,7 @@
 
 use super::{
     reasons::NOTHING,
+    support,
     why::{Observer, earning},
 };
 use crate::{
@@ -67,6 +68,7 @@ pub fn earnings(facts: Facts<'_>, mut receipts: Receipts, first_day: u64) -> Ear
         credit,
         covered: sum(peers().map(|peer| settlement.covered(peer))),
         buys: buys(facts, &receipts, credit),
+        gifts: support::gifts(accounts),
         advice: advice(facts),
     }
 }

@@ -1,8 +1,9 @@
 //! Every reason as a [`Finding`]: a code for scripts, a sentence, and the next step.
 //!
-//! This file says why a job waits. The two sides of an auction have a file each. A test writes all
-//! of them into specs/reasons.md.
+//! This file says why a job waits. The two sides of an auction have a file each, and so have the
+//! limits of debt. A test writes all of them into specs/reasons.md.
 
+pub(crate) mod debt;
 pub(crate) mod requester;
 pub mod worker;
 

@@ -18,13 +18,16 @@ use crate::{
     context::Context,
     effect::Effect,
     settlement,
+    support::GIFT_PRICE,
 };
 use alloc::collections::BTreeMap;
 use backoff::Backoffs;
 use core::time::Duration;
 use no_bids::NoBids;
-use pocketmesh_ledger::priority::Priority;
-use pocketmesh_types::{JobId, NoBidReason, OfferId, PeerId, Tariff, fairness::FairQueue, limits};
+use pocketmesh_ledger::priority::Owner;
+use pocketmesh_types::{
+    JobId, NoBidReason, OfferId, PeerId, Price, Tariff, fairness::FairQueue, limits,
+};
 use pocketmesh_wire::{
     Message, Verified, envelope,
     message::{
@@ -35,9 +38,9 @@ use pocketmesh_wire::{
 /// Busy leases and open bids for each slot. There are enough of them that a lost bid causes no idle
 /// time. Guess.
 const COMMITMENTS_PER_SLOT: usize = 4;
-/// Further ones for authors that have worked for us or have credit. Strangers cannot take them.
+/// Further ones for authors that are no strangers.
 const RESERVED_PER_SLOT: usize = 1;
-/// Busy leases of one requester that count against the room of others. Guess.
+/// Busy leases of one owner that count against the room of others. Guess.
 const LEASES_COUNTED_PER_SLOT: usize = 2;
 /// How long connecting to a requester may take, besides its round trips.
 const REACH_WITHIN: Duration = Duration::from_secs(5);
@@ -46,14 +49,14 @@ const REACH_ROUND_TRIPS: u32 = 10;
 /// How long the answer and the lease may take after the auction closes, besides their way.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// The number of busy leases of each requester.
-pub type Busy = BTreeMap<PeerId, usize>;
+/// The number of busy leases of each owner. So more keys behind one prefix take no more room.
+pub type Busy = BTreeMap<Owner, usize>;
 
 /// Offers that wait for room are queued by what is known of their authors. So names that nobody can
 /// reach do not delay those that are connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Queue {
-    /// Authors that have worked for us or have credit.
+    /// Projects, and authors that have worked for us or have credit.
     Known,
     /// Strangers that are connected.
     Here,
@@ -132,7 +135,7 @@ struct Room<'a> {
     board: &'a Board,
     busy: &'a Busy,
     slots: usize,
-    /// All busy leases, but for each requester at most [`LEASES_COUNTED_PER_SLOT`] for each slot.
+    /// All busy leases, but for each owner at most [`LEASES_COUNTED_PER_SLOT`] for each slot.
     counted: usize,
 }
 
@@ -180,7 +183,8 @@ impl<'a> Room<'a> {
         if !context.mesh.is_connected(author) {
             return self.board.reaches() < limit && self.board.reaching(author).is_empty();
         }
-        let leases = self.busy.get(author).copied().unwrap_or(0);
+        let owner = context.settlement.owner(context.applicant(*author));
+        let leases = self.busy.get(&owner).copied().unwrap_or(0);
         let beyond = leases.saturating_sub(LEASES_COUNTED_PER_SLOT * self.slots);
         let taken = self.board.bids() + self.counted + beyond;
         // While a slot is free, anybody may have a bid.
@@ -193,8 +197,8 @@ impl<'a> Room<'a> {
         } else {
             bids == 0
         };
-        // A requester over its limit of debt is served only when nobody else waits.
-        taken < limit && is_first && context.settlement.rank(author).0 != Priority::Idle
+        // Debt takes no room away: the same requester would get it under a new key.
+        taken < limit && is_first
     }
 }
 
@@ -310,7 +314,9 @@ impl Bidding {
         let config = &context.config;
         let applicant = context.applicant(*author);
         let is_stranger = || context.settlement.is_stranger(author);
-        let ask = programs.ask(config.ask, &offer.job);
+        let support = context.admission.support_of(author);
+        let may_run_long = || support.map_or_else(|| !is_stranger(), |it| it.long_tasks);
+        let ask = ask(context, programs, author, offer);
         let is_served = || {
             let tariff = Tariff {
                 price: ask,
@@ -334,11 +340,11 @@ impl Bidding {
             (NoBidReason::OtherProfile, None)
         } else if offer.ceiling < ask {
             (NoBidReason::PriceTooLow, Some(ask.0))
-        } else if offer.per_gib < config.floor_per_gib {
+        } else if offer.per_gib < config.floor_per_gib && support.is_none() {
             (NoBidReason::BytesPriceTooLow, Some(config.floor_per_gib.0))
         } else if offer.limits.memory > config.memory_max {
             (NoBidReason::MemoryTooLarge, Some(config.memory_max))
-        } else if offer.limits.wall_ms > task_time_max && is_stranger() {
+        } else if offer.limits.wall_ms > task_time_max && !may_run_long() {
             (NoBidReason::TimeTooLong, Some(task_time_max))
         } else if !is_served() {
             (NoBidReason::NoCredit, None)
@@ -455,7 +461,7 @@ impl Bidding {
             return;
         };
         let answered_by = (*closes).max(context.now) + ANSWER_WITHIN + context.mesh.leeway(&id.1);
-        let price = programs.ask(context.config.ask, &offer.job);
+        let price = ask(context, programs, &id.1, &Needs::from(offer));
         let bid = Message::from(Bid {
             offer: id.0,
             price,
@@ -603,6 +609,14 @@ impl Bidding {
             }
         }
         Some(held)
+    }
+}
+
+/// The price that this peer bids. No ceiling is too low for a gift.
+fn ask(context: &Context, programs: &Programs, author: &PeerId, offer: &Needs) -> Price {
+    match context.admission.support_of(author) {
+        Some(_) => GIFT_PRICE.min(offer.ceiling),
+        None => programs.ask(context.config.ask, &offer.job),
     }
 }
 

@@ -9,6 +9,7 @@ pub mod earning;
 pub mod lease;
 pub mod leases;
 mod presence;
+pub mod shares;
 pub mod sharing;
 pub mod slots;
 mod spent;
@@ -133,8 +134,14 @@ impl Execution {
             lease.job.limits.fuel,
         );
         let owner = context.settlement.owner(context.applicant(from));
-        let cost = Cost::new(context.config.ask, lease.price, offer.expected_fuel);
+        let price = lease.price;
         let terms = LeaseTerms::new(from, owner, offer.contacts, lease);
+        // A project gets time and not fuel, so no program of it is too slow for its price.
+        let (terms, ask) = match context.admission.support_of(&from) {
+            Some(_) => (terms.for_project(), Price(0)),
+            None => (terms, context.config.ask),
+        };
+        let cost = Cost::new(ask, price, offer.expected_fuel);
         let lease = WorkerLease::new(terms, cost, slots, context.now);
         Some(self.add_lease(context, id, lease, &co_fetchers))
     }
@@ -365,6 +372,7 @@ impl Execution {
                     return true;
                 };
                 let input = lease.finish(task, executed.clone());
+                earning::note_executed(context, lease, executed.took);
                 // specs/leases.md §3: if the offer does not pay for this work, the worker finishes
                 // what it has begun, and leaves.
                 let is_dearer = lease.is_dearer_than_offered(&mut self.programs);

@@ -2,6 +2,7 @@
 
 use super::Peer;
 use crate::{
+    admission::Admission,
     capacity::Capacity,
     compute::{
         RunId, bidding, execution,
@@ -73,6 +74,11 @@ impl Peer {
     /// What this peer has measured of others.
     pub fn measures(&self) -> &Measures {
         &self.context.measures
+    }
+
+    /// The owner's lists, as they are in force.
+    pub fn admission(&self) -> &Admission {
+        &self.context.admission
     }
 
     /// Whether the owner's lists let a peer be served.

@@ -2,10 +2,10 @@
 //! the list of effects.
 
 use super::{Agreement, Effect, Event, Refusal, StoreId};
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_ledger::{
     Accounts, Entry,
-    accounts::{Applied, Standing, Wrong},
+    accounts::{Applied, Gift, Standing, Wrong},
     books::Refused,
     driver::{Backing, Embedded, WithVault},
     priority::{Applicant, Credit},
@@ -13,9 +13,9 @@ use pocketmesh_ledger::{
 };
 use pocketmesh_types::{
     Bytes, Credits, JobId, Lane, LeaseId, PaymentAck, PeerId, RangeSet, Receipt, ReceiptId,
-    Statement, TaskCharge, TaskIndex, Voucher, VoucherId,
+    Service, Statement, TaskCharge, TaskIndex, Voucher, VoucherId, limits,
 };
-use pocketmesh_wire::statement;
+use pocketmesh_wire::{Message, statement};
 
 /// Keeps the accounts, and writes to the journal what changes them.
 ///
@@ -128,6 +128,34 @@ impl Bookkeeper {
         is_applied
     }
 
+    /// Books the new total of the gifts to `debtor`, and writes it to the journal. `None` if it is
+    /// no news, or if the accounts refuse it.
+    pub(super) fn record_gift(
+        &mut self,
+        peer: PeerId,
+        debtor: Debtor,
+        total: Gift,
+    ) -> Option<StoreId> {
+        // A payment that is being written comes first in the journal, but is applied later here. If
+        // the accounts had room for only one of the two, a replay would refuse the gift.
+        let receiving = self.receiving.get(&peer).map(|it| &it.opened);
+        let written = self.being_paid(&peer).into_iter().chain(receiving);
+        let standing = self.accounts.standing(&peer);
+        let sums = written
+            .map(|payment| payment.voucher.cumulative)
+            .chain([standing.given, standing.received]);
+        if sums.map(|sum| sum.0).fold(0, u128::saturating_add) > limits::BALANCE_MAX {
+            return None;
+        }
+        let applied = self.accounts.apply(&Entry::Gift(peer, debtor, total));
+        let content = Content::Gift {
+            peer,
+            debtor,
+            total,
+        };
+        (applied == Ok(Applied::Now)).then(|| self.store(content))
+    }
+
     /// Takes what a chain says about all peers, and books the payments that are new.
     pub(super) fn on_backings(&mut self, backings: BTreeMap<PeerId, Backing>) {
         for (&peer, backing) in &backings {
@@ -162,6 +190,23 @@ impl Bookkeeper {
         let signed_away = self.driver.signed_away(peer, &standing);
         standing.reserved_by_us.0 = standing.reserved_by_us.0.saturating_add(signed_away.0);
         (standing, self.driver.credit(peer, &standing))
+    }
+
+    /// The same for one service, or for computing if that is `None`. Its limit is raised by all
+    /// other debts that nothing covers, so that these do not count against it.
+    pub(super) fn credit_for(&self, peer: &PeerId, service: Option<Service>) -> (Standing, Credit) {
+        let (standing, mut credit) = self.standing_and_credit(peer);
+        // Unpaid results are for computing. A debt that is signed away counts against every limit.
+        let unbooked = match service {
+            None => standing.reserved_by_us,
+            Some(_) => self.driver.signed_away(peer, &standing),
+        };
+        let own = self.accounts.owed_for(peer, service);
+        let others = [own, unbooked, standing.owed_by_us, credit.secured]
+            .iter()
+            .fold(standing.debt().0, |rest, part| rest.saturating_sub(part.0));
+        credit.exposure_limit.0 = credit.exposure_limit.0.saturating_add(others);
+        (standing, credit)
     }
 
     pub(super) fn cover(&self, peer: &PeerId) -> Credits {
@@ -476,6 +521,12 @@ impl Bookkeeper {
     /// Rejects a payment, and reports why.
     pub(super) fn refuse(&mut self, peer: PeerId, why: Refusal) {
         self.emit(Effect::Notify(Event::Refused { peer, why }));
+    }
+
+    /// Sends a peer a notice about our accounts with it.
+    pub(super) fn tell(&mut self, to: PeerId, notice: impl Into<Message>) {
+        let message = Box::new(notice.into());
+        self.emit(Effect::Tell { to, message });
     }
 
     /// Writes a record to the journal.

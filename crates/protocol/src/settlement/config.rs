@@ -8,8 +8,8 @@ use pocketmesh_ledger::{
 };
 use pocketmesh_types::{Credits, Instant, PeerId, Signed};
 
-/// The work that one owner gets without paying, and the debt that a peer may have, unless this
-/// device's owner says otherwise: an hour of one core (some 3,600 gigafuel) at 1,000 nano-credits a
+/// The work that one owner gets without paying, and the debt that a peer may have for each
+/// service: an hour of one core (some 3,600 gigafuel) at 1,000 nano-credits a
 /// gigafuel. Guess.
 const OWNER_ALLOWANCE: Credits = Credits(3_600 * 1_000_000_000 * 1_000);
 /// The time in which an empty allowance refills: a day. Guess.
@@ -32,8 +32,7 @@ pub struct SettlementConfig {
 }
 
 impl SettlementConfig {
-    /// The default: strangers are served when nobody else waits, and every peer may owe us a
-    /// little.
+    /// The default: strangers are served, and every peer may owe us a little for each service.
     pub fn new(open: fn(&[u8]) -> Result<Signed, String>) -> Self {
         let rates = Rates {
             owner_max: OWNER_ALLOWANCE,

@@ -1,13 +1,14 @@
 //! What settlement asks its caller to do, and what it reports.
 
 use super::Overbilled;
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use pocketmesh_ledger::{
     accounts::Wrong,
     record::{Content, Unreadable},
     slices::Dispute,
 };
 use pocketmesh_types::{Bytes, Credits, Lane, LeaseId, PaymentAck, PeerId, Receipt, Voucher};
+use pocketmesh_wire::Message;
 
 /// Identifies a record that is being written to the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +29,8 @@ pub enum Effect {
     Store { id: StoreId, content: Content },
     /// Send these signed statements.
     Send { to: PeerId, statements: Vec<Bytes> },
+    /// Send a notice about the accounts.
+    Tell { to: PeerId, message: Box<Message> },
     /// Sign this acknowledgement and send it to its client.
     AckPayment(PaymentAck),
     /// Report an event for the log.

@@ -62,8 +62,8 @@ pub struct PurchaseTerms {
 pub struct Paid {
     pub agreement: Agreement,
     pub units: u64,
-    /// Whether its debt is covered, or within what we accept on trust. If not, the payment should
-    /// buy no more service, since promises cost nothing.
+    /// Whether its debt is covered, or within what we accept on trust for this service. If not, the
+    /// payment should buy no more service, since promises cost nothing.
     pub is_trusted: bool,
 }
 

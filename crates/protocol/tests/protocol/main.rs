@@ -36,6 +36,7 @@ mod sharing;
 mod standing;
 mod steering;
 mod steps;
+mod support;
 mod verification;
 mod waiting;
 mod world;

@@ -1,13 +1,17 @@
 //! Paying for a service by the unit, with relaying as the example. specs/meters.md.
 
-use crate::world::{World, sealing, seconds};
-use pocketmesh_ledger::{Audit, driver::Embedded, record::Content};
+use crate::world::{World, job, sealing, seconds};
+use pocketmesh_ledger::{
+    Audit,
+    driver::Embedded,
+    record::{Content, Debtor},
+};
 use pocketmesh_protocol::{
     services::{exit, relay},
     settlement::Turnover,
 };
 use pocketmesh_types::{
-    AgreementId, Credits, Hash, PeerId, PerGib, Relayed, Service, ServiceSet, Usage,
+    AgreementId, Credits, Hash, PeerId, PerGib, Price, Relayed, Service, ServiceSet, Usage,
 };
 use pocketmesh_wire::message::Bill;
 use std::ops::Range;
@@ -94,6 +98,24 @@ impl Pair {
             .collect()
     }
 
+    /// Restarts the relay with this limit of debt.
+    fn limit_debt(&mut self, base: Credits) {
+        self.world.node_mut(self.relay).trust = Some(Embedded {
+            base,
+            per_mille: 0,
+            max: base,
+        });
+        self.world.restart(self.relay, seconds(1));
+    }
+
+    /// Whether the relay and its client see that the limit of this service is reached.
+    fn see_limit(&self, service: Option<Service>) -> [bool; 2] {
+        [(self.relay, Debtor::Them), (self.client, Debtor::Us)].map(|(peer, debtor)| {
+            let limits = self.world.peer(peer).settlement().debt_limits();
+            limits.reached(debtor, service).count() == 1
+        })
+    }
+
     fn has_left(&self) -> bool {
         !self.world.node(self.client).banned.is_empty()
     }
@@ -102,13 +124,7 @@ impl Pair {
 #[test]
 fn a_relay_is_paid_and_carries_more_until_the_client_owes_too_much() {
     let mut pair = Pair::new();
-    let base = PRICE.cost(5 * MIB);
-    pair.world.node_mut(pair.relay).trust = Some(Embedded {
-        base,
-        per_mille: 0,
-        max: base,
-    });
-    pair.world.restart(pair.relay, seconds(1));
+    pair.limit_debt(PRICE.cost(5 * MIB));
     for extended in [2 * MIB, 4 * MIB, 4 * MIB] {
         pair.carry(2 * MIB);
         assert_eq!(pair.world.node(pair.relay).extended, extended);
@@ -133,6 +149,37 @@ fn a_relay_is_paid_and_carries_more_until_the_client_owes_too_much() {
     }
     pair.assert_paid(6 * MIB);
     assert!(!pair.has_left());
+}
+
+#[test]
+fn each_service_has_its_own_limit_of_debt_and_both_sides_see_it() {
+    let mut pair = Pair::new();
+    let Pair { client, relay, .. } = pair;
+    // Each task costs a nano-credit, as does each MiB.
+    pair.world.node_mut(relay).ask = Price(1_000);
+    pair.limit_debt(PRICE.cost(5 * MIB));
+    pair.world
+        .run_complete(client, &job("count", 50, 1), seconds(60));
+    pair.carry(4 * MIB);
+    assert_eq!(pair.world.node(relay).extended, 4 * MIB);
+    assert_eq!(pair.see_limit(Some(Service::Relay)), [false; 2]);
+
+    pair.world.restart(relay, seconds(1));
+    pair.carry(2 * MIB);
+    assert_eq!(pair.world.node(relay).extended, 4 * MIB);
+    pair.world.restart(client, seconds(1));
+    pair.world.run_for(seconds(1));
+    assert_eq!(pair.see_limit(Some(Service::Relay)), [true; 2]);
+    assert_eq!(pair.see_limit(Some(Service::Exit)), [false; 2]);
+    assert_eq!(pair.see_limit(None), [false; 2], "a stranger loses nothing");
+
+    // Work for the relay lifts that limit. It also earns a weight, which the other debt forfeits.
+    pair.world.refit(&[client], seconds(1) / 20, 1);
+    pair.world
+        .run_complete(relay, &job("count", 40, 1), seconds(60));
+    pair.world.run_for(seconds(5));
+    assert_eq!(pair.see_limit(Some(Service::Relay)), [false; 2]);
+    assert_eq!(pair.see_limit(None), [true; 2]);
 }
 
 #[test]

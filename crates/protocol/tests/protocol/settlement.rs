@@ -277,6 +277,7 @@ impl World {
                         let statements = vec![seal(&Statement::PaymentAck(ack))];
                         self.network.push((me, to, statements));
                     }
+                    Effect::Tell { .. } => {}
                     Effect::Notify(event) => node.events.push(event),
                 }
             }
@@ -743,22 +744,16 @@ fn a_client_that_never_pays_gets_its_allowance_and_then_loses_the_lease() {
 }
 
 #[test]
-fn under_idle_debtors_are_served_after_all_others() {
+fn under_idle_a_debtor_is_served_beyond_its_limit() {
     let (mut world, lease, _) = leased(0);
-    let stranger = PeerId([3; 32]);
-    assert_eq!(world.worker().rank(&CLIENT), world.worker().rank(&stranger));
     assert!(begin(&mut world, &lease, 0));
     world.worker().on_claimed(&lease, row(0), Instant(0));
-    assert!(
-        world.worker().rank(&CLIENT) > world.worker().rank(&stranger),
-        "unpaid work is a debt"
-    );
-    assert_eq!(world.worker().rank(&CLIENT).0, Priority::Idle);
-    assert!(begin(&mut world, &lease, 1), "nobody else waits");
+    assert_eq!(world.worker().rank(&CLIENT), Priority::OverLimit);
+    assert!(begin(&mut world, &lease, 1));
     world.worker().on_lease_over(&lease);
     assert_eq!(
-        world.worker().rank(&CLIENT).0,
-        Priority::Idle,
+        world.worker().at_stake_with(&CLIENT),
+        cost([0]),
         "leases end, debts do not"
     );
 }

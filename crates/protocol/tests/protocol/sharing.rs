@@ -2,12 +2,13 @@
 //! specs/leases.md §4.
 
 use crate::world::{World, id_of, job, millis, model::Behaviour, seconds};
+use pocketmesh_ledger::driver::Embedded;
 use pocketmesh_protocol::Input;
-use pocketmesh_types::{JobSpec, PeerId};
+use pocketmesh_types::{Credits, JobSpec, PeerId, Prefix};
 use std::time::Duration;
 
 /// A worker with one slot, and this number of requesters without any.
-fn shared(seed: u64, requesters: usize) -> (World, PeerId, Vec<PeerId>) {
+pub fn shared(seed: u64, requesters: usize) -> (World, PeerId, Vec<PeerId>) {
     let mut world = World::new(seed);
     let worker = world.add(Behaviour::Honest, 1);
     let requesters = world.add_honest(requesters, 0);
@@ -16,7 +17,7 @@ fn shared(seed: u64, requesters: usize) -> (World, PeerId, Vec<PeerId>) {
 }
 
 /// A job whose tasks may take ten minutes.
-fn patient(name: &str, tasks: u32) -> JobSpec {
+pub fn patient(name: &str, tasks: u32) -> JobSpec {
     let mut job = job(name, tasks, 1);
     job.limits.wall_ms = 600_000;
     job
@@ -27,6 +28,79 @@ fn time_of(world: &mut World, requester: PeerId, job: &JobSpec) -> Duration {
     let begun = world.now();
     world.run_complete(requester, job, seconds(600));
     world.now().since(begun)
+}
+
+/// Gives each requester more short tasks than can be run. Returns the percentages that they get.
+pub fn parts_of(world: &mut World, requesters: &[PeerId]) -> Vec<u32> {
+    let name = |requester: PeerId| format!("count {requester}");
+    for &requester in requesters {
+        world.submit_plain(requester, &job(&name(requester), 10_000, 1));
+    }
+    let runs = |world: &World| {
+        let of = |&requester: &PeerId| world.executions(&name(requester)).values().sum::<u32>();
+        Vec::from_iter(requesters.iter().map(of))
+    };
+    world.run_for(seconds(10));
+    let before = runs(world);
+    world.run_for(seconds(90));
+    let after = runs(world);
+    let all = after.iter().sum::<u32>() - before.iter().sum::<u32>();
+    let part = |(after, before): (u32, u32)| (100 * (after - before) + all / 2) / all;
+    after.into_iter().zip(before).map(part).collect()
+}
+
+#[track_caller]
+pub fn assert_about(parts: &[u32], expected: &[u32]) {
+    let is_near = |(part, expected): (&u32, &u32)| part.abs_diff(*expected) <= 3;
+    assert!(parts.iter().zip(expected).all(is_near), "{parts:?}");
+}
+
+#[test]
+fn a_requester_over_its_limit_of_debt_gets_as_much_as_a_new_key() {
+    let (mut world, worker, requesters) = shared(9, 2);
+    let base = Credits(1_000 * Credits::NANO.0);
+    world.node_mut(worker).trust = Some(Embedded {
+        base,
+        per_mille: 0,
+        max: base,
+    });
+    world.restart(worker, millis(1));
+    let mut dear = job("dear", 2, 1);
+    dear.args.push("10000".into());
+    time_of(&mut world, requesters[0], &dear);
+    world.run_for(seconds(5));
+    assert!(world.paid(requesters[0], worker).1 > base.0);
+    assert_about(
+        &parts_of(&mut world, &[requesters[1], requesters[0]]),
+        &[50, 50],
+    );
+}
+
+#[test]
+fn many_keys_behind_one_prefix_get_as_much_as_one() {
+    let mut world = World::new(10);
+    let worker = world.add(Behaviour::Honest, 1);
+    let requesters = world.add_honest(7, 0);
+    for (number, &requester) in requesters.iter().enumerate() {
+        world.node_mut(requester).prefix = Some(Prefix::V4([11, 0, u8::from(number == 6)]));
+        world.connect(worker, requester);
+    }
+    // The last one would find no room if that were counted by key.
+    assert_about(&parts_of(&mut world, &requesters)[6..], &[50]);
+}
+
+#[test]
+fn strangers_together_weigh_a_quarter_of_a_covered_requester() {
+    let (mut world, worker, mut requesters) = shared(11, 3);
+    let friend = world.add(Behaviour::Honest, 1);
+    world.connect(worker, friend);
+    let mut dear = job("dear", 2, 1);
+    dear.args.push("10000".into());
+    time_of(&mut world, worker, &dear);
+    world.run_for(seconds(5));
+    world.tell(friend, Input::DeviceChanged { slots: 0 });
+    requesters.insert(0, friend);
+    assert_about(&parts_of(&mut world, &requesters), &[80, 7, 7, 7]);
 }
 
 #[test]
@@ -117,7 +191,7 @@ fn a_covered_task_does_not_wait_behind_an_uncovered_one() {
     world.run_for(seconds(20));
     let is_stranger = |peer: PeerId| world.peer(worker).settlement().is_stranger(&peer);
     assert!(!is_stranger(friend) && is_stranger(stranger));
-    // The friend goes first, however little the stranger was served before.
+    // The friend has four times the weight, however little the stranger was served before.
     time_of(&mut world, friend, &job("count for the friend", 200, 1));
     world.submit_plain(stranger, &patient("endless", 50));
     world.run_for(seconds(2));

@@ -10,10 +10,10 @@ use pocketmesh_wire::{
     fleet::{Invitation, Member, MemberList, SignedList},
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
-        Committed, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Heartbeat, Lease,
-        LeaseEnd, LeaseReport, NativeConsent, NativeLease, NoBid, Offer, OfferClosed, Piece, Probe,
-        ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
-        verdict::commitment,
+        Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Gift,
+        Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease, NoBid, Offer,
+        OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal,
+        Standing, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -285,6 +285,15 @@ fn samples(worker: PeerId) -> Vec<Message> {
         .into(),
         NativeConsent { is_given: true }.into(),
         NativeLease(native_lease(worker)).into(),
+        Gift {
+            amount: Credits(7_000),
+            time_ms: 3_600_000,
+        }
+        .into(),
+        DebtLimits {
+            reached: vec![None, Some(Service::Relay)],
+        }
+        .into(),
     ]
 }
 

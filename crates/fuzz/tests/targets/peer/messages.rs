@@ -14,10 +14,10 @@ use pocketmesh_wire::{
     fleet::{Member, MemberList, SignedList},
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
-        Committed, Decline, DeclineReason, EndReason, FleetJoin, FleetList, Heartbeat, Lease,
-        LeaseEnd, LeaseReport, NativeConsent, NativeLease, Needs, NoBid, Offer, OfferClosed, Piece,
-        Probe, ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
-        verdict::commitment,
+        Committed, DebtLimits, Decline, DeclineReason, EndReason, FleetJoin, FleetList, Gift,
+        Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease, Needs, NoBid, Offer,
+        OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal,
+        Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -280,6 +280,7 @@ pub fn any_message(
                 4..=9 => requester_message(rng, known, &lease, kind)?,
                 10..=15 => worker_message(rng, &lease, kind)?,
                 16 | 17 => payment(rng, known, accounts, &lease)?,
+                _ if rng.ratio(1, 4)? => notice(rng, accounts, &lease)?,
                 _ => ack(rng, known)?,
             };
             // Sometimes a peer sends a message that only its lease partner may send.
@@ -630,6 +631,18 @@ fn payment(
         statements.swap_remove(rng.int_in_range(0..=1)?);
     }
     Ok(Payment { statements }.into())
+}
+
+/// What the worker of a lease says about the peer's debts.
+fn notice(rng: &mut Unstructured<'_>, accounts: &Accounts, lease: &Granted) -> Result<Message> {
+    if rng.arbitrary()? {
+        let reached = vec![None, Some(*rng.choose(Service::ALL)?)];
+        return Ok(DebtLimits { reached }.into());
+    }
+    let paid = accounts.standing(&lease.with).given.0;
+    let amount = Credits(*rng.choose(&[paid, paid / 2, paid + 1, u128::MAX])?);
+    let time_ms = rng.arbitrary()?;
+    Ok(Gift { amount, time_ms }.into())
 }
 
 /// An acknowledgement of one of the peer's vouchers.

@@ -1,6 +1,6 @@
 //! What settlement on a chain keeps in the data folder.
 
-use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
+use crate::home::layout::{Backup, CHAIN_SETTINGS, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_text::Limit;
 use serde::de::IgnoredAny;
 use std::{io, path::Path};
@@ -45,7 +45,7 @@ pub const FILES: Entry = Entry {
             remedy: "copy it from a backup: without it, your tokens are lost",
         },
         Check {
-            files: "chain/settings.toml",
+            files: CHAIN_SETTINGS,
             read: read_settings,
             remedy: FROM_BACKUP,
         },

@@ -169,9 +169,11 @@ fn remedy_of(reason: NoBidReason) -> &'static str {
         NoBidReason::PriceTooLow => "raise `--max-price`",
         NoBidReason::BytesPriceTooLow => "raise `--per-gib`",
         NoBidReason::MemoryTooLarge => "lower `--memory`",
-        NoBidReason::TimeTooLong => "lower `--timeout`",
+        NoBidReason::TimeTooLong => {
+            "lower `--timeout`, or ask for `pocketmesh support --long-tasks`"
+        }
         NoBidReason::Expired => "correct the clock that is wrong",
-        NoBidReason::NoCredit => "it has to work for them first",
+        NoBidReason::NoCredit => "it has to work for them first, or get their `pocketmesh support`",
         NoBidReason::Unjust | NoBidReason::Unreachable => "`pocketmesh doctor` checks this device",
         NoBidReason::ProgramsRefused | NoBidReason::Silent => "wait up to ten minutes",
         NoBidReason::NotDrawn => NOTHING,

@@ -3,10 +3,11 @@
 use super::{requester::Neighbour, worker::State, *};
 use crate::device::words::of_rule;
 use pocketmesh_device::Reason;
+use pocketmesh_ledger::record::Debtor;
 use pocketmesh_protocol::compute::LeaseEnded;
 use pocketmesh_types::{
-    BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, UnixTime, factors::Requirements,
-    job::TaskLimits, limits,
+    BlobId, Hash, JobId, NoBidReason, PerGib, Price, ProfileId, Service, UnixTime,
+    factors::Requirements, job::TaskLimits, limits,
 };
 use std::{collections::BTreeSet, env, fs, time::Duration};
 
@@ -105,7 +106,7 @@ fn waits() -> [WaitReason; 22] {
 }
 
 /// The tables, in the order of the page.
-fn tables() -> [Vec<Finding>; 4] {
+fn tables() -> [Vec<Finding>; 5] {
     let usage = Usage {
         blobs: 9,
         used_bytes: 1 << 30,
@@ -141,6 +142,9 @@ fn tables() -> [Vec<Finding>; 4] {
             .collect(),
         [&states.map(State::finding)[..], &Reason::ALL.map(of_rule)].concat(),
         fates().map(worker::of_fate).collect(),
+        [Debtor::Us, Debtor::Them]
+            .map(|debtor| debt::finding(debtor, Some(Service::Relay), "PEER"))
+            .into(),
     ]
 }
 

@@ -57,6 +57,14 @@ pub fn may_begin(context: &Context, id: &LeaseId, lease: &WorkerLease) -> bool {
     lease.terms().is_for_member() || context.settlement.may_begin(id)
 }
 
+/// Reports the processor time of a task. The accounts do not know the work for members.
+pub fn note_executed(context: &mut Context, lease: &WorkerLease, took: Duration) {
+    if !lease.terms().is_for_member() {
+        let client = lease.terms().requester();
+        context.settlement.on_executed(client, took);
+    }
+}
+
 /// Sends the claims that are due.
 pub fn send_claims(context: &mut Context, id: LeaseId, lease: &mut WorkerLease) {
     while let Some((message, attached)) = lease.next_claim(id, context) {

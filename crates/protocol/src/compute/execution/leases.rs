@@ -6,6 +6,7 @@ use super::{
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
+use pocketmesh_ledger::priority::Owner;
 use pocketmesh_types::{Instant, JobId, LeaseId, PeerId, TaskIndex};
 use pocketmesh_wire::message::LeaseReport;
 
@@ -117,11 +118,11 @@ impl Leases {
             .map(|lease| (lease.terms().requester(), lease.done()))
     }
 
-    /// The number of leases with tasks, by requester.
-    pub fn busy(&self) -> BTreeMap<PeerId, usize> {
+    /// The number of leases with tasks, by owner.
+    pub fn busy(&self) -> BTreeMap<Owner, usize> {
         let mut busy = BTreeMap::new();
         for lease in self.0.values().filter(|lease| !lease.is_empty()) {
-            *busy.entry(lease.terms().requester()).or_default() += 1;
+            *busy.entry(lease.terms().owner()).or_default() += 1;
         }
         busy
     }

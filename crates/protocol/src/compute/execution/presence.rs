@@ -75,7 +75,8 @@ impl Execution {
         self.start_runs(context);
     }
 
-    /// Gives up the leases that the owner no longer admits. The lists do not apply to the fleet.
+    /// Gives up the leases that the owner no longer admits or gives. The lists do not apply to the
+    /// fleet.
     pub fn on_admission_changed(&mut self, context: &mut Context) {
         let is_denied = |lease: &WorkerLease| {
             let terms = lease.terms();
@@ -84,6 +85,14 @@ impl Execution {
         };
         for id in self.leases.ids_where(is_denied) {
             self.give_up(context, id, DeclineReason::Denied);
+        }
+        // The price of a gift must not outlast the support. We may bid again, at the usual one.
+        let is_outdated = |lease: &WorkerLease| {
+            let terms = lease.terms();
+            terms.is_gift() && context.admission.support_of(&terms.requester()).is_none()
+        };
+        for id in self.leases.ids_where(is_outdated) {
+            self.give_up(context, id, DeclineReason::Busy);
         }
         self.start_runs(context);
     }

@@ -1,27 +1,24 @@
 //! Decides which tasks run now. specs/leases.md §4.
 //!
-//! Requesters share the slots of this device. Members of our fleet go first, and then those with
-//! better credit. Among equals, the one that has had the least service lately goes first, and then
-//! they take turns. If a long run blocks a requester that should go first, it is suspended. So
-//! nobody keeps a slot while others wait, and no computed work is lost.
+//! Requesters share the slots of this device. The one that is furthest behind its
+//! [share](super::shares) goes first, and equals take turns. If a long run blocks a requester that
+//! should go first, it is suspended. So nobody keeps a slot while others wait, and no computed work
+//! is lost.
 
 use super::{
     earning,
     lease::WorkerLease,
     leases::Leases,
-    slots::{self, Class, Rank, Ranks, SandboxRun, Slots},
+    shares::{Contenders, QUANTUM, Rank, Ranks, Tier},
+    slots::{self, SandboxRun, Slots},
 };
 use crate::{
     compute::{Effect, RunId, Timer},
     context::Context,
     settlement::Begin,
 };
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
-use pocketmesh_ledger::priority::Owner;
 use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
 
 /// What this worker can no longer do.
@@ -90,21 +87,8 @@ impl Sharing {
     pub fn start_runs(&mut self, context: &mut Context, leases: &mut Leases) -> Lost {
         let slots = usize::from(context.capacity.slots());
         self.slots.count(context.now, slots);
-        let requesters: BTreeMap<PeerId, Owner> = leases
-            .values()
-            .map(|lease| (lease.terms().requester(), lease.terms().owner()))
-            .collect();
-        let of_members = leases
-            .values()
-            .filter(|lease| lease.terms().is_for_member());
-        let members: BTreeSet<PeerId> = of_members.map(|lease| lease.terms().requester()).collect();
-        let ranks = Ranks::new(requesters, &self.slots, |requester| {
-            if members.contains(requester) {
-                Class::Member
-            } else {
-                Class::Stranger(context.settlement.rank(requester).0)
-            }
-        });
+        let mut contenders = Contenders::new(context, leases.values().map(WorkerLease::terms));
+        let ranks = self.slots.ranks(&contenders);
         let mut lost = Lost::default();
         self.take_back_passed(context, leases, &ranks);
         self.fill(context, leases, &ranks, &mut lost);
@@ -123,14 +107,20 @@ impl Sharing {
         for given in self.slots.take_suspended_too_long(context.now, limit) {
             give_back(context, given, &mut lost);
         }
-        let others_wait =
-            ranks.are_several() && self.first_waiting(context, leases, &ranks).is_some();
+        let mut others_wait = false;
+        if ranks.are_several() {
+            for requester in self.waiting(context, leases) {
+                contenders.set_waiting(&requester);
+                others_wait = true;
+            }
+        }
+        self.slots.set_contenders(contenders);
         let is_in_the_way =
             self.slots.in_line() > 0 && (others_wait || self.own_runs_wait(context));
         if self.slots.suspended() > 0 || is_in_the_way {
             context
                 .timers
-                .set_sooner(Timer::Share, context.now + slots::QUANTUM);
+                .set_sooner(Timer::Share, context.now + QUANTUM);
         }
         lost
     }
@@ -202,7 +192,6 @@ impl Sharing {
             lease: id,
             task,
             requester: lease.terms().requester(),
-            owner: lease.terms().owner(),
             is_for_member: lease.terms().is_for_member(),
             is_native: lease.terms().job().is_native(),
             wall: Duration::from_millis(effect.limits.wall_ms),
@@ -219,20 +208,19 @@ impl Sharing {
         ));
     }
 
-    /// The best rank among the requesters that wait for a slot.
-    fn first_waiting(&self, context: &Context, leases: &Leases, ranks: &Ranks) -> Option<Rank> {
-        let ready = leases.iter().filter(|(id, lease)| {
+    /// The requesters of the tasks that lack only a slot. Some occur more than once.
+    fn waiting(&self, context: &Context, leases: &Leases) -> impl Iterator<Item = PeerId> {
+        let ready = leases.iter().filter(move |(id, lease)| {
             lease.backlog().next_ready().is_some() && earning::may_begin(context, id, lease)
         });
         let ready = ready.map(|(_, lease)| lease.terms().requester());
-        let begun = self
-            .slots
-            .queued()
-            .iter()
-            .chain(self.slots.first_suspended(ranks))
-            .map(|given| given.requester);
-        ready
-            .chain(begun)
+        let begun = self.slots.queued().iter().chain(self.slots.all_suspended());
+        ready.chain(begun.map(|given| given.requester))
+    }
+
+    /// The best rank among the requesters that wait for a slot.
+    fn first_waiting(&self, context: &Context, leases: &Leases, ranks: &Ranks) -> Option<Rank> {
+        self.waiting(context, leases)
             .map(|requester| ranks.of(&requester))
             .min_by_key(|rank| rank.key())
     }
@@ -327,20 +315,19 @@ impl Sharing {
             context.emit(Effect::Suspend(last.run));
             return true;
         }
-        let is_for_class =
-            first.is_some_and(|first| first.is_of_better_class(ranks.of(&last.requester)));
+        let is_for_owner = own_runs_wait
+            || first.is_some_and(|first| first.always_precedes(ranks.of(&last.requester)));
+        // A project keeps its run, however long that is. The others get their time after it.
+        let may_go = |given: &&SandboxRun| {
+            let is_given = ranks.of(&given.requester).tier() == Tier::Project;
+            is_for_owner
+                || (context.config.suspends && given.ran >= slots::GUARANTEED_RUN && !is_given)
+        };
         // The run that has had most time is returned.
-        let longest = self
-            .slots
-            .longest_suspended()
-            .filter(|given| given.ran > last.ran)
-            .cloned();
-        let given_back = longest.unwrap_or(last);
-        let has_had_guaranteed_run =
-            context.config.suspends && given_back.ran >= slots::GUARANTEED_RUN;
-        if !(own_runs_wait || is_for_class || has_had_guaranteed_run) {
+        let runs = self.slots.all_suspended().iter().chain([&last]);
+        let Some(given_back) = runs.filter(may_go).max_by_key(|given| given.ran).cloned() else {
             return false;
-        }
+        };
         self.slots.remove(context.now, given_back.run);
         give_back(context, given_back, lost);
         true

@@ -1,114 +1,31 @@
-//! The runs that the sandbox has, and the time that each owner has been served. specs/leases.md §4.
+//! The runs that the sandbox has, and how long each has had a slot. specs/leases.md §4.
 //!
 //! The sandbox runs tasks in the order in which it gets them. So this peer knows which of them run
 //! and which wait, without asking.
 
-use super::lease::terms::LeaseTerms;
+use super::{
+    lease::terms::LeaseTerms,
+    shares::{Contenders, Rank, Ranks, Shares, Use},
+};
 use crate::compute::RunId;
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_ledger::priority::{Owner, Priority};
-use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex, fairness::RecentUsage};
+use pocketmesh_types::{Instant, LeaseId, PeerId, TaskIndex};
 
-/// An owner that has had this much less service than another goes first. This is also the interval
-/// between comparisons.
-pub const QUANTUM: Duration = Duration::from_secs(1);
 /// A run that has taken this long is unlikely to end soon. It is suspended if others should go
 /// first.
 const LONG: Duration = Duration::from_secs(1);
-/// Beyond this, the time of a run counts twice. So a short task waits less for a long one than the
-/// other way round. Guess.
+/// Beyond this, a run is [very long](Use::is_very_long). Guess.
 const VERY_LONG: Duration = Duration::from_secs(5);
-/// After this time, past service counts half. Guess.
-const HALF_LIFE: Duration = Duration::from_secs(120);
-/// Owners whose service is remembered.
-const OWNERS_MAX: usize = 1024;
 /// Time is counted in steps of at least this length, so that short tasks cause no work.
 const STEP: Duration = Duration::from_millis(1);
-/// A run has at least this much time before it is returned in favour of an owner of the same rank.
+/// A run has at least this much time before it is returned in favour of a peer outside the fleet.
 /// A requester itself runs a task that was returned three times. So even where many long tasks
 /// compete, each of them finishes.
 pub const GUARANTEED_RUN: Duration = Duration::from_secs(30);
 /// A task is returned if it is suspended for its time limit and this long. Its requester waits
 /// longer for progress (specs/leases.md §2).
 const SUSPENDED_MAX: Duration = Duration::from_secs(30);
-
-/// Who goes first, whatever service it has had.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Class {
-    /// A member of our fleet.
-    Member,
-    /// Anybody else, by credit.
-    Stranger(Priority),
-}
-
-/// Whose turn it is. The least goes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rank {
-    class: Class,
-    /// Recent service, in microseconds of a slot.
-    served: u64,
-}
-
-impl Rank {
-    /// Whether this rank goes first even if a run of the other has already begun.
-    pub fn precedes(self, other: Self) -> bool {
-        self.class < other.class
-            || (self.class == other.class && self.served + micros(QUANTUM) < other.served)
-    }
-
-    /// Whether it does so whatever service both have had.
-    pub fn is_of_better_class(self, other: Self) -> bool {
-        self.class < other.class
-    }
-
-    /// A sort key. Ranks with about the same service are equal.
-    pub fn key(self) -> (Class, u64) {
-        (self.class, self.served / micros(QUANTUM))
-    }
-}
-
-fn micros(span: Duration) -> u64 {
-    u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
-}
-
-/// The current ranks of all requesters with leases.
-#[derive(Debug, Default)]
-pub struct Ranks(BTreeMap<PeerId, Rank>);
-
-impl Ranks {
-    /// Ranks these requesters. A single requester needs no rank.
-    pub fn new(
-        requesters: BTreeMap<PeerId, Owner>,
-        slots: &Slots,
-        class: impl Fn(&PeerId) -> Class,
-    ) -> Self {
-        if requesters.len() < 2 {
-            return Self::default();
-        }
-        let rank = |(requester, owner)| {
-            let rank = Rank {
-                class: class(&requester),
-                served: slots.served.of(&owner),
-            };
-            (requester, rank)
-        };
-        Self(requesters.into_iter().map(rank).collect())
-    }
-
-    /// Whether there is more than one requester.
-    pub fn are_several(&self) -> bool {
-        !self.0.is_empty()
-    }
-
-    /// The rank of a requester.
-    pub fn of(&self, requester: &PeerId) -> Rank {
-        self.0.get(requester).copied().unwrap_or(Rank {
-            class: Class::Stranger(Priority::Covered),
-            served: 0,
-        })
-    }
-}
 
 /// A run that the sandbox has.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,8 +35,6 @@ pub struct SandboxRun {
     pub task: TaskIndex,
     /// The peer that granted the lease.
     pub requester: PeerId,
-    /// The owner to whom its time is attributed.
-    pub owner: Owner,
     /// Whether that peer is a member of our fleet.
     pub is_for_member: bool,
     pub is_native: bool,
@@ -133,49 +48,49 @@ pub struct SandboxRun {
     pub received: Option<Duration>,
 }
 
-/// The runs that the sandbox has, and the service of each owner.
+/// The runs that the sandbox has, and the time that they have taken.
 ///
 /// The first runs in `line`, as many as there are slots, are running. The others are queued behind
 /// them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Slots {
     /// In the sandbox's order.
     line: Vec<SandboxRun>,
     /// Suspended runs, the one suspended longest first.
     suspended: Vec<SandboxRun>,
-    served: RecentUsage<Owner>,
+    shares: Shares,
     counted: Instant,
     slots: usize,
 }
 
-impl Default for Slots {
-    fn default() -> Self {
-        let served = RecentUsage::new(HALF_LIFE, OWNERS_MAX);
-        Self {
-            line: Vec::new(),
-            suspended: Vec::new(),
-            served,
-            counted: Instant::default(),
-            slots: 0,
-        }
-    }
-}
-
 impl Slots {
-    /// Attributes the time since the last call to the owners of the running tasks. From now on, the
-    /// device has this many slots.
+    /// Attributes the time since the last call to the requesters of the running tasks. From now on,
+    /// the device has this many slots.
     pub fn count(&mut self, now: Instant, slots: usize) {
         let past = now.since(self.counted);
         if past >= STEP {
             self.counted = now;
-            self.served.pass(now);
             for given in self.line.iter_mut().take(self.slots) {
                 given.ran += past;
-                let weight = if given.ran > VERY_LONG { 2 } else { 1 };
-                self.served.add(&given.owner, weight * micros(past));
             }
+            let running = self.line.iter().take(self.slots);
+            self.shares.count(running.map(|given| Use {
+                requester: given.requester,
+                time: past,
+                is_very_long: given.ran > VERY_LONG,
+            }));
         }
         self.slots = slots;
+    }
+
+    /// Ranks these requesters by the time that they have had.
+    pub fn ranks(&self, contenders: &Contenders) -> Ranks {
+        self.shares.ranks(contenders)
+    }
+
+    /// From now on, these requesters divide the time.
+    pub fn set_contenders(&mut self, contenders: Contenders) {
+        self.shares.set_contenders(contenders);
     }
 
     /// The number of running and queued runs.
@@ -304,9 +219,9 @@ impl Slots {
             .min_by_key(|given| ranks.of(&given.requester).key())
     }
 
-    /// The suspended run that has run longest.
-    pub fn longest_suspended(&self) -> Option<&SandboxRun> {
-        self.suspended.iter().max_by_key(|given| given.ran)
+    /// All suspended runs.
+    pub fn all_suspended(&self) -> &[SandboxRun] {
+        &self.suspended
     }
 
     /// Removes runs that have been suspended so long that their requesters would soon give up on

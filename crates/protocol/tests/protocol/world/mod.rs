@@ -14,6 +14,7 @@ use pocketmesh_ledger::{driver::Embedded, priority::Unpaid};
 use pocketmesh_protocol::{
     Command, End, FanIn, FinalTask, Input, Inputs, Item, JobOptions, Peer, ReduceSpec, Reply, Run,
     RunId, Submission,
+    admission::Admission,
     compute::{self, Event, Record},
 };
 use pocketmesh_sim::{
@@ -148,6 +149,8 @@ pub struct Node {
     pub unpaid: Unpaid,
     /// The debts that it accepts on trust, if not the default.
     pub trust: Option<Embedded>,
+    /// Its owner's lists, from its next start on.
+    pub admission: Admission,
     /// The services that its release knows.
     pub services: ServiceSet,
     /// The bytes that its clients have paid it to relay further.

@@ -82,7 +82,10 @@ impl Model for World {
             // A checkpoint of a checkpoint: so every test shows that checkpoints lose nothing.
             checkpoints: 2,
             fleet_key: node.fleet_key.as_ref().map(Key::from_seed),
-            inputs: vec![Input::WallClock(self.wall())],
+            inputs: vec![
+                Input::WallClock(self.wall()),
+                Input::AdmissionChanged(node.admission.clone()),
+            ],
         }
     }
 

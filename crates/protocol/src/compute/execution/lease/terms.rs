@@ -17,6 +17,7 @@ pub struct LeaseTerms {
     heartbeat: Duration,
     commit_first: bool,
     is_for_member: bool,
+    is_gift: bool,
 }
 
 impl LeaseTerms {
@@ -31,6 +32,7 @@ impl LeaseTerms {
             heartbeat: Duration::from_millis(u64::from(lease.heartbeat_ms)),
             commit_first: lease.commit_first,
             is_for_member: false,
+            is_gift: false,
         }
     }
 
@@ -45,6 +47,19 @@ impl LeaseTerms {
     /// Whether the requester is a member of our fleet, and pays nothing.
     pub fn is_for_member(&self) -> bool {
         self.is_for_member
+    }
+
+    /// The same, but the requester is a project, and has got the price of a gift.
+    pub fn for_project(self) -> Self {
+        Self {
+            is_gift: true,
+            ..self
+        }
+    }
+
+    /// Whether the requester was a project when the lease began.
+    pub fn is_gift(&self) -> bool {
+        self.is_gift
     }
 
     /// The peer that granted the lease.

@@ -1,0 +1,57 @@
+//! A limit of debt is reached: what the client reads, and what its payee does.
+//! specs/settlement.md §5.
+
+use pocketmesh_api::{Finding, status::ServiceProblem};
+use pocketmesh_ledger::record::Debtor;
+use pocketmesh_protocol::settlement::DebtLimits;
+use pocketmesh_types::{PeerId, Service, text::count};
+
+/// One warning for each service and side, however many peers it concerns.
+pub fn problems(limits: &DebtLimits) -> Vec<ServiceProblem> {
+    let services = Service::ALL.iter().copied().map(Some).chain([None]);
+    let mut problems = Vec::new();
+    for service in services {
+        for debtor in [Debtor::Us, Debtor::Them] {
+            let mut peers = limits.reached(debtor, service);
+            if let Some(first) = peers.next() {
+                problems.push(ServiceProblem {
+                    service: service.map_or("computing", Service::name).into(),
+                    is_failure: false,
+                    finding: finding(debtor, service, &named(first, peers.count())),
+                });
+            }
+        }
+    }
+    problems
+}
+
+fn named(first: PeerId, others: usize) -> String {
+    match others {
+        0 => first.to_string(),
+        _ => format!("{first} and {}", count(others as u64, "other peer")),
+    }
+}
+
+/// Computing is `None`.
+pub(super) fn finding(debtor: Debtor, service: Option<Service>, peers: &str) -> Finding {
+    let (what, then) = match service {
+        Some(service) => (service.name(), "only what is free"),
+        None => ("computing", "only a stranger's weight"),
+    };
+    match debtor {
+        Debtor::Us => Finding::new(
+            "debt_limit",
+            format!(
+                "this device has reached its limit of debt for {what} at {peers}, and gets {then} there"
+            ),
+            "work for them, or use other peers; `pocketmesh wallet balance` shows the debts",
+        ),
+        Debtor::Them => Finding::new(
+            "debtor_limit",
+            format!(
+                "the limit of debt for {what} is reached for {peers}, so this device gives {then}"
+            ),
+            "use their work, which repays it; `pocketmesh wallet balance` shows the debts",
+        ),
+    }
+}

@@ -1,0 +1,69 @@
+//! Describes the supported projects, and the gifts in both directions. specs/support.md §4.
+
+use super::reasons::worker::State;
+use crate::home::Home;
+use pocketmesh_api::{
+    Finding,
+    support::{Gift, Gifts, Project, Support},
+};
+use pocketmesh_ledger::{Accounts, record::Debtor};
+
+const HOUR_MS: f64 = 3.6e6;
+
+/// What the settings say. This needs no daemon, and so has no gifts.
+pub fn settings(home: &Home) -> Support {
+    let projects = home.config().support.projects.iter().map(|it| Project {
+        project: it.project,
+        share: it.share,
+        long_tasks: it.long_tasks,
+    });
+    Support {
+        projects: projects.collect(),
+        findings: obstacles(home),
+        gifts: Gifts::default(),
+    }
+}
+
+/// The settings that keep a project from getting anything.
+fn obstacles(home: &Home) -> Vec<Finding> {
+    let config = home.config();
+    let projects = &config.support.projects;
+    if projects.is_empty() {
+        Vec::new()
+    } else if home.has_joined_chain() {
+        vec![Finding::new(
+            "support_on_chain",
+            "this device has joined a chain, so its projects are served like anybody else",
+            "give from another data folder",
+        )]
+    } else if !config.provide.enabled {
+        vec![State::Disabled.finding()]
+    } else if config.provide.private {
+        vec![State::Private.finding()]
+    } else {
+        let projects = projects.iter().map(|it| it.project);
+        let denied = projects.filter(|project| config.deny.requesters.contains(project));
+        let finding = |project| {
+            let text = format!("you have denied {project}, so it gets nothing");
+            Finding::new("denied_here", text, "see `pocketmesh deny list`")
+        };
+        denied.map(finding).collect()
+    }
+}
+
+/// All gifts that the accounts know.
+pub(crate) fn gifts(accounts: &Accounts) -> Gifts {
+    let rows = |debtor| {
+        let mut rows = Vec::from_iter(accounts.gifts(debtor).map(|(peer, gift)| Gift {
+            peer,
+            core_hours: gift.time_ms as f64 / HOUR_MS,
+            amount: gift.amount,
+        }));
+        rows.sort_by(|one, other| other.core_hours.total_cmp(&one.core_hours));
+        rows
+    };
+    Gifts {
+        given: rows(Debtor::Them),
+        received: rows(Debtor::Us),
+    }
+}

@@ -23,8 +23,8 @@ pub mod restores;
 pub mod safe;
 pub mod seats;
 pub mod secrecy;
-pub mod service;
 pub mod settles;
+pub mod shares;
 pub mod stalls;
 pub mod stragglers;
 pub mod vouchers;
@@ -136,8 +136,8 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(safe::Safe),
         Box::new(seats::Seats),
         Box::new(secrecy::Secrecy::default()),
-        Box::new(service::Service::default()),
         Box::new(settles::Settles::default()),
+        Box::new(shares::Shares::default()),
         Box::new(stalls::Stalls::default()),
         Box::new(stragglers::Stragglers::default()),
         Box::new(vouchers::Vouchers::default()),

@@ -12,9 +12,8 @@ use crate::{
     truth,
     world::{Scheduled, World},
 };
-use pocketmesh_ledger::driver::Embedded;
 use pocketmesh_protocol::{Config, Input};
-use pocketmesh_types::{Bytes, Credits, Hash, PerGib, Price, ProfileId};
+use pocketmesh_types::{Bytes, Hash, PerGib, Price, ProfileId};
 use std::time::Duration;
 
 /// How long it takes others to notice a peer that vanished without a word, at least and at most.
@@ -70,6 +69,7 @@ impl World {
         };
         let mut inputs = vec![Input::WallClock(self.wall(at)), nobody_yet];
         inputs.extend(self.consent(at));
+        inputs.extend(self.support(at));
         inputs.extend(self.service_inputs(at));
         if self.plant == Some(Plant::ClocksRace) && self.nodes[at as usize].keep_terms.is_some() {
             self.core.host_mut(at).clock_rate = 2;
@@ -94,15 +94,6 @@ impl World {
         } else {
             (host.incarnation, host.id.0)
         };
-        let mut settlement = self.plan.settlement();
-        if self.plant == Some(Plant::CreditIgnored) {
-            let any = Credits(u128::MAX);
-            settlement.driver = Embedded {
-                base: any,
-                max: any,
-                ..settlement.driver
-            };
-        }
         // In a script, the identity alone decides what a peer draws after a start.
         let seed = if self.is_scripted {
             name
@@ -122,7 +113,7 @@ impl World {
             suspends: true,
             seed,
             salt_key: Hash::of_parts("simulated salt", &[&host.id.0]).0,
-            settlement,
+            settlement: self.plan.settlement(),
         }
     }
 
@@ -167,6 +158,7 @@ impl World {
                 },
             );
         }
+        self.show_slots(at);
     }
 
     /// Crashes a peer; it restarts later. Records that were not on disk are lost. The operating

@@ -100,8 +100,8 @@ plants! {
         "payees do not show clients their newest vouchers";
     ForfeitsLost, "forfeits-lost", found_by: "restores",
         "a restored client voids the debts of its backup, but that never reaches the disk";
-    CreditIgnored, "credit-ignored", found_by: "service",
-        "peers allow everybody any debt";
+    SharesHalved, "shares-halved", found_by: "shares",
+        "volunteers give half of the share that their owners have set";
     RefusedConfirmed, "refused-confirmed", found_by: "meters",
         "the clients of relays confirm the bytes of connections that they have refused";
     ReleaseIgnored, "release-ignored", found_by: "meters",

@@ -86,6 +86,10 @@ impl Sandbox for World {
     fn reported_time(&self, _at: u32, span: u64, received: u64) -> Option<u64> {
         (span >= SECOND).then_some(received)
     }
+
+    fn on_slots_filled(&mut self, at: u32) {
+        self.show_slots(at);
+    }
 }
 
 impl World {

@@ -8,7 +8,7 @@ mod phase;
 pub use behaviour::Behaviour;
 pub use phase::{Faults, Phase};
 
-use crate::{relays::Relaying, sealing, services::Demand, uplinks::Uplink};
+use crate::{relays::Relaying, sealing, services::Demand, support::Supporting, uplinks::Uplink};
 use pocketmesh_ledger::{
     driver::Embedded,
     priority::{Rates, Unpaid},
@@ -16,6 +16,7 @@ use pocketmesh_ledger::{
 use pocketmesh_protocol::settlement::SettlementConfig;
 use pocketmesh_types::{Auditors, Credits, Policy, Target};
 use serde::Deserialize;
+use std::num::NonZeroU64;
 
 /// A scenario file.
 #[derive(Debug, Clone, Deserialize)]
@@ -83,8 +84,7 @@ pub struct Fleet {
 pub struct Provide {
     pub unpaid: Unpaid,
     /// The work that one owner gets for free, in gigafuel at 100 nano-credits each. The simulator
-    /// never refills it. With `idle`, it is the debt up to which a stranger is served like
-    /// everybody else.
+    /// never refills it. With `idle`, it is the limit of debt.
     pub allowance_gigafuel: u32,
     /// The longest time limit that a worker accepts from strangers, in seconds.
     pub task_s_max: u64,
@@ -108,9 +108,8 @@ impl Provide {
         Credits(u128::from(self.allowance_gigafuel) * 100 * 1_000_000_000)
     }
 
-    /// The debt up to which a stranger is served like everybody else; `None` unless the scenario
-    /// sets it.
-    pub fn debt_limit(&self) -> Option<Credits> {
+    /// `None` unless the scenario sets it.
+    fn debt_limit(&self) -> Option<Credits> {
         (self.unpaid == Unpaid::Idle && self.allowance_gigafuel > 0).then(|| self.allowance())
     }
 }
@@ -201,6 +200,10 @@ pub struct PeerGroup {
     /// Whether they do so after each absence.
     #[serde(default)]
     pub renames: bool,
+    /// How many seconds apart they do so by themselves, and abandon their jobs.
+    pub new_key_every_s: Option<u64>,
+    /// The project to which they give a share of their slots.
+    pub supports: Option<Supporting>,
     /// The number of slots that their bids state, if that is not the true one.
     pub claims_slots: Option<u16>,
     /// The factor by which they inflate their bills for services, if they do.
@@ -290,6 +293,8 @@ pub struct JobGroup {
     /// When the first of these `count` jobs is submitted, in seconds.
     #[serde(default = "JobGroup::at_default")]
     pub at_s: u64,
+    /// How many seconds apart the group submits as many again, during the phases.
+    pub every_s: Option<NonZeroU64>,
     pub tasks: u32,
     /// How long a task takes on a peer of speed 1.
     #[serde(default = "JobGroup::task_ms_default")]
@@ -449,6 +454,13 @@ impl Scenario {
             anyhow::ensure!(
                 has_group(group),
                 "there is no group of peers `{group}`: check [[relaying]]"
+            );
+        }
+        for plan in scenario.peers.iter().flat_map(|group| &group.supports) {
+            anyhow::ensure!(
+                (scenario.peers.iter()).any(|it| it.name == plan.project && it.count == 1),
+                "there is no group `{}` with one peer: check `supports`",
+                plan.project
             );
         }
         for demand in &scenario.services {

@@ -75,6 +75,8 @@ pub enum Observation<'a> {
         job: u32,
         task: TaskIndex,
     },
+    /// From now on, a volunteer runs one task of each of these.
+    SlotsUsed { at: u32, requesters: &'a [u32] },
     /// A payee has served units for which its client should pay.
     Served {
         service: Service,

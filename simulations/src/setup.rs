@@ -39,6 +39,7 @@ impl World {
         let mut world = Self::unplanned(plan, seed, plant);
         world.assign_groups();
         world.found_fleet();
+        world.plan_support();
         world.connect_neighbours(seed);
         world.plan_starts();
         world.plan_jobs();
@@ -110,7 +111,6 @@ impl World {
             .peers
             .iter()
             .any(|who| who.behaviour == Behaviour::Copier);
-        self.truth.debt_limit = self.plan.provide.debt_limit();
         let mut phases = self.plan.phases.iter();
         self.truth.has_restores = phases.any(|phase| phase.faults.restores_per_hour > 0.0);
         self.truth.arch_fault = self
@@ -199,10 +199,13 @@ impl World {
                 .collect();
             let job_group = job_group as u16;
             let submit = |by| Scheduled::Submit { by, job_group };
-            for nth in 0..plan.count {
-                let by = by[nth as usize % by.len()];
-                let at = (plan.at_s + u64::from(nth)) * SECOND;
-                self.core.schedule_at(at, submit(by));
+            let next = |&from: &u64| Some(from + plan.every_s?.get()).filter(|&next| next < span);
+            for from in std::iter::successors(Some(plan.at_s), next) {
+                for nth in 0..plan.count {
+                    let by = by[nth as usize % by.len()];
+                    let at = (from + u64::from(nth)) * SECOND;
+                    self.core.schedule_at(at, submit(by));
+                }
             }
             let per_second = plan.per_hour / 3_600.0;
             for by in by.into_iter().filter(|_| per_second > 0.0) {

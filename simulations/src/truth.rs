@@ -5,10 +5,13 @@
 use crate::scenario::{Arch, Behaviour, CheckPolicy};
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
-    BlobId, Bytes, Credits, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix,
-    ServiceSet, TaskIndex, TaskInput, Work, limits,
+    BlobId, Bytes, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, ServiceSet,
+    TaskIndex, TaskInput, Work, limits,
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// The fuel that a peer of speed 1 burns per millisecond.
 pub const FUEL_PER_MS: u64 = 1_000_000;
@@ -29,6 +32,14 @@ pub struct PeerFacts {
     pub whitewash: bool,
     /// The services that its release knows.
     pub services: ServiceSet,
+}
+
+/// The share that a volunteer is to give.
+#[derive(Debug, Clone, Copy)]
+pub struct Pledge {
+    pub project: u32,
+    /// In percent.
+    pub share: u8,
 }
 
 /// The facts about a job.
@@ -69,8 +80,10 @@ pub struct Truth {
     levels: BTreeMap<String, u32>,
     /// The share of tasks that the planted engine fault makes wrong; 0 if there is none.
     pub arch_fault: f64,
-    /// The debt up to which a requester is served like everybody else, if the scenario sets it.
-    pub debt_limit: Option<Credits>,
+    /// What each volunteer's owner has set.
+    pub pledges: BTreeMap<u32, Pledge>,
+    /// The peers that take new keys at regular times.
+    pub key_changers: BTreeSet<u32>,
     /// Whether peers are restored from backups.
     pub has_restores: bool,
 }

@@ -84,6 +84,13 @@ pub enum Scheduled {
         at: u32,
         incarnation: u32,
     },
+    /// A requester that changes its key leaves, and returns.
+    DropKey {
+        at: u32,
+    },
+    TakeKey {
+        at: u32,
+    },
     Submit {
         by: u32,
         job_group: u16,
@@ -308,6 +315,8 @@ impl Model for World {
             Scheduled::NewIdentity { at, incarnation } if self.core.is_current(at, incarnation) => {
                 self.take_new_identity(at)
             }
+            Scheduled::DropKey { at } => self.drop_key(at),
+            Scheduled::TakeKey { at } => self.take_new_identity(at),
             Scheduled::Submit { by, job_group } => self.submit(by, job_group),
             Scheduled::Order {
                 job,

@@ -1,6 +1,6 @@
 //! Every credit record follows from the earlier ones, checked against accounts that this file keeps
 //! independently. Nobody holds a larger promise than its client made, and at the end of the run
-//! both sides agree.
+//! both sides agree. A project then owes its volunteers nothing.
 
 use super::{Checker, Violations};
 use crate::{
@@ -109,6 +109,11 @@ impl Checker for Books {
             };
             let given = payer.standing(worker).given.0;
             let received = payee.standing(client).received.0;
+            let pledge = truth.pledges.get(&index_of(worker));
+            let debt = (payer.standing(worker).owed_by_us).max(payee.standing(client).owes_us);
+            if pledge.is_some_and(|it| it.project == index_of(client)) && debt.0 > 0 {
+                violations.add(|| format!("a gift of peer {} left a debt", index_of(worker)));
+            }
             self.promised += given;
             self.under_way += given.saturating_sub(received);
             // The peers of a scenario with restores all meet again, and then catch up.

@@ -24,6 +24,9 @@ pub trait Sandbox: State {
     /// The processor time that a driver reports for a task that has `received` this much, and has
     /// run without a pause for `span`. `None` leaves the task out.
     fn reported_time(&self, at: u32, span: u64, received: u64) -> Option<u64>;
+
+    /// Other tasks may have the slots of a device now.
+    fn on_slots_filled(&mut self, _at: u32) {}
 }
 
 /// What becomes of a task that has taken its time.
@@ -52,6 +55,13 @@ impl<T> Default for Slots<T> {
             queued: VecDeque::new(),
             suspended: Vec::new(),
         }
+    }
+}
+
+impl<T> Slots<T> {
+    /// The tasks that have a slot.
+    pub fn running_tasks(&self) -> impl Iterator<Item = &T> {
+        self.running.iter().map(|running| &running.execution.task)
     }
 }
 
@@ -146,12 +156,13 @@ fn fill_slots(model: &mut impl Model, at: u32) {
             continue;
         }
         let Some(mut execution) = slots.queued.pop_front() else {
-            return;
+            break;
         };
         if let Some(span) = model.begin(at, &mut execution.task) {
             run_for(model, at, execution, span);
         }
     }
+    model.on_slots_filled(at);
 }
 
 fn run_for<M: Model>(model: &mut M, at: u32, execution: Execution<M::Task>, span: u64) {

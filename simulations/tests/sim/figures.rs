@@ -175,6 +175,18 @@ fn a_requester_without_credit_gets_only_the_allowance_and_friends_can_share() {
 }
 
 #[test]
+fn a_project_gets_its_shares_and_new_keys_gain_nothing() {
+    passes("support", 1);
+}
+
+#[test]
+#[ignore = "a long form: `just simulations`"]
+fn a_project_gets_its_shares_for_a_month_and_of_a_thousand_volunteers() {
+    passes("support-month", 1);
+    passes("support-1000", 1);
+}
+
+#[test]
 fn the_devices_of_one_owner_share_a_job_without_audits_and_credit() {
     passes("fleet", 1);
 }

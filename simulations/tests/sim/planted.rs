@@ -11,7 +11,7 @@ fn scenario_for(plant: Plant) -> &'static str {
     match plant.found_by() {
         "windows" => "planted-windows",
         "delivered" => "campaign",
-        "service" => "credit-crowd",
+        "shares" => "support",
         "budget" => "inflating",
         "exposure" => "planted-credit",
         "reductions" => "reduction",

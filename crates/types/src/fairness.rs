@@ -5,14 +5,12 @@
 //!
 //! - [`FairQueue`] bounds the items that wait for each key, and serves the keys in turn.
 //! - [`Bucket`] and [`Buckets`] bound what each key may take over time.
-//! - [`RecentUsage`] finds the key that was served least.
 //!
 //! None of them reads a clock: each call brings the time. `specs/security.md` lists every shared
 //! resource and its limits.
 
 use crate::Instant;
 use alloc::collections::{BTreeMap, VecDeque};
-use core::time::Duration;
 
 /// A queue that serves its keys in turn. Each key has a bounded queue of its own, so a busy key can
 /// neither fill the queue nor delay another key by more than one item.
@@ -261,75 +259,11 @@ impl<K: Ord> Buckets<K> {
     }
 }
 
-/// The recent usage of each key, so that the least served key can be served next.
-///
-/// Usage loses half its weight with every half-life. The number of keys is bounded: the one with
-/// the least usage is forgotten first.
-#[derive(Debug, Clone)]
-pub struct RecentUsage<K> {
-    used: BTreeMap<K, u64>,
-    half_life: Duration,
-    halved: Instant,
-    capacity: usize,
-}
-
-impl<K: Ord + Clone> RecentUsage<K> {
-    /// No usage yet. At most `capacity` keys are remembered.
-    pub fn new(half_life: Duration, capacity: usize) -> Self {
-        Self {
-            used: BTreeMap::new(),
-            half_life,
-            halved: Instant::default(),
-            capacity,
-        }
-    }
-
-    /// Advances the time, which reduces the weight of earlier usage.
-    pub fn pass(&mut self, now: Instant) {
-        let halvings = now.since(self.halved).as_micros() / self.half_life.as_micros().max(1);
-        let Ok(halvings @ 1..) = u32::try_from(halvings.min(64)) else {
-            return;
-        };
-        self.used.retain(|_, used| {
-            *used = used.checked_shr(halvings).unwrap_or(0);
-            *used > 0
-        });
-        // After 64 halvings nothing is left, so the exact time no longer matters.
-        self.halved = if halvings == 64 {
-            now
-        } else {
-            self.halved + self.half_life * halvings
-        };
-    }
-
-    /// Adds usage of `key`.
-    pub fn add(&mut self, key: &K, amount: u64) {
-        if let Some(used) = self.used.get_mut(key) {
-            *used = used.saturating_add(amount);
-            return;
-        }
-        if self.used.len() >= self.capacity
-            && let Some(least) = self
-                .used
-                .iter()
-                .min_by_key(|(_, used)| **used)
-                .map(|(key, _)| key.clone())
-        {
-            self.used.remove(&least);
-        }
-        self.used.insert(key.clone(), amount);
-    }
-
-    /// The recent usage of `key`.
-    pub fn of(&self, key: &K) -> u64 {
-        self.used.get(key).copied().unwrap_or(0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use alloc::vec::Vec;
+    use core::time::Duration;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -387,25 +321,6 @@ mod tests {
             (queue.len(), queue.next(), queue.next(), queue.next()),
             (2, Some((1, 'b')), Some((2, 'c')), None)
         );
-    }
-
-    #[test]
-    fn old_usage_counts_less_and_the_least_used_key_is_forgotten_first() {
-        let mut usage = RecentUsage::new(SECOND, 2);
-        usage.add(&'a', 800);
-        usage.pass(Instant(0) + SECOND * 2 + SECOND / 2);
-        usage.add(&'b', 200);
-        assert_eq!((usage.of(&'a'), usage.of(&'b')), (200, 200));
-        usage.pass(Instant(0) + SECOND * 3);
-        assert_eq!(usage.of(&'a'), 100, "the half second left over counts now");
-        usage.add(&'a', 1);
-        usage.add(&'c', 5);
-        assert_eq!(
-            (usage.of(&'a'), usage.of(&'b'), usage.of(&'c')),
-            (101, 0, 5)
-        );
-        usage.pass(Instant(u64::MAX));
-        assert_eq!((usage.of(&'a'), usage.of(&'c')), (0, 0));
     }
 
     #[test]

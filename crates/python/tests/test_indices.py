@@ -1,6 +1,8 @@
 """Indices and counts behave in the sandbox as they do here, where they have 64 bits."""
 
+import io
 import os
+import pickle
 
 import numpy as np
 import pytest
@@ -20,6 +22,16 @@ SURVEYED = OF_NUMPY + (OF_SCIENCE if os.getenv("POCKETMESH_SCIENCE") else [])
 
 def counts():
     return np.bincount(np.arange(300_000) % 3)
+
+
+def saved(array):
+    file = io.BytesIO()
+    np.save(file, array)
+    return np.load(io.BytesIO(file.getvalue()))
+
+
+def pickled(value, protocol=None):
+    return pickle.loads(pickle.dumps(value, protocol))
 
 
 def are_alike(got, wanted):
@@ -65,6 +77,17 @@ def test_every_public_function_gives_the_native_types_and_values(ex, name):
         lambda: np.lcm.reduce(np.arange(31).argsort()[1:]),
         lambda: np.dot(np.eye(3, dtype=np.intp), counts(), out=counts()),
         lambda: np.random.default_rng(0).integers(10**6, size=2, dtype=np.intp) ** 2,
+        lambda: saved(counts()) ** 2,
+        lambda: pickled(counts(), 2) ** 2,
+        lambda: pickled(counts(), 5) ** 2,
+        lambda: pickled(counts()[0]) ** 2,
+        lambda: pickled(np.ma.array(counts())).data ** 2,
+        lambda: counts().astype(np.uintp) ** 2,
+        lambda: -(counts()[0] * 0 - 2**30 - 2**30),
+        lambda: np.rec.fromarrays([counts(), np.ones(3)]).view(np.ndarray)["f0"] ** 2,
+        lambda: np.array([(7, [1, 2])], [("a", np.intp), ("b", np.intp, 2)]),
+        lambda: np.array([5, -5], "m8[s]").astype(np.intp),
+        lambda: np.arange(0, 2**31, 2**29, dtype=np.intp),
     ],
 )
 def test_arithmetic_gives_the_native_result(ex, work):
@@ -79,11 +102,23 @@ def test_arithmetic_gives_the_native_result(ex, work):
         lambda: np.multiply.at(counts(), [0], counts()[:1]),
         lambda: np.cumprod(counts(), out=counts()),
         lambda: np.full(3, 1e10).astype(np.intp),
+        lambda: np.full(3, 1e10, np.longdouble).astype(np.intp),
+        lambda: np.array([10**10], "m8[ns]").astype(np.intp),
+        lambda: np.array(["2100-01-01"], "M8[s]").astype(np.intp),
+        lambda: np.arange(0, 2**33, 2**30, dtype=np.intp),
     ],
 )
 def test_a_value_that_cannot_be_stored_is_refused(ex, work):
     with pytest.raises(OverflowError, match="astype"):
         ex.submit(work).result()
+
+
+def test_a_pickle_from_a_task_has_wide_indices_here(ex):
+    plain, masked = ex.submit(
+        lambda: [pickle.dumps(it) for it in (counts(), np.ma.array(counts()))]
+    ).result()
+    np.testing.assert_array_equal(pickle.loads(plain), counts(), strict=True)
+    np.testing.assert_array_equal(pickle.loads(masked), counts())
 
 
 def test_an_index_beyond_32_bits_is_out_of_bounds_and_changes_nothing(ex):

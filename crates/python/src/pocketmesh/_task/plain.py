@@ -130,9 +130,8 @@ def _take_apart(value: Any, shared: _Shared | None) -> tuple[object, ...]:
         return name, *_PARTS[name](value)
     numpy = sys.modules.get("numpy")
     if numpy and name == "numpy.ndarray" and value.dtype != object:
-        # Indices and counts have 64 bits at the requester. Older runtimes take them for `int32`.
-        if value.dtype.type is numpy.intp is not numpy.int32:
-            value = value.astype(numpy.int64)
+        if (wide := _widened(numpy, value.dtype)) is not value.dtype:
+            value = value.astype(wide)
         return "array", _dtype(value.dtype), value.shape, value.tobytes()
     if numpy and isinstance(value, numpy.generic):
         return "scalar", numpy.asarray(value)
@@ -177,6 +176,17 @@ def _function(value: Any) -> str:
     if not catalogue.has_function(name):
         raise not_plain(f"the function or class `{value.__name__}`")
     return name
+
+
+def _widened(numpy: Any, dtype: Any) -> Any:
+    """Indices and counts have 64 bits at the requester. Older runtimes take them for `int32`."""
+    if dtype.names:
+        fields = [(name, dtype[name]) for name in dtype.names]
+        wide = [(name, _widened(numpy, kind.base), kind.shape) for name, kind in fields]
+        is_same = all(new is dtype[name].base for name, new, _ in wide)
+        return dtype if is_same else numpy.dtype(wide)
+    is_narrow = dtype.type is numpy.intp is not numpy.int32 and dtype.itemsize < 8
+    return numpy.dtype(numpy.int64) if is_narrow else dtype
 
 
 def _dtype(dtype: Any) -> object:

@@ -63,7 +63,8 @@ impl Disk for World {
                 _,
                 protocol::Record::Storage(_)
                 | protocol::Record::Sites(_)
-                | protocol::Record::Studies(_),
+                | protocol::Record::Studies(_)
+                | protocol::Record::Membership(_),
             ) => {}
             Entry::Record(_, protocol::Record::Fleet(record)) => {
                 self.observe(&Observation::FleetStored { at, record })

@@ -266,6 +266,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         | Effect::Sites(_)
         | Effect::Exit(_)
         | Effect::Studies(_)
+        | Effect::Membership(_)
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

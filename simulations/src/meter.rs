@@ -17,7 +17,6 @@ use pocketmesh_types::JobId;
 use pocketmesh_wire::{Kind, Message};
 use std::collections::BTreeMap;
 
-const KINDS: usize = Kind::ALL.len();
 /// How many samples of each measure are kept.
 const SAMPLES_MAX: usize = 200_000;
 
@@ -65,9 +64,9 @@ pub struct Meter {
     /// Traffic of look-ups, and of connections made for a bid.
     pub overhead_bytes: u64,
     /// Direct messages by kind: count and bytes.
-    pub sent: [(u64, u64); KINDS],
+    pub sent: BTreeMap<Kind, (u64, u64)>,
     /// Received gossip by kind: count and bytes.
-    pub gossip: [(u64, u64); KINDS],
+    pub gossip: BTreeMap<Kind, (u64, u64)>,
     pub seconds: Vec<Second>,
     /// The time that all peers were up, in seconds.
     pub peer_seconds: u64,
@@ -113,7 +112,7 @@ impl Meter {
             word[..chunk.len()].copy_from_slice(chunk);
             mix(fingerprint, u64::from_le_bytes(word))
         });
-        let count = &mut self.sent[kind as usize];
+        let count = self.sent.entry(kind).or_default();
         count.0 += 1;
         count.1 += bytes as u64;
         self.now.direct_bytes += bytes as u64;
@@ -127,7 +126,7 @@ impl Meter {
 
     /// Counts a received gossip message.
     pub fn on_gossip_received(&mut self, kind: Kind, bytes: u32) {
-        let count = &mut self.gossip[kind as usize];
+        let count = self.gossip.entry(kind).or_default();
         count.0 += 1;
         count.1 += u64::from(bytes);
         self.now.gossip_bytes += u64::from(bytes);
@@ -234,8 +233,8 @@ impl Meter {
     /// All counts, by name.
     pub fn figures(&self, overlay: &crate::overlay::Overlay) -> Vec<(&'static str, f64)> {
         let up = self.peer_seconds.max(1) as f64;
-        let [direct, heard] = [self.sent, self.gossip].map(|kinds| {
-            let counts = kinds.iter();
+        let [direct, heard] = [&self.sent, &self.gossip].map(|kinds| {
+            let counts = kinds.values();
             counts.fold((0, 0), |sum, kind| (sum.0 + kind.0, sum.1 + kind.1))
         });
         let copies = 1.0 + overlay.gossip.duplicates_per_peer_max;

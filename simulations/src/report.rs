@@ -74,7 +74,7 @@ impl Report {
             .filter_map(|expected| unmet(expected, &figures))
             .collect();
         let violations = &world.checkers.violations;
-        let kinds = pocketmesh_wire::Kind::ALL.iter().zip(world.meter.sent);
+        let kinds = world.meter.sent.iter();
         Self {
             scenario: how.scenario,
             about: world.plan.about.clone(),
@@ -87,8 +87,7 @@ impl Report {
             figures,
             samples,
             direct: kinds
-                .filter(|(_, sent)| sent.0 > 0)
-                .map(|(kind, sent)| (kind.name().to_owned(), sent))
+                .map(|(kind, sent)| (kind.name().to_owned(), *sent))
                 .collect(),
             violations: violations.first.iter().map(line_of).collect(),
             violations_in_all: violations.count,

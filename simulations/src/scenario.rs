@@ -185,6 +185,9 @@ pub struct PeerGroup {
     /// How many of them share one public address prefix; 0 if their addresses are private.
     #[serde(default)]
     pub per_prefix: u32,
+    /// The same for the owners of a closed mesh, which take the place of prefixes.
+    #[serde(default)]
+    pub per_owner: u32,
     /// Whether all their connections go through the one relay of the mesh. Both ends then see its
     /// prefix, and messages take twice as long.
     #[serde(default)]

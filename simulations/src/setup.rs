@@ -133,6 +133,9 @@ impl World {
             let [_, a, b, c] = block.to_be_bytes();
             Prefix::V6([4, group as u8, a, b, c, 0])
         });
+        let owner = nth.checked_div(plan.per_owner);
+        let owner = owner.map(|number| Prefix::of_owner(&format!("{}-{number}", plan.name)));
+        let prefix = owner.or(prefix);
         self.truth.peers.push(PeerFacts {
             group,
             behaviour: plan.behaviour,

@@ -12,6 +12,7 @@ pub mod exit;
 mod fleet;
 mod help;
 mod job;
+mod mesh;
 mod model;
 mod native;
 mod provide;
@@ -32,6 +33,7 @@ pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
 pub use job::{Job, Logs, Rerun, Submit};
+pub use mesh::{Device, Founder, Invite, Join, Mesh};
 pub use model::{AddModel, Chat, Infer, Model, RunOptions};
 pub use native::{Native, NativeJob};
 use pocketmesh_node::home::Profile;
@@ -163,6 +165,15 @@ pub enum Command {
     /// Show or edit the addresses through which this peer joins the network
     #[command(subcommand)]
     Bootstrap(Bootstrap),
+    /// Show a string and a QR code with which others can join this mesh
+    Invite(Invite),
+    /// Join the mesh of an invitation: create the peer, start its daemon, and connect
+    ///
+    /// It first says what this device will give, and asks.
+    Join(Join),
+    /// Start a mesh; list and remove its members; name deputies
+    #[command(subcommand)]
+    Mesh(Mesh),
     /// Join your own devices into a fleet, whose members trust each other
     #[command(subcommand)]
     Fleet(Fleet),

@@ -25,6 +25,7 @@ mod infer;
 mod job;
 mod keep;
 mod ledger;
+mod mesh;
 mod model;
 mod native;
 mod open;
@@ -60,6 +61,9 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         return completions(shell);
     }
     let context = Context::new(cli.global)?;
+    if !matches!(cli.command, Command::Daemon(_)) {
+        crate::names::load(&context).await;
+    }
     match cli.command {
         Command::Init { network, profile } => identity::init(&context, network, profile).await,
         Command::Daemon(args) => daemon::run(&context, args).await,
@@ -80,6 +84,9 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Doctor => doctor::run(&context).await,
         Command::Peers(command) => peers::dispatch(&context, command).await,
         Command::Bootstrap(command) => bootstrap::dispatch(&context, command).await,
+        Command::Invite(args) => mesh::invite(&context, args).await,
+        Command::Join(args) => mesh::join(&context, args).await,
+        Command::Mesh(command) => mesh::dispatch(&context, command).await,
         Command::Fleet(command) => fleet::dispatch(&context, command).await,
         Command::Native(command) => native::dispatch(&context, command).await,
         Command::Run(args) => run::run(&context, *args).await,

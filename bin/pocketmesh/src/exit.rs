@@ -138,7 +138,7 @@ impl Error {
                 Exit::Interrupted => style("interrupted:").yellow(),
                 _ => style("error:").red(),
             };
-            let message = crate::terminal::one_line(&message);
+            let message = crate::terminal::one_line(&crate::names::put_in(&message));
             let line = format!("{} {message}", label.bold().for_stderr());
             let folded = crate::fold::for_stream(io::stderr(), &line);
             // Standard error may be closed too.

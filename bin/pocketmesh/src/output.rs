@@ -3,8 +3,8 @@
 //! Everything is escaped here, so no caller can send a control character to a terminal by mistake.
 
 use crate::exit::Error;
-use crate::fold;
 use crate::terminal::{self, Sanitiser};
+use crate::{fold, names};
 use console::Style;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunk, Chunks};
@@ -13,7 +13,11 @@ use std::io::{self, IsTerminal, Write};
 
 /// Prints text, with a line break at the end if it has none.
 pub fn text(text: impl AsRef<str>) -> Result<(), Error> {
-    write_lines(&terminal::escaped(text.as_ref()))
+    write_lines(&readable(text.as_ref()))
+}
+
+fn readable(text: &str) -> String {
+    terminal::escaped(&names::put_in(text))
 }
 
 fn write_lines(text: &str) -> Result<(), Error> {
@@ -27,15 +31,12 @@ fn write_lines(text: &str) -> Result<(), Error> {
 
 /// Prints sentences and tables for people, folded to the width of their terminal.
 pub fn page(page: impl AsRef<str>) -> Result<(), Error> {
-    write_lines(&fold::for_stream(
-        io::stdout(),
-        &terminal::escaped(page.as_ref()),
-    ))
+    write_lines(&fold::for_stream(io::stdout(), &readable(page.as_ref())))
 }
 
 /// The same, with a style for each of these words where it begins a line.
 pub fn styled_page(page: &str, styles: &[(&str, Style)]) -> Result<(), Error> {
-    let folded = fold::for_stream(io::stdout(), &terminal::escaped(page));
+    let folded = fold::for_stream(io::stdout(), &readable(page));
     let styled = folded.split_inclusive('\n').map(|line| {
         let (first, rest) = line.split_at(line.find(' ').unwrap_or(0));
         match styles.iter().find(|(word, _)| *word == first) {
@@ -50,19 +51,19 @@ pub fn styled_page(page: &str, styles: &[(&str, Style)]) -> Result<(), Error> {
 pub fn json(value: &impl Serialize) -> Result<(), Error> {
     let line = serde_json::to_string_pretty(value)
         .map_err(|error| Error::failed(format!("cannot write the answer as JSON: {error}")))?;
-    text(terminal::json(&line))
+    write_lines(&terminal::escaped(&terminal::json(&line)))
 }
 
 /// Prints a value as JSON on one line.
 pub fn json_line(value: &impl Serialize) -> Result<(), Error> {
     let line = serde_json::to_string(value)
         .map_err(|error| Error::failed(format!("cannot write the answer as JSON: {error}")))?;
-    text(terminal::json(&line))
+    write_lines(&terminal::escaped(&terminal::json(&line)))
 }
 
 /// Prints a note for people to standard error. Lost if that is closed.
 pub fn note(text: impl AsRef<str>) {
-    let folded = fold::for_stream(io::stderr(), &terminal::escaped(text.as_ref()));
+    let folded = fold::for_stream(io::stderr(), &readable(text.as_ref()));
     // Standard error has no buffer, and each write wakes its reader.
     let _ = io::stderr().write_all(format!("{folded}\n").as_bytes());
 }

@@ -25,11 +25,13 @@ struct Column {
     alignment: Alignment,
 }
 
-/// A peer as a cell: its short name for a person, and its whole id for a script.
+/// A peer as a cell: its short name for a person, and its whole id for a script. A member of a
+/// closed mesh has its name, which every command accepts.
 pub fn peer(peer: &PeerId) -> String {
-    match terminal_width() {
-        Some(_) => peer.short(),
-        None => peer.to_string(),
+    match (crate::names::of(peer), terminal_width()) {
+        (Some(name), _) => name.into(),
+        (None, Some(_)) => peer.short(),
+        (None, None) => peer.to_string(),
     }
 }
 
@@ -52,7 +54,11 @@ impl Table {
     /// Adds a row; missing cells stay empty. Text from other peers must have passed `one_line`
     /// first.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let mut row: Vec<_> = cells.into_iter().collect();
+        // Later, the names would shift the columns.
+        let named = cells
+            .into_iter()
+            .map(|it| crate::names::put_in(&it).into_owned());
+        let mut row: Vec<_> = named.collect();
         row.resize(self.headings.len(), String::new());
         self.rows.push(row);
     }

@@ -27,6 +27,7 @@ pub mod job;
 pub mod keeping;
 pub mod login;
 pub mod market;
+pub mod mesh;
 pub mod model;
 pub mod native;
 pub mod peer;

@@ -3,6 +3,7 @@
 
 use crate::{
     config::{Config, IDLE_TIMEOUT, Limits},
+    door::{self, Door},
     gate,
     gossip::{self, Gossip},
     identity, kademlia,
@@ -65,6 +66,7 @@ impl Behaviour {
         config: &Config,
         names: &Names,
         circuits: circuits::Behaviour,
+        door: &Door,
     ) -> Result<Self, String> {
         let me = key.public().to_peer_id();
         let identify = identify::Config::new(names.identity(), key.public())
@@ -84,11 +86,12 @@ impl Behaviour {
                 names.introductions(),
                 names.crowded(),
                 names.relay_limit(),
+                door::NOTICE,
             ]);
         let mut kademlia = kademlia::Behaviour::new(me, names.kademlia(), true);
         kademlia.prefers_tcp = config.frugal;
         Ok(Self {
-            gate: gate::Behaviour::new(config.limits.clone()),
+            gate: gate::Behaviour::new(config.limits.clone(), door.clone()),
             limits: libp2p_connection_limits::Behaviour::new(connection_limits(&config.limits)),
             memory: libp2p_memory_connection_limits::Behaviour::with_max_percentage(
                 MEMORY_SHARE_MAX,
@@ -135,13 +138,20 @@ pub(crate) fn build_swarm(
     names: &Names,
     meters: Arc<Meters>,
     line: &Line,
+    door: &Door,
 ) -> Result<Swarm<Behaviour>, String> {
     let key = identity::keypair(std::mem::take(&mut config.seed));
     let me = key.public().to_peer_id();
     let (through_relays, circuits) = libp2p::relay::client::new(me);
-    let transport =
-        transport::build(&key, through_relays, meters, line).map_err(|error| error.to_string())?;
-    let behaviour = Behaviour::new(&key, config, names, circuits::Behaviour::new(circuits))?;
+    let transport = transport::build(&key, through_relays, meters, line, door)
+        .map_err(|error| error.to_string())?;
+    let behaviour = Behaviour::new(
+        &key,
+        config,
+        names,
+        circuits::Behaviour::new(circuits),
+        door,
+    )?;
     let settings = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE_TIMEOUT)
         .with_smart_dial();

@@ -15,6 +15,10 @@ pub struct Config {
     pub seed: Zeroizing<[u8; 32]>,
     /// The network's name: `a-z`, `0-9` and `-`. Peers of other networks are refused.
     pub network: String,
+    /// Whether only members may connect. The caller then has to name them with
+    /// [`Handle::set_members`](crate::Handle::set_members), and to answer each
+    /// [`Event::Knock`](crate::Event::Knock).
+    pub is_closed: bool,
     /// Addresses to listen on: `/ip4|ip6/…/tcp/…` or `…/udp/…/quic-v1`. Port 0 picks a free port.
     pub listen: Vec<Multiaddr>,
     /// Addresses that the owner knows to be public. They are not tested.
@@ -50,6 +54,7 @@ impl Config {
         Self {
             seed: Zeroizing::new(seed),
             network: network.into(),
+            is_closed: false,
             listen: Vec::new(),
             announce: Vec::new(),
             port_mapping: false,

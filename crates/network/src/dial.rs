@@ -52,6 +52,8 @@ pub enum DialError {
          add another peer with `pocketmesh bootstrap add`"
     )]
     Crowded,
+    #[error(transparent)]
+    Excluded(pocketmesh_types::Exclusion),
     /// The peer closed the connection before it could be used.
     #[error("the peer closed the connection: it may be full, or refuse this peer")]
     Closed,

@@ -6,9 +6,9 @@
 
 use crate::config::{EVENTS_MAX, INBOUND_BYTES_MAX, INBOUND_MESSAGES_MAX};
 use libp2p::{Multiaddr, Stream, gossipsub::MessageId};
-use pocketmesh_types::{PeerId, Prefix, Via};
+use pocketmesh_types::{Exclusion, PeerId, Prefix, Via};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// An event on the network.
 #[derive(Debug)]
@@ -18,7 +18,8 @@ pub enum Event {
         peer: PeerId,
         /// The remote end of the connection.
         address: Multiaddr,
-        /// The prefix of that address; `None` unless it is globally routable.
+        /// The prefix of that address; `None` unless it is globally routable. In a closed mesh, the
+        /// peer's owner.
         prefix: Option<Prefix>,
         /// Those of [`Config::streams`](crate::Config::streams) that the peer accepts too.
         protocols: Vec<&'static str>,
@@ -44,6 +45,13 @@ pub enum Event {
         /// The depth of the topic on which it arrived.
         depth: u8,
         bytes: Vec<u8>,
+    },
+    /// The other end of a new connection shows its pass to a closed mesh.
+    Knock {
+        peer: PeerId,
+        pass: Vec<u8>,
+        /// A peer that is let in has to be among the members before this is answered.
+        reply: oneshot::Sender<Result<(), Exclusion>>,
     },
     /// We heard of a peer for the first time.
     Learned { peer: PeerId, via: Via },
@@ -149,6 +157,11 @@ impl Sender {
         self.notices
             .try_send(event)
             .map_err(|error| Box::new(error.into_inner()))
+    }
+
+    /// A way for other events that does not keep the channel open.
+    pub(crate) fn weak_notices(&self) -> mpsc::WeakSender<Event> {
+        self.notices.downgrade()
     }
 
     /// Waits until the caller drops its [`Events`].

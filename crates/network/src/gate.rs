@@ -4,8 +4,10 @@
 //!
 //! A prefix may be a classroom, or the NAT of a carrier. So it may exceed its share of a resource
 //! while half of that resource is free. specs/network.md §6.
+//!
+//! In a closed mesh, the owner of a peer takes the place of the prefix once the handshake has ended.
 
-use crate::{address, config::Limits, identity};
+use crate::{address, config::Limits, door::Door, identity};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
@@ -76,7 +78,9 @@ pub(crate) struct Behaviour {
     pending: HashMap<ConnectionId, Prefix>,
     /// Inbound circuits being set up, with the peer that their relay names.
     circuits: HashMap<ConnectionId, PeerId>,
-    established: usize,
+    /// Each with the prefix under which it counts.
+    established: HashMap<ConnectionId, Option<Prefix>>,
+    door: Door,
     limits: Limits,
     started: Instant,
     rates: Buckets<Prefix>,
@@ -84,14 +88,15 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
-    pub(crate) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits, door: Door) -> Self {
         Self {
             is_closed: false,
             banned: HashMap::new(),
             per_prefix: HashMap::new(),
             pending: HashMap::new(),
             circuits: HashMap::new(),
-            established: 0,
+            established: HashMap::new(),
+            door,
             limits,
             started: Instant::now(),
             rates: Buckets::new(CONNECTION_RATE, TRACKED_PREFIXES_MAX),
@@ -133,26 +138,33 @@ impl Behaviour {
         }
     }
 
-    fn count(&self, address: &Multiaddr) -> usize {
-        let count = prefix(address).and_then(|prefix| self.per_prefix.get(&prefix));
+    /// The prefix under which a connection with `peer` counts.
+    fn group(&self, peer: &PeerId, address: &Multiaddr) -> Option<Prefix> {
+        let owner = identity::ours_of(peer).and_then(|peer| self.door.owner(&peer));
+        owner.or(prefix(address))
+    }
+
+    fn count(&self, prefix: Option<Prefix>) -> usize {
+        let count = prefix.and_then(|prefix| self.per_prefix.get(&prefix));
         count.copied().unwrap_or(0)
     }
 
     /// The connections beyond half of all slots.
     fn scarce_slots_taken(&self) -> usize {
         self.established
+            .len()
             .saturating_sub(self.limits.connections as usize / 2)
     }
 
-    /// Whether the newest connection, which is with `address`, takes a scarce slot beyond the share
-    /// of its prefix.
-    pub(crate) fn is_surplus(&self, address: &Multiaddr) -> bool {
-        self.scarce_slots_taken() > 0 && self.count(address) > self.limits.connections_per_prefix
+    /// Whether the newest connection takes a scarce slot beyond the share of its prefix.
+    pub(crate) fn is_surplus(&self, connection: ConnectionId) -> bool {
+        let prefix = self.established.get(&connection).copied().flatten();
+        self.scarce_slots_taken() > 0 && self.count(prefix) > self.limits.connections_per_prefix
     }
 
-    fn check_prefix(&self, address: &Multiaddr) -> Result<(), Refusal> {
+    fn check_prefix(&self, prefix: Option<Prefix>) -> Result<(), Refusal> {
         self.check_open()?;
-        let count = self.count(address);
+        let count = self.count(prefix);
         let is_within_share = count < self.limits.connections_per_prefix + SURPLUS_MAX;
         if is_within_share || self.scarce_slots_taken() < SURPLUS_MAX {
             Ok(())
@@ -198,16 +210,15 @@ impl Behaviour {
         }
     }
 
-    fn on_established(&mut self, remote: &Multiaddr) {
-        self.established += 1;
-        if let Some(prefix) = prefix(remote) {
+    fn on_established(&mut self, connection: ConnectionId, prefix: Option<Prefix>) {
+        self.established.insert(connection, prefix);
+        if let Some(prefix) = prefix {
             *self.per_prefix.entry(prefix).or_default() += 1;
         }
     }
 
-    fn on_closed(&mut self, remote: &Multiaddr) {
-        self.established -= 1;
-        if let Some(prefix) = prefix(remote) {
+    fn on_closed(&mut self, connection: ConnectionId) {
+        if let Some(prefix) = self.established.remove(&connection).flatten() {
             self.release(prefix);
         }
     }
@@ -237,7 +248,8 @@ impl NetworkBehaviour for Behaviour {
         _: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
-        self.check_prefix(remote).map_err(ConnectionDenied::new)?;
+        self.check_prefix(prefix(remote))
+            .map_err(ConnectionDenied::new)?;
         self.check_pending(remote).map_err(ConnectionDenied::new)?;
         self.check_rate(remote, self.started.elapsed())
             .map_err(ConnectionDenied::new)?;
@@ -274,7 +286,8 @@ impl NetworkBehaviour for Behaviour {
             return Err(ConnectionDenied::new(Refusal::OtherSource));
         }
         self.on_handshake_ended(connection);
-        self.check_prefix(remote).map_err(ConnectionDenied::new)?;
+        self.check_prefix(self.group(&peer, remote))
+            .map_err(ConnectionDenied::new)?;
         self.check_peer(&peer).map_err(ConnectionDenied::new)?;
         Ok(dummy::ConnectionHandler)
     }
@@ -301,7 +314,8 @@ impl NetworkBehaviour for Behaviour {
         _: Endpoint,
         _: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.check_prefix(address).map_err(ConnectionDenied::new)?;
+        self.check_prefix(self.group(&peer, address))
+            .map_err(ConnectionDenied::new)?;
         self.check_peer(&peer).map_err(ConnectionDenied::new)?;
         Ok(dummy::ConnectionHandler)
     }
@@ -311,11 +325,17 @@ impl NetworkBehaviour for Behaviour {
             FromSwarm::ListenFailure(ListenFailure { connection_id, .. }) => {
                 self.on_handshake_ended(connection_id)
             }
-            FromSwarm::ConnectionEstablished(ConnectionEstablished { endpoint, .. }) => {
-                self.on_established(endpoint.get_remote_address());
+            FromSwarm::ConnectionEstablished(ConnectionEstablished {
+                peer_id,
+                connection_id,
+                endpoint,
+                ..
+            }) => {
+                let prefix = self.group(&peer_id, endpoint.get_remote_address());
+                self.on_established(connection_id, prefix);
             }
-            FromSwarm::ConnectionClosed(ConnectionClosed { endpoint, .. }) => {
-                self.on_closed(endpoint.get_remote_address());
+            FromSwarm::ConnectionClosed(ConnectionClosed { connection_id, .. }) => {
+                self.on_closed(connection_id);
             }
             _ => {}
         }
@@ -339,6 +359,11 @@ impl NetworkBehaviour for Behaviour {
 mod tests {
     use super::*;
 
+    fn gate() -> Behaviour {
+        let door = Door::new(false, &crate::event::channel().0);
+        Behaviour::new(Limits::default(), door)
+    }
+
     fn ed25519() -> PeerId {
         libp2p::identity::Keypair::generate_ed25519()
             .public()
@@ -347,7 +372,7 @@ mod tests {
 
     #[test]
     fn a_banned_peer_is_admitted_again_later() {
-        let mut gate = Behaviour::new(Limits::default());
+        let mut gate = gate();
         let peer = ed25519();
         gate.ban(peer, Duration::from_secs(600));
         assert!(matches!(gate.check_peer(&peer), Err(Refusal::Banned(_))));
@@ -361,29 +386,60 @@ mod tests {
 
     /// Connects up to 150 times, until the gate refuses. Counts the connections that may stay, and
     /// those that are told to leave.
-    fn crowd(gate: &mut Behaviour, remote: &Multiaddr) -> [usize; 2] {
+    fn crowd(gate: &mut Behaviour, peer: PeerId, remote: &Multiaddr) -> [usize; 2] {
+        let prefix = gate.group(&peer, remote);
         let mut counts = [0; 2];
-        while counts[0] < 150 && gate.check_prefix(remote).is_ok() {
-            gate.on_established(remote);
-            counts[usize::from(gate.is_surplus(remote))] += 1;
+        while counts[0] < 150 && gate.check_prefix(prefix).is_ok() {
+            let mut all = (0..).map(ConnectionId::new_unchecked);
+            let connection = all.find(|it| !gate.established.contains_key(it));
+            let connection = connection.expect("there are enough numbers");
+            gate.on_established(connection, prefix);
+            counts[usize::from(gate.is_surplus(connection))] += 1;
         }
         counts
     }
 
     #[test]
     fn a_public_prefix_exceeds_its_share_only_while_half_of_the_slots_are_free() {
-        let mut gate = Behaviour::new(Limits::default());
+        let mut gate = gate();
         let room = at("/ip4/8.8.8.1/tcp/1");
-        assert_eq!(crowd(&mut gate, &room), [128, 8]);
-        (0..10).for_each(|_| gate.on_closed(&room));
-        assert_eq!(crowd(&mut gate, &at("/ip4/8.8.8.2/tcp/1")), [2, 8]);
-        assert_eq!(crowd(&mut gate, &at("/ip4/8.8.9.1/tcp/1")), [8, 8]);
-        assert_eq!(crowd(&mut gate, &at("/ip4/10.0.0.1/tcp/1")), [150, 0]);
+        assert_eq!(crowd(&mut gate, ed25519(), &room), [128, 8]);
+        (0..10).for_each(|n| gate.on_closed(ConnectionId::new_unchecked(n)));
+        assert_eq!(
+            crowd(&mut gate, ed25519(), &at("/ip4/8.8.8.2/tcp/1")),
+            [2, 8]
+        );
+        assert_eq!(
+            crowd(&mut gate, ed25519(), &at("/ip4/8.8.9.1/tcp/1")),
+            [8, 8]
+        );
+        assert_eq!(
+            crowd(&mut gate, ed25519(), &at("/ip4/10.0.0.1/tcp/1")),
+            [150, 0]
+        );
+    }
+
+    #[test]
+    fn the_share_of_a_member_is_that_of_its_owner_wherever_it_is() {
+        let mut gate = gate();
+        let [first, second, other] = [ed25519(), ed25519(), ed25519()];
+        let owners = [(first, "ana"), (second, "ana"), (other, "ben")].map(|(peer, owner)| {
+            let peer = identity::ours_of(&peer).expect("an ed25519 key");
+            (peer, Prefix::of_owner(owner))
+        });
+        gate.door.members.send_replace(Some(crate::Members {
+            owners: owners.into(),
+            pass: Vec::new(),
+        }));
+        let room = at("/ip4/8.8.8.1/tcp/1");
+        assert_eq!(crowd(&mut gate, first, &room), [128, 8]);
+        assert_eq!(crowd(&mut gate, second, &at("/ip4/9.9.9.9/tcp/1")), [0, 0]);
+        assert_eq!(crowd(&mut gate, other, &room), [8, 8]);
     }
 
     #[test]
     fn a_prefix_that_connects_too_often_is_throttled_alone() {
-        let mut gate = Behaviour::new(Limits::default());
+        let mut gate = gate();
         let mut rates = |remote: &str, seconds| {
             let after = Duration::from_secs(seconds);
             (0..1_000)
@@ -398,7 +454,7 @@ mod tests {
 
     #[test]
     fn unfinished_handshakes_of_one_prefix_leave_room_for_others() {
-        let mut gate = Behaviour::new(Limits::default());
+        let mut gate = gate();
         let local = at("/ip4/9.9.9.9/tcp/1");
         let room = at("/ip4/8.8.8.1/tcp/1");
         let mut knock = |connection, remote: &Multiaddr| {
@@ -415,7 +471,7 @@ mod tests {
 
     #[test]
     fn the_list_of_banned_peers_is_bounded() {
-        let mut gate = Behaviour::new(Limits::default());
+        let mut gate = gate();
         (0..BANNED_MAX + 10).for_each(|_| gate.ban(PeerId::random(), Duration::from_secs(600)));
         assert_eq!(gate.banned.len(), BANNED_MAX);
     }

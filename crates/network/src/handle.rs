@@ -4,6 +4,7 @@
 use crate::{
     config::{Config, Rules},
     dial::DialError,
+    door::{Door, Members},
     event::GossipToken,
     hindrance::{Hindrance, Outages, ReachedLimit},
     line::{Line, Window},
@@ -16,7 +17,7 @@ use crate::{
 use libp2p::{Multiaddr, Stream, multiaddr::Protocol};
 use parking_lot::Mutex;
 use pocketmesh_types::{
-    Acceptance, Direction, Nat, PeerId, Via,
+    Acceptance, Direction, Exclusion, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
@@ -94,6 +95,7 @@ pub(crate) struct Shared {
     pub(crate) read_budgets: ReadBudgets,
     pub(crate) meters: Arc<Meters>,
     pub(crate) line: Line,
+    pub(crate) door: Door,
     pub(crate) rules: watch::Sender<Rules>,
     pub(crate) reachability: Mutex<Reachability>,
     pub(crate) outages: Mutex<Outages>,
@@ -104,12 +106,19 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(me: PeerId, config: &Config, meters: Arc<Meters>, line: Line) -> Self {
+    pub(crate) fn new(
+        me: PeerId,
+        config: &Config,
+        meters: Arc<Meters>,
+        line: Line,
+        door: Door,
+    ) -> Self {
         Self {
             me,
             streams: config.streams.clone(),
             meters,
             line,
+            door,
             rules: watch::Sender::new(config.rules),
             reachability: Mutex::default(),
             outboxes: Outboxes::default(),
@@ -243,7 +252,18 @@ impl Handle {
     /// Why the last peer that answered could not become a neighbour, or why nobody answered at the
     /// last bootstrap address. `None` if neither has happened.
     pub fn failure(&self) -> Option<DialError> {
-        self.shared.failure.lock().clone()
+        let excluded = self.exclusion().map(DialError::Excluded);
+        excluded.or_else(|| self.shared.failure.lock().clone())
+    }
+
+    /// Why a closed mesh has refused this peer, unless it has let it in since.
+    pub fn exclusion(&self) -> Option<Exclusion> {
+        self.shared.door.answers.lock().exclusion
+    }
+
+    /// Names the members of a closed mesh. Connections with all others end. Never waits.
+    pub fn set_members(&self, members: Members) {
+        self.shared.door.members.send_replace(Some(members));
     }
 
     /// Queues a message for a connected peer; never waits.

@@ -35,6 +35,7 @@ mod crowd;
 mod dial;
 mod discovery;
 mod dns;
+mod door;
 mod driver;
 mod event;
 mod forward;
@@ -76,6 +77,7 @@ pub use config::{
 };
 pub use dial::DialError;
 pub use dns::host as resolve;
+pub use door::Members;
 pub use event::{Event, Events, GossipToken, Misbehaviour};
 pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Reachability, Stopped};
 pub use hindrance::{Hindrance, ReachedLimit};

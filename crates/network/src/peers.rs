@@ -164,6 +164,8 @@ pub(crate) enum Acquaintance {
 pub(crate) struct Peer {
     pub(crate) links: BTreeMap<ConnectionId, Link>,
     pub(crate) phase: Phase,
+    /// `None` in an open mesh.
+    pub(crate) owner: Option<Prefix>,
     /// A stream that the peer opened before our session could take it.
     pub(crate) early: Option<Inbound>,
     /// Consecutive sessions that broke early. The delay before the next one grows with it.
@@ -209,6 +211,7 @@ impl Peer {
         Self {
             links: BTreeMap::new(),
             phase: Phase::Unidentified { until },
+            owner: None,
             early: None,
             broken: 0,
             agent: String::new(),
@@ -250,6 +253,11 @@ impl Peer {
 
     pub(crate) fn prefix(&self) -> Option<Prefix> {
         self.best_link()?.1.prefix
+    }
+
+    /// What it shares with all peers that may be one person: its owner, or else its prefix.
+    pub(crate) fn group(&self) -> Option<Prefix> {
+        self.owner.or(self.prefix())
     }
 
     /// The best connection, if that works and needs no relay.

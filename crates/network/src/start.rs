@@ -5,6 +5,7 @@ use crate::{
     behaviour::{self, Behaviour, BehaviourEvent},
     config::{self, COMMANDS_MAX, Config},
     dial,
+    door::Door,
     driver::Driver,
     event::{self, Events},
     handle::{Handle, Shared},
@@ -61,14 +62,15 @@ pub async fn start(mut config: Config) -> Result<(Handle, Events), StartError> {
     let bulk = config.streams.iter().map(|name| names.protocol(name));
     let meters = Meters::new(Arc::new(Transfers::new(bulk.collect())));
     let line = Line::default();
-    let mut swarm = behaviour::build_swarm(&mut config, &names, Arc::clone(&meters), &line)
+    let (sender, events) = event::channel();
+    let door = Door::new(config.is_closed, &sender);
+    let mut swarm = behaviour::build_swarm(&mut config, &names, Arc::clone(&meters), &line, &door)
         .map_err(StartError::Setup)?;
     let me = identity::ours_of(swarm.local_peer_id()).expect("our key is ed25519");
-    let shared = Arc::new(Shared::new(me, &config, meters, line));
+    let shared = Arc::new(Shared::new(me, &config, meters, line, door));
     let (early, wildcards) = listen(&mut swarm, &config.listen, &shared).await?;
 
     let (commands, received) = mpsc::channel(COMMANDS_MAX);
-    let (sender, events) = event::channel();
     let mut driver = Driver::new(
         swarm,
         names,

@@ -1,6 +1,7 @@
 //! The transports: TCP, QUIC, and circuits through relays. specs/transport.md.
 
 use crate::{
+    door::Door,
     identity,
     line::{Line, Timed, Window},
     muxer::{Muxer, Yamux},
@@ -34,23 +35,24 @@ pub(crate) fn build(
     circuits: relay::client::Transport,
     meters: Arc<Meters>,
     line: &Line,
+    door: &Door,
 ) -> io::Result<Connections> {
     let security = Security::new(key)?;
     let quic = Quic::new(key, Arc::clone(&meters.uplink))?.boxed();
-    let quic = meter(quic, &meters, QUIC_HANDSHAKE, line);
+    let quic = meter(quic, &meters, QUIC_HANDSHAKE, line, door);
 
     let uplink = Arc::clone(&meters.uplink);
     let tcp = Tcp::default().map(move |socket, _| {
         BufReader::with_capacity(TCP_READ_BYTES, tcp::Socket::new(socket, uplink))
     });
     let tcp = secure(tcp.boxed(), security.clone());
-    let tcp = meter(tcp, &meters, TCP_HANDSHAKE, line);
+    let tcp = meter(tcp, &meters, TCP_HANDSHAKE, line, door);
 
     let counting = Arc::clone(&meters);
     let circuits =
         circuits.map(move |circuit, endpoint| Counted::new(circuit, &endpoint, counting));
     let circuits = secure(circuits.boxed(), security);
-    let circuits = meter(circuits, &meters, CIRCUIT_HANDSHAKE, line);
+    let circuits = meter(circuits, &meters, CIRCUIT_HANDSHAKE, line, door);
     Ok(either(circuits, either(tcp, quic)))
 }
 
@@ -64,12 +66,14 @@ where
     Transport::boxed(secured.multiplex(Yamux))
 }
 
-/// Limits the time of each handshake, and passes all streams through the meters.
+/// Limits the time of each handshake, leads through the door, and passes all streams through the
+/// meters.
 fn meter<C: Carrier>(
     inner: Boxed<(PeerId, C)>,
     meters: &Arc<Meters>,
     window: Window,
     line: &Line,
+    door: &Door,
 ) -> Connections {
     let meters = Arc::clone(meters);
     let line = line.clone();
@@ -78,13 +82,15 @@ fn meter<C: Carrier>(
         window,
         line,
     };
-    let metered = timed.map(move |(id, connection), endpoint| {
-        let connection = match identity::ours_of(&id) {
-            Some(peer) => StreamMuxerBox::new(Metered::new(connection, meters, peer, &endpoint)),
-            // The gate refuses other keys before any stream is opened.
-            None => StreamMuxerBox::new(connection),
+    let door = door.clone();
+    let metered = timed.and_then(move |(id, mut connection), endpoint| async move {
+        // The gate refuses other keys before any stream is opened.
+        let Some(peer) = identity::ours_of(&id) else {
+            return Ok((id, StreamMuxerBox::new(connection)));
         };
-        (id, connection)
+        door.pass(peer, &mut connection, &endpoint).await?;
+        let metered = Metered::new(connection, meters, peer, door.owner(&peer), &endpoint);
+        io::Result::Ok((id, StreamMuxerBox::new(metered)))
     });
     metered.boxed()
 }

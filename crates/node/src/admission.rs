@@ -24,7 +24,7 @@ const REOPEN_AFTER: Duration = Duration::from_millis(10);
 
 /// The owner has denied a peer. As an [`io::Error`], it has the kind `PermissionDenied`.
 #[derive(Debug, thiserror::Error)]
-#[error("you have denied {}: see `pocketmesh deny list`", .0.short())]
+#[error("you have denied {}, or the mesh has removed it: see `pocketmesh deny list`", .0.short())]
 pub struct Denied(PeerId);
 
 impl From<Denied> for io::Error {

@@ -112,6 +112,7 @@ impl Driver {
         }
         let effects = self.peer.resume(self.clock.now());
         self.perform(effects).await;
+        self.tell(self.measuring.remembered()).await;
         let mut housekeeping =
             tokio::time::interval_at(tokio::time::Instant::now() + FIRST_SAVE, HOUSEKEEPING);
         let mut checked = self.clock.now();
@@ -229,6 +230,7 @@ impl Driver {
                 Effect::Sites(effect) => self.services.running.sites.perform(effect),
                 Effect::Exit(effect) => self.services.running.exit.perform(effect, &self.peer),
                 Effect::Studies(effect) => self.services.running.studies.perform(effect),
+                Effect::Membership(effect) => self.mesh.on_membership(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,
@@ -356,6 +358,11 @@ impl Driver {
                 protocol,
                 stream,
             } => self.services.accept(protocol, peer, stream),
+            Event::Knock { peer, pass, reply } => {
+                let knock = self.mesh.on_knock(peer, pass, reply);
+                self.tell(Input::WallClock(wall())).await;
+                self.tell(knock).await;
+            }
             Event::Learned { peer, via } => tracing::info!(%peer, ?via, "learned of a peer"),
             Event::Double => self.tell(Input::Double).await,
             Event::Reachability => {

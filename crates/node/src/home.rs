@@ -8,12 +8,15 @@ pub mod address;
 mod binding;
 mod config;
 mod create;
+mod device_name;
 mod edit;
 mod export;
 mod folder;
+mod invitation;
 mod key;
 pub mod layout;
 mod manual;
+pub mod mesh;
 mod network;
 mod profile;
 mod socket;
@@ -25,8 +28,10 @@ pub use config::{
     Storage,
 };
 pub use create::{InitError, InitOptions};
+pub use device_name::{NameError, device_name, owner_name};
 pub use edit::EditError;
 pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
+pub use invitation::{Invitation, InvitationError};
 pub use key::{KeyError, Seed};
 pub(crate) use network::change_network;
 pub use pocketmesh_protocol::{admission::List, support::Support};

@@ -13,8 +13,10 @@ use pocketmesh_io::{OnDamage, StateFile};
 use pocketmesh_protocol::{
     Peer,
     measures::{Input, Saved},
+    membership,
 };
 use pocketmesh_types::Fuel;
+use pocketmesh_wire::message::Sighting;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -36,6 +38,8 @@ pub struct Computed {
 struct File {
     others: Saved,
     computed: BTreeMap<u64, Computed>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    members: Vec<Sighting>,
 }
 
 pub struct Measuring {
@@ -63,6 +67,11 @@ impl Measuring {
         Input::Restored(file.others)
     }
 
+    /// When the members of a closed mesh were last seen before this start.
+    pub fn remembered(&self) -> membership::Input {
+        membership::Input::Remembered(self.file.load().unwrap_or_default().members)
+    }
+
     pub fn computed(&self) -> &BTreeMap<u64, Computed> {
         &self.computed
     }
@@ -87,6 +96,7 @@ impl Measuring {
         let file = File {
             others: peer.measures().saved(),
             computed: self.computed.clone(),
+            members: peer.sightings(),
         };
         if let Err(error) = self.file.save(&file) {
             tracing::debug!(%error, "failed to save what was measured");

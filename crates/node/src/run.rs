@@ -16,7 +16,7 @@ use crate::{
     device::Device,
     disk::{peers, recover::recover, space::DiskMonitor, upgrade},
     driver::{Opened, assemble},
-    home::Home,
+    home::{Home, mesh},
     services::{self, chain},
 };
 use futures::FutureExt;
@@ -111,6 +111,8 @@ pub async fn run(
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
     withdraw_if_journal_lost(&home).map_err(|error| RunError::Results(home.dir().into(), error))?;
     let mut recovered = recover(&home, &lock, index, config, &store)?;
+    let papers = mesh::papers(&home, Key::from_seed(seed.bytes()))?;
+    recovered.peer.enter_mesh(papers);
     match recovered.unwritten.take() {
         Some(error) if is_disk_full(&error) => space.require_restart(),
         Some(error) => return Err(RunError::Results(home.results(), error)),
@@ -119,6 +121,7 @@ pub async fn run(
 
     let device = Device::open(&home).await;
     let mut network_config = network_config(&options)?;
+    network_config.is_closed = recovered.peer.membership().is_some();
     network_config.streams = services::protocols(options.chain.is_some());
     network_config.rules = device.network_rules(home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());

@@ -5,6 +5,7 @@ pub mod earnings;
 pub mod estimate;
 pub mod event_log;
 mod job_transfer;
+pub mod members;
 pub mod owner_log;
 pub mod promise;
 pub mod reasons;

@@ -6,6 +6,7 @@
 use crate::{
     compute,
     input::{CommandId, Item},
+    membership,
     record::{Record, RecordId},
     services::{exit, relay, sites, storage, studies},
     settlement::{self, StoreId},
@@ -16,7 +17,7 @@ use pocketmesh_types::{
     Acceptance, Bytes, JobId, OfferId, PeerId,
     payment::{PaymentAck, Receipt, Voucher},
 };
-use pocketmesh_wire::{Message, Payment, fleet::Invitation};
+use pocketmesh_wire::{Message, Payment, fleet::Invitation, invitation::Ticket};
 
 /// Something for the driver to do.
 ///
@@ -119,6 +120,7 @@ pub enum Effect {
     Sites(sites::Effect),
     Studies(studies::Effect),
     Exit(exit::Effect),
+    Membership(membership::Effect),
 }
 
 impl From<settlement::Effect> for Effect {
@@ -167,6 +169,10 @@ pub enum Reply {
     Invited(Invitation),
     /// The list of our fleet is changed on disk, or this device has left it.
     FleetChanged,
+    /// Devices can enter our closed mesh with this ticket.
+    Ticket(Ticket),
+    /// A change of the closed mesh is on disk, or its survey has ended.
+    MeshUpdated,
     /// The command was refused, for this reason.
     Refused(String),
 }

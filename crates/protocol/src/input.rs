@@ -7,7 +7,7 @@ use crate::{
     admission::Admission,
     compute,
     context::Terms,
-    fleet, measures,
+    fleet, measures, membership,
     record::RecordId,
     services::{exit, relay, sites, storage, studies},
     settlement::StoreId,
@@ -183,6 +183,7 @@ pub enum Input {
     Studies(studies::Input),
     Exit(exit::Input),
     Measures(measures::Input),
+    Membership(membership::Input),
 }
 
 /// What the owner can ask for.
@@ -190,4 +191,5 @@ pub enum Input {
 pub enum Command {
     Compute(compute::Command),
     Fleet(fleet::Command),
+    Membership(membership::Command),
 }

@@ -35,6 +35,7 @@ pub mod effect;
 pub mod fleet;
 pub mod input;
 pub mod measures;
+pub mod membership;
 pub mod mesh;
 pub mod peer;
 pub mod record;

@@ -26,6 +26,8 @@ pub struct Mesh {
     estimate: usize,
     contacts: Vec<Bytes>,
     members: BTreeMap<PeerId, u16>,
+    /// Of all members of a closed mesh, so that none sheds its owner by disconnecting.
+    owners: BTreeMap<PeerId, Prefix>,
 }
 
 #[derive(Debug)]
@@ -143,9 +145,14 @@ impl Mesh {
         self.members = members;
     }
 
-    /// The prefix of a connected peer's address, if that is public.
+    /// The prefix of a connected peer's address, if that is public. In a closed mesh, its owner.
     pub fn prefix_of(&self, peer: &PeerId) -> Option<Prefix> {
-        self.connected.get(peer)?.prefix
+        let owner = self.owners.get(peer).copied();
+        owner.or_else(|| self.connected.get(peer)?.prefix)
+    }
+
+    pub fn set_owners(&mut self, owners: BTreeMap<PeerId, Prefix>) {
+        self.owners = owners;
     }
 
     /// Whether a peer is connected, and has announced a service. No message may name a service to

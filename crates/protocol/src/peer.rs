@@ -12,15 +12,20 @@ use crate::{
     compute, consent,
     context::{Config, Context},
     double::Double,
-    effect::Effect,
+    effect::{Effect, Reply},
     fleet::{self, Fleet},
     input::{Command, CommandId, Input},
+    membership::{self, Membership, Papers},
     record::{Owner, Record, RecordId},
     services::{Services, is_own, sites, storage, studies},
     settlement::{Refusal, StoreId},
     timers::Timer,
 };
-use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use alloc::{
+    collections::BTreeSet,
+    string::{String, ToString},
+    vec::Vec,
+};
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
 use pocketmesh_types::{
@@ -68,15 +73,17 @@ const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 /// # What it never does
 ///
 /// It opens no file and no connection, reads no clock, and blocks on nothing. It neither signs nor
-/// verifies messages: the driver signs outgoing ones, and hands in only verified ones. The one
-/// thing that it signs and checks itself is the list of its [`Fleet`]. A message from another peer
-/// can neither make it panic nor corrupt its state.
+/// verifies messages: the driver signs outgoing ones, and hands in only verified ones. It signs
+/// and checks only the list of its [`Fleet`], and the statements of its [`Membership`]. A message
+/// from another peer can neither make it panic nor corrupt its state.
 #[derive(Debug)]
 pub struct Peer {
     context: Context,
     clocks: Clocks,
     double: Double,
     fleet: Fleet,
+    /// `None` in an open mesh.
+    membership: Option<Membership>,
     compute: compute::State,
     services: Services,
 }
@@ -89,6 +96,7 @@ impl Peer {
             clocks: Clocks::default(),
             double: Double::default(),
             fleet: Fleet::default(),
+            membership: None,
             compute: compute::State::default(),
             services: Services::default(),
         }
@@ -103,6 +111,19 @@ impl Peer {
             Record::Sites(record) => self.services.sites.restore(record),
             Record::Studies(record) => self.services.studies.restore(record),
             Record::Compute(record) => self.compute.restore(&mut self.context, record),
+            Record::Membership(record) => {
+                Membership::of(&mut self.membership, record.mesh).restore(record.statements);
+            }
+        }
+    }
+
+    /// Hands over what the data folder has for a closed mesh. Call this once, after the records.
+    pub fn enter_mesh(&mut self, papers: Papers) {
+        if let Some(pass) = &papers.pass {
+            Membership::of(&mut self.membership, pass.mesh);
+        }
+        if let Some(membership) = &mut self.membership {
+            membership.set_papers(papers);
         }
     }
 
@@ -148,6 +169,7 @@ impl Peer {
                 let carried = self.jobs().carried(record, jobs, &self.context.settlement);
                 carried.map(Record::Compute)
             }
+            Record::Membership(record) => self.membership.as_ref()?.carried(record).map(Into::into),
         }
     }
 
@@ -163,6 +185,7 @@ impl Peer {
         let running = self.jobs().iter().filter(|job| job.is_running());
         let running = running.map(|job| job.id()).collect();
         self.context.settlement.on_resumed(running);
+        self.in_closed_mesh(Membership::resume);
         self.compute.resume(&mut self.context);
         self.context.take_effects()
     }
@@ -227,6 +250,7 @@ impl Peer {
             Input::WallClock(wall) => {
                 self.context.set_wall_clock(wall);
                 self.fleet.on_wall_clock(&mut self.context);
+                self.in_closed_mesh(Membership::on_wall_clock);
             }
             Input::Command { id, command } => self.on_command(id, command),
             Input::DeadlineReached => {}
@@ -237,6 +261,9 @@ impl Peer {
             Input::Studies(input) => self.on_studies(input),
             Input::Exit(input) => self.services.exit.handle(&mut self.context, input),
             Input::Measures(input) => self.context.measures.handle(input),
+            Input::Membership(input) => {
+                self.in_closed_mesh(|it, context| it.handle(context, input))
+            }
         }
         if self.fleet.take_change() {
             self.on_fleet_changed();
@@ -291,6 +318,16 @@ impl Peer {
         self.review_denied();
     }
 
+    /// Lets the machine of a closed mesh act, if this peer is in one.
+    fn in_closed_mesh(&mut self, act: impl FnOnce(&mut Membership, &mut Context)) {
+        if let Some(membership) = &mut self.membership {
+            act(membership, &mut self.context);
+            if membership.take_change() {
+                self.review_denied();
+            }
+        }
+    }
+
     /// The driver reports the mesh at regular times, which paces the contacts that measure uptime.
     fn on_mesh(&mut self, peers: usize, contacts: Vec<Bytes>) {
         self.context.mesh.on_report(peers, contacts);
@@ -324,6 +361,7 @@ impl Peer {
             Owner::Sites => self.services.sites.on_stored(&mut self.context, record),
             Owner::Studies => self.services.studies.on_stored(&mut self.context, record),
             Owner::Compute => self.compute.on_stored(&mut self.context, record),
+            Owner::Membership => self.in_closed_mesh(|it, context| it.on_stored(context, record)),
         }
     }
 
@@ -350,10 +388,13 @@ impl Peer {
         self.review_denied();
     }
 
-    /// Applies the deny list to all peers outside the fleet. specs/admission.md.
+    /// Applies the deny list to all peers outside the fleet, and adds those that a closed mesh has
+    /// removed. specs/admission.md.
     fn review_denied(&mut self) {
         let mut denied = self.context.admission.deny.requesters.clone();
         denied.retain(|&peer| !is_own(&self.context, &self.fleet, peer));
+        let removed = self.membership.iter().flat_map(|it| it.members().removed());
+        denied.extend(removed.filter(|peer| **peer != self.context.config.me));
         if denied != self.context.denied {
             self.context.denied = denied;
             self.compute.on_denied_changed(&mut self.context);
@@ -375,11 +416,18 @@ impl Peer {
         match command {
             Command::Compute(command) => self.compute.on_command(context, id, command),
             Command::Fleet(command) => self.fleet.on_command(context, id, command),
+            Command::Membership(_) if self.membership.is_none() => {
+                context.reply(id, Reply::Refused(membership::Refusal::Open.to_string()));
+            }
+            Command::Membership(command) => {
+                self.in_closed_mesh(|it, context| it.on_command(context, id, command));
+            }
         }
     }
 
     fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
         self.context.mesh.on_connected(peer, prefix, services);
+        self.in_closed_mesh(|it, context| it.on_connected(context, peer));
         self.context.measures.on_connected(peer);
         // Releases that announce no service are also older than catching up.
         let is_strict = !self.context.mesh.knows(&peer, Service::Relay);
@@ -404,6 +452,7 @@ impl Peer {
         self.clocks.forget(&peer);
         self.compute.on_disconnected(&mut self.context, peer);
         self.fleet.on_disconnected(&peer);
+        self.in_closed_mesh(|it, context| it.on_disconnected(context, peer));
     }
 
     fn on_gossip(&mut self, token: u64, depth: u8, message: Verified<Message>) {
@@ -435,6 +484,11 @@ impl Peer {
             Message::RelayBill(bill) => self.services.on_bill(context, from, &bill.into()),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),
             Message::FleetList(list) => self.fleet.on_list(context, from, list),
+            sent @ (Message::MeshDigest(_)
+            | Message::MeshStatements(_)
+            | Message::MeshSightings(_)) => {
+                self.in_closed_mesh(|it, context| it.on_message(context, from, sent));
+            }
             Message::NativeConsent(consent) => {
                 let is_given = consent.is_given && self.fleet.is_member(context, &from);
                 if context.consent.on_message(from, is_given) {

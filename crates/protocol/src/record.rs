@@ -2,7 +2,7 @@
 //! owns it. specs/journal.md.
 
 use crate::{
-    compute, fleet,
+    compute, fleet, membership,
     services::{sites, storage, studies},
 };
 use alloc::string::String;
@@ -73,6 +73,7 @@ owners! {
     Storage(storage::Record),
     Sites(sites::Record),
     Studies(studies::Record),
+    Membership(membership::Record),
 }
 
 impl Record {

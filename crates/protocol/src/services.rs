@@ -75,7 +75,7 @@ impl Services {
 }
 
 /// How a visit to a denied keeper or edge ends. It never reaches the driver.
-const DENIED: &str = "you have denied it: see `pocketmesh deny list`";
+const DENIED: &str = "you have denied it, or the mesh has removed it: see `pocketmesh deny list`";
 
 /// The pause after a first failure. It doubles, up to the usual hour.
 const RETRY_AFTER: Duration = Duration::from_secs(2);

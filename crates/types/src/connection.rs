@@ -1,6 +1,6 @@
 //! Connections to other peers: which side opened one, how we learned of the peer, and where it is.
 
-use crate::PeerId;
+use crate::{Hash, PeerId};
 use core::ops::AddAssign;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,6 +43,16 @@ pub enum Prefix {
     V4([u8; 3]),
     /// The first 48 bits of an IPv6 address.
     V6([u8; 6]),
+    /// In a closed mesh, the owner that the inviter has named takes the place of the address.
+    Owner([u8; 8]),
+}
+
+impl Prefix {
+    /// That of all members whose owner has this name.
+    pub fn of_owner(name: &str) -> Self {
+        let hash = Hash::of_parts("pocketmesh owner 1", &[name.as_bytes()]);
+        Self::Owner(hash.to_u64().to_be_bytes())
+    }
 }
 
 /// What stands between a peer and the internet.

@@ -10,6 +10,7 @@ pub mod arch;
 pub mod bytes;
 pub mod connection;
 pub mod credits;
+pub mod exclusion;
 pub mod factors;
 pub mod fairness;
 pub mod gossip;
@@ -40,6 +41,7 @@ pub use arch::Arch;
 pub use bytes::Bytes;
 pub use connection::{Direction, Nat, Prefix, Relayed, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};
+pub use exclusion::Exclusion;
 pub use gossip::Acceptance;
 pub use id::{
     AgreementId, BlobId, ClaimId, DataId, Hash, JobId, LeaseId, LockerId, NetworkId, OfferId,

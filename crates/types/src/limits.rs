@@ -170,6 +170,11 @@ pub const FLEET_INVITATION_LIFE: Duration = Duration::from_secs(15 * 60);
 /// Invitations that are remembered. A new one displaces the oldest.
 pub const FLEET_INVITATIONS_MAX: usize = 16;
 
+/// Devices that can enter a closed mesh with one invitation: the computers of a large school.
+pub const INVITED_DEVICES_MAX: u16 = 1024;
+/// The size of a pass, which has three statements of at most 330 bytes. A stranger can send it.
+pub const PASS_BYTES_MAX: usize = 2 << 10;
+
 /// The largest accepted difference between our wall clock and that in a peer's statement. Beyond it
 /// the statement is stale.
 pub const CLOCK_SKEW: Duration = Duration::from_secs(120);

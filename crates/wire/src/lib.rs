@@ -23,6 +23,8 @@ extern crate alloc;
 pub mod cbor;
 pub mod envelope;
 pub mod fleet;
+pub mod invitation;
+pub mod membership;
 pub mod message;
 pub mod scan;
 pub mod sign;

@@ -4,6 +4,7 @@ pub mod auction;
 pub mod credit;
 pub mod fleet;
 pub mod lease;
+pub mod membership;
 pub mod meter;
 pub mod native;
 pub mod probe;
@@ -17,6 +18,7 @@ pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
     Piece, ReturnReason, ReturnTasks,
 };
+pub use membership::{Card, MeshDigest, MeshSightings, MeshStatements, Sighting, Turn};
 pub use meter::Bill;
 pub use native::{NativeConsent, NativeLease};
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
@@ -174,6 +176,12 @@ messages! {
     Gift, "gift", sealed: false, max: limits::BID_BYTES_MAX;
     /// A payee tells a client which limits of debt it has reached.
     DebtLimits, "debt-limits", sealed: false, max: limits::BID_BYTES_MAX;
+    /// Which statements about a closed mesh the sender has.
+    MeshDigest, "mesh-digest", sealed: false, max: limits::BID_BYTES_MAX;
+    /// Statements about a closed mesh, each with its own signature.
+    MeshStatements, "mesh-statements", sealed: false, max: limits::MESSAGE_BYTES_TARGET;
+    /// When members of a closed mesh were last seen, and what they gave.
+    MeshSightings, "mesh-sightings", sealed: false, max: limits::MESSAGE_BYTES_MAX - (64 << 10);
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

@@ -14,7 +14,7 @@ use pocketmesh_protocol::{
     },
     reputation::Windows,
 };
-use pocketmesh_types::{Auditors, Policy};
+use pocketmesh_types::{Auditors, Policy, Prefix};
 
 /// What saboteurs do. All saboteurs of a cell behave alike, know each other, and agree on their
 /// lies.
@@ -89,7 +89,7 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Whitewashers among workers in two equal groups.
+    /// Whitewashers among workers in two equal groups: each of two owners has half of the devices.
     fn of_two_groups(n: u32, saboteurs: Ppm) -> Self {
         let error = TARGETS[0];
         let target = pocketmesh_types::Target {
@@ -97,11 +97,8 @@ impl Cell {
             saboteurs_ppm: saboteurs.0,
             by: Auditors::Mesh,
         };
-        let census = Census {
-            workers: WORKERS as usize,
-            groups: 2,
-            largest: WORKERS as usize / 2,
-        };
+        let owners = ["ana", "ben"].map(|name| Some(Prefix::of_owner(name)));
+        let census = Census::of(owners.into_iter().cycle().take(WORKERS as usize));
         let mut plan = AuditPlan::new(n * WORKERS, Policy::Audited(target), false);
         plan.regroup(Windows::default(), census);
         let sample = plan.sample(Windows::default(), census.workers, n, target);

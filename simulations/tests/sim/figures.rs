@@ -190,3 +190,9 @@ fn a_project_gets_its_shares_for_a_month_and_of_a_thousand_volunteers() {
 fn the_devices_of_one_owner_share_a_job_without_audits_and_credit() {
     passes("fleet", 1);
 }
+
+#[test]
+fn the_bound_holds_if_one_owner_has_half_of_the_devices_and_lies_on_all() {
+    let wrong = (1..=5).map(|seed| passes("owners", seed).figure("accepted_wrong_share"));
+    assert!(wrong.sum::<f64>() / 5.0 <= 1e-3);
+}

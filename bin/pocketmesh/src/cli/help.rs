@@ -28,7 +28,16 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Connect to others",
-        &["peers", "fleet", "proxy", "bootstrap", "id"],
+        &[
+            "join",
+            "invite",
+            "mesh",
+            "peers",
+            "fleet",
+            "proxy",
+            "bootstrap",
+            "id",
+        ],
     ),
     (
         "Check credit and trust",

@@ -5,7 +5,7 @@ use clap::{Args, value_parser};
 /// `support`
 #[derive(Debug, Args)]
 pub struct Support {
-    /// The project's peer id or short name; without one, list the projects and all gifts
+    /// The project's peer id, short name, or name in a closed mesh; without one, list the projects and all gifts
     #[arg(requires = "share")]
     pub project: Option<String>,
     /// Its share of this device while others wait too, in percent; 0 ends the support

@@ -79,10 +79,10 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
     if context.json {
         output::json(list)?;
     } else {
-        let requesters = list
-            .requesters
-            .iter()
-            .map(|id| format!("requester  {id}\n"));
+        let requesters = list.requesters.iter().map(|id| match crate::names::of(id) {
+            Some(name) => format!("requester  {id}  {name}\n"),
+            None => format!("requester  {id}\n"),
+        });
         let programs = list.programs.iter().map(|id| format!("program    {id}\n"));
         output::text(requesters.chain(programs).collect::<String>())?;
         context.note(meaning(section, list));

@@ -4,7 +4,8 @@ mod background;
 mod folder;
 mod invitation;
 
-pub use background::offer;
+pub use background::{offer, start};
+pub use folder::Folder;
 
 use super::provide::OFFLINE;
 use super::status::reach;
@@ -13,7 +14,6 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::terminal::EscapedFields;
 use crate::{output, wait};
-use folder::Folder;
 use pocketmesh_api::status::STOP_DAEMON;
 use pocketmesh_node::home::address;
 use pocketmesh_node::sabotage::{Sabotage, Saboteur};
@@ -137,7 +137,7 @@ fn note_if_private(context: &Context, home: &Home) {
 fn explain(context: &Context, error: &RunError) -> Error {
     let failed = Error::failed(error);
     match error {
-        RunError::Key(_) | RunError::Address(_) => failed,
+        RunError::Key(_) | RunError::Mesh(_) | RunError::Address(_) => failed,
         RunError::Network(_) => failed.advise("check --listen and `listen` in config.toml"),
         _ => failed.advise(format!(
             "check this machine with `{} doctor`",
@@ -203,7 +203,12 @@ fn announce(context: &Context, home: &Home, ready: &Ready) {
     } else if ready.is_offline {
         output::page(format!("peer {}\n{OFFLINE}", ready.peer))
     } else {
-        let join = invitation::lines(home.config(), &ready.addresses);
+        let join = match pocketmesh_node::home::mesh::pass_in(home.dir()) {
+            Ok(None) => invitation::lines(home.config(), &ready.addresses),
+            _ => Some(
+                "the mesh is closed: others join with a string from `pocketmesh invite`".into(),
+            ),
+        };
         let listens = reach::addresses(context, &ready.addresses).join("\n  ");
         output::text(format!(
             "peer {}\nlistens on\n  {listens}\n{}",
@@ -288,8 +293,19 @@ fn stdin_ended(watch: bool) -> Result<impl Future<Output = ()>, Error> {
     })
 }
 
-/// Stops the daemon and waits until it has stopped.
+/// `stop`
 pub async fn stop(context: &Context) -> Outcome {
+    end(context).await?;
+    if context.json {
+        output::json(&json!({ "stopped": true }))?;
+    } else {
+        context.note("stopped");
+    }
+    Ok(Exit::Complete)
+}
+
+/// Stops the daemon and waits until it has stopped.
+pub async fn end(context: &Context) -> Result<(), Error> {
     context.client().call(STOP_DAEMON, ()).await?;
     // The daemon removes its socket first, and needs the data folder for longer.
     let stopped = async {
@@ -305,11 +321,5 @@ pub async fn stop(context: &Context) -> Outcome {
     };
     timeout(STOP_TIMEOUT, stopped)
         .await
-        .map_err(|_| Error::failed(message()))?;
-    if context.json {
-        output::json(&json!({ "stopped": true }))?;
-    } else {
-        context.note("stopped");
-    }
-    Ok(Exit::Complete)
+        .map_err(|_| Error::failed(message()))
 }

@@ -3,13 +3,12 @@
 use crate::activity::Activity;
 use crate::cli::Fleet;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
-use crate::output;
+use crate::exit::{Exit, Outcome};
 use crate::table::{self, Table};
+use crate::{output, qr};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{self as api, FleetChange, InviteDevice};
 use pocketmesh_types::limits::FLEET_INVITATION_LIFE;
-use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Fleet) -> Outcome {
@@ -53,20 +52,10 @@ async fn invite(context: &Context, name: Option<String>) -> Outcome {
     output::text(format!(
         "{}\n\non the other device, within {} minutes:\n\n  pocketmesh fleet join {code}\n\n\
          the code is good for one device: show it to nobody else.",
-        picture(code)?,
+        qr::picture(code)?,
         FLEET_INVITATION_LIFE.as_secs() / 60,
     ))?;
     Ok(Exit::Complete)
-}
-
-/// The code as a QR code of half blocks, bright on dark as terminals are.
-fn picture(code: &str) -> Result<String, Error> {
-    let picture = QrCode::with_error_correction_level(code, EcLevel::L).map_err(Error::failed)?;
-    Ok(picture
-        .render::<Dense1x2>()
-        .dark_color(Dense1x2::Light)
-        .light_color(Dense1x2::Dark)
-        .build())
 }
 
 fn table(fleet: &api::Fleet) -> Table {

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, unsealed};
-use pocketmesh_node::home::{InitOptions, KeyError, OpenError, Profile, Setting, Size};
+use pocketmesh_node::home::{Config, InitOptions, KeyError, OpenError, Profile, Setting, Size};
 use pocketmesh_node::{Home, lock_folder, open_in_network};
 use serde_json::json;
 use std::path::Path;
@@ -79,21 +79,7 @@ fn show(context: &Context, home: &Home, created: bool, settings: &[Setting]) -> 
 /// What a person should know before starting the daemon.
 fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> String {
     let config = home.config();
-    let gives = if config.provide.enabled && config.provide.private {
-        "this device works only for you and your fleet (`provide.private`)".into()
-    } else if config.provide.enabled {
-        format!(
-            "while the daemon runs, this device shares {} of its cores and up to {} of memory \
-             with others.\n  their tasks run sandboxed, at low priority, for {} nano-credits per \
-             gigafuel.\n  it also stores up to {} of data",
-            config.provide.cores(),
-            Size(config.provide.memory()),
-            config.provide.price.0,
-            config.storage.quota,
-        )
-    } else {
-        "this device runs no tasks for others".into()
-    };
+    let gives = gives(config);
     format!(
         "peer     {peer}\n\
          network  {}\n\
@@ -107,8 +93,27 @@ fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> 
     )
 }
 
+/// What a device with these settings does for others.
+pub fn gives(config: &Config) -> String {
+    if config.provide.enabled && config.provide.private {
+        "this device works only for you and your fleet (`provide.private`)".into()
+    } else if config.provide.enabled {
+        format!(
+            "while the daemon runs, this device shares {} of its cores and up to {} of memory \
+             with others.\n  their tasks run sandboxed, at low priority, for {} nano-credits per \
+             gigafuel.\n  it also stores up to {} of data",
+            config.provide.cores(),
+            Size(config.provide.memory()),
+            config.provide.price.0,
+            config.storage.quota,
+        )
+    } else {
+        "this device runs no tasks for others".into()
+    }
+}
+
 /// What a profile has set. Each setting is below its meaning: a phone has no room for two columns.
-fn profile_lines(settings: &[Setting]) -> String {
+pub fn profile_lines(settings: &[Setting]) -> String {
     if settings.is_empty() {
         return String::new();
     }

@@ -66,13 +66,13 @@ async fn ping(context: &Context, name: &str, count: i64) -> Outcome {
     Ok(Exit::Complete)
 }
 
-/// The peer with this id, or the only known one with this short name.
+/// The peer with this id, the only known one with this short name, or a member of a closed mesh.
 pub fn named(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
     let short = name.trim_start_matches('…');
     let mut matching = known.into_iter().filter(|peer| peer.short() == short);
     match (name.parse(), matching.next(), matching.next()) {
         (Ok(peer), ..) | (_, Some(peer), None) => Ok(peer),
-        _ => Err(Error::usage(format!(
+        _ => crate::names::find(name).ok_or_else(|| Error::usage(format!(
             "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
             one_line(name)
         ))),

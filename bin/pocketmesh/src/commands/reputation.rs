@@ -40,7 +40,10 @@ pub async fn dispatch(context: &Context, command: cli::Reputation) -> Outcome {
 fn find<'a>(known: &'a [Reputation], text: &str) -> Result<&'a Reputation, Error> {
     let matches = |reputation: &&Reputation| {
         let name = reputation.peer.to_string();
-        !text.is_empty() && (name.starts_with(text) || name.ends_with(text))
+        match crate::names::find(text) {
+            Some(member) => member == reputation.peer,
+            None => !text.is_empty() && (name.starts_with(text) || name.ends_with(text)),
+        }
     };
     let mut matching = known.iter().filter(matches);
     let shown = crate::terminal::one_line(text);

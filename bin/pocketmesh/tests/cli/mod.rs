@@ -8,6 +8,7 @@ pub mod batch;
 mod bench;
 mod bootstrap;
 mod builtins;
+mod closed;
 mod config;
 mod credit;
 mod damage;

@@ -12,6 +12,7 @@ mod exit;
 mod frames;
 mod journal;
 mod kernels;
+mod membership;
 mod module;
 mod peer;
 mod relay;
@@ -48,7 +49,7 @@ macro_rules! target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 16] = [
     target!(envelope, 100_000),
     target!(statements, 100_000),
     target!(cbor, 200_000),
@@ -64,6 +65,7 @@ pub const TARGETS: [Target; 15] = [
     target!(sites, 3_000),
     target!(exit, 20_000),
     target!(study, 5_000),
+    target!(membership, 1_000),
 ];
 
 impl Target {

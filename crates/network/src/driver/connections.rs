@@ -61,10 +61,11 @@ impl Driver {
         let link = self.link_of(&id, connection, endpoint, pulse);
         let direction = link.direction;
         let now = Instant::now();
-        let is_transient = self.is_transient(origin.as_ref(), &link);
+        let owner = self.shared.door.owner(&peer);
+        let is_transient = self.is_transient(origin.as_ref(), owner.or(link.prefix), direction);
         let is_surplus = !self.peers.contains_key(&peer)
             && !self.partners.contains(&peer)
-            && self.swarm.behaviour().gate.is_surplus(&link.address);
+            && self.swarm.behaviour().gate.is_surplus(connection);
         let entry = self
             .peers
             .entry(peer)
@@ -77,6 +78,7 @@ impl Driver {
         } else if !is_transient && origin.is_some() {
             entry.transient = None;
         }
+        entry.owner = owner;
         entry.links.insert(connection, link);
         match origin {
             Some(Origin::User(reply)) if entry.is_live() => drop(reply.send(Ok(peer))),
@@ -86,6 +88,8 @@ impl Driver {
             Some(Origin::Candidate(_) | Origin::Transient(_)) | None => {}
         }
         match direction {
+            // It was removed just after it had passed the door.
+            _ if !self.shared.door.admits(&peer) => self.expel(peer),
             Direction::Inbound if is_surplus => self.turn_away(peer, now),
             Direction::Inbound => self.evict_useless(now),
             Direction::Outbound => {}
@@ -93,10 +97,13 @@ impl Driver {
     }
 
     /// Whether a new connection closes when it is idle.
-    fn is_transient(&self, origin: Option<&Origin>, link: &Link) -> bool {
-        let is_crowded = link
-            .prefix
-            .is_some_and(|prefix| self.full_prefixes().contains(&prefix));
+    fn is_transient(
+        &self,
+        origin: Option<&Origin>,
+        group: Option<Prefix>,
+        direction: Direction,
+    ) -> bool {
+        let is_crowded = group.is_some_and(|prefix| self.full_prefixes().contains(&prefix));
         let has_enough = self.chosen_count() >= self.config.limits.outbound_target;
         match origin {
             Some(Origin::Transient(_) | Origin::Home) => true,
@@ -108,7 +115,7 @@ impl Driver {
             // It was chosen for its depth, so it stays even if a query has taken its place.
             Some(Origin::Candidate(_)) => is_crowded || (has_enough && self.config.frugal),
             // libp2p has dialled, for a query or to reach a relay.
-            None => link.direction == Direction::Outbound && (is_crowded || has_enough),
+            None => direction == Direction::Outbound && (is_crowded || has_enough),
         }
     }
 
@@ -400,7 +407,7 @@ impl Driver {
             .best_link()
             .filter(|(_, link)| is_server && !link.is_relayed())
         {
-            Some((_, link)) => kademlia.admit(id, link.prefix, &known),
+            Some((_, link)) => kademlia.admit(id, entry.owner.or(link.prefix), &known),
             None => kademlia.remove(&id),
         }
         self.discovery.replace(peer, known, now);

@@ -16,7 +16,7 @@ use libp2p::{
         dial_opts::{DialOpts, PeerCondition},
     },
 };
-use pocketmesh_types::{Nat, PeerId, Prefix, Via};
+use pocketmesh_types::{Exclusion, Nat, PeerId, Prefix, Via};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     time::{Duration, Instant},
@@ -169,8 +169,28 @@ impl Driver {
             relays.for_each(|relay| self.suspect(relay));
         }
         attempt.addresses.pop_front();
-        let error = dial::explain(&attempt.given, attempt.expected, error);
+        let error = match self.exclusion_in(&attempt.origin, error) {
+            Some(exclusion) => DialError::Excluded(exclusion),
+            None => dial::explain(&attempt.given, attempt.expected, error),
+        };
         self.try_next(attempt, error);
+    }
+
+    /// Why a closed mesh has refused a dial, if it has.
+    fn exclusion_in(&self, origin: &Origin, error: &SwarmError) -> Option<Exclusion> {
+        let SwarmError::Transport(failures) = error else {
+            return None;
+        };
+        let mut answers = self.shared.door.answers.lock();
+        let refusal = failures
+            .iter()
+            .find_map(|(at, _)| answers.take_refusal(at))?;
+        // A peer that has announced itself next door may belong to any mesh.
+        if !matches!(origin, Origin::Candidate(peer) | Origin::Transient(peer) if self.discovery.via(peer) == Some(Via::Mdns))
+        {
+            answers.exclusion = Some(refusal);
+        }
+        Some(refusal)
     }
 
     fn succeed(&mut self, origin: Origin, peer: PeerId) {
@@ -272,9 +292,12 @@ impl Driver {
             .chain(dialled)
             .for_each(|peer| connections.add(&peer));
         let full = self.full_prefixes();
+        let door = &self.shared.door;
         let is_busy = |peer: &PeerId, addresses: &[Multiaddr]| {
             let direct = addresses.iter().filter_map(address::direct_ip);
-            let mut prefixes = direct.filter_map(address::prefix_of);
+            let mut prefixes = direct
+                .filter_map(address::prefix_of)
+                .chain(door.owner(peer));
             peers.contains_key(peer) || prefixes.any(|prefix| full.contains(&prefix))
         };
         for (peer, mut addresses) in self.discovery.due(now, room, is_busy, connections) {
@@ -295,7 +318,7 @@ impl Driver {
     pub(super) fn full_prefixes(&self) -> BTreeSet<Prefix> {
         let mut counts = BTreeMap::<Prefix, usize>::new();
         let chosen = self.peers.values().filter(|entry| entry.is_chosen());
-        for prefix in chosen.filter_map(Peer::prefix) {
+        for prefix in chosen.filter_map(Peer::group) {
             *counts.entry(prefix).or_default() += 1;
         }
         counts.retain(|_, count| *count >= self.config.limits.connections_per_prefix);

@@ -16,8 +16,8 @@ use tokio::sync::oneshot;
 
 /// One in this many inbound slots is kept free for newcomers.
 const FREE_SHARE: usize = 16;
-/// A peer that has no room for our prefix is not dialled for this long.
-const CROWDED_PAUSE: Duration = Duration::from_secs(30);
+/// A peer that has turned us away is not dialled for this long.
+const TURNED_AWAY_PAUSE: Duration = Duration::from_secs(30);
 
 impl Driver {
     /// Notes that these peers are of use now.
@@ -41,19 +41,35 @@ impl Driver {
     }
 
     /// A peer that we have dialled turns us away.
-    pub(super) fn on_crowded(&mut self, peer: PeerId) {
+    pub(super) fn on_turned_away(&mut self, peer: PeerId, reason: DialError) {
         let Some(entry) = self.peers.get_mut(&peer).filter(|it| it.is_outbound()) else {
             return;
         };
-        entry.dial_error = DialError::Crowded;
-        self.shared.fail(DialError::Crowded);
-        self.warn_once(peer, "a peer has no room for us", &DialError::Crowded);
-        self.disconnect(peer, CROWDED_PAUSE);
+        entry.dial_error = reason.clone();
+        self.warn_once(peer, "a peer has turned us away", &reason);
+        self.shared.fail(reason);
+        self.disconnect(peer, TURNED_AWAY_PAUSE);
         for bootstrap_peer in &mut self.bootstrap_peers {
             if bootstrap_peer.peer == Some(peer) {
-                bootstrap_peer.postpone(Instant::now() + CROWDED_PAUSE);
+                bootstrap_peer.postpone(Instant::now() + TURNED_AWAY_PAUSE);
             }
         }
+    }
+
+    /// The members of a closed mesh have changed.
+    pub(super) fn expel_outsiders(&mut self) {
+        let door = &self.shared.door;
+        let outsiders = self.peers.keys().filter(|peer| !door.admits(peer));
+        for peer in Vec::from_iter(outsiders.copied()) {
+            self.expel(peer);
+        }
+    }
+
+    pub(super) fn expel(&mut self, peer: PeerId) {
+        self.discovery.forget(&peer);
+        let kademlia = &mut self.swarm.behaviour_mut().kademlia;
+        kademlia.remove(&identity::libp2p_of(peer));
+        self.disconnect(peer, TURNED_AWAY_PAUSE);
     }
 
     /// Disconnects one useless inbound peer if few inbound slots are left.
@@ -75,19 +91,19 @@ impl Driver {
         let inbound = || self.peers.iter().filter(|(_, entry)| !entry.is_outbound());
         let mut per_prefix: BTreeMap<Option<Prefix>, usize> = BTreeMap::new();
         for (_, entry) in inbound() {
-            *per_prefix.entry(entry.prefix()).or_default() += 1;
+            *per_prefix.entry(entry.group()).or_default() += 1;
         }
         let unused_for = |entry: &Peer| now.saturating_duration_since(entry.useful_at);
         let evictable = inbound().filter(|(peer, entry)| {
             let limits = &self.config.limits;
-            let is_surplus = entry.prefix().is_some()
-                && per_prefix[&entry.prefix()] > limits.connections_per_prefix;
+            let is_surplus = entry.group().is_some()
+                && per_prefix[&entry.group()] > limits.connections_per_prefix;
             (is_surplus || unused_for(entry) >= limits.evictable_after)
                 && !entry.is_kept()
                 && !neighbours.contains(&identity::libp2p_of(**peer))
         });
         let victim = evictable
-            .max_by_key(|(_, entry)| (per_prefix.get(&entry.prefix()), unused_for(entry)))
+            .max_by_key(|(_, entry)| (per_prefix.get(&entry.group()), unused_for(entry)))
             .map(|(peer, _)| *peer);
         if let Some(peer) = victim {
             tracing::debug!(%peer, "evicting an unused inbound connection");

@@ -114,8 +114,8 @@ impl Driver {
             entry.acquaintance == Acquaintance::Introduced && entry.is_direct_home()
         };
         for peer in self.mixed(is_ready) {
-            let prefix = self.peers.get(&peer).and_then(Peer::prefix);
-            let alike = self.count(|entry| entry.is_kept() && entry.prefix() == prefix);
+            let prefix = self.peers.get(&peer).and_then(Peer::group);
+            let alike = self.count(|entry| entry.is_kept() && entry.group() == prefix);
             if self.homes_missing() > 0
                 && alike < HOMES_PER_PREFIX_MAX
                 && let Some(entry) = self.peers.get_mut(&peer)
@@ -171,9 +171,9 @@ impl Driver {
         peers.sort_by_key(|(peer, _)| order.hash_one(peer));
         let mut turns = BTreeMap::<Option<Prefix>, usize>::new();
         peers.sort_by_cached_key(|(_, entry)| {
-            let turn = turns.entry(entry.prefix()).or_default();
+            let turn = turns.entry(entry.group()).or_default();
             *turn += 1;
-            (*turn, order.hash_one(entry.prefix()))
+            (*turn, order.hash_one(entry.group()))
         });
         peers.into_iter().map(|(peer, _)| *peer).collect()
     }

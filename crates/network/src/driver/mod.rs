@@ -201,6 +201,7 @@ impl Driver {
     pub(crate) async fn run(mut self) {
         let events = self.events.clone();
         let meters = Arc::clone(&self.shared.meters);
+        let mut members = self.shared.door.members.subscribe();
         let mut tick = Box::pin(sleep(TICK_BUSY));
         let stop_reply = loop {
             tokio::select! {
@@ -220,6 +221,7 @@ impl Driver {
                     self.apply_rules();
                     self.on_tick();
                 }
+                Ok(()) = members.changed() => self.expel_outsiders(),
                 Some(port) = self.mappings.next() => self.on_forwarded(port),
                 () = meters.relayed.due.notified() => {
                     self.note_use(meters.relayed.unread_peers());

@@ -2,7 +2,9 @@
 
 use super::{Driver, Finished};
 use crate::{
+    dial::DialError,
     discovery::backoff,
+    door,
     event::Event,
     identity, outbox,
     peers::{Activity, Live, Peer, Phase},
@@ -11,7 +13,7 @@ use crate::{
     streams::{self, OpenError},
 };
 use libp2p::{Stream, StreamProtocol};
-use pocketmesh_types::PeerId;
+use pocketmesh_types::{Exclusion, PeerId};
 use std::{
     sync::{
         Arc,
@@ -160,7 +162,7 @@ impl Driver {
         let session = Session {
             peer,
             address: link.address.clone(),
-            prefix: link.prefix,
+            prefix: entry.group(),
             protocols: entry.protocols.clone(),
             round_trip,
             outbound,
@@ -220,7 +222,10 @@ impl Driver {
             return self.read_question(peer, stream);
         }
         if protocol == self.names.crowded() {
-            return self.on_crowded(peer);
+            return self.on_turned_away(peer, DialError::Crowded);
+        }
+        if protocol == door::NOTICE {
+            return self.on_turned_away(peer, DialError::Excluded(Exclusion::Uninvited));
         }
         if protocol == self.names.relay_limit() {
             return self.read_limit(peer, stream);

@@ -21,7 +21,7 @@ use libp2p::core::{
     ConnectedPoint,
     muxing::{StreamMuxer, StreamMuxerEvent, StreamMuxerExt},
 };
-use pocketmesh_types::{Direction, PeerId};
+use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
     io,
     pin::Pin,
@@ -73,6 +73,7 @@ impl<C: Carrier> Metered<C> {
         inner: C,
         mut meters: Arc<Meters>,
         peer: PeerId,
+        owner: Option<Prefix>,
         endpoint: &ConnectedPoint,
     ) -> Self {
         let pulses = Arc::clone(&meters.pulses);
@@ -83,7 +84,7 @@ impl<C: Carrier> Metered<C> {
         }
         let address = endpoint.get_remote_address();
         let distance = address::direct_ip(address).map_or(Distance::Internet, Distance::to);
-        let prefix = address::prefix(address);
+        let prefix = owner.or(address::prefix(address));
         let remote = Remote { peer, prefix };
         let (open, closed) = oneshot::channel();
         Self {

@@ -4,21 +4,15 @@ use super::server::ControlServer;
 use crate::{
     answers::stopping,
     driver::{Driver, Request},
+    home::device_name,
 };
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Fleet, FleetChange, FleetCode, FleetMember, InviteDevice,
 };
 use pocketmesh_protocol::{FleetCommand, Reply};
-use pocketmesh_types::limits;
-use pocketmesh_wire::{
-    Key,
-    fleet::{is_in_names, is_name},
-};
+use pocketmesh_wire::Key;
 use std::sync::Arc;
-
-/// The name of this computer in its network.
-const HOST_NAME: &str = "/proc/sys/kernel/hostname";
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(GET_FLEET, server, fleet);
@@ -31,7 +25,7 @@ pub(super) async fn fleet(server: &ControlServer, (): ()) -> Answer<Fleet> {
 }
 
 async fn invite(server: &ControlServer, request: InviteDevice) -> Answer<FleetCode> {
-    let name = name_of(request.name)?;
+    let name = device_name(request.name).map_err(invalid)?;
     hand_over_key(server).await?;
     match command_fleet(server, FleetCommand::Invite { name }).await? {
         Reply::Invited(invitation) => Ok(FleetCode {
@@ -46,7 +40,7 @@ async fn change_fleet(server: &ControlServer, change: FleetChange) -> Answer<Fle
     let command = match change {
         FleetChange::Join { code, name } => FleetCommand::Join {
             invitation: code.trim().parse().map_err(invalid)?,
-            name: name_of(name)?,
+            name: device_name(name).map_err(invalid)?,
         },
         FleetChange::Remove(member) => FleetCommand::Remove(member),
         FleetChange::Leave => FleetCommand::Leave,
@@ -97,30 +91,6 @@ fn fleet_of(driver: &Driver) -> Fleet {
     Fleet {
         members: members.collect(),
         expires: Some(list.expires),
-    }
-}
-
-/// The name that the owner has given, or else that of this computer.
-fn name_of(given: Option<String>) -> Answer<String> {
-    let name = given.unwrap_or_else(|| {
-        let host = std::fs::read_to_string(HOST_NAME).unwrap_or_default();
-        let letters = host.trim().chars().take(limits::FLEET_NAME_BYTES_MAX);
-        let name: String = letters
-            .map(|letter| if is_in_names(letter) { letter } else { '-' })
-            .collect();
-        if name.is_empty() {
-            "device".into()
-        } else {
-            name
-        }
-    });
-    if is_name(&name) {
-        Ok(name)
-    } else {
-        Err(invalid(format!(
-            "the name of a device has 1 to {} letters, digits, `-`, `_` or `.`",
-            limits::FLEET_NAME_BYTES_MAX
-        )))
     }
 }
 

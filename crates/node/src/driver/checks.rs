@@ -7,12 +7,13 @@ use crate::{
         housekeeping,
         retention::{self, Item, Why},
     },
+    views::members,
 };
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{
     Effect, Input,
     compute::{self, Command},
-    measures,
+    measures, membership,
 };
 use pocketmesh_types::PeerId;
 
@@ -27,11 +28,21 @@ impl Driver {
         self.rules.read_if_due(&self.peer, self.home.config());
         effects.extend(self.enforce_rules());
         self.perform(effects).await;
+        self.show_card().await;
         self.locate_all().await;
         self.check_folder().await;
         self.check_disk().await?;
         self.compute.use_room();
         Ok(())
+    }
+
+    /// Lets the other members of a closed mesh see what this device gives.
+    async fn show_card(&mut self) {
+        if self.peer.membership().is_some() {
+            let has_exit = self.services.running.exit.status().is_on;
+            let card = members::card(&self.peer, self.config(), self.network(), has_exit);
+            self.tell(membership::Input::Card(card)).await;
+        }
     }
 
     /// The caller has to carry out the returned effects.

@@ -4,11 +4,14 @@
 //! so nothing here reports it.
 
 use super::gossip::{GossipFilter, PendingGossip, RawGossip};
-use pocketmesh_network::{DisconnectReason, GossipToken, Handle, Hindrance};
-use pocketmesh_protocol::{Input, Peer, Transferred};
-use pocketmesh_types::{Acceptance, Bytes, Instant, OfferId, PeerId};
+use pocketmesh_network::{DisconnectReason, GossipToken, Handle, Hindrance, Members};
+use pocketmesh_protocol::{Input, Peer, Transferred, membership};
+use pocketmesh_types::{Acceptance, Bytes, Exclusion, Instant, OfferId, PeerId};
 use pocketmesh_wire::{Envelope, Key, Message};
 use std::{collections::BTreeMap, sync::Arc};
+use tokio::sync::oneshot;
+
+type DoorReply = oneshot::Sender<Result<(), Exclusion>>;
 
 /// The network, with this peer's key.
 pub struct Mesh {
@@ -18,6 +21,8 @@ pub struct Mesh {
     gossip_filter: GossipFilter,
     /// The gossip that the protocol is judging.
     pending_gossip: PendingGossip,
+    /// The knock that the protocol is judging. It answers within the same step.
+    pending_knock: Option<DoorReply>,
     /// The bulk bytes of each worker and requester of ours at the last report.
     transferred: BTreeMap<PeerId, u64>,
 }
@@ -29,6 +34,7 @@ impl Mesh {
             key,
             gossip_filter: GossipFilter::default(),
             pending_gossip: PendingGossip::default(),
+            pending_knock: None,
             transferred: BTreeMap::new(),
         }
     }
@@ -91,6 +97,24 @@ impl Mesh {
     pub async fn report_gossip(&mut self, token: u64, acceptance: Acceptance) {
         if let Some(token) = self.pending_gossip.take(token) {
             let _ = self.network.report(token, acceptance).await;
+        }
+    }
+
+    /// Returns the input with which the protocol judges a pass.
+    pub fn on_knock(&mut self, peer: PeerId, pass: Vec<u8>, reply: DoorReply) -> Input {
+        self.pending_knock = Some(reply);
+        membership::Input::Knock { peer, pass }.into()
+    }
+
+    pub fn on_membership(&mut self, effect: membership::Effect) {
+        match effect {
+            membership::Effect::Members { owners, pass } => {
+                self.network.set_members(Members { owners, pass });
+            }
+            // The connection may have failed meanwhile.
+            membership::Effect::Answer(answer) => {
+                _ = self.pending_knock.take().map(|reply| reply.send(answer));
+            }
         }
     }
 

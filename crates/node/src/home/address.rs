@@ -2,7 +2,9 @@
 //!
 //! specs/discovery.md §1 lists the forms that the network can dial.
 
+use pocketmesh_api::mesh::Scope;
 use pocketmesh_types::{PeerId, text::excerpt};
+use std::net::IpAddr;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// The longest address. A host name has at most 253 characters.
@@ -83,6 +85,22 @@ fn check_host(kind: &str, host: &str) -> Result<(), &'static str> {
             is_name(host).then_some(()).ok_or("the host is not a name")
         }
         _ => Err("it does not start with /ip4, /ip6 or /dns4"),
+    }
+}
+
+/// From where an address can be reached.
+pub fn scope(address: &str) -> Scope {
+    match address
+        .split('/')
+        .nth(2)
+        .and_then(|host| host.parse::<IpAddr>().ok())
+    {
+        Some(ip) if ip.is_loopback() => Scope::Machine,
+        Some(IpAddr::V4(ip)) if ip.is_private() || ip.is_link_local() => Scope::LocalNetwork,
+        Some(IpAddr::V6(ip)) if ip.is_unique_local() || ip.is_unicast_link_local() => {
+            Scope::LocalNetwork
+        }
+        _ => Scope::Internet,
     }
 }
 

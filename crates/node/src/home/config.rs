@@ -402,6 +402,11 @@ impl Config {
         for_others.max(self.jobs.cores())
     }
 
+    /// What a new folder has, but for its network and its port.
+    pub fn initial() -> Self {
+        Self::parse(&Self::template(DEFAULT_NETWORK, 0)).expect("the template is valid")
+    }
+
     /// The text of a new folder's configuration.
     pub(super) fn template(network: &str, port: u16) -> String {
         TEMPLATE

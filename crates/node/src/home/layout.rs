@@ -22,6 +22,8 @@ pub const ALL: &[Entry] = &[
     NETWORK,
     FIRST_NETWORK,
     FLEET_KEY,
+    MESH_PASS,
+    MESH_KEY,
     CONFIG,
     DEVICE,
     JOURNAL,
@@ -93,6 +95,34 @@ pub const FLEET_KEY: Entry = Entry {
     }],
 };
 
+pub const MESH_PASS: Entry = Entry {
+    name: "mesh.pass",
+    contents: "the pass with which this device has entered a closed mesh",
+    bound: "",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "mesh.pass",
+        read: |path| super::mesh::read_pass(path).map(drop),
+        remedy: "copy it from a backup, or remove it and use `pocketmesh join` again",
+    }],
+};
+
+pub const MESH_KEY: Entry = Entry {
+    name: "mesh.key",
+    contents: "the key of a closed mesh, on a device of its founder",
+    bound: "",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "mesh.key",
+        read: read_key,
+        remedy: "`pocketmesh mesh recover` makes it again from the twelve words",
+    }],
+};
+
 pub const CONFIG: Entry = Entry {
     name: "config.toml",
     contents: "the settings",
@@ -124,7 +154,7 @@ pub const DEVICE: Entry = Entry {
 /// Each start checks its hashes, and so does `ledger audit`.
 pub const JOURNAL: Entry = Entry {
     name: "journal",
-    contents: "credit, the fleet, spent privacy budgets, and the state of jobs",
+    contents: "credit, the fleet, the members of a closed mesh, spent privacy budgets, and the state of jobs",
     bound: "§2, and [journal](journal.md)",
     quota: Quota::Shared,
     backup: Backup::CopiedInTurn,

@@ -4,7 +4,7 @@ use crate::{
     compute::sandbox,
     disk::recover::RecoverError,
     driver::LoopError,
-    home::{KeyError, PlaceError},
+    home::{KeyError, PlaceError, mesh::MeshError},
 };
 use pocketmesh_api::BindError;
 use pocketmesh_network::StartError;
@@ -16,6 +16,8 @@ use std::{io, path::PathBuf};
 pub enum RunError {
     #[error(transparent)]
     Key(#[from] KeyError),
+    #[error(transparent)]
+    Mesh(#[from] MeshError),
     /// The text is not an address.
     #[error("{0:?} is not an address: give /ip4/ADDRESS/tcp/PORT, with or without /p2p/PEER")]
     Address(String),

@@ -13,16 +13,21 @@ use crate::{
     fleet::Fleet,
     input::Item,
     measures::Measures,
+    membership::Membership,
     reputation::Reputation,
     services::Services,
     settlement,
 };
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use pocketmesh_types::{
     JobId, LeaseId, LockerId, NoBidReason, PeerId, Prefix,
     rental::{Quote, Refusal},
     site::{EdgePrices, SiteName},
 };
+use pocketmesh_wire::message::Sighting;
 
 impl Peer {
     /// The jobs that this peer submitted.
@@ -38,6 +43,18 @@ impl Peer {
     /// The devices of this peer's owner.
     pub fn fleet(&self) -> &Fleet {
         &self.fleet
+    }
+
+    /// `None` in an open mesh.
+    pub fn membership(&self) -> Option<&Membership> {
+        self.membership.as_ref()
+    }
+
+    /// When each member of a closed mesh was last seen.
+    pub fn sightings(&self) -> Vec<Sighting> {
+        self.membership()
+            .map(|membership| membership.sightings(&self.context))
+            .unwrap_or_default()
     }
 
     /// Whose native tasks this device runs, and who runs ours.
@@ -87,7 +104,7 @@ impl Peer {
     }
 
     /// The peers that this device neither serves nor hires: those of the deny list outside its
-    /// fleet. Any input can change them, because any input can change the fleet.
+    /// fleet, and those that were removed from its closed mesh. Any input can change them.
     pub fn denied(&self) -> &BTreeSet<PeerId> {
         &self.context.denied
     }

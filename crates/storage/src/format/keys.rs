@@ -36,6 +36,15 @@ impl Words {
         ))
     }
 
+    /// The seed of the key of a closed mesh.
+    pub fn mesh_seed(&self) -> Hash {
+        let (bits, len) = self.0.to_entropy_array();
+        Hash(blake3::derive_key(
+            "pocketmesh mesh 1 signing",
+            &bits[..len],
+        ))
+    }
+
     pub(crate) fn keys(&self) -> Keys {
         let (bits, len) = self.0.to_entropy_array();
         let derive = |context| blake3::derive_key(context, &bits[..len]);

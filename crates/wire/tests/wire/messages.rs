@@ -8,12 +8,14 @@ use pocketmesh_types::{
 use pocketmesh_wire::{
     Envelope, Key, Kind, Message, OpenError, Payment, Signer, Strict, cbor, envelope,
     fleet::{Invitation, Member, MemberList, SignedList},
+    membership::{self, Fact},
     message::{
-        Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
+        Assign, Assigned, Bid, BidEntry, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit,
         Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Gift,
-        Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease, NoBid, Offer,
-        OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal,
-        Standing, Verdicts, Void, verdict::commitment,
+        Heartbeat, Lease, LeaseEnd, LeaseReport, MeshDigest, MeshSightings, MeshStatements,
+        NativeConsent, NativeLease, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill,
+        ReturnReason, ReturnTasks, Reveal, Sighting, Standing, Turn, Verdicts, Void,
+        verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -292,6 +294,27 @@ fn samples(worker: PeerId) -> Vec<Message> {
         .into(),
         DebtLimits {
             reached: vec![None, Some(Service::Relay)],
+        }
+        .into(),
+        MeshDigest {
+            parts: vec![hash("part"); MeshDigest::PARTS],
+        }
+        .into(),
+        MeshStatements {
+            statements: statements_of_a_mesh(worker),
+        }
+        .into(),
+        MeshSightings {
+            sightings: vec![Sighting {
+                peer: worker,
+                at: UnixTime(1_700_000_000_000),
+                card: Card {
+                    version: "0.1.0".into(),
+                    cores: 2,
+                    services: vec!["relay".into()],
+                },
+            }],
+            turn: Turn::Answer,
         }
         .into(),
     ]
@@ -614,4 +637,39 @@ proptest! {
             prop_assert_eq!(decoded.encode_body(), body);
         }
     }
+}
+
+/// One of each kind.
+fn statements_of_a_mesh(peer: PeerId) -> Vec<membership::Statement> {
+    let (mesh, secret) = (Key::from_seed(&[1; 32]), Key::from_seed(&[2; 32]));
+    let ticket = secret.peer();
+    let facts = [
+        Fact::Office {
+            peer,
+            serial: 7,
+            is_deputy: true,
+        },
+        Fact::Invitation {
+            ticket,
+            owner: "ana".into(),
+            devices: 2,
+            expires: UnixTime(1_700_000_000_000),
+        },
+        Fact::entry(&mesh.peer(), &secret, &peer, "laptop".into()),
+        Fact::Member {
+            ticket,
+            peer,
+            name: "laptop".into(),
+            owner: "ana".into(),
+        },
+        Fact::Removal {
+            ticket,
+            peer: Some(peer),
+        },
+    ];
+    let sign = |fact| match fact {
+        Fact::Entry { .. } => membership::Statement::sign(&mesh.peer(), fact, &key()),
+        _ => membership::Statement::sign(&mesh.peer(), fact, &mesh),
+    };
+    facts.map(sign).into()
 }

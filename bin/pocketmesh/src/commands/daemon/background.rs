@@ -75,7 +75,8 @@ async fn is_running(context: &Context) -> bool {
     !matches!(status, Err(ClientError::NoDaemon(_)))
 }
 
-async fn start(context: &Context, args: &Daemon) -> Result<(), Error> {
+/// Starts a daemon unless one runs, and returns when it is ready.
+pub async fn start(context: &Context, args: &Daemon) -> Result<(), Error> {
     if is_running(context).await {
         return accept_running(context, args);
     }

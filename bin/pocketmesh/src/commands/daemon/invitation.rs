@@ -1,16 +1,7 @@
 //! The command with which others join the mesh of a daemon.
 
-use crate::commands::status::reach::is_loopback;
-use pocketmesh_node::home::Config;
-use std::net::IpAddr;
-
-/// From where an address can be reached. The best one comes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Scope {
-    Internet,
-    LocalNetwork,
-    Machine,
-}
+use pocketmesh_api::mesh::Scope;
+use pocketmesh_node::home::{Config, address::scope};
 
 /// The lines for a daemon that `listens` on these addresses. `None` if it has no address.
 pub fn lines(config: &Config, listens: &[String]) -> Option<String> {
@@ -27,17 +18,6 @@ pub fn lines(config: &Config, listens: &[String]) -> Option<String> {
     Some(format!(
         "{who} can join with\n  pocketmesh daemon --network{separator}{network} --bootstrap {address}"
     ))
-}
-
-fn scope(address: &str) -> Scope {
-    match address.split('/').nth(2).and_then(|host| host.parse().ok()) {
-        _ if is_loopback(address) => Scope::Machine,
-        Some(IpAddr::V4(ip)) if ip.is_private() || ip.is_link_local() => Scope::LocalNetwork,
-        Some(IpAddr::V6(ip)) if ip.is_unique_local() || ip.is_unicast_link_local() => {
-            Scope::LocalNetwork
-        }
-        _ => Scope::Internet,
-    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::{
     journal::{Entry, version_1::translating},
 };
 use pocketmesh_protocol::{
-    Record, fleet,
+    Record, fleet, membership,
     services::{
         storage::{self, Rental},
         studies,
@@ -27,6 +27,7 @@ use std::{
 struct Summary {
     disclosures: BTreeMap<(DataId, StudyId), Disclosure>,
     fleet: Option<fleet::Record>,
+    roll: Vec<membership::Record>,
     /// The keeper's clock, in seconds.
     age: u64,
     rentals: BTreeMap<LockerId, Option<Rental>>,
@@ -96,6 +97,7 @@ impl Summary {
                 *known = larger(*known, disclosure);
             }
             Record::Fleet(record) => self.fleet = Some(record),
+            Record::Membership(record) => self.roll.push(record),
             Record::Storage(storage::Record::Age(age)) => self.age = age,
             Record::Storage(storage::Record::Rental(locker, rental)) => {
                 self.rentals.insert(locker, rental);
@@ -115,6 +117,8 @@ impl Summary {
             }
         }
         news.extend(self.newer_fleet(backup).map(Record::Fleet));
+        // A replay skips what the backup has too. A removed member must not return.
+        news.extend(self.roll.iter().cloned().map(Record::Membership));
         news.extend(self.newer_rentals(backup).into_iter().map(Record::Storage));
         news
     }

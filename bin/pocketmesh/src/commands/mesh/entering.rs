@@ -1,0 +1,75 @@
+//! The steps that `join`, `mesh create` and `mesh recover` share: from a data folder that may not
+//! exist to a daemon that is connected.
+
+use crate::activity::Activity;
+use crate::cli::{Daemon, Device};
+use crate::commands::daemon::{self, Folder};
+use crate::context::Context;
+use crate::exit::Error;
+use futures::{FutureExt, future::select_ok};
+use pocketmesh_api::mesh::{GET_MESH, Mesh};
+use pocketmesh_api::{Connect, peer::CONNECT};
+use pocketmesh_node::Home;
+
+/// Whether a daemon belongs to a closed mesh, and to which network, is decided at its start.
+pub fn require_no_daemon(context: &Context) -> Result<(), Error> {
+    if !Home::is_in_use(&context.dir) {
+        return Ok(());
+    }
+    Err(Error::usage(format!(
+        "the mesh cannot change while the daemon runs: end it with `{} stop` first",
+        context.program
+    )))
+}
+
+/// Creates the peer if there is none, and saves the settings that the flags stand for.
+pub async fn open(context: &Context, network: &str, device: &Device) -> Result<Folder, Error> {
+    let mut folder = Folder::open(context, Some(network)).await?;
+    if let Some(profile) = device.profile {
+        folder.home.apply_profile(profile)?;
+    }
+    if device.private {
+        folder.make_private(context)?;
+    }
+    Ok(folder)
+}
+
+/// Hands the folder to a daemon in the background, which remembers these addresses.
+pub async fn start(context: &Context, folder: Folder, bootstrap: &[String]) -> Result<(), Error> {
+    drop(folder);
+    let args = Daemon {
+        bootstrap: bootstrap.to_vec(),
+        ..Daemon::default()
+    };
+    daemon::start(context, &args).await
+}
+
+/// How an attempt to reach the members has ended.
+pub struct Arrival {
+    pub mesh: Mesh,
+    /// Why the last address was of no use. `None` if a member is connected.
+    pub failure: Option<String>,
+}
+
+/// Waits until one of the addresses has answered, or all have failed.
+pub async fn connect(context: &Context, addresses: &[String]) -> Result<Arrival, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("connecting to the mesh");
+    let client = context.client();
+    let requests = Vec::from_iter(addresses.iter().map(Connect::to));
+    let mut failure = Some("this device knows no address of a member".into());
+    if !requests.is_empty() {
+        let dials = requests
+            .iter()
+            .map(|it| client.call(CONNECT, it).boxed_local());
+        let first = activity.wait_for(select_ok(dials)).await;
+        failure = first.err().map(|error| error.to_string());
+    }
+    let mesh = client.call(GET_MESH, ()).await?;
+    // The daemon may have found a member by itself, on the local network.
+    let is_alone = !mesh.members.iter().any(|member| member.is_connected);
+    Ok(Arrival {
+        failure: failure.filter(|_| is_alone),
+        mesh,
+    })
+}

@@ -1,0 +1,83 @@
+//! `invite`: one string with which a device joins this mesh.
+
+use crate::cli::Invite;
+use crate::context::Context;
+use crate::exit::{Error, Exit, Outcome};
+use crate::quantity::utc;
+use crate::{output, qr};
+use pocketmesh_api::mesh::{self as api, INVITE, MeshInvitation, Scope};
+use pocketmesh_node::home::owner_name;
+use pocketmesh_types::text::count;
+use serde_json::json;
+use std::io::IsTerminal;
+
+pub async fn invite(context: &Context, args: Invite) -> Outcome {
+    // A mistake in the last name must not leave invitations for the others that nobody has seen.
+    let owners = args
+        .owners
+        .into_iter()
+        .map(|name| owner_name(name).map(Some));
+    let mut owners: Vec<_> = owners.collect::<Result<_, _>>().map_err(Error::usage)?;
+    if owners.is_empty() {
+        owners.push(None);
+    }
+    let mut invitations = Vec::new();
+    for owner in owners {
+        let request = api::Invite {
+            owner,
+            devices: args.devices,
+            valid_for_s: args.expires.map(|span| span.as_secs()),
+        };
+        invitations.push(context.client().call(INVITE, &request).await?);
+    }
+    if context.json {
+        output::json(&json!({ "invitations": invitations }))?;
+    } else {
+        for invitation in &invitations {
+            show(context, invitation)?;
+        }
+    }
+    if let Some(warning) = invitations.first().and_then(|it| warning(it.scope)) {
+        context.note(warning);
+    }
+    Ok(Exit::Complete)
+}
+
+/// A script gets the string alone, on one line.
+fn show(context: &Context, invitation: &MeshInvitation) -> Result<(), Error> {
+    let code = &invitation.code;
+    if context.quiet || !std::io::stdout().is_terminal() {
+        context.note(terms(invitation));
+        return output::text(code);
+    }
+    output::text(format!(
+        "{}\n\n{}\n\n  pocketmesh join {code}\n ",
+        qr::picture(code)?,
+        terms(invitation)
+    ))
+}
+
+fn terms(invitation: &MeshInvitation) -> String {
+    let until = invitation.expires.map(|at| format!(", until {}", utc(at)));
+    let until = until.unwrap_or_default();
+    match (&invitation.owner, invitation.devices) {
+        (Some(owner), Some(devices)) => format!(
+            "for {} of {owner}{until}; show it to nobody else:",
+            count(devices.into(), "device")
+        ),
+        _ => format!("for anybody{until}:"),
+    }
+}
+
+fn warning(scope: Scope) -> Option<&'static str> {
+    match scope {
+        Scope::Internet => None,
+        Scope::LocalNetwork => Some(
+            "warning: this works only on your local network. For others, one member needs a public \
+             address: forward its port, and name that with `config set announce`",
+        ),
+        Scope::Machine => Some(
+            "warning: this works only on this machine, because its daemon has no other address",
+        ),
+    }
+}

@@ -1,0 +1,80 @@
+//! The list of a mesh's members, for people.
+
+use crate::quantity::about;
+use crate::table::{self, Table};
+use pocketmesh_api::mesh::{Gives, Mesh, MeshMember};
+use pocketmesh_types::{UnixTime, text::count};
+use std::time::{Duration, SystemTime};
+
+pub fn page(mesh: &Mesh) -> String {
+    let network = &mesh.network;
+    if !mesh.is_closed {
+        let mut table = Table::new(&["peer", "version", "seen"]);
+        for member in &mesh.members {
+            table.row([table::peer(&member.peer), version(member), seen(member)]);
+        }
+        return format!(
+            "{table}\n`{network}` is open, so it has no list of members: these are the neighbours"
+        );
+    }
+    let mut table = Table::new(&["member", "gives", "version", "seen", ""]);
+    for member in &mesh.members {
+        table.row([
+            member.name.clone().unwrap_or_default(),
+            member.gives.as_ref().map_or_else(|| "-".into(), gives),
+            version(member),
+            seen(member),
+            if member.is_deputy { "deputy" } else { "" }.into(),
+        ]);
+    }
+    let mut page = table.to_string().trim_end().to_owned();
+    for invited in &mesh.invited {
+        page += &format!(
+            "\ninvited: {} of {}, for another {}",
+            count(invited.devices as u64, "device"),
+            invited.owner,
+            about(between(now(), invited.expires))
+        );
+    }
+    if let Some(exclusion) = mesh.exclusion.filter(|_| is_alone(mesh)) {
+        page += &format!("\nthis list is out of date, because {exclusion}");
+    }
+    page
+}
+
+fn is_alone(mesh: &Mesh) -> bool {
+    !mesh.members.iter().any(|member| member.is_connected)
+}
+
+fn version(member: &MeshMember) -> String {
+    member.version.clone().unwrap_or_else(|| "-".into())
+}
+
+fn gives(gives: &Gives) -> String {
+    let cores = (gives.cores > 0).then(|| count(gives.cores.into(), "core"));
+    let all = Vec::from_iter(cores.into_iter().chain(gives.services.iter().cloned()));
+    if all.is_empty() {
+        "nothing".into()
+    } else {
+        all.join(", ")
+    }
+}
+
+fn seen(member: &MeshMember) -> String {
+    match member.last_seen.map(|at| between(at, now())) {
+        _ if member.is_here => "this device".into(),
+        _ if member.is_connected => "connected".into(),
+        Some(span) if span.as_secs() < 60 => "just now".into(),
+        Some(span) => format!("{} ago", about(span)),
+        None => "not yet".into(),
+    }
+}
+
+fn now() -> UnixTime {
+    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    UnixTime(since.as_millis() as u64)
+}
+
+fn between(earlier: UnixTime, later: UnixTime) -> Duration {
+    Duration::from_millis(later.0.saturating_sub(earlier.0))
+}

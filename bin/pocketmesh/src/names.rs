@@ -1,0 +1,96 @@
+//! The names of a closed mesh's members, which stand for their ids in all that people read and type.
+//!
+//! Sentences about peers are made in many places, most of them in the daemon, and all have short
+//! ids. So the names are put in where text is printed. JSON keeps the ids.
+
+use crate::context::Context;
+use pocketmesh_api::mesh::GET_NAMES;
+use pocketmesh_node::home::layout::MESH_PASS;
+use pocketmesh_types::PeerId;
+use std::{borrow::Cow, collections::BTreeMap, sync::OnceLock, time::Duration};
+
+/// A daemon that hangs must not hold up `stop` or `doctor` any longer.
+const LOAD_WITHIN: Duration = Duration::from_secs(2);
+
+/// Empty in an open mesh, and if no daemon runs.
+static NAMES: OnceLock<Names> = OnceLock::new();
+
+/// Each member, by its short id.
+#[derive(Debug)]
+struct Names(BTreeMap<String, (PeerId, String)>);
+
+/// Asks the daemon. In an open mesh that would cost each command a request for nothing.
+pub async fn load(context: &Context) {
+    if !MESH_PASS.path(&context.dir).exists() {
+        return;
+    }
+    let client = context.client();
+    if let Ok(Ok(found)) = tokio::time::timeout(LOAD_WITHIN, client.call(GET_NAMES, ())).await {
+        NAMES.get_or_init(|| Names::new(found.names));
+    }
+}
+
+pub fn of(peer: &PeerId) -> Option<&'static str> {
+    let (member, name) = NAMES.get()?.0.get(&peer.short())?;
+    (member == peer).then_some(name.as_str())
+}
+
+/// The member with this name, or the only device of this owner.
+pub fn find(wanted: &str) -> Option<PeerId> {
+    NAMES.get()?.find(wanted)
+}
+
+/// The text with a name in place of each member's short id.
+pub fn put_in(text: &str) -> Cow<'_, str> {
+    NAMES.get().map_or(text.into(), |it| it.put_in(text).into())
+}
+
+impl Names {
+    fn new(names: BTreeMap<PeerId, String>) -> Self {
+        let members = names.into_iter();
+        Self(
+            members
+                .map(|(peer, name)| (peer.short(), (peer, name)))
+                .collect(),
+        )
+    }
+
+    fn find(&self, wanted: &str) -> Option<PeerId> {
+        let is_meant = |name: &str| name == wanted || name.split('/').next() == Some(wanted);
+        let mut found = self.0.values().filter(|(_, name)| is_meant(name));
+        let (peer, _) = found.next()?;
+        found.next().is_none().then_some(*peer)
+    }
+
+    fn put_in(&self, text: &str) -> String {
+        // With these, an id is part of a path or of a name.
+        let ends_word = |letter: char| !letter.is_alphanumeric() && !"/@_-".contains(letter);
+        let named = text.split_inclusive(ends_word).flat_map(|piece| {
+            let (word, end) = piece.split_at(piece.trim_end_matches(ends_word).len());
+            [
+                self.0.get(word).map_or(word, |(_, name)| name.as_str()),
+                end,
+            ]
+        });
+        named.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_replaces_a_whole_short_id_and_finds_its_device() {
+        let [ana, first, second] = [1, 2, 3].map(|it| PeerId([it; 32]));
+        let members = [(ana, "ana/pc"), (first, "room/a"), (second, "room/b")];
+        let names = Names::new(members.map(|(peer, name)| (peer, name.into())).into());
+        let short = ana.short();
+        assert_eq!(
+            names.put_in(&format!("{short} (é {short}), a/{short} {ana}")),
+            format!("ana/pc (é ana/pc), a/{short} {ana}")
+        );
+        let found = ["ana", "room/b", "room"].map(|name| names.find(name));
+        assert_eq!(found, [Some(ana), Some(second), None]);
+    }
+}

@@ -1,0 +1,200 @@
+//! Invitations and closed meshes, from the command line. specs/membership.md.
+
+use crate::lone::Detached;
+use crate::program::{Ended, Place, assert_contains, list, text_of, typed};
+use crate::rig::{LIMIT, poll};
+use serde_json::Value;
+use std::{fs, process::Stdio};
+
+/// A device that meets only those whose addresses it is given.
+struct Device {
+    _daemon: Detached,
+    place: Place,
+}
+
+impl Device {
+    fn new() -> Self {
+        let place = Place::new();
+        place.ok(&["init"]);
+        place.ok(&["config", "set", "mdns", "false"]);
+        place.ok(&["config", "set", "listen", r#"["/ip4/127.0.0.1/tcp/0"]"#]);
+        Self {
+            _daemon: Detached(place.home()),
+            place,
+        }
+    }
+
+    fn run(&self, line: &str) -> Ended {
+        self.place.run(&typed(line, &[]))
+    }
+
+    fn ok(&self, line: &str) -> String {
+        self.run(line).succeeds().trim().to_owned()
+    }
+
+    fn join(&self, invitation: &str) -> Ended {
+        self.run(&format!("-q join {invitation} --yes --name pc"))
+    }
+
+    fn joined(invitation: &str) -> Self {
+        let device = Self::new();
+        assert_contains(device.join(invitation).succeeds(), "joined `lab`");
+        device
+    }
+
+    fn mesh(&self) -> Value {
+        self.run("--json mesh members").json()
+    }
+
+    fn members(&self, which: impl Fn(&Value) -> bool) -> Vec<String> {
+        let mesh = self.mesh();
+        let members = list(&mesh["members"]).iter().filter(|it| which(it));
+        members.map(|it| text_of(&it["name"])).collect()
+    }
+
+    fn wait_for_neighbours(&self, names: &[&str]) {
+        let connected = || self.members(|it| it["is_connected"] == true);
+        poll(LIMIT, "the neighbours", || connected() == names);
+    }
+
+    fn address(&self) -> String {
+        text_of(&self.run("--json status").json()["addresses"][0])
+    }
+}
+
+fn founded() -> (Device, String) {
+    let founder = Device::new();
+    let words = founder.ok("mesh create lab --closed --name server");
+    (founder, words)
+}
+
+#[test]
+fn a_deputy_invites_and_removes_while_the_founder_is_off() {
+    let (founder, _) = founded();
+    let invitations = founder.ok("invite ana ben");
+    let [ana, ben] = [0, 1].map(|nth| Device::joined(invitations.lines().nth(nth).unwrap()));
+    ben.run("invite cleo")
+        .fails(2, &["only the founder and the deputies"]);
+    founder.ok("mesh appoint ana");
+    ana.wait_for_neighbours(&["ben/pc", "founder/server"]);
+    let page = founder.ok("mesh members");
+    for part in [
+        "ana/pc",
+        "deputy",
+        "core",
+        env!("CARGO_PKG_VERSION"),
+        "connected",
+    ] {
+        assert_contains(&page, part);
+    }
+    poll(LIMIT, "the appointment", || ana.mesh()["role"] == "deputy");
+    founder.ok("stop");
+
+    let cleo = Device::joined(&ana.ok("invite cleo"));
+    cleo.wait_for_neighbours(&["ana/pc", "ben/pc"]);
+    ana.ok("mesh remove ben");
+    cleo.wait_for_neighbours(&["ana/pc"]);
+    ben.wait_for_neighbours(&[]);
+    let knock = ben.run(&format!("-q peers connect {}", cleo.address()));
+    knock.fails(1, &["was removed from the mesh"]);
+    assert_contains(&ben.ok("status"), "was removed from the mesh");
+
+    founder.ok(&format!("daemon --detach --bootstrap {}", cleo.address()));
+    poll(LIMIT, "the founder's list", || {
+        founder.members(|_| true) == ["ana/pc", "cleo/pc", "founder/server"]
+    });
+}
+
+#[test]
+fn void_invitations_and_outsiders_are_refused_with_their_reasons() {
+    let (founder, _) = founded();
+    let newcomer = Device::new();
+    let brief = founder.ok("invite --expires 1s");
+    let used = founder.ok("invite ana");
+    let _ana = Device::joined(&used);
+    newcomer.join(&used).fails(1, &["used up"]);
+    newcomer
+        .join(&used[..used.len() - 1])
+        .fails(2, &["copy the whole word"]);
+    newcomer
+        .run(&format!("-q join {used}"))
+        .fails(2, &["--yes"]);
+    poll(LIMIT, "the expiry", || {
+        founder.mesh()["invited"] == Value::Array(Vec::new())
+    });
+    newcomer.join(&brief).fails(2, &["has expired"]);
+
+    // Another mesh of the same name, whose invitations name this one's address.
+    let (forger, _) = founded();
+    let address = founder.address();
+    let (host, _) = address.split_once("/p2p/").unwrap();
+    forger.ok(&format!(r#"config set announce ["{host}"]"#));
+    let forged = forger.ok("invite");
+    forger.ok("stop");
+    newcomer.join(&forged).fails(1, &["neither the founder"]);
+
+    newcomer.ok(&format!("daemon --detach --bootstrap {address}"));
+    poll(LIMIT, "the reason", || {
+        newcomer.ok("status").contains("the mesh is closed")
+    });
+    assert_eq!(founder.members(|it| it["is_connected"] == true), ["ana/pc"]);
+    let invitation = founder.ok("invite ben");
+    newcomer.join(&invitation).fails(2, &["stop"]);
+    newcomer.ok("stop");
+    newcomer.join(&invitation).succeeds();
+}
+
+#[test]
+fn the_words_make_a_new_device_the_founders() {
+    let (lost, words) = founded();
+    let ana = Device::joined(&lost.ok("invite ana"));
+    lost.ok("stop");
+    let new = Device::new();
+    let recover = |words: &str| {
+        let line = format!(
+            "-q mesh recover lab --name new --bootstrap {}",
+            ana.address()
+        );
+        let note = fs::File::open(new.place.file("words", words)).unwrap();
+        let mut command = new.place.command(&typed(&line, &[]));
+        Ended::from(command.stdin(Stdio::from(note)).output().unwrap())
+    };
+    recover(&("abandon ".repeat(11) + "about")).fails(2, &["not the words of this mesh"]);
+    recover(&words).succeeds();
+    poll(LIMIT, "the list", || new.members(|_| true).len() == 3);
+    new.ok("mesh remove founder/server");
+    poll(LIMIT, "the removal", || {
+        ana.members(|_| true) == ["ana/pc", "founder/new"]
+    });
+}
+
+#[test]
+fn a_closed_mesh_stays_closed_whatever_happens_to_the_folder() {
+    let (founder, _) = founded();
+    let _ana = Device::joined(&founder.ok("invite ana"));
+    let backup = founder.place.path("backup").display().to_string();
+    founder.ok(&format!("backup {backup}"));
+    founder.ok("mesh remove ana");
+    founder.ok("stop");
+    founder.ok(&format!("restore {backup}"));
+
+    let pass = founder.place.home().join("mesh.pass");
+    fs::write(&pass, "damaged").unwrap();
+    founder.run("-q daemon --detach").fails(1, &["mesh.pass"]);
+    fs::remove_file(pass).unwrap();
+    founder.ok("daemon --detach");
+    assert_eq!(founder.mesh()["is_closed"], true);
+    assert!(!founder.members(|_| true).contains(&"ana/pc".into()));
+}
+
+#[test]
+fn an_open_mesh_is_joined_with_one_string_too() {
+    let founder = Device::new();
+    founder.ok("mesh create lab");
+    founder.run("invite ana").fails(2, &["--closed"]);
+    founder.run("mesh remove ana").fails(2, &["is open"]);
+    let invitation = founder.ok("invite");
+    let [ana, _ben] = [(); 2].map(|()| Device::joined(&invitation));
+    ana.join(&invitation).succeeds();
+    assert_eq!(list(&founder.mesh()["members"]).len(), 3);
+}

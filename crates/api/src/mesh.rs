@@ -1,0 +1,137 @@
+//! The mesh of this device: its members, and invitations to it. specs/guides/start.md.
+
+use crate::endpoint::{Endpoint, Json};
+use pocketmesh_types::{Exclusion, PeerId, UnixTime};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// In a closed mesh it first asks some neighbours whom they have seen, for up to two seconds.
+pub const GET_MESH: Endpoint<(), Mesh> = Endpoint::get("/v1/mesh", "List the mesh's members");
+
+/// The answer comes once the change is on disk.
+pub const CHANGE_MESH: Endpoint<Json<MeshChange>, Mesh> =
+    Endpoint::post("/v1/mesh", "Remove a member, or name or dismiss a deputy");
+
+pub const GET_NAMES: Endpoint<(), MemberNames> =
+    Endpoint::get("/v1/mesh/names", "Look up the names of the mesh's members");
+
+pub const INVITE: Endpoint<Json<Invite>, MeshInvitation> =
+    Endpoint::post("/v1/mesh/invitations", "Invite somebody to the mesh");
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Mesh {
+    /// The name of its network.
+    pub network: String,
+    pub is_closed: bool,
+    /// What this device may do in a closed mesh.
+    pub role: MeshRole,
+    /// An open mesh has no list, so these are this device and its neighbours.
+    pub members: Vec<MeshMember>,
+    /// The invitations with which devices can still enter a closed mesh.
+    pub invited: Vec<Invited>,
+    /// Why the last member that answered has not let this device in.
+    pub exclusion: Option<Exclusion>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MeshRole {
+    Member,
+    /// It can invite and remove members.
+    Deputy,
+    /// It has the key of the mesh, so it can also name and dismiss deputies.
+    Founder,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MeshMember {
+    pub peer: PeerId,
+    /// `OWNER/DEVICE`, in a closed mesh.
+    pub name: Option<String>,
+    pub owner: Option<String>,
+    pub is_deputy: bool,
+    /// Whether it is the device that answers.
+    pub is_here: bool,
+    pub is_connected: bool,
+    /// As it says itself. Absent if nobody that was asked has seen it.
+    pub version: Option<String>,
+    /// The same.
+    pub gives: Option<Gives>,
+    /// By this device, or by a neighbour.
+    pub last_seen: Option<UnixTime>,
+}
+
+/// What a member gave when it was last seen.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Gives {
+    /// How many tasks of others it runs at once. 0 while it is paused.
+    pub cores: u16,
+    /// Such as `relay`, `storage`, `edge` and `exit`.
+    pub services: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Invited {
+    pub owner: String,
+    /// How many can still enter.
+    pub devices: usize,
+    pub expires: UnixTime,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberNames {
+    /// Empty in an open mesh, where nobody vouches for a name.
+    pub names: BTreeMap<PeerId, String>,
+}
+
+/// A request for an invitation. An open mesh counts neither owners nor devices, and refuses both.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Invite {
+    /// Who owns the devices that enter with it. The default is a new name that begins with `guest`.
+    pub owner: Option<String>,
+    /// How many can enter. The default is 1.
+    pub devices: Option<u16>,
+    /// The default is a week in a closed mesh, and no limit in an open one.
+    pub valid_for_s: Option<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MeshInvitation {
+    /// The argument of `pocketmesh join`. In a closed mesh it is a secret.
+    pub code: String,
+    pub owner: Option<String>,
+    pub devices: Option<u16>,
+    pub expires: Option<UnixTime>,
+    /// Those that it names.
+    pub addresses: Vec<String>,
+    /// From where one of them can be reached.
+    pub scope: Scope,
+}
+
+/// From where an address can be reached. The best one comes first.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Scope {
+    Internet,
+    LocalNetwork,
+    Machine,
+}
+
+/// A member is named by its name or its id, or by its owner if that has no other device.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum MeshChange {
+    /// Removes this member, or all devices and invitations of this owner.
+    Remove(String),
+    /// Removes a deputy whose device was stolen, with the members that it has invited, and undoes
+    /// its removals.
+    Disown(String),
+    /// Makes this member a deputy.
+    Appoint(String),
+    /// Ends that. The members that it has invited stay.
+    Dismiss(String),
+}

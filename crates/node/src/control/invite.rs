@@ -1,0 +1,146 @@
+//! The request for an invitation, and the choice of the addresses in it. specs/membership.md §2.
+
+use super::{mesh::command_mesh, server::ControlServer};
+use crate::{
+    answers::stopping,
+    clock::wall,
+    home::{address::scope, owner_name},
+};
+use pocketmesh_api::mesh::{Invite, MeshInvitation, Scope};
+use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_network::{Multiaddr, direct_ip};
+use pocketmesh_protocol::{Reply, membership::Command};
+use pocketmesh_types::{Bytes, Direction, Nat, limits};
+use pocketmesh_wire::invitation::{Invitation, Right, Terms};
+use std::{collections::BTreeSet, time::Duration};
+
+/// The life of an invitation to a closed mesh, unless the inviter chooses another.
+const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+const VALID_FOR_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+/// With more, the QR code of a deputy's invitation would not fit 80 columns.
+const ADDRESSES_MAX: usize = 3;
+
+pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<MeshInvitation> {
+    let valid_for = request.valid_for_s.map(Duration::from_secs);
+    if valid_for.is_some_and(|span| span.is_zero() || span > VALID_FOR_MAX) {
+        return Err(invalid("an invitation is valid for a second to ten years"));
+    }
+    let is_closed = server
+        .with_driver(|driver| driver.peer().membership().is_some())
+        .await?;
+    let addresses = addresses(server, is_closed).await?;
+    let best = addresses.iter().map(|it| scope(&it.to_string())).min();
+    let best = best.ok_or_else(|| {
+        invalid("nobody could reach this device: set `listen` or `announce`, or connect it first")
+    })?;
+    let (right, terms) = if is_closed {
+        let terms = terms(request, valid_for)?;
+        match command_mesh(server, Command::Invite(terms.clone())).await? {
+            Reply::Ticket(ticket) => (Right::Closed(ticket), Some(terms)),
+            other => return Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
+        }
+    } else if request.owner.is_none() && request.devices.is_none() {
+        (Right::Open(valid_for.map(|span| wall() + span)), None)
+    } else {
+        return Err(invalid(
+            "this mesh is open to anybody, so it counts neither owners nor devices: leave them \
+             out, or start a mesh with `pocketmesh mesh create NAME --closed`",
+        ));
+    };
+    let invitation = Invitation {
+        network: server.home().config().network.clone(),
+        addresses: addresses.iter().map(|it| Bytes(it.to_vec())).collect(),
+        right,
+    };
+    Ok(MeshInvitation {
+        code: invitation.to_string(),
+        devices: terms.as_ref().map(|terms| terms.devices),
+        owner: terms.map(|terms| terms.owner),
+        expires: invitation.expires(),
+        addresses: addresses.iter().map(Multiaddr::to_string).collect(),
+        scope: best,
+    })
+}
+
+fn terms(request: Invite, valid_for: Option<Duration>) -> Answer<Terms> {
+    let devices = request.devices.unwrap_or(1);
+    if !(1..=limits::INVITED_DEVICES_MAX).contains(&devices) {
+        let most = limits::INVITED_DEVICES_MAX;
+        return Err(invalid(format!("an invitation is for 1 to {most} devices")));
+    }
+    let owner = match request.owner {
+        Some(owner) => owner_name(owner).map_err(invalid)?,
+        None => format!("guest-{:08x}", getrandom::u32().map_err(Failure::internal)?),
+    };
+    Ok(Terms {
+        owner,
+        devices,
+        expires: wall() + valid_for.unwrap_or(VALID_FOR),
+    })
+}
+
+/// One address for each of a few members, so that the invitation works while this device is off.
+async fn addresses(server: &ControlServer, is_closed: bool) -> Answer<Vec<Multiaddr>> {
+    let network = &server.network;
+    let found = network.reachability();
+    let is_behind_router = !matches!(found.nat, Nat::Open | Nat::Unknown);
+    let (announced, bootstrap) = {
+        let home = server.home();
+        let config = home.config();
+        (config.announce.clone(), config.bootstrap.clone())
+    };
+    let listening = network.listen_addrs().into_iter().map(|it| it.to_string());
+    let own = listening.filter(|it| !is_behind_router || scope(it) != Scope::Internet);
+    // A port that the router forwards is advertised, and not listened on.
+    let advertised = found.addresses.iter().filter(|it| direct_ip(it).is_some());
+    let mut neighbours = network.peers().await.map_err(|_| stopping())?;
+    // Behind a router, any other connection may go through a hole that was punched for us alone.
+    neighbours.retain(|it| {
+        let is_dialled = it.direction == Direction::Outbound && !is_behind_router;
+        direct_ip(&it.address).is_some() && (is_dialled || found.relays.contains(&it.peer))
+    });
+    let mut all = announced;
+    all.extend(own);
+    all.extend(advertised.map(Multiaddr::to_string));
+    all.extend(neighbours.iter().map(|it| it.address.to_string()));
+    all.extend(bootstrap);
+    // The door proves who answers in a closed mesh, so the ids would only make the string longer.
+    let shortened = all.iter().map(|text| match text.split_once("/p2p/") {
+        Some((address, _)) if is_closed => address,
+        _ => text,
+    });
+    Ok(choose(shortened.collect()))
+}
+
+/// One address of each host, the most widely reachable ones first.
+fn choose(mut addresses: Vec<&str>) -> Vec<Multiaddr> {
+    // Some networks block UDP.
+    addresses.sort_by_key(|address| (scope(address), address.contains("/udp/")));
+    let best = addresses.first().map(|address| scope(address));
+    addresses.retain(|it| scope(it) != Scope::Machine || best == Some(Scope::Machine));
+    let mut hosts = BTreeSet::new();
+    addresses.retain(|address| hosts.insert(address.split('/').nth(2)));
+    let parsed = addresses.iter().filter_map(|address| address.parse().ok());
+    parsed.take(ADDRESSES_MAX).collect()
+}
+
+fn invalid(reason: impl ToString) -> Failure {
+    Failure::new(Code::Invalid, reason.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_host_is_named_once_and_loopback_only_for_want_of_others() {
+        let lone = "/ip4/127.0.0.1/tcp/1";
+        let local = "/ip4/192.168.1.5/tcp/1";
+        let public = "/ip4/8.8.8.8/tcp/1";
+        let chosen =
+            |all: &[&str]| Vec::from_iter(choose(all.into()).iter().map(Multiaddr::to_string));
+        let all = [lone, local, "/ip4/8.8.8.8/udp/1/quic-v1", public];
+        assert_eq!(chosen(&all), [public, local]);
+        assert_eq!(chosen(&[lone]), [lone]);
+    }
+}

@@ -1,0 +1,68 @@
+//! The requests for the members of the mesh. specs/membership.md.
+
+use super::{invite::invite, server::ControlServer};
+use crate::{answers::stopping, views::members};
+use pocketmesh_api::mesh::{
+    CHANGE_MESH, GET_MESH, GET_NAMES, INVITE, MemberNames, Mesh, MeshChange,
+};
+use pocketmesh_api::{Answer, Api, Code, Failure};
+use pocketmesh_protocol::{Reply, membership::Command};
+use std::{sync::Arc, time::Duration};
+
+/// How long a list of members waits for what the neighbours have seen.
+const SURVEY_WITHIN: Duration = Duration::from_secs(2);
+
+pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
+    api.on(GET_MESH, server, mesh);
+    api.on(CHANGE_MESH, server, change_mesh);
+    api.on(GET_NAMES, server, names);
+    api.on(INVITE, server, invite);
+}
+
+async fn mesh(server: &ControlServer, (): ()) -> Answer<Mesh> {
+    survey(server).await;
+    let neighbours = server.network.peers().await.map_err(|_| stopping())?;
+    server
+        .with_driver(|driver| {
+            members::mesh(driver.peer(), driver.config(), driver.network(), neighbours)
+        })
+        .await
+}
+
+async fn change_mesh(server: &ControlServer, change: MeshChange) -> Answer<Mesh> {
+    let command = match change {
+        MeshChange::Remove(member) => Command::Remove(member),
+        MeshChange::Disown(member) => Command::Disown(member),
+        MeshChange::Appoint(member) => Command::Appoint {
+            member,
+            is_deputy: true,
+        },
+        MeshChange::Dismiss(member) => Command::Appoint {
+            member,
+            is_deputy: false,
+        },
+    };
+    server.go_online().await?;
+    // The answers follow the statements that the neighbours have for us.
+    survey(server).await;
+    command_mesh(server, command).await?;
+    mesh(server, ()).await
+}
+
+async fn survey(server: &ControlServer) {
+    // Without answers, this device has what it has seen itself.
+    let _ = tokio::time::timeout(SURVEY_WITHIN, server.command(Command::Survey)).await;
+}
+
+async fn names(server: &ControlServer, (): ()) -> Answer<MemberNames> {
+    server
+        .with_driver(|driver| members::names(driver.peer()))
+        .await
+}
+
+pub(super) async fn command_mesh(server: &ControlServer, command: Command) -> Answer<Reply> {
+    match server.command(command).await? {
+        Reply::Refused(reason) => Err(Failure::new(Code::Invalid, reason)),
+        reply => Ok(reply),
+    }
+}

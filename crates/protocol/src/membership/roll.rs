@@ -1,0 +1,366 @@
+//! All statements of a closed mesh that count. specs/membership.md §1, §4.
+//!
+//! Each statement has a [`Slot`], and of two for one slot the higher [`Rank`] stays. So peers that
+//! have heard the same statements have the same roll, in whichever order they heard them. Only the
+//! last place of an invitation goes to whoever comes first, until an officer has confirmed one.
+
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use core::cmp::Reverse;
+use pocketmesh_types::{Exclusion, Hash, PeerId, UnixTime};
+use pocketmesh_wire::{
+    Strict,
+    membership::{Fact, Pass, Statement},
+    message::MeshDigest,
+};
+
+/// The most statements, besides the founder's. A device with an invitation of its own needs two, and
+/// a third when it is removed. They take about 5 MiB.
+const STATEMENTS_MAX: usize = 1 << 14;
+
+const FIRST_PEER: PeerId = PeerId([0; 32]);
+const LAST_PEER: PeerId = PeerId([u8::MAX; 32]);
+
+/// What a statement is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Slot {
+    Office(PeerId),
+    Invitation(PeerId),
+    /// A ticket, and a device that has entered with it.
+    Place(PeerId, PeerId),
+    Removal(PeerId, Option<PeerId>),
+}
+
+/// Orders the statements of one slot: by a serial, by the signer's standing, and by the signer.
+type Rank = (u64, u8, Reverse<PeerId>);
+
+/// A device that has entered, and may have been removed since.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Place {
+    pub peer: PeerId,
+    pub ticket: PeerId,
+    pub name: String,
+    pub owner: String,
+    /// Whether the founder or a deputy has signed it.
+    pub is_confirmed: bool,
+    pub is_removed: bool,
+}
+
+/// An invitation with which devices can still enter, unless it has expired.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vacancy {
+    pub ticket: PeerId,
+    pub owner: String,
+    pub devices: usize,
+    pub expires: UnixTime,
+}
+
+/// Why a statement does not count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rejected {
+    /// The roll has it, or a better one.
+    Known,
+    /// No honest peer passes such a statement on.
+    NotGenuine,
+    /// An honest peer may not know that yet.
+    Void(Exclusion),
+}
+
+/// The statements of one mesh. The founder and the deputies are its *officers*.
+#[derive(Debug)]
+pub struct Roll {
+    mesh: PeerId,
+    statements: BTreeMap<Slot, Statement>,
+}
+
+impl Slot {
+    fn of(statement: &Statement) -> Self {
+        match statement.fact {
+            Fact::Office { peer, .. } => Self::Office(peer),
+            Fact::Invitation { ticket, .. } => Self::Invitation(ticket),
+            Fact::Entry { ticket, .. } => Self::Place(ticket, statement.signer),
+            Fact::Member { ticket, peer, .. } => Self::Place(ticket, peer),
+            Fact::Removal { ticket, peer } => Self::Removal(ticket, peer),
+        }
+    }
+
+    /// Its kind, and the keys that name it. The last one is that of a device, if there is one.
+    fn name(self) -> (u8, [PeerId; 2]) {
+        match self {
+            Self::Office(peer) => (0, [peer; 2]),
+            Self::Invitation(ticket) => (1, [ticket; 2]),
+            Self::Place(ticket, peer) => (2, [ticket, peer]),
+            Self::Removal(ticket, Some(peer)) => (3, [ticket, peer]),
+            Self::Removal(ticket, None) => (4, [ticket; 2]),
+        }
+    }
+
+    /// The part of the digest that covers it.
+    fn part(self) -> usize {
+        let (_, [_, key]) = self.name();
+        usize::from(key.0[0]) % MeshDigest::PARTS
+    }
+}
+
+fn is_entry(statement: &Statement) -> bool {
+    matches!(statement.fact, Fact::Entry { .. })
+}
+
+impl Roll {
+    pub fn new(mesh: PeerId) -> Self {
+        Self {
+            mesh,
+            statements: BTreeMap::new(),
+        }
+    }
+
+    pub fn mesh(&self) -> PeerId {
+        self.mesh
+    }
+
+    pub fn has(&self, statement: &Statement) -> bool {
+        self.statements.get(&Slot::of(statement)) == Some(statement)
+    }
+
+    /// Takes a statement if it counts. Call [`prune`](Self::prune) after the last one.
+    pub fn add(&mut self, statement: &Statement) -> Result<(), Rejected> {
+        if !self.is_news(statement) {
+            return Err(Rejected::Known);
+        }
+        self.check_right(statement).map_err(Rejected::Void)?;
+        // The founder can always dismiss a deputy who has filled the roll, and so make room.
+        let of_others = || self.statements.values().filter(|it| it.signer != self.mesh);
+        if self.statements.len() >= STATEMENTS_MAX
+            && statement.signer != self.mesh
+            && !self.statements.contains_key(&Slot::of(statement))
+            && of_others().count() >= STATEMENTS_MAX
+        {
+            return Err(Rejected::Void(Exclusion::Full));
+        }
+        if !statement.is_genuine(&self.mesh, &Strict) {
+            return Err(Rejected::NotGenuine);
+        }
+        self.restore(statement.clone());
+        Ok(())
+    }
+
+    /// The same for a statement that was checked before.
+    pub fn restore(&mut self, statement: Statement) {
+        if !self.is_news(&statement) {
+            return;
+        }
+        if let Fact::Office {
+            peer,
+            is_deputy: false,
+            ..
+        } = statement.fact
+        {
+            // A thief could date a statement back, so none of this key counts any longer.
+            self.statements
+                .retain(|_, other| other.signer != peer || is_entry(other));
+        }
+        self.statements.insert(Slot::of(&statement), statement);
+    }
+
+    /// Drops the entries that no officer will confirm any more.
+    pub fn prune(&mut self) {
+        let is_void = |slot: &Slot| match *slot {
+            Slot::Place(ticket, _) => {
+                let confirmed = self.entered(ticket).filter(|it| !is_entry(it));
+                self.devices_of(ticket).unwrap_or(0) <= confirmed.count()
+            }
+            _ => false,
+        };
+        let entries = self.statements.iter().filter(|(_, it)| is_entry(it));
+        let void: Vec<Slot> = entries.map(|(slot, _)| *slot).filter(is_void).collect();
+        for slot in void {
+            self.statements.remove(&slot);
+        }
+    }
+
+    fn rank(&self, statement: &Statement) -> Rank {
+        let signer = Reverse(statement.signer);
+        match statement.fact {
+            // If two devices of the founder disagree, the dismissal counts.
+            Fact::Office {
+                serial, is_deputy, ..
+            } => (serial, u8::from(!is_deputy), signer),
+            Fact::Entry { .. } => (0, 0, signer),
+            _ if statement.signer == self.mesh => (0, 2, signer),
+            _ => (0, 1, signer),
+        }
+    }
+
+    fn is_news(&self, statement: &Statement) -> bool {
+        let known = self.statements.get(&Slot::of(statement));
+        known.is_none_or(|known| self.rank(known) < self.rank(statement))
+    }
+
+    /// Whether the signer may state this.
+    fn check_right(&self, statement: &Statement) -> Result<(), Exclusion> {
+        let signer = &statement.signer;
+        match statement.fact {
+            Fact::Entry { ticket, .. }
+                if self.devices_of(ticket)? <= self.entered(ticket).count() =>
+            {
+                Err(Exclusion::UsedUp)
+            }
+            Fact::Entry { .. } => Ok(()),
+            _ if *signer == self.mesh => Ok(()),
+            Fact::Office { .. } => Err(Exclusion::Forged),
+            _ if self.is_deputy(signer) => Ok(()),
+            _ if self.office(signer).is_some() => Err(Exclusion::Withdrawn),
+            _ => Err(Exclusion::Forged),
+        }
+    }
+
+    /// How many devices may enter with a ticket, including those that have.
+    fn devices_of(&self, ticket: PeerId) -> Result<usize, Exclusion> {
+        // Otherwise a removed device would come back under a new key.
+        let removals = Slot::Removal(ticket, None)..=Slot::Removal(ticket, Some(LAST_PEER));
+        if self.statements.range(removals).next().is_some() {
+            return Err(Exclusion::Withdrawn);
+        }
+        match self.invitation(ticket).map(|it| &it.fact) {
+            Some(Fact::Invitation { devices, .. }) => Ok(usize::from(*devices)),
+            _ => Err(Exclusion::Forged),
+        }
+    }
+
+    pub fn invitation(&self, ticket: PeerId) -> Option<&Statement> {
+        self.statements.get(&Slot::Invitation(ticket))
+    }
+
+    fn entered(&self, ticket: PeerId) -> impl Iterator<Item = &Statement> {
+        let places = Slot::Place(ticket, FIRST_PEER)..=Slot::Place(ticket, LAST_PEER);
+        self.statements.range(places).map(|(_, it)| it)
+    }
+
+    /// When the invitation with this ticket expires, if it is known.
+    pub fn expiry(&self, ticket: PeerId) -> Option<UnixTime> {
+        match self.invitation(ticket)?.fact {
+            Fact::Invitation { expires, .. } => Some(expires),
+            _ => None,
+        }
+    }
+
+    /// The newest statement that has made a peer a deputy, or has dismissed it.
+    pub fn office(&self, peer: &PeerId) -> Option<&Statement> {
+        self.statements.get(&Slot::Office(*peer))
+    }
+
+    pub fn is_deputy(&self, peer: &PeerId) -> bool {
+        let fact = self.office(peer).map(|office| &office.fact);
+        matches!(
+            fact,
+            Some(Fact::Office {
+                is_deputy: true,
+                ..
+            })
+        )
+    }
+
+    /// Whether a removal covers a device that has entered with this ticket. It spares deputies, or
+    /// else two of them could remove each other.
+    pub fn is_removed(&self, ticket: PeerId, peer: PeerId) -> bool {
+        let removals = [None, Some(peer)].map(|peer| Slot::Removal(ticket, peer));
+        removals.iter().any(|it| self.statements.contains_key(it)) && !self.is_deputy(&peer)
+    }
+
+    /// A device that was invited more than once has several.
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        self.statements.iter().filter_map(|(slot, statement)| {
+            let Slot::Place(ticket, peer) = *slot else {
+                return None;
+            };
+            let invitation = self.invitation(ticket).map(|it| &it.fact);
+            let (name, owner) = match (&statement.fact, invitation) {
+                (Fact::Member { name, owner, .. }, _)
+                | (Fact::Entry { name, .. }, Some(Fact::Invitation { owner, .. })) => (name, owner),
+                _ => return None,
+            };
+            Some(Place {
+                peer,
+                ticket,
+                name: name.clone(),
+                owner: owner.clone(),
+                is_confirmed: !is_entry(statement),
+                is_removed: self.is_removed(ticket, peer),
+            })
+        })
+    }
+
+    pub fn vacancies(&self) -> impl Iterator<Item = Vacancy> {
+        self.statements.values().filter_map(|statement| {
+            let Fact::Invitation {
+                ticket,
+                ref owner,
+                expires,
+                ..
+            } = statement.fact
+            else {
+                return None;
+            };
+            let all = self.devices_of(ticket).ok()?;
+            let devices = all.saturating_sub(self.entered(ticket).count());
+            (devices > 0).then(|| Vacancy {
+                ticket,
+                owner: owner.clone(),
+                devices,
+                expires,
+            })
+        })
+    }
+
+    /// The memberships and removals that a deputy has signed.
+    pub fn decided_by(&self, deputy: PeerId) -> impl Iterator<Item = &Fact> {
+        let signed = self.statements.values();
+        signed
+            .filter(move |statement| statement.signer == deputy)
+            .map(|statement| &statement.fact)
+            .filter(|fact| matches!(fact, Fact::Member { .. } | Fact::Removal { .. }))
+    }
+
+    /// The statements that prove a place to a peer that knows only the key of the mesh.
+    pub fn pass(&self, place: &Place) -> Option<Pass> {
+        let own = self
+            .statements
+            .get(&Slot::Place(place.ticket, place.peer))?;
+        let invitation = self.invitation(place.ticket).filter(|_| is_entry(own));
+        let office = self.office(&invitation.unwrap_or(own).signer);
+        let statements = office.into_iter().chain(invitation).chain([own]);
+        Some(Pass {
+            mesh: self.mesh,
+            statements: statements.cloned().collect(),
+        })
+    }
+
+    /// It covers ranks instead of statements, so that it differs only if one side can learn something.
+    pub fn digest(&self) -> MeshDigest {
+        let mut parts = alloc::vec![Vec::new(); MeshDigest::PARTS];
+        for (slot, statement) in &self.statements {
+            let (kind, [first, last]) = slot.name();
+            let (serial, standing, Reverse(signer)) = self.rank(statement);
+            let part = &mut parts[slot.part()];
+            part.extend([kind, standing]);
+            part.extend(serial.to_le_bytes());
+            part.extend([first.0, last.0, signer.0].as_flattened());
+        }
+        MeshDigest {
+            parts: parts.iter().map(|part| Hash::of(part)).collect(),
+        }
+    }
+
+    /// The statements in the parts for which `differs` holds, in an order in which each counts.
+    pub fn statements_in(&self, differs: impl Fn(usize) -> bool) -> Vec<Statement> {
+        let wanted = self.statements.iter().filter(|(it, _)| differs(it.part()));
+        let mut statements: Vec<Statement> = wanted.map(|(_, it)| it.clone()).collect();
+        // What the founder has taken over from a deputy has to arrive before the dismissal.
+        statements.sort_by_key(|statement| match statement.fact {
+            Fact::Office { .. } => 1,
+            Fact::Entry { .. } => 3,
+            _ if statement.signer == self.mesh => 0,
+            _ => 2,
+        });
+        statements
+    }
+}

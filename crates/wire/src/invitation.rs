@@ -1,0 +1,206 @@
+//! The string with which a device joins a mesh. specs/membership.md §2.
+//!
+//! Its QR code has to fit a terminal of 80 columns. So its fields have short names on the wire, and
+//! a [`Ticket`] leaves out all of its statements that follows from the rest.
+
+use crate::{
+    Key, Signer, Verifier, cbor,
+    fleet::is_name,
+    membership::{Fact, Pass, Statement},
+};
+use alloc::{string::String, vec::Vec};
+use core::{fmt, str::FromStr};
+use pocketmesh_types::{Bytes, Hash, PeerId, UnixTime};
+use serde::{Deserialize, Serialize};
+
+/// The longest string. Decoding base58 takes quadratic time.
+const TEXT_BYTES_MAX: usize = 2048;
+/// These bytes of a hash follow the content, so that a mistake in copying shows.
+const CHECK_BYTES: usize = 4;
+
+/// Everything that a device needs to join a mesh. As text: the network, a colon, and base58.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    #[serde(skip)]
+    pub network: String,
+    /// Addresses of members, in the transport's binary form.
+    #[serde(rename = "a")]
+    pub addresses: Vec<Bytes>,
+    #[serde(rename = "r")]
+    pub right: Right,
+}
+
+/// What lets the device in.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Right {
+    /// Anybody may join. Only the joining device heeds the time at which the invitation expires.
+    #[serde(rename = "o")]
+    Open(Option<UnixTime>),
+    #[serde(rename = "c")]
+    Closed(Ticket),
+}
+
+/// The right of some devices of one owner to enter a closed mesh.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ticket {
+    #[serde(rename = "m")]
+    pub mesh: PeerId,
+    /// The seed of the ticket's key.
+    #[serde(rename = "k")]
+    secret: Hash,
+    #[serde(rename = "o")]
+    pub owner: String,
+    #[serde(rename = "n")]
+    pub devices: u16,
+    #[serde(rename = "e")]
+    pub expires: UnixTime,
+    #[serde(rename = "s")]
+    sig: Bytes,
+    /// The peer, the serial and the signature of the signer's office. `None` for the founder.
+    #[serde(rename = "d")]
+    deputy: Option<(PeerId, u64, Bytes)>,
+}
+
+/// The text is not a string that `invite` has printed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this is no invitation, or a part of it is missing or changed: copy the whole word that \
+     `pocketmesh invite` shows"
+)]
+pub struct ParseError;
+
+/// Whom an invitation is for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Terms {
+    pub owner: String,
+    pub devices: u16,
+    pub expires: UnixTime,
+}
+
+impl Ticket {
+    /// Signs an invitation. A deputy has to add the statement of its `office`.
+    pub fn issue(
+        mesh: PeerId,
+        secret: Hash,
+        terms: Terms,
+        signer: &impl Signer,
+        office: Option<&Statement>,
+    ) -> Self {
+        let deputy = office.and_then(|office| match office.fact {
+            Fact::Office { peer, serial, .. } => Some((peer, serial, office.sig.clone())),
+            _ => None,
+        });
+        let mut ticket = Self {
+            mesh,
+            secret,
+            owner: terms.owner,
+            devices: terms.devices,
+            expires: terms.expires,
+            sig: Bytes::default(),
+            deputy,
+        };
+        ticket.sig = Statement::sign(&mesh, ticket.fact(), signer).sig;
+        ticket
+    }
+
+    fn key(&self) -> Key {
+        Key::from_seed(&self.secret.0)
+    }
+
+    fn fact(&self) -> Fact {
+        Fact::Invitation {
+            ticket: self.key().peer(),
+            owner: self.owner.clone(),
+            devices: self.devices,
+            expires: self.expires,
+        }
+    }
+
+    /// The office of the deputy, if one has signed, and then the invitation.
+    pub fn statements(&self) -> Vec<Statement> {
+        let office = self.deputy.clone().map(|(peer, serial, sig)| Statement {
+            fact: Fact::Office {
+                peer,
+                serial,
+                is_deputy: true,
+            },
+            signer: self.mesh,
+            sig,
+        });
+        let invitation = Statement {
+            fact: self.fact(),
+            signer: self.deputy.as_ref().map_or(self.mesh, |deputy| deputy.0),
+            sig: self.sig.clone(),
+        };
+        office.into_iter().chain([invitation]).collect()
+    }
+
+    /// Whether its signatures lead to the key that it names. Only members know if that is theirs.
+    pub fn is_genuine(&self, verifier: &impl Verifier) -> bool {
+        let is_genuine = |statement: &Statement| statement.is_genuine(&self.mesh, verifier);
+        self.statements().iter().all(is_genuine)
+    }
+
+    /// The pass with which `device` enters under this name.
+    pub fn pass(&self, device: &impl Signer, name: String) -> Pass {
+        let entry = Fact::entry(&self.mesh, &self.key(), &device.peer(), name);
+        let mut statements = self.statements();
+        statements.push(Statement::sign(&self.mesh, entry, device));
+        Pass {
+            mesh: self.mesh,
+            statements,
+        }
+    }
+}
+
+impl Invitation {
+    /// `None` if it never expires.
+    pub fn expires(&self) -> Option<UnixTime> {
+        match &self.right {
+            Right::Open(expires) => *expires,
+            Right::Closed(ticket) => Some(ticket.expires),
+        }
+    }
+}
+
+fn check_of(network: &str, content: &[u8]) -> Hash {
+    Hash::of_parts("pocketmesh invitation 1", &[network.as_bytes(), content])
+}
+
+impl fmt::Display for Invitation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut bytes = cbor::encode(self);
+        let check = check_of(&self.network, &bytes);
+        bytes.extend(&check.0[..CHECK_BYTES]);
+        write!(f, "{}:{}", self.network, bs58::encode(bytes).into_string())
+    }
+}
+
+impl FromStr for Invitation {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(ParseError);
+        }
+        // Mail and terminals break long words.
+        let text: String = text.split_whitespace().collect();
+        let (network, code) = text.split_once(':').ok_or(ParseError)?;
+        let bytes = bs58::decode(code).into_vec().map_err(|_| ParseError)?;
+        let (content, check) = bytes.split_last_chunk::<CHECK_BYTES>().ok_or(ParseError)?;
+        if !is_name(network) || !check_of(network, content).0.starts_with(check) {
+            return Err(ParseError);
+        }
+        Ok(Self {
+            network: network.into(),
+            ..cbor::decode(content, TEXT_BYTES_MAX).map_err(|_| ParseError)?
+        })
+    }
+}
+
+/// Hides the secret, which must not get into a log.
+impl fmt::Debug for Ticket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Ticket(for {:?})", self.owner)
+    }
+}

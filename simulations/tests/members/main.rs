@@ -1,0 +1,7 @@
+//! Closed meshes: scenarios, and random histories with a checker and planted bugs.
+//! specs/membership.md.
+
+mod checker;
+mod histories;
+mod scenarios;
+mod world;

@@ -1,0 +1,276 @@
+//! The rules of a closed mesh, one at a time.
+
+use crate::world::{FOUNDER, VALID_FOR, World, id};
+use pocketmesh_protocol::{Input, Reply, membership::Command};
+use pocketmesh_types::Exclusion;
+use pocketmesh_wire::invitation::{Invitation, Right, Ticket};
+
+impl World {
+    /// The ticket has been through its string.
+    fn invite(&mut self, by: usize, owner: &str, devices: u16) -> Ticket {
+        let Some(Reply::Ticket(ticket)) =
+            self.command(by, Command::Invite(self.terms(owner, devices)))
+        else {
+            panic!("device {by} cannot invite");
+        };
+        let invitation = Invitation {
+            network: "lab".into(),
+            addresses: Vec::new(),
+            right: Right::Closed(ticket),
+        };
+        match invitation.to_string().parse() {
+            Ok(Invitation {
+                right: Right::Closed(ticket),
+                ..
+            }) => ticket,
+            _ => panic!("the string has lost its ticket"),
+        }
+    }
+
+    fn enter(&mut self, ticket: &Ticket, through: usize) -> Result<usize, Exclusion> {
+        let at = self.install(ticket);
+        self.connect(at, through)?;
+        self.settle();
+        Ok(at)
+    }
+
+    fn member(&mut self, owner: &str) -> usize {
+        let ticket = self.invite(FOUNDER, owner, 1);
+        self.enter(&ticket, FOUNDER).expect("it is invited")
+    }
+
+    fn order(&mut self, at: usize, command: Command) {
+        assert_eq!(self.command(at, command), Some(Reply::MeshUpdated));
+        self.settle();
+    }
+
+    fn appoint(&mut self, member: &str, is_deputy: bool) {
+        let member = member.into();
+        self.order(FOUNDER, Command::Appoint { member, is_deputy });
+    }
+
+    fn refusal(&mut self, at: usize, command: Command) -> String {
+        match self.command(at, command) {
+            Some(Reply::Refused(reason)) => reason,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+fn remove(member: &str) -> Command {
+    Command::Remove(member.into())
+}
+
+#[test]
+fn a_deputy_invites_and_removes_while_the_founder_is_off() {
+    let mut world = World::new(None);
+    let [ana, ben, cleo] = ["ana", "ben", "cleo"].map(|owner| world.member(owner));
+    world.appoint("ana", true);
+    world.stop(FOUNDER);
+    for (one, other) in [(ana, ben), (ben, cleo)] {
+        world.connect(one, other).expect("both are members");
+    }
+    let ticket = world.invite(ana, "dan", 1);
+    let dan = world.enter(&ticket, cleo).expect("any member admits it");
+    world.connect(dan, ben).expect("both are members");
+
+    world.order(ana, remove("cleo"));
+    assert!(world.neighbours(cleo).is_empty());
+    assert!(world.peer(dan).denied().contains(&id(cleo)));
+    assert_eq!(world.connect(cleo, dan), Err(Exclusion::Removed));
+
+    world.start(FOUNDER);
+    world.skip(2 * VALID_FOR);
+    world
+        .connect(dan, FOUNDER)
+        .expect("its pass outlasts its invitation");
+    world.settle();
+    assert_eq!(world.members(FOUNDER), [FOUNDER, ana, ben, dan]);
+    assert_eq!(world.checker.violations, [""; 0]);
+}
+
+#[test]
+fn a_member_that_was_cut_off_drops_a_removed_one_when_it_meets_any_other() {
+    let mut world = World::new(None);
+    let [ana, ben] = ["ana", "ben"].map(|owner| world.member(owner));
+    world.disconnect(ana, FOUNDER);
+    world.order(FOUNDER, remove("ben/device-2"));
+    world.connect(ben, ana).expect("ana has not heard");
+    world.connect(ana, FOUNDER).expect("both are members");
+    world.settle();
+    assert!(world.neighbours(ben).is_empty());
+    world.start(ana);
+    assert_eq!(world.connect(ben, ana), Err(Exclusion::Removed));
+}
+
+#[test]
+fn each_void_invitation_is_refused_with_its_reason() {
+    let mut world = World::new(None);
+    let ana = world.member("ana");
+    for _ in 0..2 {
+        let forger = world.install_forger();
+        assert_eq!(world.connect(forger, ana), Err(Exclusion::Forged));
+    }
+
+    let room = world.invite(FOUNDER, "room", 2);
+    world.enter(&room, ana).expect("the first place");
+    world.enter(&room, FOUNDER).expect("the second place");
+    assert_eq!(world.enter(&room, ana), Err(Exclusion::UsedUp));
+
+    let unused = world.invite(FOUNDER, "ben", 1);
+    world.order(FOUNDER, remove("ben"));
+    assert_eq!(world.enter(&unused, ana), Err(Exclusion::Withdrawn));
+
+    let late = world.invite(FOUNDER, "cleo", 1);
+    world.skip(2 * VALID_FOR);
+    assert_eq!(world.enter(&late, ana), Err(Exclusion::Expired));
+}
+
+#[test]
+fn a_removed_device_returns_neither_with_a_new_key_nor_without_a_new_invitation() {
+    let mut world = World::new(None);
+    let room = world.invite(FOUNDER, "room", 30);
+    let [cheat, other] = [(); 2].map(|()| world.enter(&room, FOUNDER).expect("it is invited"));
+    world.order(FOUNDER, remove("room/device-1"));
+    assert_eq!(world.enter(&room, other), Err(Exclusion::Withdrawn));
+    assert_eq!(world.members(other), [FOUNDER, other]);
+
+    let ticket = world.invite(FOUNDER, "ana", 1);
+    world.reinstall(cheat, &ticket);
+    world.connect(cheat, other).expect("it is invited again");
+    world.settle();
+    assert!(world.peer(FOUNDER).denied().is_empty());
+    assert_eq!(world.checker.violations, [""; 0]);
+}
+
+#[test]
+fn of_two_devices_that_take_the_last_place_at_once_only_one_stays() {
+    let mut world = World::new(None);
+    let [ana, ben] = ["ana", "ben"].map(|owner| world.member(owner));
+    let ticket = world.invite(FOUNDER, "cleo", 1);
+    world.stop(FOUNDER);
+    let [first, second] = [ana, ben].map(|at| world.enter(&ticket, at).expect("nobody knows"));
+    world.start(FOUNDER);
+    for member in [ana, ben] {
+        world.connect(member, FOUNDER).expect("both are members");
+        world.settle();
+    }
+    assert_eq!(world.members(ben), [FOUNDER, ana, ben, first]);
+    assert_eq!(world.connect(second, ben), Err(Exclusion::UsedUp));
+}
+
+#[test]
+fn a_dismissal_keeps_what_the_deputy_has_decided_and_voids_all_else_of_its_key() {
+    let mut world = World::new(None);
+    let [ana, ben, cleo] = ["ana", "ben", "cleo"].map(|owner| world.member(owner));
+    world.appoint("ana", true);
+    let ticket = world.invite(ana, "dan", 1);
+    world.disconnect(ana, FOUNDER);
+    let dan = world.enter(&ticket, ana).expect("it is invited");
+    world.connect(ana, FOUNDER).expect("both are members");
+    world.order(ana, remove("cleo"));
+
+    // A thief has the deputy's device, and goes on without the others.
+    world.stop(ana);
+    world.order(FOUNDER, remove("ana"));
+    world.start(ana);
+    let stolen = world.invite(ana, "thief", 1);
+    assert_eq!(world.enter(&stolen, ben), Err(Exclusion::Withdrawn));
+    assert_eq!(world.connect(ana, ben), Err(Exclusion::Removed));
+    assert_eq!(world.connect(cleo, ben), Err(Exclusion::Removed));
+    world.start(ben);
+    world
+        .connect(dan, ben)
+        .expect("the founder has taken it over");
+}
+
+#[test]
+fn only_officers_change_the_mesh_and_only_the_founder_its_deputies() {
+    let mut world = World::new(None);
+    let [ana, ben] = ["ana", "ben"].map(|owner| world.member(owner));
+    world.appoint("ana", true);
+    let invite = Command::Invite(world.terms("ben-2", 1));
+    assert!(
+        world
+            .refusal(ben, invite)
+            .contains("only the founder and the deputies")
+    );
+    assert!(
+        world
+            .refusal(ana, remove("founder"))
+            .contains("only the founder can")
+    );
+    assert!(world.refusal(ana, remove("ana")).contains("this device"));
+    assert!(
+        world
+            .refusal(ana, remove("nobody"))
+            .contains("no single member")
+    );
+    world.appoint("ana", false);
+    assert!(
+        world
+            .refusal(ana, remove("ben"))
+            .contains("only the founder and the deputies")
+    );
+}
+
+#[test]
+fn a_deputy_that_is_disowned_loses_its_members_and_its_removals() {
+    let mut world = World::new(None);
+    let [ana, ben] = ["ana", "ben"].map(|owner| world.member(owner));
+    world.appoint("ana", true);
+    let honest = world.invite(FOUNDER, "cleo", 1);
+    world.stop(FOUNDER);
+    let cleo = world.enter(&honest, ana).expect("it is invited");
+    let stolen = world.invite(ana, "thief", 1);
+    let thief = world.enter(&stolen, ana).expect("nobody knows");
+    world.order(ana, remove("ben"));
+
+    world.start(FOUNDER);
+    assert!(
+        world
+            .refusal(FOUNDER, remove("ana"))
+            .contains("no member is connected")
+    );
+    world.connect(FOUNDER, cleo).expect("both are members");
+    world.settle();
+    assert_eq!(world.members(FOUNDER), [FOUNDER, ana, cleo, thief]);
+    world.order(FOUNDER, Command::Disown("ana".into()));
+    assert_eq!(world.members(cleo), [FOUNDER, ben, cleo]);
+}
+
+#[test]
+fn an_officer_closes_an_invitation_some_time_after_it_has_expired() {
+    let mut world = World::new(None);
+    let ana = world.member("ana");
+    let room = world.invite(FOUNDER, "room", 2);
+    let first = world.enter(&room, ana).expect("it is invited");
+    let vacancies = |world: &World| {
+        world
+            .peer(ana)
+            .membership()
+            .unwrap()
+            .roll()
+            .vacancies()
+            .count()
+    };
+    for (hours, open) in [(2, 1), (24, 0)] {
+        world.skip(hours * VALID_FOR);
+        world.tell(FOUNDER, Input::WallClock(world.wall()));
+        world.settle();
+        assert_eq!(vacancies(&world), open);
+    }
+    assert_eq!(world.members(ana), [FOUNDER, ana, first]);
+}
+
+#[test]
+fn devices_count_as_their_owner_also_while_they_are_away() {
+    let mut world = World::new(None);
+    let room = world.invite(FOUNDER, "room", 2);
+    let [first, second] = [(); 2].map(|()| world.enter(&room, FOUNDER).expect("it is invited"));
+    let ana = world.member("ana");
+    world.stop(second);
+    let [first, second, ana] =
+        [first, second, ana].map(|at| world.peer(FOUNDER).prefix_of(&id(at)));
+    assert!(first.is_some() && first == second && first != ana);
+}

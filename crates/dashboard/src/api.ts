@@ -42,8 +42,12 @@ export async function logIn() {
   localStorage.setItem(TOKEN, token);
 }
 
+/** The options of a request whose body is a file. The browser streams it from the disk. */
+export const rawBody = (file: File) => ({
+  headers: { "Content-Type": "application/octet-stream" },
+  body: "",
+  bodySerializer: () => file,
+});
+
 /** Stores a file in the daemon. It stays on this device until a job needs it. */
-export function upload(file: File) {
-  const headers = { "Content-Type": "application/octet-stream" };
-  return answer(api.POST("/v1/blobs", { headers, body: "", bodySerializer: () => file }));
-}
+export const upload = (file: File) => answer(api.POST("/v1/blobs", rawBody(file)));

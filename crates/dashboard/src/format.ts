@@ -1,6 +1,6 @@
 // Numbers, times and names as people read them.
 
-import type { components } from "./schema";
+import type { components, Quantity } from "./schema";
 
 export const ATTO_PER_NANO = 1e9;
 
@@ -29,6 +29,14 @@ export const percent = (share: number) => `${number(share * 100)}\u00a0%`;
 export const nano = (atto: string) => Number(atto) / ATTO_PER_NANO;
 
 export const credits = (atto: string) => number(nano(atto));
+
+export function quantity({ amount, unit }: Quantity): string {
+  if (amount < 1e-6) return `under 0.000001 ${unit}`;
+  const digits = threeDigits.format(amount);
+  return `${digits} ${digits === "1" ? unit.replace(/s\b/, "") : unit}`;
+}
+
+export const coreHours = (amount: number) => quantity({ amount, unit: "core-hours" });
 
 export function bytes(value: number): string {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, value)) / 10));
@@ -62,6 +70,10 @@ export function clock(time: number, fractionalSecondDigits?: 3): string {
     fractionalSecondDigits,
   });
 }
+
+/** The local date, and the time of day to the minute. */
+export const moment = (time: number) =>
+  new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
 /** The date in UTC, as the command line writes it. A peer may state a time that has none. */
 export const day = (time: number) => new Date(time).toJSON()?.split("T")[0] ?? "–";

@@ -2,7 +2,7 @@
 
 import { createContext, type RefObject } from "preact";
 import { useContext, useEffect, useLayoutEffect, useState } from "preact/hooks";
-import type { Fleet, Status } from "./schema";
+import type { Status } from "./schema";
 
 /** How long to wait between requests, for things that change all the time and for others. */
 export const OFTEN_MS = 1000;
@@ -15,14 +15,15 @@ export interface Polled<T> {
 }
 
 /**
- * Loads a value again and again, and at once when one of `inputs` changes. The pause begins after
- * the answer, so requests never pile up in a busy daemon. A hidden tab asks nothing.
+ * Loads a value again and again, and at once on `renew` or when one of `inputs` changes. The pause
+ * begins after the answer, so requests never pile up in a busy daemon. A hidden tab asks nothing.
  */
 export function usePoll<T>(
   load: () => Promise<T>,
   pauseMs: number,
   inputs: unknown[] = [],
-): Polled<T> {
+): Polled<T> & { renew: () => void } {
+  const [renewals, setRenewals] = useState(0);
   const [state, setState] = useState<Polled<T>>({});
   useEffect(() => {
     let isCurrent = true;
@@ -41,8 +42,8 @@ export function usePoll<T>(
     return () => {
       isCurrent = false;
     };
-  }, [pauseMs, ...inputs]);
-  return state;
+  }, [pauseMs, renewals, ...inputs]);
+  return { ...state, renew: () => setRenewals((renewals) => renewals + 1) };
 }
 
 /** Runs what a person asked for, one action at a time, and keeps its failure for display. */
@@ -62,7 +63,7 @@ export function useAction() {
 }
 
 /** What every page knows about this device. `App` provides it. */
-export const Daemon = createContext<{ status: Status; fleet?: Fleet }>(null!);
+export const Daemon = createContext<{ status: Status }>(null!);
 export const useDaemon = () => useContext(Daemon);
 
 /** The parts of the address after `#/`. */

@@ -10,10 +10,12 @@ import { chromium } from "playwright-core";
 /** Only ends a test that would hang. Every wait is for an event. */
 const PATIENCE_MS = 120_000;
 
-/** The last one stays for the next test. */
+const PHONE_WIDTH = 390;
+const PHONE_TABS_MAX = 6;
+
 const LOOKS = [
-  { width: 390, colorScheme: "light" },
-  { width: 390, colorScheme: "dark" },
+  { width: PHONE_WIDTH, colorScheme: "light" },
+  { width: PHONE_WIDTH, colorScheme: "dark" },
   { width: 1280, colorScheme: "dark" },
   { width: 1280, colorScheme: "light" },
 ];
@@ -22,9 +24,10 @@ const LOOKS = [
 export async function openTab() {
   const executablePath = process.env.CHROMIUM ?? execSync("command -v chromium").toString().trim();
   const browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
-  const page = await browser.newPage();
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
   page.setDefaultTimeout(PATIENCE_MS);
   await page.addInitScript(axe.source);
+  if (process.env.DIST) await serveBuild(page, process.env.DIST);
   const faults = [];
   page.on("pageerror", (error) => faults.push(error.stack));
   page.on("console", (message) => {
@@ -36,14 +39,32 @@ export async function openTab() {
   return { browser, page, faults };
 }
 
+/** Puts the files of a build in place of those in the binary. The daemon's headers stay. */
+function serveBuild(page, folder) {
+  return page.context().route(/:\d+\/(dashboard\.\w+)$/, async (route) => {
+    const path = join(folder, new URL(route.request().url()).pathname);
+    await route.fulfill({ response: await route.fetch(), path });
+  });
+}
+
 /** The moves of one person in this tab. */
 export function visitor(page, faults) {
   const button = (name) => page.getByRole("button", { name }).first();
   const card = (name) => page.getByRole("region", { name });
   const see = (text, within = page) => within.getByText(text).first().waitFor();
 
+  /** Follows the page's link in the navigation, or else that on the page "More". */
   async function visit(name) {
-    await page.getByRole("navigation").getByRole("link", { name }).press("Enter");
+    const tab = (name) => page.getByRole("navigation").getByRole("link", { name });
+    await tab("More").waitFor();
+    if (await tab(name).isVisible()) {
+      await tab(name).press("Enter");
+    } else {
+      await tab("More").press("Enter");
+      await page.getByRole("heading", { name: "More", level: 1 }).waitFor();
+      // A service that has just come into use moves to the navigation meanwhile.
+      await page.getByRole("link", { name, exact: true }).first().click();
+    }
     await page.getByRole("heading", { name, level: 1 }).waitFor();
   }
 
@@ -67,9 +88,10 @@ export function visitor(page, faults) {
   return { button, card, see, visit, step };
 }
 
-/** Checks that the page fits the screen and passes axe-core, in every look. */
+/** Checks that the page fits the screen, has few enough tabs and passes axe-core, in every look. */
 export async function inspect(page, name) {
   await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+  const viewport = page.viewportSize();
   for (const { width, colorScheme } of LOOKS) {
     const look = `${name}-${width}-${colorScheme}`;
     await page.setViewportSize({ width, height: 800 });
@@ -77,10 +99,13 @@ export async function inspect(page, name) {
     await frames(page, 2);
     if (process.env.SCREENSHOTS) await photograph(page, join(process.env.SCREENSHOTS, look));
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, look);
+    const tabs = await page.getByRole("navigation").getByRole("link").count();
+    assert.ok(width > PHONE_WIDTH || tabs <= PHONE_TABS_MAX, `${look} has ${tabs} tabs`);
     // The themes differ only in their colours.
     const runOnly = colorScheme === "dark" ? ["color-contrast"] : undefined;
     assert.deepEqual(await page.evaluate(violations, runOnly), [], look);
   }
+  await page.setViewportSize(viewport);
 }
 
 /** The serious faults that axe-core finds. Runs in the browser. */

@@ -16,7 +16,7 @@ after(() => Promise.all([browser.close(), testnet.stop()]));
 
 const { button, card, see, visit, step } = visitor(page, faults);
 const seeState = (state) => see(state, page.getByRole("status"));
-const dropFile = (name, content) => drop(page.getByText("Drop a .wasm"), name, content);
+const dropFile = (name, content) => drop(page.locator(".drop"), name, content);
 const setPrice = (peer, price) => peer.cli("config", "set", "provide.price", price);
 const openJob = (id) => page.goto(new URL(`#/jobs/${id}`, page.url()).href);
 
@@ -36,7 +36,7 @@ step("empty pages say how to fill them", async () => {
     Credit: "You earn credit",
     Trust: "the proof appears here",
     Chat: "pocketmesh model add",
-    Files: "pocketmesh storage init",
+    Files: "Begin a storage",
     Keeping: "pocketmesh keep space",
   };
   for (const [name, hint] of Object.entries(hints)) {
@@ -209,7 +209,7 @@ step("a dropped text is split into tasks, whose outputs are merged", async () =>
 
 step("a job that pays too little can be paused, resumed and stopped", async () => {
   await visit("Submit");
-  await page.getByLabel("Drop a .wasm").setInputFiles(guest("primes"));
+  await page.getByLabel("Drop a .py or .wasm").setInputFiles(guest("primes"));
   await page.getByLabel("Highest price").fill("1");
   await page.getByLabel("Budget").fill("5000");
   await page.getByLabel("Only on other peers").click();
@@ -280,6 +280,22 @@ step("stored files are paged and saved, and their names stay text", async () => 
   await me.cli("storage", "unschedule", folder);
   await button("Previous").click();
   await row.waitFor({ state: "detached" });
+  await dropFile("0-letter.txt", "dear keepers");
+  await see("0-letter.txt", card("Folders").getByRole("list"));
+  await see("23 files");
+  await see("nothing waits to be sent");
+});
+
+step("the denial of a keeper asks first", async () => {
+  await visit("My device");
+  await page.getByLabel("Peer to deny").fill(neighbour.name);
+  const asked = page.waitForEvent("dialog").then(async (dialog) => {
+    await dialog.dismiss();
+    return dialog.message();
+  });
+  await button("Deny").click();
+  assert.match(await asked, /keeps files of yours/);
+  assert.equal(await me.cli("deny", "list"), "");
 });
 
 step("a keeper sees whose files it keeps", async () => {
@@ -390,6 +406,8 @@ step("the map and the list of jobs fit every screen", async () => {
   await visit("Mesh");
   await see(saboteur.name, page.locator(".map .caught text"));
   await inspect(page, "mesh");
+  await button("Make an invitation").click();
+  await see("For anybody", card("Invite"));
   await visit("Jobs");
   await inspect(page, "jobs");
 });

@@ -45,6 +45,28 @@ export async function startTestnet(count, saboteurs = 1) {
   };
 }
 
+/** Prepares `count` devices that belong to no mesh yet, and meet only those that they are told of. */
+export async function newDevices(count) {
+  const dir = await mkdtemp(join(tmpdir(), "dashboard-"));
+  const devices = [];
+  while (devices.length < count) {
+    const cli = commandsOf(await mkdtemp(join(dir, "device-")));
+    await cli("init");
+    await cli("config", "set", "mdns", "false");
+    await cli("config", "set", "listen", '["/ip4/127.0.0.1/tcp/0"]');
+    devices.push({ cli });
+  }
+  return {
+    dir,
+    devices,
+    /** `mesh create` and `join` leave daemons in the background. */
+    async stop() {
+      await Promise.allSettled(devices.map(({ cli }) => cli("stop")));
+      await rm(dir, { recursive: true, force: true });
+    },
+  };
+}
+
 /** Starts a chain with the contracts. The binary needs the feature `chain`. */
 export async function startDevnet() {
   const { ready, stop } = await serve("chain", "devnet", "--port", 0);
@@ -68,14 +90,18 @@ export async function startDevnet() {
   };
 }
 
-function asPeer({ peer, data_dir }) {
-  /** Runs a command on this peer, and returns its output. Throws if it fails. */
-  async function cli(...args) {
-    const { stdout } = await promisify(execFile)(BINARY, ["--data-dir", data_dir, ...args], {
-      cwd: data_dir,
+/** A function that runs a command on this data folder, and returns its output or throws. */
+function commandsOf(home) {
+  return async (...args) => {
+    const { stdout } = await promisify(execFile)(BINARY, ["--data-dir", home, ...args], {
+      cwd: home,
     });
     return stdout.trim();
-  }
+  };
+}
+
+function asPeer({ peer, data_dir }) {
+  const cli = commandsOf(data_dir);
   return {
     name: peer.slice(-8),
     home: data_dir,

@@ -22,7 +22,7 @@ const PLACES = {
 /** The page follows an answer unless the reader has scrolled up further than this. Guess. */
 const FOLLOW_WITHIN_PX = 250;
 
-async function chatModels() {
+export async function chatModels() {
   const { data } = await answer(api.GET("/v1/models"));
   return data.filter((model) => model.pocketmesh.kind === "generate").map((model) => model.id);
 }

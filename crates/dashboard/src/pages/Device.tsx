@@ -7,12 +7,13 @@ import type { Mode, Status } from "../schema";
 import { Card, Figure, Page } from "../ui/layout";
 import { Badge, Foreign, PeerName, Problem, Reason, Sentence } from "../ui/text";
 import { Settings } from "./device/Settings";
+import { Support } from "./device/Support";
 
 const MODES: [Mode, string][] = [
   ["auto", "By my rules"],
   ["always", "Always"],
   ["finish", "Finish up"],
-  ["never", "Never"],
+  ["never", "Pause"],
 ];
 
 export function Device() {
@@ -81,6 +82,7 @@ export function Device() {
           </ul>
         </Card>
       )}
+      <Support />
       <Settings />
     </Page>
   );

@@ -1,21 +1,15 @@
 // What this device gave and earned, and what its credit means.
 
 import { answer, api } from "../api";
-import { credits, day } from "../format";
+import { credits, day, quantity } from "../format";
 import { usePoll } from "../hooks";
-import type { Quantity } from "../schema";
 import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { Reasons } from "../ui/text";
+import { Given, Received } from "./earnings/Gifts";
 
 /** Each answer reads the journal. */
 const RENEW_MS = 60_000;
-
-function quantity({ amount, unit }: Quantity): string {
-  if (amount < 1e-6) return `under 0.000001 ${unit}`;
-  const number = amount.toLocaleString("en", { maximumSignificantDigits: 3 });
-  return `${number} ${number === "1" ? unit.replace(/s\b/, "") : unit}`;
-}
 
 function Amount({ atto }: { atto: string }) {
   return <data value={atto}>{credits(atto)}</data>;
@@ -26,20 +20,22 @@ export function Earnings() {
   return (
     <Page title="Earnings" about="Amounts are nano-credits. Credit is not money.">
       <Loaded from={earnings}>
-        {({ days, earlier, total, credit, covered, buys, advice }) => (
+        {({ days, earlier, total, credit, covered, buys, gifts, advice }) => (
           <>
             <dl class="figures">
               <Figure
                 label="Earned"
                 value={<Amount atto={total} />}
                 note={
-                  earlier === "0" ? "in all" : `${credits(earlier)} of it before the days below`
+                  earlier === "0"
+                    ? "in all, gifts included"
+                    : `${credits(earlier)} of it before the days below`
                 }
               />
               <Figure
                 label="Credit"
                 value={credits(credit)}
-                note="to spend at the peers that owe it"
+                note="buys only what the peers that owe it sell"
               />
               <Figure
                 label="Covered"
@@ -47,13 +43,15 @@ export function Earnings() {
                 note="by a vault, or by what you owe"
               />
             </dl>
+            <Given gifts={gifts?.given ?? []} />
+            <Received gifts={gifts?.received ?? []} />
             <Card title="What would raise it most">
               <Reasons findings={[advice]} />
             </Card>
             {buys.length > 0 && (
               <Card
                 title="What the credit buys"
-                about="Any one of these. A core is one like yours."
+                about="Any one of these, if a peer that owes you sells it. A core is one like yours."
               >
                 <Table
                   rows={buys}

@@ -6,10 +6,11 @@ import { ago, bytes, clock, count, day, number, shortPeer } from "../format";
 import { SELDOM_MS, usePoll } from "../hooks";
 import type { Keeper, KeeperState, Locker } from "../schema";
 import { Action } from "../ui/buttons";
-import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";
+import { Card, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { Badge, PeerName, Problem, Reasons, Sentence, type Tone } from "../ui/text";
 import { Backups } from "./files/Backups";
+import { Begin, Words } from "./files/Begin";
 import { Folders } from "./files/Folders";
 
 const TONES: Record<KeeperState, Tone> = {
@@ -24,6 +25,11 @@ const TONES: Record<KeeperState, Tone> = {
 export function Files() {
   const [checked, setChecked] = useState<{ at: number; failed: string[] }>();
   const lockers = usePoll(() => answer(api.GET("/v1/storage")), SELDOM_MS, [checked]);
+  const [words, setWords] = useState<string>();
+  function showWords(words: string) {
+    setWords(words);
+    lockers.renew();
+  }
   async function check() {
     const failed = await answer(api.POST("/v1/storage/check", { body: { challenge: true } }));
     setChecked({ at: Date.now(), failed });
@@ -34,6 +40,13 @@ export function Files() {
       <Action action={check}>Check now</Action>
     </span>
   );
+  if (words) {
+    return (
+      <Page title="Files">
+        <Words words={words} onNoted={() => setWords(undefined)} />
+      </Page>
+    );
+  }
   return (
     <Page title="Files" about="Encrypted on this device, and kept by other peers." aside={checker}>
       {checked?.failed.map((peer) => (
@@ -42,7 +55,7 @@ export function Files() {
       <Loaded from={lockers}>
         {({ own, in_custody }) => (
           <>
-            {own ? <Own locker={own} /> : <NoStorage />}
+            {own ? <Own locker={own} onChanged={lockers.renew} /> : <Begin onBegun={showWords} />}
             {in_custody.map((locker) => (
               <Card
                 title="In custody"
@@ -64,18 +77,7 @@ export function Files() {
   );
 }
 
-function NoStorage() {
-  return (
-    <div class="card">
-      <Empty title="This device has no storage">
-        Begin with <code>pocketmesh storage init</code>; it needs three peers that give space. If
-        you have your twelve words, run <code>pocketmesh storage restore</code>.
-      </Empty>
-    </div>
-  );
-}
-
-function Own({ locker }: { locker: Locker }) {
+function Own({ locker, onChanged }: { locker: Locker; onChanged: () => void }) {
   const { files, changed, waiting_bytes, custodian, keepers } = locker;
   return (
     <>
@@ -95,7 +97,7 @@ function Own({ locker }: { locker: Locker }) {
         />
       </dl>
       <Backups />
-      <Folders changed={changed} />
+      <Folders changed={changed} onChanged={onChanged} />
       {keepers.length > 0 && (
         <Card
           title="Keepers"

@@ -36,10 +36,7 @@ export function Job({ id }: { id: string }) {
 
 function Details({ job }: { job: JobDetail }) {
   const { id, name, state, message, finished, waits_for, paused, ending, done } = job.summary;
-  async function stop() {
-    if (confirm("Stop this job? It keeps the results that were delivered."))
-      await api.POST("/v1/jobs/{id}/stop", ofJob(id));
-  }
+  const stop = () => api.POST("/v1/jobs/{id}/stop", ofJob(id));
   const pause = () => api.POST("/v1/jobs/{id}/pause", ofJob(id));
   const resume = () => api.POST("/v1/jobs/{id}/resume", { ...ofJob(id), body: {} });
   return (
@@ -56,10 +53,15 @@ function Details({ job }: { job: JobDetail }) {
       aside={
         !finished &&
         !ending && (
-          <div class="row">
+          <span class="row">
             <Action action={paused ? resume : pause}>{paused ? "Resume" : "Pause"}</Action>
-            <Action action={stop}>Stop job</Action>
-          </div>
+            <Action
+              question="Stop this job? It keeps the results that were delivered."
+              action={stop}
+            >
+              Stop job
+            </Action>
+          </span>
         )
       }
     >

@@ -1,13 +1,16 @@
-// The connected peers, and how each of them is reached.
+// The mesh: who belongs to it, invitations to it, and how each connected peer is reached.
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../api";
-import { count, number, shortPeer, span } from "../format";
-import { OFTEN_MS, useAction, useDaemon, usePoll } from "../hooks";
-import type { Nat, Peer, Status, Via } from "../schema";
+import { count, number, span } from "../format";
+import { OFTEN_MS, SELDOM_MS, useAction, useDaemon, usePoll } from "../hooks";
+import type { Mesh as MeshView, Nat, Peer, Status, Via } from "../schema";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
 import { Foreign, PeerName, Problem, Sentence } from "../ui/text";
+import { Invite } from "./mesh/Invite";
+import { Invited } from "./mesh/Invited";
+import { Members } from "./mesh/Members";
 import { isRelayed, PeerMap } from "./mesh/PeerMap";
 
 const REACH: Record<Nat, string> = {
@@ -37,10 +40,15 @@ function reachOf({ rules, reach, addresses }: Status) {
 
 export function Mesh() {
   const { status } = useDaemon();
+  const mesh = usePoll(() => answer(api.GET("/v1/mesh")), SELDOM_MS, [status.peers]);
   const peers = usePoll(() => answer(api.GET("/v1/peers")), OFTEN_MS);
   const addresses = status.reach.advertised.length > 0 ? status.reach.advertised : status.addresses;
   return (
-    <Page title="Mesh" about={`This device is connected to ${count(status.peers, "peer")}.`}>
+    <Page
+      title={`Mesh “${status.network}”`}
+      about={`${kind(mesh.data)} This device is connected to ${count(status.peers, "peer")}.`}
+    >
+      <Loaded from={mesh}>{(data) => <Membership mesh={data} onChanged={mesh.renew} />}</Loaded>
       <Loaded from={peers}>
         {(peers) =>
           peers.length > 0 ? (
@@ -52,10 +60,7 @@ export function Mesh() {
             <div class="card">
               <Empty title="Nobody here yet">
                 <Sentence
-                  text={
-                    status.unreached ??
-                    "start pocketmesh on a second device in this network, or add a peer below"
-                  }
+                  text={status.unreached ?? "invite a second device, or add a peer below"}
                 />
               </Empty>
             </div>
@@ -71,6 +76,24 @@ export function Mesh() {
         <AddPeer />
       </div>
     </Page>
+  );
+}
+
+function kind(mesh?: MeshView): string {
+  if (!mesh) return "";
+  return mesh.is_closed
+    ? `Closed, with ${count(mesh.members.length, "member")}.`
+    : "Open to anybody.";
+}
+
+/** An open mesh has no list of members, and any peer can invite to it. */
+function Membership({ mesh, onChanged }: { mesh: MeshView; onChanged: () => void }) {
+  return (
+    <>
+      {(!mesh.is_closed || mesh.role !== "member") && <Invite mesh={mesh} onInvited={onChanged} />}
+      {mesh.is_closed && <Members mesh={mesh} onChanged={onChanged} />}
+      <Invited mesh={mesh} onChanged={onChanged} />
+    </>
   );
 }
 
@@ -116,10 +139,16 @@ function Peers({ peers }: { peers: Peer[] }) {
   );
 }
 
-function route(peer: Peer): string {
+function route(peer: Peer) {
   if (!isRelayed(peer)) return `Directly, over ${peer.address.includes("/quic") ? "QUIC" : "TCP"}`;
   const relay = /\/p2p\/(\w+)\/p2p-circuit/.exec(peer.address)?.[1];
-  return relay ? `Through the relay ${shortPeer(relay)}` : "Through a relay";
+  return relay ? (
+    <>
+      Through the relay <PeerName peer={relay} />
+    </>
+  ) : (
+    "Through a relay"
+  );
 }
 
 function AddPeer() {

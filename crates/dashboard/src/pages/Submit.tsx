@@ -8,7 +8,8 @@ import { Action } from "../ui/buttons";
 import { Card, Figure, Loaded, Page } from "../ui/layout";
 import { Problem } from "../ui/text";
 import { Files } from "./submit/Files";
-import { filesFor, firstDraft, prepare, type Draft, type Quoted } from "./submit/request";
+import { filesFor } from "./submit/parts";
+import { firstDraft, prepare, type Draft, type Quoted } from "./submit/request";
 
 export function Submit() {
   const first = usePoll(firstDraft, Infinity);
@@ -38,7 +39,7 @@ function Form({ first }: { first: Draft }) {
   return (
     <form class="columns" onSubmit={onSubmit}>
       <Card title="The job">
-        <Files files={draft.files} onChange={(files) => edit({ files })} />
+        <Files parts={draft.parts} onChange={(parts) => edit({ parts })} />
         <Options draft={draft} edit={edit} />
       </Card>
       <Card title="Before you say yes">
@@ -53,8 +54,8 @@ function Form({ first }: { first: Draft }) {
           <p>
             <strong>Workers see your job.</strong>
             <small>
-              Strangers get the program, its name and arguments, the shared files, and the input and
-              output of their tasks. They can keep all of it. Submit nothing secret.
+              Other peers get the program, its name and arguments, the shared files, and the input
+              and output of their tasks. They can keep all of it. Submit nothing secret.
             </small>
           </p>
         )}
@@ -78,8 +79,8 @@ function Form({ first }: { first: Draft }) {
 }
 
 function Options({ draft, edit }: { draft: Draft; edit: (change: Partial<Draft>) => void }) {
-  const hasInput = filesFor(draft.files, "input").length > 0;
-  const bind = (name: Exclude<keyof Draft, "files" | "mesh" | "fleetOnly">) => ({
+  const hasInput = filesFor(draft.parts, "input").length > 0;
+  const bind = (name: Exclude<keyof Draft, "parts" | "mesh" | "fleetOnly">) => ({
     id: name,
     value: draft[name],
     onInput: (event: { currentTarget: HTMLInputElement }) =>

@@ -22,10 +22,13 @@ const PATHS = {
   investing: "M6 11h12v9H6zM8.5 11V7.5a3.5 3.5 0 0 1 7 0V11",
   referral: `${ring(12, 5.5, 2.5)}${ring(6, 18.5, 2.5)}${ring(18, 18.5, 2.5)}M12 8v4M6 16v-4h12v4`,
   positions: `M4 4h8l8 8-8 8-8-8z${ring(8.5, 8.5, 1)}`,
+  more: `${ring(5, 12, 1.2)}${ring(12, 12, 1.2)}${ring(19, 12, 1.2)}`,
   download: "M12 4v11M8 11l4 4 4-4M5 20h14",
 };
 
-export function Icon({ name }: { name: keyof typeof PATHS }) {
+export type IconName = keyof typeof PATHS;
+
+export function Icon({ name }: { name: IconName }) {
   return (
     <svg class="icon" viewBox="0 0 24 24" aria-hidden="true">
       <path d={PATHS[name]} />

@@ -4,13 +4,13 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { number } from "../format";
 
-const ROWS_AT_FIRST = 10;
+export const ROWS_AT_FIRST = 10;
 
-interface Column<Row> {
+export interface Column<Row> {
   title: string;
   cell: (row: Row) => ComponentChildren;
-  /** Numbers align to the right. A wide cell gets a line of its own on a phone. */
-  kind?: "number" | "wide";
+  /** Numbers and actions align to the right. On a phone, actions and wide cells get a line each. */
+  kind?: "number" | "wide" | "actions";
 }
 
 interface Props<Row> {

@@ -1,6 +1,8 @@
 // Buttons that wait for the daemon, and show its refusal beside them.
 
 import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { printable } from "../format";
 import { useAction } from "../hooks";
 import { Icon } from "./Icon";
 import { Problem } from "./text";
@@ -10,12 +12,17 @@ const SAVED_WITHIN_MS = 60_000;
 
 interface ActionProps {
   action: () => Promise<unknown>;
+  /** The person has to confirm this first. */
+  question?: string;
   isPrimary?: boolean;
   children: ComponentChildren;
 }
 
-export function Action({ action, isPrimary, children }: ActionProps) {
+export function Action({ action, question, isPrimary, children }: ActionProps) {
   const { run, isBusy, error } = useAction();
+  async function act() {
+    if (!question || confirm(printable(question))) await action();
+  }
   return (
     <>
       {/* A disabled button would lose the focus. */}
@@ -23,13 +30,19 @@ export function Action({ action, isPrimary, children }: ActionProps) {
         type="button"
         class={isPrimary ? "primary" : ""}
         aria-disabled={isBusy}
-        onClick={() => run(action)}
+        onClick={() => run(act)}
       >
         {children}
       </button>
       <Problem text={error?.message} />
     </>
   );
+}
+
+export function Copy({ text }: { text: string }) {
+  const [copied, setCopied] = useState<string>();
+  const copy = () => navigator.clipboard.writeText(text).then(() => setCopied(text));
+  return <Action action={copy}>{copied === text ? "Copied" : "Copy"}</Action>;
 }
 
 interface DownloadProps {

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { printable, shortId, shortPeer } from "../format";
 import { useDaemon } from "../hooks";
+import { useNames } from "../names";
 import type { Finding, JobSummary } from "../schema";
 
 /** What a colour means: well, under way, worth a look, wrong, or nothing special. */
@@ -13,9 +14,16 @@ export function Foreign({ text }: { text: string }) {
   return <bdi>{printable(text)}</bdi>;
 }
 
-/** A message of the daemon, with a capital letter, a full stop, and its `commands` set as code. */
+/**
+ * A message of the daemon, with a capital letter, a full stop, and names for ids. Its `commands`
+ * are set as code, and keep their ids.
+ */
 export function Sentence({ text }: { text: string }) {
-  const sentence = printable(text)
+  const names = useNames();
+  const named = text.replace(/`[^`]*`|([^`]+)/g, (code, prose) =>
+    prose ? names.putIn(prose) : code,
+  );
+  const sentence = printable(named)
     .replace(/^[a-z](?=[a-z]*[ :;,])/, (first) => first.toUpperCase())
     .replace(/[^.?…]$/, "$&.");
   return <>{sentence.split("`").map((part, at) => (at % 2 ? <code>{part}</code> : part))}</>;
@@ -25,6 +33,15 @@ export function Sentence({ text }: { text: string }) {
 export function Problem({ text }: { text?: string | null }) {
   return text ? (
     <p class="problem" role="alert">
+      <Sentence text={text} />
+    </p>
+  ) : null;
+}
+
+/** Shows a limit of something that has worked, if there is one. */
+export function Warning({ text }: { text?: string }) {
+  return text ? (
+    <p class="warning">
       <Sentence text={text} />
     </p>
   ) : null;
@@ -58,11 +75,11 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-/** A peer by its name in the fleet, or by the short name that the command line shows. */
+/** A peer by its name, or by the short id that the command line shows. */
 export function PeerName({ peer }: { peer: string }) {
-  const { status, fleet } = useDaemon();
-  const member = fleet?.members.find((member) => member.peer === peer);
-  const name = peer === status.peer ? "This device" : member?.name;
+  const { status } = useDaemon();
+  const names = useNames();
+  const name = peer === status.peer ? "This device" : names.of(peer);
   return (
     <span class="peer" title={peer}>
       {name ? <Foreign text={name} /> : <span class="id">{shortPeer(peer)}</span>}

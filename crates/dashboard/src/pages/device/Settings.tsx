@@ -1,11 +1,11 @@
 // The settings that owners change most. The daemon checks each change, and applies it at once.
 
-import { useState } from "preact/hooks";
 import { answer, api } from "../../api";
 import { SELDOM_MS, useAction, useDaemon, usePoll } from "../../hooks";
 import type { Setting } from "../../schema";
 import { Card, Loaded } from "../../ui/layout";
 import { Problem } from "../../ui/text";
+import { Admission } from "./Admission";
 
 interface Control {
   key: string;
@@ -56,8 +56,7 @@ const HOW_MUCH: Control[] = [
 ];
 
 export function Settings() {
-  const [changes, setChanges] = useState(0);
-  const config = usePoll(() => answer(api.GET("/v1/config")), SELDOM_MS, [changes]);
+  const config = usePoll(() => answer(api.GET("/v1/config")), SELDOM_MS);
   const list = (controls: Control[]) => (
     <Loaded from={config}>
       {({ settings }) => (
@@ -66,7 +65,7 @@ export function Settings() {
             <Row
               control={control}
               setting={settings.find(({ key }) => key === control.key)!}
-              onSaved={() => setChanges((changes) => changes + 1)}
+              onSaved={config.renew}
             />
           ))}
         </ul>
@@ -79,6 +78,7 @@ export function Settings() {
         <Card title="When it works">{list(WHEN)}</Card>
         <Card title="How much it gives">{list(HOW_MUCH)}</Card>
       </div>
+      {config.data && <Admission settings={config.data.settings} onChanged={config.renew} />}
       <small>
         Changes are saved at once. <code>pocketmesh config list</code> shows all settings.
       </small>

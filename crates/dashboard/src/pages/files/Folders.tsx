@@ -8,6 +8,7 @@ import type { StoredFile } from "../../schema";
 import { Download } from "../../ui/buttons";
 import { Card, Empty, Loaded } from "../../ui/layout";
 import { Foreign } from "../../ui/text";
+import { Upload } from "./Upload";
 
 const PAGE_ROWS = 20;
 /** A download passes through the browser's memory. Guess. */
@@ -27,7 +28,13 @@ async function load({ prefix, ends }: Place) {
   return { prefix, ends, rows: rows.filter(({ path }) => path !== prefix) };
 }
 
-export function Folders({ changed }: { changed?: number | null }) {
+interface Props {
+  /** The time of the newest change, on which the list is read again. */
+  changed?: number | null;
+  onChanged: () => void;
+}
+
+export function Folders({ changed, onChanged }: Props) {
   const [place, go] = useState<Place>({ prefix: "", ends: [] });
   const listing = usePoll(() => load(place), Infinity, [place, changed]);
   const folder = (prefix: string, name: string) => (
@@ -40,7 +47,8 @@ export function Folders({ changed }: { changed?: number | null }) {
       title="Folders"
       about={
         <>
-          For a folder, a link or a large file, use <code>pocketmesh storage get PATH</code>.
+          For a folder, a link or a large file, use <code>pocketmesh storage put</code> and{" "}
+          <code>get</code>.
         </>
       }
     >
@@ -53,6 +61,7 @@ export function Folders({ changed }: { changed?: number | null }) {
                 folder(prefix.slice(0, index) + name, name),
               )}
             </p>
+            <Upload folder={prefix} onStored={onChanged} />
             <ul class="list">
               {rows.slice(0, PAGE_ROWS).map((file) => {
                 const name = file.path.slice(prefix.length);
@@ -69,8 +78,7 @@ export function Folders({ changed }: { changed?: number | null }) {
             </ul>
             {rows.length === 0 && (
               <Empty title="Nothing is here">
-                Use <code>pocketmesh storage put FILE</code>, or <code>pocketmesh storage s3</code>{" "}
-                for restic and rclone.
+                Drop a file above, or use <code>pocketmesh storage s3</code> for restic and rclone.
               </Empty>
             )}
             <p class="row">

@@ -2,15 +2,19 @@
 
 import { useRef } from "preact/hooks";
 import { answer, api, ofJob } from "../../api";
-import { count, shortPeer } from "../../format";
+import { count, printable } from "../../format";
 import { SELDOM_MS, usePoll, useWidth } from "../../hooks";
+import { useNames } from "../../names";
 import type { Peer } from "../../schema";
 
 const HEIGHT = 380;
 const MARGIN = 36;
 const RINGS_MS = [1, 30, 1000];
-/** With less of the map's width for each peer, names would overlap. */
-const PIXELS_PER_NAME = 45;
+/** With less of the map's width for each letter of each peer, names would overlap. */
+const PIXELS_PER_LETTER = 5.6;
+/** The width of a letter, with which names are kept inside the map. */
+const LETTER_WIDTH = 8;
+const LETTERS_MAX = 16;
 /** The workers of this many running jobs are marked. Each job takes a request. */
 const JOBS_MAX = 3;
 
@@ -18,6 +22,9 @@ export const isRelayed = (peer: Peer) => peer.address.includes("/p2p-circuit");
 
 /** The share of the map's radius for a round trip: logarithmic from 1 ms to 1 s. */
 const distance = (ms: number) => 0.55 + 0.15 * Math.min(3, Math.log10(Math.max(1, ms)));
+
+const shorten = (name: string) =>
+  name.length > LETTERS_MAX ? `${name.slice(0, LETTERS_MAX - 1)}…` : name;
 
 async function loadRoles() {
   const roles = new Map<string, "working" | "caught">();
@@ -38,20 +45,25 @@ export function PeerMap({ peers }: { peers: Peer[] }) {
   const roles = usePoll(loadRoles, SELDOM_MS).data;
   const radiusY = HEIGHT / 2 - MARGIN / 2;
   const radiusX = Math.max(0, width / 2 - MARGIN / 2);
-  const hasNames = peers.length * PIXELS_PER_NAME < width;
+  const names = useNames();
+  const labelOf = ({ peer }: Peer) => shorten(printable(names.label(peer)));
+  const letters = peers.reduce((sum, peer) => sum + labelOf(peer).length, 0);
+  const hasNames = letters * PIXELS_PER_LETTER < width;
 
   function spoke(peer: Peer, at: number) {
     const angle = (2 * Math.PI * (at + 0.25)) / peers.length;
     const x = Math.cos(angle) * radiusX * distance(peer.rtt_ms ?? 1);
     const y = Math.sin(angle) * radiusY * distance(peer.rtt_ms ?? 1);
+    const label = labelOf(peer);
+    const reach = (width - label.length * LETTER_WIDTH) / 2;
     return (
       <g key={peer.peer} class={roles?.get(peer.peer)}>
-        <title>{peer.peer}</title>
+        <title>{printable(names.of(peer.peer) ?? peer.peer)}</title>
         <line x2={x} y2={y} class={isRelayed(peer) ? "relayed" : ""} />
         <circle cx={x} cy={y} r={hasNames ? 12 : 6} />
         {hasNames && (
-          <text class="id" x={x} y={y < 0 ? y - 20 : y + 29}>
-            {shortPeer(peer.peer)}
+          <text class="id" x={Math.max(-reach, Math.min(reach, x))} y={y < 0 ? y - 20 : y + 29}>
+            {label}
           </text>
         )}
       </g>

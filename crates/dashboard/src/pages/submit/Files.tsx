@@ -1,74 +1,43 @@
-// The place to drop files, and the list of those that were dropped.
+// The place to drop files or choose a built-in program, and the list of what the job has so far.
 
-import { useState } from "preact/hooks";
 import { bytes } from "../../format";
-import { Icon } from "../../ui/Icon";
+import { Drop } from "../../ui/Drop";
 import { useFirst } from "../../ui/Table";
-import { Foreign } from "../../ui/text";
-import { add, ROLES, type Dropped } from "./request";
+import { Foreign, Sentence } from "../../ui/text";
+import { Builtins } from "./Builtins";
+import { add, filesFor, ROLES, rolesOf, type Part, type Role } from "./parts";
+import { hasPythonName } from "./script";
 
-export function Files({
-  files,
-  onChange,
-}: {
-  files: Dropped[];
-  onChange: (files: Dropped[]) => void;
-}) {
-  const [isOver, setOver] = useState(false);
-  const { shown, more } = useFirst(files);
-  const take = (list?: FileList | null) => onChange([...(list ?? [])].reduce(add, files));
-  const setRole = (file: File, role: Dropped["role"]) =>
-    onChange(files.map((other) => (other.file === file ? { file, role } : other)));
-
-  function onDrag(event: DragEvent) {
-    event.preventDefault();
-    setOver(event.type === "dragover");
-    if (event.type === "drop") take(event.dataTransfer?.files);
-  }
-
-  function onPick({ currentTarget }: { currentTarget: HTMLInputElement }) {
-    take(currentTarget.files);
-    // Otherwise a file that was removed could not be chosen again.
-    currentTarget.value = "";
-  }
-
+export function Files({ parts, onChange }: { parts: Part[]; onChange: (parts: Part[]) => void }) {
+  const { shown, more } = useFirst(parts);
+  const setRole = (part: Part, role: Role) =>
+    onChange(parts.map((other) => (other === part ? { ...part, role } : other)));
   return (
     <>
-      <label
-        class={isOver ? "drop over" : "drop"}
-        onDragOver={onDrag}
-        onDragLeave={onDrag}
-        onDrop={onDrag}
-      >
-        <Icon name="submit" />
-        <strong>Drop a .wasm program and its input</strong>
-        <small>or choose files</small>
-        <input type="file" multiple onChange={onPick} />
-      </label>
+      <Drop
+        title="Drop a .py or .wasm program and its input"
+        forFolders="drop the files in it, or use `pocketmesh run`"
+        onFiles={(files) => onChange(files.reduce(add, parts))}
+      />
+      <Builtins onChoose={(program) => onChange(add(parts, program))} />
       <ul class="list">
-        {shown.map(({ file, role }) => (
+        {shown.map((part) => (
           <li>
-            <p>
-              <Foreign text={file.name} />
-              <small>
-                {bytes(file.size)}
-                {role === "shared" && ", in the folder /in"}
-              </small>
-            </p>
+            <About {...part} />
             <select
-              aria-label={`Role of ${file.name}`}
-              value={role}
-              onChange={(event) => setRole(file, event.currentTarget.value as Dropped["role"])}
+              aria-label={`Role of ${part.source.name}`}
+              value={part.role}
+              onChange={(event) => setRole(part, event.currentTarget.value as Role)}
             >
-              {Object.entries(ROLES).map(([value, label]) => (
-                <option value={value}>{label}</option>
+              {rolesOf(part.source).map((role) => (
+                <option value={role}>{ROLES[role]}</option>
               ))}
             </select>
             <button
               type="button"
               class="quiet"
-              aria-label={`Remove ${file.name}`}
-              onClick={() => onChange(files.filter((other) => other.file !== file))}
+              aria-label={`Remove ${part.source.name}`}
+              onClick={() => onChange(parts.filter((other) => other !== part))}
             >
               ×
             </button>
@@ -76,6 +45,25 @@ export function Files({
         ))}
       </ul>
       {more}
+      {filesFor(parts, "program").some(hasPythonName) && (
+        <small>
+          This page cannot see the script’s folder, so drop its modules too. For packages in folders
+          and for native Python, use <code>pocketmesh run</code>. Each device compiles Python at its
+          first use, which can take minutes.
+        </small>
+      )}
     </>
+  );
+}
+
+function About({ source, role }: Part) {
+  return (
+    <p>
+      <Foreign text={source.name} />
+      <small>
+        {source instanceof File ? bytes(source.size) : <Sentence text={source.summary} />}
+        {role === "shared" && ", in the folder /in"}
+      </small>
+    </p>
   );
 }

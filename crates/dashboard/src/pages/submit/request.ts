@@ -4,23 +4,12 @@ import { split as words } from "shlex";
 import { answer, api, upload } from "../../api";
 import { ATTO_PER_NANO } from "../../format";
 import type { Input, Quote, SubmitJob, Trial } from "../../schema";
-
-/** What each dropped file is for. */
-export const ROLES = {
-  program: "Program",
-  input: "Input",
-  shared: "For every task",
-  reduce: "Merges outputs",
-};
-
-export interface Dropped {
-  file: File;
-  role: keyof typeof ROLES;
-}
+import { filesFor, sourcesFor, type Part } from "./parts";
+import { leadingArgs, programOf } from "./program";
 
 /** The form, as it was typed. */
 export interface Draft {
-  files: Dropped[];
+  parts: Part[];
   /** The number of tasks, if there is no input. */
   tasks: string;
   /** The lines of input for each task. If it is empty, a task reads a whole file. */
@@ -33,7 +22,7 @@ export interface Draft {
 }
 
 const EMPTY = {
-  files: [],
+  parts: [],
   tasks: "1",
   lines: "",
   args: "",
@@ -60,34 +49,23 @@ export interface Quoted {
   trial: Trial | null;
 }
 
-export const filesFor = (files: Dropped[], role: Dropped["role"]) =>
-  files.filter((dropped) => dropped.role === role).map(({ file }) => file);
-
-/** Adds a file with the role that it most likely has. */
-export function add(files: Dropped[], file: File): Dropped[] {
-  const ifModule = filesFor(files, "program").length > 0 ? "reduce" : "program";
-  return [...files, { file, role: file.name.endsWith(".wasm") ? ifModule : "input" }];
-}
-
 export async function prepare(draft: Draft): Promise<Quoted> {
-  const [program, ...otherPrograms] = await store(filesFor(draft.files, "program"));
-  const [reduce, ...otherReduces] = await store(filesFor(draft.files, "reduce"));
-  if (!program) throw new Error("there is no program: add a `.wasm` file");
-  if (otherPrograms.length + otherReduces.length > 0) {
-    throw new Error("a job has one program, and at most one that merges: remove the others");
-  }
+  const shared = filesFor(draft.parts, "shared");
+  const { program, reduce } = await programs(draft.parts, shared);
   // A program that cannot run is refused before a large input is copied.
-  await api.POST("/v1/programs/check", { body: { program: program.blob, reduce: reduce?.blob } });
+  await api.POST("/v1/programs/check", { body: { program: program.id, reduce: reduce?.id } });
 
-  const shared = await store(filesFor(draft.files, "shared"));
+  const scripts = [program.script, reduce?.script].filter((script) => script !== undefined);
+  const files = await store([...shared, ...scripts]);
   const job: SubmitJob = {
-    name: program.name.replace(/\.wasm$/, ""),
-    program: program.blob,
-    args: words(draft.args),
+    name: program.name,
+    program: program.id,
+    args: [...leadingArgs(program).map(escapePlaceholders), ...words(draft.args)],
+    env: program.env,
     input: await input(draft),
-    input_name: /(?<!\{)\{input\}/.test(draft.args) ? "input" : undefined,
-    files: shared.map(({ name, blob, len }) => ({ path: name, blob, len })),
-    reduce: reduce && { program: reduce.blob },
+    input_name: /(?<!\{)\{input\}/.test(draft.args) ? inputName(draft) : undefined,
+    files: files.map(({ name, blob, len }) => ({ path: name, blob, len })),
+    reduce: reduce && { program: reduce.id, args: leadingArgs(reduce) },
     max_price: draft.maxPrice ? Number(draft.maxPrice) : undefined,
     budget: draft.budget ? String(BigInt(Number(draft.budget)) * BigInt(ATTO_PER_NANO)) : undefined,
     mesh: draft.mesh,
@@ -98,8 +76,35 @@ export async function prepare(draft: Draft): Promise<Quoted> {
   return { draft, job, quote, trial };
 }
 
+async function programs(parts: Part[], shared: File[]) {
+  const [program, ...otherPrograms] = sourcesFor(parts, "program");
+  const [reduce, ...otherReduces] = sourcesFor(parts, "reduce");
+  if (!program) throw new Error("there is no program: add a `.py`, a `.wasm` or a built-in one");
+  if (otherPrograms.length + otherReduces.length > 0) {
+    throw new Error("a job has one program, and at most one that merges: remove the others");
+  }
+  return {
+    program: await programOf(program, shared),
+    reduce: reduce && (await programOf(reduce, shared)),
+  };
+}
+
+/** Two pairs of braces stand for one, so `{index}` in the name of a script stays as it is. */
+function escapePlaceholders(text: string): string {
+  return text.replace(/(\{+)(?:index|input)(\}+)/g, (found, opened: string, closed: string) => {
+    const pairs = Math.min(opened.length, closed.length);
+    return "{".repeat(pairs) + found + "}".repeat(pairs);
+  });
+}
+
+/** `input` with the extension that all inputs share, because programs recognise formats by it. */
+function inputName({ parts }: Draft): string {
+  const all = filesFor(parts, "input").map(({ name }) => /(?<=.)\.[^.]+$/.exec(name)?.[0] ?? "");
+  return new Set(all).size === 1 ? `input${all[0]}` : "input";
+}
+
 async function input(draft: Draft): Promise<Input> {
-  const sources = await store(filesFor(draft.files, "input"));
+  const sources = await store(filesFor(draft.parts, "input"));
   if (sources.length === 0) return { range: { start: 0, end: Number(draft.tasks) } };
   return { split: { sources, split: draft.lines ? { lines: Number(draft.lines) } : "file" } };
 }

@@ -205,6 +205,8 @@ impl Roll {
                 Err(Exclusion::UsedUp)
             }
             Fact::Entry { .. } => Ok(()),
+            // A deputy could list that key as a member. Its dismissal would void the whole roll.
+            Fact::Office { peer, .. } if peer == self.mesh => Err(Exclusion::Forged),
             _ if *signer == self.mesh => Ok(()),
             Fact::Office { .. } => Err(Exclusion::Forged),
             _ if self.is_deputy(signer) => Ok(()),

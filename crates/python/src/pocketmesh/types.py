@@ -140,6 +140,11 @@ class Estimate(TypedDict):
     task_us: int
 
 
+Exclusion: TypeAlias = Literal[
+    "uninvited", "forged", "expired", "used_up", "withdrawn", "removed", "full"
+]
+
+
 class Exit1(TypedDict):
     Code: int
 
@@ -213,6 +218,11 @@ class FunctionCall(TypedDict):
     name: str
 
 
+class Gives(TypedDict):
+    cores: int
+    services: list[str]
+
+
 Grid = TypedDict(
     "Grid",
     {
@@ -247,6 +257,12 @@ class InputPart(TypedDict):
     file: str
     line: NotRequired[int | None]
     start: int
+
+
+class Invite(TypedDict):
+    devices: NotRequired[int | None]
+    owner: NotRequired[str | None]
+    valid_for_s: NotRequired[int | None]
 
 
 class InviteDevice(TypedDict):
@@ -321,6 +337,32 @@ class Logprob(TypedDict):
 class Measure(TypedDict):
     observations: int
     value: int
+
+
+class MemberNames(TypedDict):
+    names: dict[str, str]
+
+
+class MeshChange1(TypedDict):
+    remove: str
+
+
+class MeshChange2(TypedDict):
+    disown: str
+
+
+class MeshChange3(TypedDict):
+    appoint: str
+
+
+class MeshChange4(TypedDict):
+    dismiss: str
+
+
+MeshChange: TypeAlias = MeshChange1 | MeshChange2 | MeshChange3 | MeshChange4
+
+
+MeshRole: TypeAlias = Literal["member"] | Literal["deputy"] | Literal["founder"]
 
 
 Mode: TypeAlias = Literal["always", "auto", "never", "finish"]
@@ -410,6 +452,12 @@ class ProblemDetail(TypedDict):
 
 
 ProfileId: TypeAlias = Hash
+
+
+class Project(TypedDict):
+    long_tasks: NotRequired[bool]
+    project: PeerId
+    share: int
 
 
 class Provide(TypedDict):
@@ -569,6 +617,9 @@ class S3Settings(TypedDict):
     access_key: str
     endpoint: str
     secret_key: str
+
+
+Scope: TypeAlias = Literal["internet", "local_network", "machine"]
 
 
 SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refuted", "void"]
@@ -994,6 +1045,17 @@ class Function(TypedDict):
     type: NotRequired[ToolKind | None]
 
 
+class Gift(TypedDict):
+    amount: Credits
+    core_hours: float
+    peer: PeerId
+
+
+class Gifts(TypedDict):
+    given: list[Gift]
+    received: list[Gift]
+
+
 class HeardAuction(TypedDict):
     job: JobId
     lease_price: Price | None
@@ -1056,6 +1118,12 @@ class InputItem1(TypedDict):
 
 
 InputItem: TypeAlias = InputItem1 | FunctionCall | InputItem2
+
+
+class Invited(TypedDict):
+    devices: int
+    expires: UnixTime
+    owner: str
 
 
 class JobEvent(TypedDict):
@@ -1129,6 +1197,27 @@ class Logprobs(TypedDict):
 class Market(TypedDict):
     heard: list[HeardAuction]
     held: list[HeldAuction]
+
+
+class MeshInvitation(TypedDict):
+    addresses: list[str]
+    code: str
+    devices: int | None
+    expires: UnixTime | None
+    owner: str | None
+    scope: Scope
+
+
+class MeshMember(TypedDict):
+    gives: Gives | None
+    is_connected: bool
+    is_deputy: bool
+    is_here: bool
+    last_seen: UnixTime | None
+    name: str | None
+    owner: str | None
+    peer: PeerId
+    version: str | None
 
 
 class ModelDescription(TypedDict):
@@ -1472,6 +1561,12 @@ class Submitted(TypedDict):
     tasks: int
 
 
+class Support(TypedDict):
+    findings: list[Finding]
+    gifts: Gifts
+    projects: list[Project]
+
+
 class TaskFiles(TypedDict):
     files: list[OutputFile]
     index: int
@@ -1620,6 +1715,7 @@ class Earnings(TypedDict):
     credit: Credits
     days: list[Earned]
     earlier: Credits
+    gifts: Gifts
     total: Credits
 
 
@@ -1792,6 +1888,15 @@ class Locker(TypedDict):
 class Lockers(TypedDict):
     in_custody: list[Locker]
     own: Locker | None
+
+
+class Mesh(TypedDict):
+    exclusion: Exclusion | None
+    invited: list[Invited]
+    is_closed: bool
+    members: list[MeshMember]
+    network: str
+    role: MeshRole
 
 
 class Message(TypedDict):

@@ -35,7 +35,8 @@ pub fn peer(peer: &PeerId) -> String {
     }
 }
 
-fn terminal_width() -> Option<usize> {
+/// `None` unless standard output is a terminal.
+pub fn terminal_width() -> Option<usize> {
     let (width, _) = terminal_size::terminal_size_of(std::io::stdout())?;
     // Unit tests must not depend on the terminal in which they run.
     (!cfg!(test)).then_some(width.0.into())

@@ -13,7 +13,7 @@ GUIDE = (REPOSITORY / "specs/guides/start.md").read_text()
 
 
 class Member(Peer):
-    """A device on which nothing but the guide's commands has run. Its daemon is in the background."""
+    """A device on which only the guide's commands have run. Its daemon is in the background."""
 
     def __init__(self, lab, host):
         self.lab, self.host, self.binary = lab, host, BINARY
@@ -62,6 +62,8 @@ def test_a_village_follows_the_guide_and_a_deputy_goes_on_without_the_founder(la
     write(lab.folder / "letters", {"first": "hello"})
     ben.types(back_up)
     until(lambda: ben.keepers() == {founder.id, ana.id, cleo.id})
+    # A punched hole passes the door too.
+    until(lambda: cleo.id in ben.direct_peers())
     site = Site(ben, [ana], {"index.html": "hello"})
     assert phone.host.run("curl", "-fsS", site.through(phone)).stdout == "hello"
     room[0].types(give)

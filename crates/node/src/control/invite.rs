@@ -17,7 +17,7 @@ use std::{collections::BTreeSet, time::Duration};
 /// The life of an invitation to a closed mesh, unless the inviter chooses another.
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 const VALID_FOR_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// With more, the QR code of a deputy's invitation would not fit 80 columns.
+/// Each one makes the string longer, and its QR code wider.
 const ADDRESSES_MAX: usize = 3;
 
 pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<MeshInvitation> {

@@ -7,6 +7,7 @@ use pocketmesh_api::{
     support::{Gift, Gifts, Project, Support},
 };
 use pocketmesh_ledger::{Accounts, record::Debtor};
+use pocketmesh_types::PeerId;
 
 const HOUR_MS: f64 = 3.6e6;
 
@@ -43,8 +44,8 @@ fn obstacles(home: &Home) -> Vec<Finding> {
     } else {
         let projects = projects.iter().map(|it| it.project);
         let denied = projects.filter(|project| config.deny.requesters.contains(project));
-        let finding = |project| {
-            let text = format!("you have denied {project}, so it gets nothing");
+        let finding = |project: PeerId| {
+            let text = format!("you have denied {}, so it gets nothing", project.short());
             Finding::new("denied_here", text, "see `pocketmesh deny list`")
         };
         denied.map(finding).collect()

@@ -2,7 +2,7 @@
 //!
 //! Each statement has a [`Slot`], and of two for one slot the higher [`Rank`] stays. So peers that
 //! have heard the same statements have the same roll, in whichever order they heard them. Only the
-//! last place of an invitation goes to whoever comes first, until an officer has confirmed one.
+//! last place of an invitation goes to the first device, until an officer has confirmed one.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use core::cmp::Reverse;

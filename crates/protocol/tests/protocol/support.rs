@@ -92,7 +92,7 @@ impl Pair {
 }
 
 #[test]
-fn a_project_gets_its_share_and_the_rest_goes_to_whoever_waits() {
+fn a_project_gets_its_share_and_the_rest_goes_to_waiting_requesters() {
     for (shares, expected) in [
         (&[70][..], &[70, 15, 15][..]),
         (&[10], &[10, 45, 45]),

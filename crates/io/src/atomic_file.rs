@@ -96,6 +96,13 @@ impl PendingFile {
         self.file.sync_all()?;
         rename(&self.temporary, path)
     }
+
+    /// Makes the file durable as `path`. Fails if there is a file with that name.
+    pub fn commit_new(self, path: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        System.rename_new(&self.temporary, path)?;
+        sync_folder(folder_of(path))
+    }
 }
 
 impl io::Write for PendingFile {

@@ -5,6 +5,7 @@
 
 use crate::atomic_file::Access;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
 use std::{
     ffi::OsString,
     fs::{self, File, OpenOptions},
@@ -127,7 +128,11 @@ impl Files for System {
     }
 
     fn rename_new(&self, from: &Path, to: &Path) -> io::Result<()> {
-        Ok(renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)?)
+        match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+            // NFS, 9p, ZFS before 2.2 and many drivers for FUSE lack the flag.
+            Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => rename_by_link(from, to),
+            renamed => Ok(renamed?),
+        }
     }
 
     fn link(&self, path: &Path, second: &Path) -> io::Result<()> {
@@ -148,7 +153,24 @@ impl Files for System {
     }
 
     fn sync_folder(&self, path: &Path) -> io::Result<()> {
-        File::open(path)?.sync_all()
+        match File::open(path)?.sync_all() {
+            // Some network file systems have no such call. Their server keeps the names.
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(()),
+            synced => synced,
+        }
+    }
+}
+
+/// Renames without replacing. Unlike a plain rename, a link fails if its name is taken.
+fn rename_by_link(from: &Path, to: &Path) -> io::Result<()> {
+    if fs::hard_link(from, to).is_ok() {
+        return fs::remove_file(from);
+    }
+    // Without links, as on exFAT, the check and the rename are two steps. The peer's key and
+    // journal are created under the folder's lock, so nobody comes between them.
+    match unless_absent(fs::symlink_metadata(to))? {
+        Some(_) => Err(Errno::EXIST.into()),
+        None => fs::rename(from, to),
     }
 }
 
@@ -196,6 +218,25 @@ mod tests {
         let taken = System.link(elsewhere, &second).unwrap_err();
         assert_eq!(taken.kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(fs::read(second).unwrap(), fs::read(elsewhere).unwrap());
+    }
+
+    #[test]
+    fn a_rename_without_the_flag_replaces_nothing_with_or_without_links() {
+        // No file system links a folder.
+        let makers: [fn(&Path) -> io::Result<()>; 2] =
+            [|path| fs::write(path, ""), |path| fs::create_dir(path)];
+        for make in makers {
+            let folder = tempfile::tempdir().unwrap();
+            let from = folder.path().join("from");
+            let to = folder.path().join("to");
+            make(&from).unwrap();
+            rename_by_link(&from, &to).unwrap();
+            assert!(to.exists() && !from.exists());
+            make(&from).unwrap();
+            let taken = rename_by_link(&from, &to).unwrap_err();
+            assert_eq!(taken.kind(), io::ErrorKind::AlreadyExists);
+            assert!(from.exists());
+        }
     }
 
     #[test]

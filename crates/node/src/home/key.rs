@@ -23,7 +23,7 @@ pub enum KeyError {
     /// Other users can read the file, so they may know the key.
     #[error(
         "the key {path} can be read by others (mode {mode:03o}): run `chmod 600 {word}` if you \
-         trust these users",
+         trust these users; mount a file system that keeps no modes with `umask=077`",
         path = .0.display(),
         word = super::word(.0),
         mode = .1

@@ -1,6 +1,6 @@
-//! Chooses the path of the control socket. It is in the data folder if the path is short enough for
-//! a socket. Otherwise it is in a runtime folder of the system, and a file in the data folder names
-//! it.
+//! Chooses the path of the control socket. It is in the data folder if the path is short enough, and
+//! the file system has sockets. Otherwise it is in a runtime folder of the system, and a file in the
+//! data folder names it.
 //!
 //! Clients read the recorded path instead of computing it, because their environment may differ
 //! from the daemon's.
@@ -12,6 +12,7 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 const SOCKET: &str = "api.sock";
@@ -22,7 +23,8 @@ const RECORD: &str = "api.path";
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
     #[error(
-        "no path for the control socket: {} is too long, and {problem}; use a shorter data folder",
+        "no path for the control socket: {} is too long or cannot hold one, and {problem}; use a \
+         shorter data folder on a local disk",
         .home.display()
     )]
     Nowhere {
@@ -56,7 +58,7 @@ pub(super) fn find(home: &Path) -> PathBuf {
 pub(super) fn place(home: &Path, runtime: &Path) -> Result<PathBuf, PlaceError> {
     let io_error = |error| PlaceError::Io(home.into(), error);
     let inside = home.join(SOCKET);
-    if inside.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
+    if inside.as_os_str().len() <= SOCKET_PATH_BYTES_MAX && has_sockets(home) {
         return match fs::remove_file(home.join(RECORD)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error(error)),
             _ => Ok(inside),
@@ -73,7 +75,7 @@ pub(super) fn place(home: &Path, runtime: &Path) -> Result<PathBuf, PlaceError> 
         problem,
     };
     if path.as_os_str().len() > SOCKET_PATH_BYTES_MAX || !path.is_absolute() {
-        return Err(nowhere(format!("so is {}", path.display())));
+        return Err(nowhere(format!("{} is too long", path.display())));
     }
     require_private_folder(&folder, home)
         .map_err(|error| nowhere(format!("{} cannot be used: {error}", folder.display())))?;
@@ -84,6 +86,16 @@ pub(super) fn place(home: &Path, runtime: &Path) -> Result<PathBuf, PlaceError> 
     )
     .map_err(io_error)?;
     Ok(path)
+}
+
+/// Whether the folder's file system can hold a socket. SMB, sshfs and exFAT cannot.
+fn has_sockets(home: &Path) -> bool {
+    // The listener begins under this name too, and reports it if it cannot be removed.
+    let trial = home.join(format!("{SOCKET}~"));
+    let _ = fs::remove_file(&trial);
+    let is_bound = UnixListener::bind(&trial).is_ok();
+    let _ = fs::remove_file(&trial);
+    is_bound
 }
 
 /// The folder in which the system keeps short-lived files of this user.

@@ -1,9 +1,9 @@
 //! Writes rows of floats in numpy's format, version 1.0.
 
 use crate::exit::Error;
-use std::fs::{self, File, Permissions};
+use pocketmesh_io::atomic_file::{Access, PendingFile};
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// With the 10 bytes before it, the data begins at a multiple of 64.
@@ -16,15 +16,14 @@ pub fn replace(folder: &Path, width: u32, target: &Path) -> Result<(), Error> {
         let rows = floats.metadata()?.len() / (4 * u64::from(width.max(1)));
         let header =
             format!("{{'descr': '<f4', 'fortran_order': False, 'shape': ({rows}, {width})}}");
-        let mut file = tempfile::Builder::new()
-            .permissions(Permissions::from_mode(0o666))
-            .tempfile_in(folder)?;
+        let mut file = PendingFile::new_in(folder, Access::Everyone)?;
         file.write_all(b"\x93NUMPY\x01\x00")?;
         file.write_all(&HEADER_BYTES.to_le_bytes())?;
         writeln!(file, "{header:<0$}", usize::from(HEADER_BYTES) - 1)?;
         io::copy(&mut floats, &mut file)?;
-        file.as_file().sync_all()?;
-        file.persist_noclobber(target)?;
+        file.commit_new(target)?;
+        // On NFS and FUSE, a folder with an open file cannot be removed.
+        drop(floats);
         fs::remove_dir_all(folder)
     };
     write().map_err(|error| {

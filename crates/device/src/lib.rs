@@ -4,6 +4,7 @@
 //! the time into a [`Verdict`], without any IO. This crate never acts on a verdict: the daemon
 //! does.
 
+mod memory;
 mod readings;
 mod reason;
 mod rules;
@@ -11,6 +12,7 @@ pub mod sensors;
 mod state;
 mod time_of_day;
 
+pub use memory::total_memory;
 pub use readings::{Battery, Idle, Readings};
 pub use reason::Reason;
 pub use rules::{Hours, Rules, Weekday};

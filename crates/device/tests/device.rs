@@ -2,7 +2,9 @@
 //!
 //! `bin/pocketmesh/tests/mesh/rules.rs` follows each rule from its sensor to a returned task.
 
-use pocketmesh_device::{Battery, Readings, Reason, Rules, State, TimeOfDay, sensors};
+use pocketmesh_device::{
+    Battery, Readings, Reason, Rules, State, TimeOfDay, sensors, total_memory,
+};
 use pocketmesh_types::{Instant, UnixTime, mode::Mode};
 use std::fs;
 
@@ -272,4 +274,23 @@ async fn our_own_tasks_do_not_make_the_processor_busy() {
         read(rule, "proc", &files, first).await.cpu_usage.percent(),
         Some(10)
     );
+}
+
+#[test]
+fn the_tightest_limit_of_a_container_is_the_memory_of_the_device() {
+    let root = tempfile::tempdir().unwrap();
+    let after = |path: &str, text: &str| {
+        let path = root.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+        total_memory(root.path()).unwrap()
+    };
+    assert_eq!(after("proc/meminfo", "MemTotal:    8 kB\n"), 8192);
+    assert_eq!(after("proc/self/cgroup", "4:memory:/c\n0::/a/b\n"), 8192);
+    assert_eq!(after("sys/fs/cgroup/a/b/memory.max", "max\n"), 8192);
+    assert_eq!(after("sys/fs/cgroup/other/memory.max", "1\n"), 8192);
+    assert_eq!(after("sys/fs/cgroup/a/memory.max", "4096\n"), 4096);
+    let of_version_1 = "sys/fs/cgroup/memory/memory.limit_in_bytes";
+    assert_eq!(after(of_version_1, "9223372036854771712\n"), 4096);
+    assert_eq!(after(of_version_1, "1024\n"), 1024);
 }

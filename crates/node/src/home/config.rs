@@ -350,25 +350,15 @@ impl Provide {
     /// The memory for all tasks together, in bytes: as set, or a quarter of the device's memory.
     pub fn memory(&self) -> u64 {
         self.memory.map_or_else(
-            || total_memory().map_or(MEMORY_IF_UNKNOWN, |bytes| bytes / 4),
+            || MEMORY.map_or(MEMORY_IF_UNKNOWN, |bytes| bytes / 4),
             |size| size.0,
         )
     }
 }
 
-/// The device's memory in bytes. Source: proc_meminfo(5).
-fn total_memory() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
-    line.trim()
-        .strip_suffix("kB")?
-        .trim()
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(1024)
-}
+/// The memory that this process and its children may use, in bytes.
+static MEMORY: LazyLock<Option<u64>> =
+    LazyLock::new(|| pocketmesh_device::total_memory("/".as_ref()));
 
 /// An upgrade neither lets a denied runtime in nor shuts an allowed one out.
 fn with_all_versions(list: &List) -> List {

@@ -64,10 +64,18 @@ fn spawn(mut command: Command) -> io::Result<Child> {
 #[cfg(target_os = "linux")]
 fn hide(dir: &Path) -> io::Result<()> {
     use landlock::{
-        ABI, Access, AccessFs, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetStatus,
+        ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
         path_beneath_rules,
     };
 
+    // Version 1 cannot grant this right, and forbids every move between folders. uv needs those.
+    let moves = Ruleset::default()
+        .set_compatibility(CompatLevel::HardRequirement)
+        .handle_access(AccessFs::Refer);
+    if moves.is_err() {
+        warn_unhidden();
+        return Ok(());
+    }
     // Otherwise no folder above `dir` could be listed.
     let rights = AccessFs::from_all(ABI::V10) & !AccessFs::ReadDir;
     let entries = dir.ancestors().skip(1).flat_map(std::fs::read_dir);
@@ -78,15 +86,12 @@ fn hide(dir: &Path) -> io::Result<()> {
         // A link may lead to `dir`. Any other target is granted where it really is.
         .filter(|path| !dir.starts_with(path) && !path.is_symlink())
         .chain([dir.join(crate::OPEN_FOLDER)]);
-    let status = Ruleset::default()
+    Ruleset::default()
         .handle_access(rights)
         .and_then(Ruleset::create)
         .and_then(|ruleset| ruleset.add_rules(path_beneath_rules(granted, rights)))
         .and_then(|ruleset| ruleset.restrict_self())
         .map_err(io::Error::other)?;
-    if status.ruleset == RulesetStatus::NotEnforced {
-        warn_unhidden();
-    }
     Ok(())
 }
 
@@ -98,5 +103,7 @@ fn hide(_: &Path) -> io::Result<()> {
 
 fn warn_unhidden() {
     static ONCE: std::sync::Once = std::sync::Once::new();
-    ONCE.call_once(|| tracing::warn!("without landlock, native tasks can open the data folder"));
+    ONCE.call_once(|| {
+        tracing::warn!("without landlock 2 of Linux 5.19, native tasks can open the data folder")
+    });
 }

@@ -13,6 +13,8 @@ pub struct Platform {
     pub scarce_address_space: bool,
     /// Whether written memory may become executable. If not, programs must be interpreted.
     pub allows_machine_code: bool,
+    /// Whether files can exist in memory alone. Input files and warm-ups need that.
+    pub has_unnamed_files: bool,
 }
 
 impl Platform {
@@ -23,9 +25,25 @@ impl Platform {
         let execute = libc::PROT_READ | libc::PROT_EXEC;
         Self {
             scarce_address_space: !is_ample,
-            allows_machine_code: can_map(1, &[write, execute]),
+            allows_machine_code: can_map(1, &[write, execute]) && can_publish_code(),
+            has_unnamed_files: crate::cache::unnamed().is_ok(),
         }
     }
+}
+
+/// On ARM64, the engine makes new code visible to all cores with one of these barriers. Android 9
+/// and older forbid them.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+fn can_publish_code() -> bool {
+    use rustix::thread::{MembarrierQuery, membarrier_query};
+
+    let barriers = MembarrierQuery::PRIVATE_EXPEDITED_SYNC_CORE | MembarrierQuery::GLOBAL;
+    cfg!(not(target_arch = "aarch64")) || membarrier_query().intersects(barriers)
+}
+
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+fn can_publish_code() -> bool {
+    true
 }
 
 /// Whether the system reserves `bytes` of address space, and grants each protection in turn.

@@ -257,7 +257,13 @@ fn create(path: &Path) -> io::Result<File> {
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(crate) fn unnamed() -> io::Result<File> {
     let flags = rustix::fs::MemfdFlags::CLOEXEC | rustix::fs::MemfdFlags::ALLOW_SEALING;
-    Ok(rustix::fs::memfd_create("pocketmesh", flags)?.into())
+    match rustix::fs::memfd_create("pocketmesh", flags) {
+        Err(rustix::io::Errno::NOSYS) => Err(io::Error::new(
+            io::ErrorKind::Unsupported,
+            "this system lacks memfd_create, which came with Linux 3.17",
+        )),
+        made => Ok(made?.into()),
+    }
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]

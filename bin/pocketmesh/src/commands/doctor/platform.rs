@@ -16,7 +16,11 @@ pub fn findings(sandbox: Sandbox, platform: Platform) -> Vec<Finding> {
         let text = "scarce, as on most phones: tasks reserve little of it, and run more slowly";
         Finding::ok("address space", text)
     });
-    [addresses, cpu_share(sandbox), process_killer()]
+    let kernel = (!platform.has_unnamed_files).then(|| {
+        let text = "it lacks memfd_create: Python, models and tasks with files cannot run";
+        Finding::fails("kernel", text).remedy("upgrade to Linux 3.17 or later")
+    });
+    [kernel, addresses, cpu_share(sandbox), process_killer()]
         .into_iter()
         .flatten()
         .collect()

@@ -58,7 +58,7 @@ pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrad
 pub use driver::LoopError;
 pub use home::Home;
 pub use journal::{ReadError, read as read_journal};
-pub use measures::atlas::open as open_address_file;
+pub use measures::atlas::unknown_factors;
 pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;

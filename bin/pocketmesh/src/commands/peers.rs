@@ -129,9 +129,13 @@ pub fn via(via: &Via) -> String {
 }
 
 async fn locate(context: &Context, files: Vec<PathBuf>) -> Outcome {
+    for factor in pocketmesh_node::unknown_factors(&files).map_err(Error::usage)? {
+        context.note(format!(
+            "warning: no file tells the {factor}, so `--require {factor}=…` will match nobody"
+        ));
+    }
     let mut paths = Vec::new();
     for file in files {
-        pocketmesh_node::open_address_file(&file).map_err(Error::usage)?;
         paths.push(
             std::path::absolute(&file)
                 .unwrap_or(file)

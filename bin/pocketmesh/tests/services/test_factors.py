@@ -68,6 +68,15 @@ def test_requirements_choose_exits_workers_edges_and_keepers(lab):
     )
 
 
+def test_a_missing_field_is_named_and_a_phone_is_no_home(lab):
+    client, phone = lab.peer(), lab.peer()
+    said = client.cli("peers", "locate", atlas(lab, {phone.host: {"country": "DE"}})).stderr
+    assert "tells the network" in said and "tells the country" not in said
+    record = {"country_code": "DE", "as_type": "isp", "is_mobile": True, "is_vpn": False}
+    assert "warning" not in client.cli("peers", "locate", atlas(lab, {phone.host: record})).stderr
+    until(lambda: [it["place"]["network"] for it in factors(client).values()] == ["mobile"])
+
+
 def test_a_peer_behind_a_relay_has_no_place(lab):
     relay = lab.peer()
     client, hidden = [lab.peer(lab.home(STRICT)) for _ in range(2)]

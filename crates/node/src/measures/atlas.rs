@@ -1,11 +1,11 @@
 //! Estimates the country and the kind of network of an address, from the owner's MMDB files.
 
-use maxminddb::{PathElement, Reader};
+use maxminddb::{LookupResult, PathElement, Reader, WithinOptions};
 use pocketmesh_network::{Multiaddr, direct_ip};
-use pocketmesh_types::factors::{NetworkKind, Place};
+use pocketmesh_types::factors::{Country, NetworkKind, Place};
+use serde::Deserialize;
 use std::{
     fs, io,
-    net::IpAddr,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -22,6 +22,16 @@ const NETWORK_FIELDS: [&str; 6] = [
     "traits.connection_type",
     "connection_type",
 ];
+/// IPinfo's marks. They say more than the type, which is `isp` for phones and many VPNs too.
+const NETWORK_MARKS: [(&str, NetworkKind); 3] = [
+    ("is_vpn", NetworkKind::Hosting),
+    ("is_hosting", NetworkKind::Hosting),
+    ("is_mobile", NetworkKind::Mobile),
+];
+/// A file whose first records all lack a field is taken to lack it. *Guess*.
+const SAMPLED_RECORDS: usize = 100_000;
+
+type Record<'a> = LookupResult<'a, Vec<u8>>;
 
 #[derive(Default)]
 pub struct Atlas {
@@ -30,8 +40,25 @@ pub struct Atlas {
     readers: Vec<Reader<Vec<u8>>>,
 }
 
-/// The error is for people.
-pub fn open(path: &Path) -> Result<Reader<Vec<u8>>, String> {
+/// The names of the factors that none of these files can tell. The error is for people.
+pub fn unknown_factors(paths: &[PathBuf]) -> Result<Vec<&'static str>, String> {
+    let mut has_countries = false;
+    let mut has_networks = false;
+    for path in paths {
+        let reader = open(path)?;
+        let records = reader.networks(WithinOptions::default());
+        let records = records.map_err(|error| format!("{} is damaged: {error}", path.display()))?;
+        for record in records.take(SAMPLED_RECORDS).flatten() {
+            has_countries = has_countries || country_of(&record).is_some();
+            has_networks = has_networks || network_of(&record).is_some();
+        }
+    }
+    let country = (!has_countries).then_some("country");
+    let network = (!has_networks).then_some("network");
+    Ok(country.into_iter().chain(network).collect())
+}
+
+fn open(path: &Path) -> Result<Reader<Vec<u8>>, String> {
     let bytes = fs::metadata(path).and_then(|about| {
         match about.is_file() && about.len() <= FILE_BYTES_MAX {
             true => fs::read(path),
@@ -45,6 +72,27 @@ pub fn open(path: &Path) -> Result<Reader<Vec<u8>>, String> {
             path.display()
         )
     })
+}
+
+fn field<'a, T: Deserialize<'a>>(record: &Record<'a>, name: &str) -> Option<T> {
+    let path = Vec::from_iter(name.split('.').map(PathElement::Key));
+    record.decode_path(&path).ok()?
+}
+
+fn country_of(record: &Record<'_>) -> Option<Country> {
+    let mut names = COUNTRY_FIELDS.iter();
+    names.find_map(|name| field::<&str>(record, name)?.parse().ok())
+}
+
+fn network_of(record: &Record<'_>) -> Option<NetworkKind> {
+    for (mark, kind) in NETWORK_MARKS {
+        // Some files have every value as a text.
+        if field(record, mark) == Some(true) || field(record, mark) == Some("true") {
+            return Some(kind);
+        }
+    }
+    let mut names = NETWORK_FIELDS.iter();
+    names.find_map(|name| kind_of(field(record, name)?))
 }
 
 fn kind_of(text: &str) -> Option<NetworkKind> {
@@ -86,25 +134,14 @@ impl Atlas {
 
     /// Behind a relay, nothing is known.
     pub fn place(&self, address: &Multiaddr) -> Place {
-        direct_ip(address).map_or(Place::default(), |ip| Place {
-            country: self
-                .texts(ip, &COUNTRY_FIELDS)
-                .find_map(|text| text.parse().ok()),
-            network: self.texts(ip, &NETWORK_FIELDS).find_map(kind_of),
-        })
-    }
-
-    fn texts(&self, ip: IpAddr, fields: &'static [&str]) -> impl Iterator<Item = &str> {
-        let records = self
-            .readers
-            .iter()
-            .flat_map(move |reader| reader.lookup(ip.to_canonical()));
-        records.flat_map(move |record| {
-            fields.iter().filter_map(move |field| {
-                record
-                    .decode_path(&Vec::from_iter(field.split('.').map(PathElement::Key)))
-                    .ok()?
-            })
-        })
+        let Some(ip) = direct_ip(address) else {
+            return Place::default();
+        };
+        let readers = self.readers.iter();
+        let records = Vec::from_iter(readers.flat_map(|reader| reader.lookup(ip.to_canonical())));
+        Place {
+            country: records.iter().find_map(country_of),
+            network: records.iter().find_map(network_of),
+        }
     }
 }

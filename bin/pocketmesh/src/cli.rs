@@ -119,6 +119,9 @@ pub enum Command {
     Daemon(Daemon),
     /// Stop the running daemon
     Stop,
+    /// Have the system start the daemon after a reboot or a crash
+    #[command(subcommand)]
+    Service(Service),
     /// Show the peer's id
     Id,
     /// Show the version
@@ -327,6 +330,20 @@ pub enum Command {
         /// The shell to complete for
         shell: clap_complete::Shell,
     },
+}
+
+/// `service`
+#[derive(Debug, Subcommand)]
+pub enum Service {
+    /// Run the daemon under systemd or in Termux, now and after each reboot; needs no root
+    ///
+    /// A running daemon is restarted, with its saved settings and without its flags. Repeat the
+    /// command after an upgrade, or to start the daemon again after `stop`.
+    Install,
+    /// Show whether the service is installed, runs, and starts after a reboot
+    Status,
+    /// Stop the service and remove it; the data folder stays
+    Remove,
 }
 
 /// Moving to a new release.

@@ -37,6 +37,7 @@ pub mod receipts;
 mod reputation;
 mod restore;
 mod run;
+mod service;
 mod site;
 mod status;
 pub mod storage;
@@ -68,6 +69,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Init { network, profile } => identity::init(&context, network, profile).await,
         Command::Daemon(args) => daemon::run(&context, args).await,
         Command::Stop => daemon::stop(&context).await,
+        Command::Service(command) => service::dispatch(&context, command).await,
         Command::Id => identity::id(&context),
         Command::Version => identity::version(&context),
         Command::Status { why: false } => status::show(&context).await,

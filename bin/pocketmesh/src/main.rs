@@ -34,6 +34,7 @@ mod result_folder;
 mod script;
 mod sources;
 mod spending;
+mod supervisor;
 mod table;
 mod terminal;
 mod transfer;

@@ -313,7 +313,7 @@ impl Home {
 }
 
 /// The folder that an environment variable names, or the one at `default` in the user's own.
-fn base_folder(variable: &str, default: &str) -> Option<PathBuf> {
+pub fn base_folder(variable: &str, default: &str) -> Option<PathBuf> {
     let absolute = |name| {
         std::env::var_os(name)
             .map(PathBuf::from)

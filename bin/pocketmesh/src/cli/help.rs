@@ -52,6 +52,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Set up and upgrade",
         &[
             "init",
+            "service",
             "key",
             "backup",
             "restore",

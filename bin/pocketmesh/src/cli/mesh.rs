@@ -28,6 +28,9 @@ pub struct Join {
     pub invitation: String,
     #[command(flatten)]
     pub device: Device,
+    /// Also start the daemon after each reboot, as `service install` does
+    #[arg(long)]
+    pub service: bool,
     /// Do not ask
     #[arg(short, long)]
     pub yes: bool,

@@ -307,6 +307,7 @@ pub async fn stop(context: &Context) -> Outcome {
 /// Stops the daemon and waits until it has stopped.
 pub async fn end(context: &Context) -> Result<(), Error> {
     context.client().call(STOP_DAEMON, ()).await?;
+    crate::supervisor::keep_stopped(&context.dir);
     // The daemon removes its socket first, and needs the data folder for longer.
     let stopped = async {
         while Home::is_in_use(&context.dir) {

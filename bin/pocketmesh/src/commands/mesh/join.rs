@@ -2,7 +2,7 @@
 
 use super::entering::{self, Arrival};
 use crate::cli::Join;
-use crate::commands::{daemon, identity, run::consent};
+use crate::commands::{daemon, identity, run::consent, service};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
@@ -32,6 +32,11 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         &name,
     ));
     consent::confirm("join?", args.yes)?;
+    let supervisor = match (args.service, args.yes) {
+        (true, _) => Some(service::supervisor(context)?),
+        (false, false) => service::offer(context),
+        (false, true) => None,
+    };
 
     let earlier_pass = home::mesh::pass_in(&context.dir).map_err(Error::failed)?;
     if Home::is_in_use(&context.dir) {
@@ -47,15 +52,21 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         entering::start(context, folder, &invitation.addresses).await?;
     }
     let Arrival { mesh, failure } = entering::connect(context, &invitation.addresses).await?;
-    match (failure, mesh.exclusion) {
-        (None, _) => confirm(context, &mesh),
-        (Some(_), Some(exclusion)) if mesh.is_closed => {
-            // With a pass that counts for nothing, the folder could never connect again.
-            daemon::end(context).await?;
-            home::mesh::set_pass(&context.dir, earlier_pass.as_ref()).map_err(Error::failed)?;
-            Err(Error::failed(exclusion))
-        }
-        (Some(failure), _) => Err(Error::failed(format!(
+    if let Some(exclusion) = &mesh.exclusion
+        && failure.is_some()
+        && mesh.is_closed
+    {
+        // With a pass that counts for nothing, the folder could never connect again.
+        daemon::end(context).await?;
+        home::mesh::set_pass(&context.dir, earlier_pass.as_ref()).map_err(Error::failed)?;
+        return Err(Error::failed(exclusion));
+    }
+    if let Some(supervisor) = supervisor {
+        service::install(context, &*supervisor).await?;
+    }
+    match failure {
+        None => confirm(context, &mesh),
+        Some(failure) => Err(Error::failed(format!(
             "no member has answered yet ({failure}): the daemon goes on trying; see `{} status`",
             context.program
         ))),

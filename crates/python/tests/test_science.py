@@ -38,6 +38,22 @@ def ex(alone):
         yield ex
 
 
+def test_counts_of_pairs_are_warned_of_and_the_advice_holds(ex, caplog):
+    points = np.random.default_rng(0).random((50_000, 1))
+
+    def with_scipy():
+        tree = spatial.KDTree(points)
+        return tree.count_neighbors(tree, 2, weights=np.ones(len(points)))
+
+    def with_sklearn():
+        return neighbors.KDTree(points).query_radius(points, 2, count_only=True).sum()
+
+    assert ex.submit(with_scipy).result() == ex.submit(with_sklearn).result() == len(points) ** 2
+    ex.submit(stats.qmc.discrepancy, points[:9]).result()
+    assert "`count_neighbors` is wrong" in caplog.text
+    assert "`discrepancy` is wrong" in caplog.text
+
+
 def test_frames_go_there_and_back(ex):
     results = ex.map(lambda value: value, VALUES.values())
     for got, wanted in zip(results, VALUES.values(), strict=True):

@@ -78,6 +78,8 @@ pub struct SealedConfig {
     pub is_builtin: fn(BlobId) -> bool,
     /// How much memory compiling such a program may take, in bytes.
     pub builtin_compile_memory: u64,
+    /// How much of that a program is known to need. With less, no compiler is started.
+    pub compile_bytes_min: fn(BlobId) -> u64,
     /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
     /// and files, and starting another one takes milliseconds. After a task with large files, it is
     /// kept longer: specs/memory.md §3.
@@ -100,6 +102,7 @@ impl SealedConfig {
             compile_memory: 3 << 30,
             is_builtin: |_| false,
             builtin_compile_memory: 3 << 30,
+            compile_bytes_min: |_| 0,
             idle_time: Duration::from_secs(60),
         }
     }

@@ -119,6 +119,30 @@ fn imports_that_cannot_work_are_named_without_a_daemon() {
 }
 
 #[test]
+fn a_function_that_can_overflow_in_the_sandbox_is_warned_of() {
+    let place = Place::new();
+    place.file("part.py", "def f(tree): tree.count_neighbors(tree, 1)");
+    for (text, warnings) in [
+        ("import scipy", 0),
+        ("import part", 0),
+        ("import part, scipy", 1),
+    ] {
+        let ran = place.run(&["run", "--dry-run", &place.file("task.py", text)]);
+        assert_eq!(ran.stderr.matches("46,341").count(), warnings, "{text}");
+    }
+}
+
+#[test]
+fn a_runtime_that_does_not_fit_the_memory_is_refused_before_it_is_compiled() {
+    let place = Place::cold();
+    place.ok(&typed("init --profile phone", &[]));
+    let _daemon = LoneDaemon::start(&place);
+    let ran = place.run(&["run", &place.file("task.py", "import pandas")]);
+    assert_contains(&ran.stderr, "needs more memory");
+    assert_contains(&ran.stderr, "programs --compile");
+}
+
+#[test]
 fn the_smallest_runtime_with_the_imports_is_chosen() {
     let place = Place::new();
     place.file("part.py", "def f():\n  import numpy.fft");

@@ -115,6 +115,7 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
         is_builtin: |id| Runtime::with_any_id(id).is_some() || Builtin::with_id(id).is_some(),
         // A runtime is compiled only once, and on a laptop a quarter would be too little for it.
         builtin_compile_memory: provided.min(usual.builtin_compile_memory),
+        compile_bytes_min: |id| Runtime::with_any_id(id).map_or(0, Runtime::compile_bytes_min),
         ..usual
     })
 }

@@ -67,6 +67,7 @@ pub(in crate::sealed) struct ProgramStore {
     compile_time: Duration,
     is_builtin: fn(BlobId) -> bool,
     builtin_compile_memory: u64,
+    compile_bytes_min: fn(BlobId) -> u64,
     compiling: Mutex<Option<Compiling>>,
     open_files: MemoryCache<Arc<CompiledFile>>,
     disk: Option<Arc<DiskCache>>,
@@ -89,6 +90,7 @@ impl ProgramStore {
             compile_time: config.compile_time,
             is_builtin: config.is_builtin,
             builtin_compile_memory: config.builtin_compile_memory,
+            compile_bytes_min: config.compile_bytes_min,
             compiling: Mutex::default(),
             open_files: MemoryCache::new(PROGRAMS_MAX, PROGRAM_BYTES_MAX),
             disk,
@@ -186,6 +188,9 @@ impl ProgramStore {
         self.probe(wait).map_err(no_compiler)?;
         self.open_files.get_or(id, || match self.open_file(id) {
             Some(stored) => Ok(stored),
+            None if (self.compile_bytes_min)(id) > self.builtin_compile_memory => {
+                Err(self.lack_of_memory("its compiler needs more memory"))
+            }
             None => self
                 .ask_compiler(id, load(id)?, wait, |link, wasm, wait| {
                     let compiled = self.compile(link, wasm, wait);
@@ -278,12 +283,9 @@ impl ProgramStore {
                 LinkError::Interrupted | LinkError::Abandoned => {
                     ProgramError::NoCompiler(error.to_string()).into()
                 }
-                LinkError::Died(_) if is_builtin => ProgramError::NoCompiler(format!(
-                    "its compiler ended early, probably for lack of memory. It may use {} MiB: \
-                     close other programs, or raise a daemon's `provide.memory`",
-                    launch.compiler_bytes >> 20
-                ))
-                .into(),
+                LinkError::Died(_) if is_builtin => {
+                    self.lack_of_memory("its compiler ended early, probably for lack of memory")
+                }
                 LinkError::TimedOut | LinkError::Died(_) | LinkError::StoreFailed(_) => {
                     ProgramError::TooExpensive.into()
                 }
@@ -291,6 +293,16 @@ impl ProgramStore {
             }
         })?;
         Ok(answer?)
+    }
+
+    /// Why a built-in program is not compiled, and what its user can do.
+    fn lack_of_memory(&self, cause: &str) -> LoadError {
+        let why = format!(
+            "{cause}. It may use {} MiB: close other programs, and run `pocketmesh programs \
+             --compile` once, which `provide.memory` does not limit",
+            self.builtin_compile_memory >> 20
+        );
+        ProgramError::NoCompiler(why).into()
     }
 
     /// Has a program compiled, and writes its code to a file.

@@ -58,6 +58,19 @@ pub(crate) trait Simd: Pod {
     #[inline(always)]
     fn prefetch(_: *const u8) {}
 
+    /// Asks for the lines of the cache with `len` floats from `at` on, which need not exist.
+    #[inline(always)]
+    fn prefetch_floats(floats: &[f32], at: usize, len: usize) {
+        for line in 0..len.div_ceil(CACHE_LINE / 4) {
+            Self::prefetch(
+                floats
+                    .as_ptr()
+                    .wrapping_add(at + line * (CACHE_LINE / 4))
+                    .cast(),
+            );
+        }
+    }
+
     #[inline(always)]
     fn times(self, factor: f32) -> Self {
         self.mul_float(Self::splat(factor.to_bits()))
@@ -88,6 +101,8 @@ enum Kind {
     #[cfg(target_arch = "x86_64")]
     Avx512Vnni,
     #[cfg(target_arch = "x86_64")]
+    Avx512,
+    #[cfg(target_arch = "x86_64")]
     Avx2,
     #[cfg(target_arch = "x86_64")]
     Sse41,
@@ -107,6 +122,8 @@ impl Form {
                 Kind::Avx512Vnni,
                 is_x86_feature_detected!("avx512vnni") && is_x86_feature_detected!("avx512bw"),
             ),
+            #[cfg(target_arch = "x86_64")]
+            (Kind::Avx512, is_x86_feature_detected!("avx512bw")),
             #[cfg(target_arch = "x86_64")]
             (Kind::Avx2, is_x86_feature_detected!("avx2")),
             #[cfg(target_arch = "x86_64")]
@@ -130,6 +147,8 @@ impl Form {
         match self.0 {
             #[cfg(target_arch = "x86_64")]
             Kind::Avx512Vnni => unsafe { x86::Vnni::run(work, piece) },
+            #[cfg(target_arch = "x86_64")]
+            Kind::Avx512 => unsafe { x86::Avx512::run(work, piece) },
             #[cfg(target_arch = "x86_64")]
             Kind::Avx2 => unsafe { x86::Avx2::run(work, piece) },
             #[cfg(target_arch = "x86_64")]

@@ -1,10 +1,10 @@
-//! The primitives in SSE4.1, AVX2 and AVX-512 VNNI.
+//! The primitives in SSE4.1, AVX2, and AVX-512 with or without VNNI.
 
 use super::{Simd, Work};
 use bytemuck::{Pod, Zeroable, cast};
 use std::arch::x86_64 as arch;
 
-/// The three forms have the same instructions in different widths, except for the dot product.
+/// The forms have the same instructions in different widths, except for the dot product.
 macro_rules! form {
     (
         $form:ident($register:ident), $features:literal,
@@ -98,6 +98,15 @@ form! {
 }
 
 form! {
+    Avx512(__m512i), "avx512bw",
+    _mm512_set1_epi32, _mm512_unpacklo_epi32, _mm512_unpackhi_epi32,
+    _mm512_set1_epi32, _mm512_sllv_epi32, _mm512_srav_epi32, _mm512_cvtepi32_ps,
+    and = _mm512_and_si512, xor = _mm512_xor_si512, add = _mm512_add_epi32,
+    mul = _mm512_mullo_epi32,
+    add_float = _mm512_add_ps, mul_float = _mm512_mul_ps, max_float = _mm512_max_ps
+}
+
+form! {
     Vnni(__m512i), "avx512vnni,avx512bw",
     _mm512_set1_epi32, _mm512_unpacklo_epi32, _mm512_unpackhi_epi32,
     _mm512_set1_epi32, _mm512_sllv_epi32, _mm512_srav_epi32, _mm512_cvtepi32_ps,
@@ -139,7 +148,7 @@ macro_rules! narrow_dot {
     };
 }
 
-// SAFETY: as above, for all three.
+// SAFETY: as above, for all four.
 impl Sse {
     narrow_dot!(_mm_maddubs_epi16, _mm_add_epi16, _mm_madd_epi16);
 
@@ -166,6 +175,15 @@ impl Vnni {
         }
         self
     }
+
+    #[inline(always)]
+    fn join(part: impl Fn(usize) -> arch::__m128i) -> Self {
+        Self(Avx512::join(part).0)
+    }
+}
+
+impl Avx512 {
+    narrow_dot!(_mm512_maddubs_epi16, _mm512_add_epi16, _mm512_madd_epi16);
 
     #[inline(always)]
     fn join(part: impl Fn(usize) -> arch::__m128i) -> Self {

@@ -3,7 +3,7 @@
 use crate::{bytes, floats, processors};
 use pocketmesh_kernels::functions::{exp, max};
 use pocketmesh_kernels::{Attention, Float, Processor};
-use proptest::prelude::{any, prop_assert, proptest};
+use proptest::prelude::{any, prop_assert, prop_oneof, proptest};
 
 fn reference(shape: Attention, [queries, keys, values, bias]: [&[f32]; 4]) -> Vec<f32> {
     let mut outputs = Vec::new();
@@ -37,8 +37,12 @@ fn reference(shape: Attention, [queries, keys, values, bias]: [&[f32]; 4]) -> Ve
 proptest! {
     #[test]
     fn any_shape_has_the_bits_of_the_reference(
-        [queries, earlier, window] in [1..20_usize, 0..30, 0..60],
-        [key_heads, sharing, head] in [1..4_usize, 1..5, 1..4],
+        // A single query has code of its own.
+        [queries, earlier, window, head] in prop_oneof![
+            [1..20_usize, 0..30, 0..60, 1..4],
+            [1..2_usize, 0..300, 0..400, 2..5],
+        ],
+        [key_heads, sharing] in [1..4_usize, 1..7],
         seeds in any::<[u32; 4]>(),
         has_bias: bool,
     ) {

@@ -23,7 +23,7 @@ const CONNECT_WITHIN: u64 = 500 * MS;
 /// How long a wall clock stays wrong after a jump.
 const CLOCK_WRONG_FOR: u64 = 300 * SECOND;
 /// The memory that each device provides, in bytes.
-const MEMORY: u64 = 1 << 32;
+const MEMORY: u64 = 1 << 40;
 
 /// The execution profile of all sandboxes.
 pub fn profile() -> ProfileId {

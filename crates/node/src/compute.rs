@@ -37,7 +37,7 @@ use pocketmesh_protocol::{
         jobs::{Jobs, view::JobView},
     },
 };
-use pocketmesh_types::{JobId, PeerId};
+use pocketmesh_types::{BlobId, JobId, Output, PeerId};
 use pocketmesh_wire::{Message, Verified, envelope, message::Void};
 use proofs::{Claims, Parts, ProofStore};
 use provisional::{Transcript, Transcripts};
@@ -375,6 +375,14 @@ impl Compute {
     /// Tells the protocol how much processor time its executions have used.
     pub fn processor_time(&self) -> Input {
         Input::ProcessorTime(self.runs.processor_times())
+    }
+
+    /// Tells the protocol the size of the files that a tree lists, if the store has that list.
+    pub fn measure_files(&self, tree: BlobId) -> Option<Input> {
+        let len = self.store.len(tree)?;
+        let files = crate::blobs::trees::read(&self.store, Output { id: tree, len });
+        let bytes = files.ok()?.bytes();
+        Some(Input::FilesMeasured { tree, bytes })
     }
 
     pub fn native(&self) -> &native::NativeRuns {

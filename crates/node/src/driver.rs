@@ -454,6 +454,11 @@ impl Driver {
         if ended.lacks_room {
             self.tell(Input::NoRoom(item)).await;
         }
+        if let Item::Tree(tree) = item
+            && let Some(measured) = self.compute.measure_files(tree)
+        {
+            self.tell(measured).await;
+        }
         self.tell(Input::Fetched { item, found }).await;
         Ok(())
     }

@@ -114,6 +114,7 @@ impl State {
                 self.jobs.on_finished(context, runs);
             }
             Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
+            Input::FilesMeasured { tree, bytes } => self.execution.on_files_measured(tree, bytes),
             Input::PartsRead { job, parts } => self.jobs.on_parts_read(context, job, parts),
             Input::Gathered { job, result } => self.jobs.on_gathered(context, job, result),
             Input::Expired { job, why } => {

@@ -42,7 +42,7 @@ pub struct Config {
     /// others.
     pub slots: u16,
     pub arch: Arch,
-    /// The largest memory limit of a task that it accepts, in bytes.
+    /// The memory for all running tasks of others together, and so the most for one, in bytes.
     pub memory_max: u64,
     /// The longest time limit that it accepts in tasks of a requester without history or credit.
     pub task_time_max: Duration,

@@ -335,7 +335,7 @@ impl Provide {
         Terms {
             ask: self.price,
             floor_per_gib: self.floor_per_gib,
-            memory_max: self.memory() / u64::from(self.cores().max(1)),
+            memory_max: self.memory(),
             task_time_max: self.max_task_time.0,
             unpaid: self.unpaid,
         }

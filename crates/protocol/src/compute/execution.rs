@@ -8,6 +8,7 @@ pub mod defence;
 pub mod earning;
 pub mod lease;
 pub mod leases;
+pub mod memory;
 mod presence;
 pub mod shares;
 pub mod sharing;
@@ -29,7 +30,7 @@ use core::time::Duration;
 use defence::Defences;
 use lease::{WorkerLease, cost::Cost, terms::LeaseTerms};
 use leases::Leases;
-use pocketmesh_types::{JobId, JobSpec, LeaseId, PeerId, Price, limits};
+use pocketmesh_types::{BlobId, JobId, JobSpec, LeaseId, PeerId, Price, limits};
 use pocketmesh_wire::message::{
     Assign, ClaimAck, Decline, DeclineReason, Lease, ReturnReason, ReturnTasks, Reveal, Verdicts,
     Void,
@@ -289,6 +290,13 @@ impl Execution {
             }
         }
         self.start_runs(context);
+    }
+
+    /// The files of a tree have this size together.
+    pub fn on_files_measured(&mut self, tree: BlobId, bytes: u64) {
+        for lease in self.leases.values_mut() {
+            lease.on_files_measured(tree, bytes);
+        }
     }
 
     /// We have no room for an item. If a lease cannot begin without it, its requester learns why.

@@ -7,7 +7,7 @@ use super::{
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{
-    Bytes, Credits, JobId, JobSpec, Outcome, Output, RangeSet, TaskIndex, TaskInput,
+    BlobId, Bytes, Credits, JobId, JobSpec, Outcome, Output, RangeSet, TaskIndex, TaskInput,
 };
 
 /// Identifies an execution that the peer has asked for.
@@ -24,6 +24,8 @@ pub enum Input {
     /// reports it every few seconds. It leaves out executions that have not begun, and may leave
     /// out any other.
     ProcessorTime(Vec<(RunId, Duration)>),
+    /// The size of all files of a tree. The driver reports it before it reports their arrival.
+    FilesMeasured { tree: BlobId, bytes: u64 },
     /// Inputs of our own job were read, as [`Effect::ReadParts`](super::Effect::ReadParts) asked.
     PartsRead {
         job: JobId,

@@ -24,7 +24,7 @@ fn offers_that_do_not_fit_are_not_bid_for() {
     let fits = job("count", 10, 1);
     let (mut too_cheap, mut too_large) = (fits.clone(), fits.clone());
     too_cheap.max_price = Price(99);
-    too_large.limits.memory = 2 << 30;
+    too_large.limits.memory = 9 << 30;
     for (job, wanted) in [(fits, 1), (too_cheap, 0), (too_large, 0)] {
         let (mut world, requester, workers) = World::mesh(80, 1);
         world.submit_plain(requester, &job);

@@ -279,6 +279,50 @@ fn plain(tasks: Range<u32>) -> Vec<(u32, TaskInput)> {
 }
 
 #[test]
+fn tasks_run_as_far_as_the_memory_allows_and_their_files_count_once() {
+    let mut job = job("model", 20, 1);
+    job.limits.memory = 600 << 20;
+    job.files = Output::of(b"a list of files");
+    // If all four slots can work, as many tasks again wait in the sandbox.
+    for (files_mib, started) in [(0, 1), (400, 3), (500, 8)] {
+        let mut worker = Worker::new(4);
+        worker.context.config.memory_max = 1000 << 20;
+        let id = worker.lease(REQUESTER, &job);
+        worker.act(|execution, context| {
+            execution.on_files_measured(job.files.id, files_mib << 20);
+            execution.on_fetched(context, Item::Tree(job.files.id), true);
+        });
+        let runs = worker.assign(REQUESTER, id, &plain(0..20)).started;
+        assert_eq!(runs.len(), started);
+        assert_eq!(worker.finish_in(runs[0], seconds(1)).started.len(), 1);
+    }
+}
+
+#[test]
+fn tasks_that_each_need_all_memory_take_turns() {
+    let mut worker = Worker::new(4);
+    let mut running = BTreeSet::new();
+    for number in 2..5 {
+        let job = job(&format!("large {number}"), 1, 1);
+        worker.context.config.memory_max = job.limits.memory;
+        let from = PeerId([number; 32]);
+        let id = worker.lease(from, &job);
+        running.extend(worker.assign(from, id, &plain(0..1)).started);
+    }
+    let mut begun = running.clone();
+    for _ in 0..120 {
+        worker.context.now = worker.context.now + seconds(1);
+        let done = worker.act(Execution::start_runs);
+        running.retain(|run| !done.suspended.contains(run) && !done.cancelled.contains(run));
+        running.extend(done.started.iter().chain(&done.resumed));
+        begun.extend(done.started);
+        assert_eq!(running.len(), 1);
+        assert!(worker.execution.running() <= 2);
+    }
+    assert_eq!(begun.len(), 3);
+}
+
+#[test]
 fn a_result_waits_until_its_fuel_is_believable() {
     let mut job = job("count", 1, 1);
     job.limits.fuel = Fuel(job.limits.memory / 2 + 250_000_000_000);

@@ -184,7 +184,7 @@ fn a_worker_accepts_only_what_the_auction_covers() {
     assert!(!scene.accepts(small(1), Price(price.0 - 1)));
     assert!(!scene.accepts(job("other", 1, 1), price));
     let mut huge = small(2);
-    huge.limits.memory = 2 << 30;
+    huge.limits.memory = 9 << 30;
     assert!(!scene.accepts(huge, price));
     assert!(scene.accepts(small(3), price));
     assert!(!scene.accepts(small(4), price), "two at a time");

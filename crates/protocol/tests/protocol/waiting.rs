@@ -47,8 +47,8 @@ fn requester_and_worker_learn_why_nobody_bids() {
             Some(10),
             |world, worker, _| world.node_mut(worker).floor_per_gib = PerGib(10),
         ),
-        (NoBidReason::MemoryTooLarge, Some(1 << 30), |_, _, job| {
-            job.limits.memory = 2 << 30
+        (NoBidReason::MemoryTooLarge, Some(8 << 30), |_, _, job| {
+            job.limits.memory = 9 << 30
         }),
         (NoBidReason::TimeTooLong, Some(600_000), |_, _, job| {
             job.limits.wall_ms = 600_001

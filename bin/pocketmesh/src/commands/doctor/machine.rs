@@ -86,7 +86,7 @@ pub fn sharing(provide: &Provide) -> Vec<Finding> {
             "tasks would be late: run `pocketmesh config set provide.cores {available}`"
         ))
     };
-    let per_task = (memory / u64::from(cores.max(1))).min(TASK_MEMORY_BYTES_MAX);
+    let per_task = memory.min(TASK_MEMORY_BYTES_MAX);
     let text = format!(
         "up to {} shared, at most {} per task",
         Size(memory),
@@ -100,8 +100,7 @@ pub fn sharing(provide: &Provide) -> Vec<Finding> {
     };
     let usual = Size(DEFAULT_TASK_MEMORY_BYTES);
     let remedy = format!(
-        "most jobs need {usual} per task, so this peer will not bid for them: share fewer cores, \
-         or more memory"
+        "most jobs need {usual} per task, so this peer will not bid for them: share more memory"
     );
     vec![
         cores_finding,

@@ -140,7 +140,7 @@ pub fn of_refusal(reason: NoBidReason) -> Finding {
         ),
         NoBidReason::MemoryTooLarge => (
             "a task could use more memory than it gets here",
-            "share fewer cores, or more memory with `pocketmesh config set provide.memory SIZE`",
+            "share more memory with `pocketmesh config set provide.memory SIZE`",
         ),
         NoBidReason::TimeTooLong => (
             "a stranger's task could take longer than you allow",

@@ -71,6 +71,13 @@ impl Defences {
             ours: claimed.outcome,
             run: run(id),
         };
+        // These runs take no slot, so their memory has a bound of its own.
+        let waiting = self.waiting.iter().map(|(_, other)| other);
+        let others = self.running.values().chain(waiting);
+        let taken: u64 = others.map(|other| other.run.limits.memory).sum();
+        if taken > 0 && taken + defence.run.limits.memory > context.config.memory_max {
+            return false;
+        }
         match void.input {
             TaskInput::Blob(blob, len) => {
                 context.fetch(blob, len, alloc::vec![requester]);

@@ -17,6 +17,7 @@ pub mod prefetch;
 pub mod results;
 pub mod terms;
 
+use super::memory::Footprint;
 use crate::{
     compute::{
         Executed, Run, RunId, fuel_clock::FuelClock, programs::Programs, queue_depth::QueueDepth,
@@ -63,6 +64,7 @@ pub struct WorkerLease {
     /// Our slots, as our bid stated them. The requester does not learn of later changes.
     slots: u16,
     fuel: FuelClock,
+    footprint: Footprint,
 }
 
 impl WorkerLease {
@@ -70,6 +72,7 @@ impl WorkerLease {
     pub fn new(terms: LeaseTerms, cost: Cost, slots: u16, now: Instant) -> Self {
         Self {
             backlog: Backlog::new(terms.job()),
+            footprint: Footprint::of(terms.job()),
             terms,
             results: Results::default(),
             cost,
@@ -85,6 +88,16 @@ impl WorkerLease {
     /// What was agreed on, and with whom.
     pub fn terms(&self) -> &LeaseTerms {
         &self.terms
+    }
+
+    /// The memory that one of its tasks may take.
+    pub fn footprint(&self) -> Footprint {
+        self.footprint
+    }
+
+    /// The files of some tree have this size together.
+    pub fn on_files_measured(&mut self, tree: BlobId, bytes: u64) {
+        self.footprint.on_files_measured(tree, bytes);
     }
 
     /// The tasks without an outcome.

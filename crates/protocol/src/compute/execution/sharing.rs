@@ -128,17 +128,23 @@ impl Sharing {
     /// Fills free slots and the queue behind them.
     fn fill(&mut self, context: &mut Context, leases: &mut Leases, ranks: &Ranks, lost: &mut Lost) {
         let slots = usize::from(context.capacity.slots());
+        let memory = context.config.memory_max;
         let mut unpaid = BTreeSet::new();
         let queued = queue_len(leases, slots);
         while self.slots.in_line() < slots + queued {
             let may_begin = |id: &LeaseId| !unpaid.contains(id) && !lost.leases.contains(id);
-            let next = self.next_to_begin(leases, ranks, may_begin);
+            // After a pause or an exchange, suspended runs may hold more than their part.
+            let next = self
+                .next_to_begin(leases, ranks, may_begin)
+                .filter(|_| self.slots.suspended_fit(None, None, memory));
             if let Some(suspended) = self.slots.first_suspended(ranks)
                 && next.is_none_or(|(rank, _)| !rank.precedes(ranks.of(&suspended.requester)))
             {
                 // A suspended run continues before another one of its rank begins. If no slot is
                 // free, the next free one is reserved for it.
-                if self.slots.in_line() + context.capacity.own_runs() >= slots {
+                if self.slots.in_line() + context.capacity.own_runs() >= slots
+                    || !self.slots.line_fits(suspended.footprint, memory)
+                {
                     return;
                 }
                 let run = suspended.run;
@@ -156,6 +162,10 @@ impl Sharing {
             // The sandbox may have other processes for members than for strangers. So a task would
             // not wait there behind those of the other kind, but run at once, beyond our slots.
             if self.slots.in_line() >= slots && self.slots.has_other_kind(lease.terms()) {
+                return;
+            }
+            // No smaller task passes this one, which might otherwise wait for ever.
+            if !self.slots.line_fits(lease.footprint(), memory) {
                 return;
             }
             match earning::begin(context, &id, lease, task) {
@@ -194,6 +204,7 @@ impl Sharing {
             requester: lease.terms().requester(),
             is_for_member: lease.terms().is_for_member(),
             is_native: lease.terms().job().is_native(),
+            footprint: lease.footprint(),
             wall: Duration::from_millis(effect.limits.wall_ms),
             since: context.now,
             ran: Duration::ZERO,
@@ -279,8 +290,8 @@ impl Sharing {
     /// Frees the slot of a long run for a requester that should go first. Returns whether there was
     /// one.
     ///
-    /// The long run is suspended. If as many runs as there are slots are already suspended, one of
-    /// them is returned to its requester instead.
+    /// The long run is suspended. If the suspended runs would exceed the slots or the memory, one
+    /// of them is returned to its requester instead.
     fn preempt(
         &mut self,
         context: &mut Context,
@@ -302,15 +313,17 @@ impl Sharing {
             // The sandbox would begin the queued tasks before ours.
             self.take_back(context, leases, |_| true);
         }
-        let suspended = self
-            .slots
-            .first_suspended(ranks)
-            .map(|given| ranks.of(&given.requester));
+        let resumed = self.slots.first_suspended(ranks);
+        let suspended = resumed.map(|given| ranks.of(&given.requester));
         // If a suspended run gets the slot, the two change places, and no more are suspended than
         // before.
         let is_exchange = !own_runs_wait && suspended == first && self.slots.queued().is_empty();
         let room = usize::from(context.capacity.slots()) + usize::from(is_exchange);
-        if context.config.suspends && self.slots.suspended() < room {
+        let resumed = resumed.filter(|_| is_exchange).map(|given| given.run);
+        let fits =
+            self.slots
+                .suspended_fit(Some(last.footprint), resumed, context.config.memory_max);
+        if context.config.suspends && self.slots.suspended() < room && fits {
             self.slots.suspend(context.now, last.run);
             context.emit(Effect::Suspend(last.run));
             return true;

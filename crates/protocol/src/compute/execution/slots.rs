@@ -5,6 +5,7 @@
 
 use super::{
     lease::terms::LeaseTerms,
+    memory::{self, Footprint},
     shares::{Contenders, Rank, Ranks, Shares, Use},
 };
 use crate::compute::RunId;
@@ -38,6 +39,7 @@ pub struct SandboxRun {
     /// Whether that peer is a member of our fleet.
     pub is_for_member: bool,
     pub is_native: bool,
+    pub footprint: Footprint,
     /// The task's time limit.
     pub wall: Duration,
     /// When the sandbox got it, or when it was last suspended.
@@ -106,6 +108,25 @@ impl Slots {
             given.is_for_member != terms.is_for_member()
                 || given.is_native != terms.job().is_native()
         })
+    }
+
+    /// Whether the running tasks stay within `memory` if this one joins the line, in whatever order
+    /// they end.
+    pub fn line_fits(&self, with: Footprint, memory: u64) -> bool {
+        let line = self.line.iter().map(|given| given.footprint);
+        memory::fit(line.chain([with]), self.slots, memory)
+    }
+
+    /// Whether the suspended runs stay within `memory`, perhaps with one more and without another.
+    pub fn suspended_fit(
+        &self,
+        with: Option<Footprint>,
+        without: Option<RunId>,
+        memory: u64,
+    ) -> bool {
+        let staying = self.suspended.iter().filter(|it| Some(it.run) != without);
+        let all = staying.map(|given| given.footprint).chain(with);
+        memory::fit(all, self.suspended.len() + 1, memory)
     }
 
     /// The number of suspended runs.

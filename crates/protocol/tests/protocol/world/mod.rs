@@ -248,7 +248,7 @@ impl World {
             profile: profile(),
             arch: Arch::X86_64,
             ask: Price(100),
-            memory_max: 1 << 30,
+            memory_max: 8 << 30,
             unpaid: Unpaid::Idle,
             services: ServiceSet::all(),
             ..Node::default()

@@ -8,7 +8,7 @@ use crate::{
 use pocketmesh_types::{
     Output, PeerId, UnixTime,
     factors::Requirements,
-    site::{EdgePrices, SiteName},
+    site::{Domain, EdgePrices, SiteName},
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,13 +23,16 @@ pub const STAGE_SITE: Endpoint<Json<Vec<Output>>, Vec<Output>> = Endpoint::post(
 .within(SUBMIT);
 pub const PUT_SITE_BLOB: Endpoint<Upload, Blob> =
     Endpoint::post("/v1/sites/blob", "Upload a staged blob").within(Duration::MAX);
-/// It answers when the head is on this disk. [`GET_SITES`] shows when the edges have it.
+/// It answers when the files are compressed and the head is on this disk. [`GET_SITES`] shows when
+/// the edges have it.
 pub const PUBLISH_SITE: Endpoint<Json<PublishSite>, SiteName> =
-    Endpoint::post("/v1/sites", "Publish a site, or update it").within(SUBMIT);
+    Endpoint::post("/v1/sites", "Publish a site, or update it").within(Duration::MAX);
+pub const LIST_SITE_FILES: Endpoint<Json<SiteName>, SiteFiles> =
+    Endpoint::post("/v1/sites/files", "List the paths of an own site");
 pub const CHECK_SITE: Endpoint<Json<SiteName>, ()> =
     Endpoint::post("/v1/sites/check", "Begin to challenge the edges of a site");
 pub const ROLL_BACK_SITE: Endpoint<Json<SiteName>, ()> =
-    Endpoint::post("/v1/sites/rollback", "Publish the version before");
+    Endpoint::post("/v1/sites/rollback", "Publish the version before").within(Duration::MAX);
 pub const REMOVE_SITE: Endpoint<Json<SiteName>, ()> =
     Endpoint::post("/v1/sites/remove", "Take a site off its edges");
 pub const RESTORE_SITE: Endpoint<Json<RestoreSite>, SiteName> =
@@ -65,6 +68,12 @@ pub struct Site {
     pub earlier: u32,
     pub wanted: u32,
     pub edges: Vec<SiteEdge>,
+    /// The links to hand out: one for each domain that has HTTPS, or else the best other one.
+    #[serde(default)]
+    pub links: Vec<String>,
+    /// What the daemon has noticed in the last publication or rollback since its start.
+    #[serde(default)]
+    pub notes: Vec<String>,
     pub is_visiting: bool,
     /// Whether it asks for further edges just now.
     pub is_searching: bool,
@@ -98,6 +107,14 @@ pub enum EdgeState {
     Failing,
 }
 
+/// What an update of an own site would replace.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct SiteFiles {
+    pub paths: Vec<String>,
+    /// The first 256 bytes of `index.html`.
+    pub front: Option<String>,
+}
+
 /// What is absent stays as it was.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -111,6 +128,12 @@ pub struct PublishSite {
     pub chosen: Option<Vec<PeerId>>,
     /// What a stranger must meet to be hired.
     pub require: Option<Requirements>,
+    /// What the edges of the own fleet serve the site at. Empty for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domains: Option<Vec<Domain>>,
+    /// Drops the hashed files of earlier versions at once. It holds for this publication only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fresh: Option<bool>,
 }
 
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -137,9 +160,20 @@ pub struct EdgeStatus {
     pub space: u64,
     pub used: u64,
     pub sites: Vec<HostedSite>,
+    #[serde(default)]
+    pub certificates: Vec<EdgeCertificate>,
     /// Names of sites, and hashes of files.
     pub denied: Vec<String>,
     pub findings: Vec<Finding>,
+}
+
+/// A certificate that this edge has or wants.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct EdgeCertificate {
+    /// Its domain, or the file of `edge.cert`.
+    pub name: String,
+    /// Absent until the authority has issued it.
+    pub expires: Option<UnixTime>,
 }
 
 /// A site that the owner of this edge has accepted.
@@ -147,6 +181,8 @@ pub struct EdgeStatus {
 pub struct HostedSite {
     pub name: SiteName,
     pub url: String,
+    #[serde(default)]
+    pub domains: Vec<Domain>,
     /// Whether its publisher has given this edge a place.
     pub is_hired: bool,
     /// The time of the version that readers get. Absent if they get none.

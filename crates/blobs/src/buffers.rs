@@ -45,6 +45,17 @@ impl Buffers {
     }
 }
 
+/// Such a buffer returns to no shared pool.
+impl From<Vec<u8>> for Buffer {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self {
+            size: bytes.len(),
+            bytes,
+            home: Buffers::default(),
+        }
+    }
+}
+
 impl Deref for Buffer {
     type Target = [u8];
 

@@ -16,6 +16,7 @@ pub mod store;
 mod tree;
 mod write_back;
 
+pub use buffers::Buffer;
 pub use exchange::{
     fetch::{
         Connect, Fault, FetchError, Fetched, Options, Progress, Providers, Sharing, Wanted, fetch,

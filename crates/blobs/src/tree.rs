@@ -7,6 +7,7 @@
 
 mod builder;
 
+use crate::buffers::{Buffer, Buffers};
 use bao_tree::{
     BaoTree, BlockSize, ChunkNum, ChunkRanges, TreeNode,
     blake3::{
@@ -207,6 +208,51 @@ pub fn check<'a>(
         }
     }
     Ok(())
+}
+
+/// Reads a part of full length, if it matches the tree. A part is a whole subtree, so this takes
+/// one read and one wide hash where [`encode`] takes sixteen of each.
+pub fn read_part(
+    id: BlobId,
+    len: u64,
+    part: u32,
+    data: impl ReadAt,
+    outboard: impl ReadAt,
+    buffers: &Buffers,
+) -> Option<Buffer> {
+    let groups = groups_of_part(len, part);
+    let start = ChunkNum(u64::from(groups.start) * GROUP_CHUNKS);
+    if start.to_bytes() + PART_BYTES > len {
+        return None;
+    }
+    let tree = shape(len);
+    let mut wanted = hash_of(id);
+    for item in tree.ranges_pre_order_chunks_iter_ref(&ranges_of(len, &groups), GROUP_CHUNKS_LOG) {
+        match item {
+            // Above the part, only one child leads to it.
+            BaoChunk::Parent {
+                node,
+                is_root,
+                left,
+                right,
+                ..
+            } if left != right => {
+                let mut pair = [0; PAIR_BYTES];
+                outboard
+                    .read_exact_at(outboard_offset(&tree, node), &mut pair)
+                    .ok()?;
+                let (one, other) = children(&pair);
+                if merge(&one, &other, is_root) != wanted {
+                    return None;
+                }
+                wanted = if left { one } else { other };
+            }
+            _ => break,
+        }
+    }
+    let mut bytes = buffers.take(PART_BYTES as usize);
+    data.read_exact_at(start.to_bytes(), &mut bytes).ok()?;
+    (hash_group(start, &bytes, len == PART_BYTES) == wanted).then_some(bytes)
 }
 
 /// The data of an encoded range, without its hashes.

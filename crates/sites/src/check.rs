@@ -1,7 +1,10 @@
 //! Offline checks of single files, for `doctor`. Each reads its file as the daemon does, and writes
 //! nothing. A missing file passes, and so does one whose name the daemon ignores.
 
-use crate::{edge, publisher};
+use crate::{
+    edge::{self, fleet, ports},
+    publisher,
+};
 use pocketmesh_storage::{Folder, Words};
 use std::{io, path::Path};
 
@@ -15,11 +18,13 @@ pub fn own_file(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Checks a file in `sites/edge`: the heads of an accepted site.
+/// Checks a file in `sites/edge`: the heads of an accepted site, the ports, or the fleet's sites.
 pub fn edge_file(path: &Path) -> io::Result<()> {
     let (folder, name) = Folder::split(path);
     match name.parse() {
         Ok(site) => edge::Saved::load(&folder, site).map(drop),
+        Err(_) if name == ports::FILE => folder.load::<ports::Given>(name).map(drop),
+        Err(_) if name == fleet::FILE => fleet::FleetSites::load(&folder).map(drop),
         Err(_) => Ok(()),
     }
 }

@@ -1,23 +1,33 @@
-//! This device as an edge: its port, and the sites that its owner has accepted.
+//! This device as an edge: its ports, and the sites that its owner has accepted.
 
+mod certificates;
+pub mod fleet;
+pub mod ports;
+mod settings;
 mod site;
 
+pub use certificates::CertificateState;
+pub use settings::Settings;
 pub use site::Saved;
 
 use crate::{
-    Certificate, Event, Host,
+    Event, Head, Host, Https, Origins, head,
     http::{Catalogue, HttpError, Server},
     request::EdgeStatus,
     shelf::Shelf,
     stage::Stage,
+    tls,
 };
 use bytes::Bytes;
+use certificates::Certificates;
+use fleet::FleetSites;
 use parking_lot::{Mutex, RwLock};
-use pocketmesh_storage::Folder;
+use pocketmesh_storage::{Folder, Signed};
 use pocketmesh_types::{
-    BlobId, Output, PeerId,
+    BlobId, Output, PeerId, limits,
     site::{Address, Domain, Offer, SiteName},
 };
+use ports::{Opened, Ports};
 use site::Site;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,31 +38,13 @@ use tokio::task::JoinSet;
 
 pub const FOLDER: &str = "edge";
 
-/// What the owner has set, and what the rules allow.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Settings {
-    /// `None` while the edge is off.
-    pub listen: Option<SocketAddr>,
-    /// Where readers reach that port, if a router or a proxy is in between.
-    pub public: Option<SocketAddr>,
-    /// Each site has the host `NAME.DOMAIN`.
-    pub domain: Option<Domain>,
-    pub certificate: Option<Certificate>,
-    /// The most bytes of all accepted sites together.
-    pub space: u64,
-    /// The accepted sites, perhaps with a domain of their own.
-    pub sites: BTreeMap<SiteName, Option<Domain>>,
-    pub denied_sites: BTreeSet<SiteName>,
-    pub denied_files: BTreeSet<BlobId>,
-    /// The edge keeps the sites of these peers, but neither serves nor updates them.
-    pub denied_publishers: BTreeSet<PeerId>,
-    pub is_paused: bool,
-}
-
 /// The state of an accepted site.
 pub struct Hosted {
     pub name: SiteName,
     pub url: String,
+    pub domains: Vec<Domain>,
+    /// Why it lacks the port that it should have.
+    pub port_failure: Option<String>,
     /// The serial of the version that readers get.
     pub serial: Option<u64>,
     /// Whether the site's roster names this edge.
@@ -75,29 +67,41 @@ pub struct Edge {
     sites: RwLock<BTreeMap<SiteName, Arc<Site>>>,
     /// The space of each site, from before its files are fetched.
     reserved: Mutex<BTreeMap<SiteName, u64>>,
-    /// Where the server listens, or why it does not.
-    port: RwLock<Result<SocketAddr, String>>,
+    fleet: RwLock<FleetSites>,
+    certificates: Arc<Certificates>,
+    opened: RwLock<Opened>,
     running: tokio::sync::Mutex<Running>,
 }
 
 #[derive(Default)]
 struct Running {
-    server: Option<Server>,
+    ports: Option<Ports>,
     sites: BTreeMap<SiteName, JoinSet<()>>,
 }
 
 const OFF: &str = "the edge is off";
 
 impl Edge {
-    pub(crate) fn new(host: Arc<dyn Host>, shelf: Arc<Shelf>, folder: Folder) -> Arc<Self> {
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        shelf: Arc<Shelf>,
+        folder: Folder,
+        certificates: Folder,
+    ) -> Arc<Self> {
+        let fleet = FleetSites::load(&folder).unwrap_or_else(|error| {
+            tracing::warn!(%error, "the sites of the fleet wait for their publishers' next visits");
+            FleetSites::default()
+        });
         Arc::new(Self {
+            fleet: fleet.into(),
+            certificates: Certificates::new(Arc::clone(&host), certificates),
             host,
             shelf,
             folder,
             settings: RwLock::default(),
             sites: RwLock::default(),
             reserved: Mutex::default(),
-            port: RwLock::new(Err(OFF.into())),
+            opened: Opened::none(OFF).into(),
             running: Running::default().into(),
         })
     }
@@ -106,29 +110,47 @@ impl Edge {
     pub(crate) async fn configure(self: &Arc<Self>, settings: Settings) {
         let running = &mut *self.running.lock().await;
         let old = std::mem::replace(&mut *self.settings.write(), settings.clone());
-        let is_other = old.listen != settings.listen || old.certificate != settings.certificate;
-        if let Some(server) = running.server.take_if(|_| is_other) {
-            server.stop().await;
-        }
-        let port = self.listen(&mut running.server, &settings);
-        let is_news =
-            std::mem::replace(&mut *self.port.write(), port.clone()) != port || old != settings;
-
-        let is_accepted = |name: &SiteName| {
-            settings.sites.contains_key(name)
-                && !settings.denied_sites.contains(name)
-                && settings.listen.is_some()
-        };
-        for (name, mut task) in
-            Vec::from_iter(running.sites.extract_if(.., |name, _| !is_accepted(name)))
+        if let Some(ports) = running
+            .ports
+            .take_if(|_| old.certificate != settings.certificate)
         {
+            ports.close().await;
+        }
+        self.change_fleet(|fleet| {
+            fleet.sites.retain(|it| {
+                (it.publisher == self.host.me() || settings.fleet.contains(&it.publisher))
+                    && !settings.denied_sites.contains(&it.name)
+            });
+        });
+        self.adjust(running, old != settings).await;
+    }
+
+    /// Makes ports, sites and certificates fit the settings.
+    async fn adjust(self: &Arc<Self>, running: &mut Running, has_new_settings: bool) {
+        let settings = self.settings.read().clone();
+        let mut accepted = BTreeSet::from_iter(settings.sites.keys().copied());
+        accepted.extend(self.fleet.read().sites.iter().map(|it| it.name));
+        accepted.retain(|name| settings.listen.is_some() && !settings.denied_sites.contains(name));
+
+        let opened = self.listen(&mut running.ports, &settings, &accepted).await;
+        let can_prove = opened.main.is_ok() && opened.web.is_ok();
+        self.certificates
+            .set_authority(settings.acme.as_ref().filter(|_| can_prove));
+        let before = std::mem::replace(&mut *self.opened.write(), opened);
+        let is_news = has_new_settings || before.main != self.port();
+
+        for (name, mut task) in Vec::from_iter(
+            running
+                .sites
+                .extract_if(.., |name, _| !accepted.contains(name)),
+        ) {
             self.sites.write().remove(&name);
             task.shutdown().await;
             self.reserved.lock().remove(&name);
             self.host.notify(name, Event::Released).await;
             self.host.notify(name, Event::Accepted(false)).await;
         }
-        for name in Vec::from_iter(settings.sites.keys().copied().filter(is_accepted)) {
+        for name in accepted {
             if let Some(site) = self.site(name) {
                 site.review(self, is_news);
                 continue;
@@ -142,40 +164,141 @@ impl Edge {
                 .or_default()
                 .spawn(site.run(Arc::clone(self)));
         }
+        self.review_domains();
+        if let Some(acme) = self.certificates.acme().filter(|_| has_new_settings) {
+            acme.hurry();
+        }
     }
 
-    fn listen(
+    async fn listen(
         self: &Arc<Self>,
-        server: &mut Option<Server>,
+        ports: &mut Option<Ports>,
         settings: &Settings,
-    ) -> Result<SocketAddr, String> {
-        let listen = settings.listen.ok_or(OFF)?;
-        let tls = settings
-            .certificate
-            .as_ref()
-            .map(Certificate::acceptor)
-            .transpose();
-        if let Some(server) = server {
-            match tls {
-                Ok(tls) => server.set_tls(tls),
-                Err(error) => tracing::warn!("the edge keeps its certificate: {error}"),
+        sites: &BTreeSet<SiteName>,
+    ) -> Opened {
+        let Some(listen) = settings.listen else {
+            if let Some(ports) = ports.take() {
+                ports.close().await;
             }
-            return Ok(server.address);
+            return Opened::none(OFF);
+        };
+        match self.certificates.reload(settings.certificate.as_ref()) {
+            Ok(()) => {}
+            Err(why) if ports.is_none() => return Opened::none(&why),
+            Err(why) => tracing::warn!("the edge keeps its certificate: {why}"),
         }
-        let tls = tls.map_err(|error| error.to_string())?;
-        let started = Server::start(listen, Arc::clone(self), tls, Some(Arc::clone(&self.host)));
-        Ok(server
-            .insert(started.map_err(|error| format!("cannot listen on {listen}: {error}"))?)
-            .address)
+        let ports = ports.get_or_insert_with(|| {
+            let tls = tls::acceptor(self.certificates.clone());
+            let server = Server::new(Arc::clone(self), Some(tls), Some(Arc::clone(&self.host)));
+            Ports::new(server, self.folder.clone())
+        });
+        ports.adjust(listen, settings, sites).await
+    }
+
+    /// Whether this edge would serve a site of `peer` without its owner's `allow`.
+    fn is_welcome(&self, name: SiteName, peer: PeerId) -> bool {
+        let sites = self.sites.read().clone();
+        let has_room = sites.contains_key(&name)
+            || sites.values().filter(|it| it.is_hired(self)).count() < limits::SITES_MAX;
+        let settings = self.settings.read();
+        let is_member = settings.fleet.contains(&peer) && !settings.is_fleet_expired;
+        (is_member || peer == self.host.me())
+            && settings.listen.is_some()
+            && !settings.denied_sites.contains(&name)
+            && has_room
+    }
+
+    /// Accepts a site, if a device of the owner publishes it and has hired this edge.
+    pub(crate) async fn welcome(
+        self: &Arc<Self>,
+        name: SiteName,
+        from: PeerId,
+        head: &Signed<Head>,
+    ) {
+        let is_hiring = head.body.publisher == from && head.body.has_edge(self.host.me());
+        if !(is_hiring && self.is_welcome(name, from) && head::is_of(head, name)) {
+            return;
+        }
+        if let Some(acme) = self.certificates.acme() {
+            acme.hurry();
+        }
+        let this = Arc::clone(self);
+        // The stream may end at any time, and must not leave a site half accepted.
+        let accepting = tokio::spawn(async move {
+            let running = &mut *this.running.lock().await;
+            let sites = this.sites.read().clone();
+            let is_hired = |name| sites.get(&name).is_some_and(|it| it.is_hired(&this));
+            let has_changed = this.change_fleet(|fleet| {
+                // Until its place is needed, a former site still leads its readers on.
+                if fleet.sites.len() >= limits::SITES_MAX {
+                    fleet.sites.retain(|it| is_hired(it.name));
+                }
+                fleet.add(name, from);
+            });
+            if has_changed && running.ports.is_some() {
+                this.adjust(running, false).await;
+            }
+        });
+        let _ = accepting.await;
+    }
+
+    /// Returns whether anything has changed, which is rare.
+    fn change_fleet(&self, change: impl FnOnce(&mut FleetSites)) -> bool {
+        let mut fleet = self.fleet.write();
+        let before = fleet.clone();
+        change(&mut fleet);
+        let has_changed = *fleet != before;
+        if has_changed && let Err(error) = self.folder.save(fleet::FILE, &*fleet) {
+            tracing::warn!(%error, "failed to save the sites of the fleet");
+        }
+        has_changed
+    }
+
+    /// Gives the sites of the fleet the domains that they ask for, and orders all certificates.
+    fn review_domains(&self) {
+        let sites = self.sites.read().clone();
+        let settings = self.settings.read().clone();
+        self.change_fleet(|fleet| {
+            for (&name, site) in &sites {
+                if let Some(mut domains) = site.domains() {
+                    domains.retain(|it| settings.site_at(it.as_str()).is_none());
+                    fleet.grant(name, domains);
+                }
+            }
+        });
+        let domains = sites.into_keys().flat_map(|name| self.domains(name));
+        self.certificates.want(domains.collect());
+    }
+
+    /// The hosts of a site, the best first.
+    fn domains(&self, name: SiteName) -> Vec<Domain> {
+        let granted = self.fleet.read().get(name).map(|it| it.domains.clone());
+        let mut domains = granted.unwrap_or_default();
+        domains.extend(self.settings.read().hosts_of(name));
+        domains
     }
 
     pub(crate) async fn stop(&self) {
         *self.running.lock().await = Running::default();
+        self.certificates.set_authority(None);
     }
 
-    /// Where the server listens, or a sentence on why it does not.
+    /// Where the main port is, or a sentence on why it is not open.
     pub fn port(&self) -> Result<SocketAddr, String> {
-        self.port.read().clone()
+        self.opened.read().main.clone()
+    }
+
+    /// A sentence on why the port of HTTP or that of HTTPS is not open.
+    pub fn web_failure(&self) -> Option<String> {
+        self.opened.read().web.clone().err()
+    }
+
+    pub fn certificates(&self) -> Vec<CertificateState> {
+        self.certificates.states()
+    }
+
+    fn own_port(&self, name: SiteName) -> Option<Result<u16, String>> {
+        self.opened.read().own.get(&name).cloned()
     }
 
     pub(crate) fn site(&self, name: SiteName) -> Option<Arc<Site>> {
@@ -186,7 +309,12 @@ impl Edge {
         let sites = self.sites.read().clone();
         let row = |(name, site): (SiteName, Arc<Site>)| Hosted {
             name,
-            url: self.address(name).url(name),
+            url: self
+                .origins(name)
+                .unwrap_or_default()
+                .url(&self.address(name), name),
+            domains: self.domains(name),
+            port_failure: self.own_port(name).and_then(Result::err),
             serial: site
                 .stage
                 .version()
@@ -201,13 +329,25 @@ impl Edge {
         sites.into_iter().map(row).collect()
     }
 
-    fn address(&self, name: SiteName) -> Address {
+    /// Where readers reach the main port. The address may be unspecified.
+    fn socket(&self) -> SocketAddr {
+        let port = self.port().ok();
         let settings = self.settings.read();
-        let mut socket = settings
+        settings
             .public
-            .or(self.port().ok())
+            .or(port)
             .or(settings.listen)
-            .unwrap_or(([0; 4], 0).into());
+            .unwrap_or(([0; 4], 0).into())
+    }
+
+    fn https(&self, domain: &Domain) -> Https {
+        let main_port = self.socket().port();
+        self.certificates
+            .https(domain, &self.settings.read(), main_port)
+    }
+
+    fn address(&self, name: SiteName) -> Address {
+        let mut socket = self.socket();
         // A port on `[::]` takes both families, and more readers have IPv4, which sorts first.
         let public = self
             .host
@@ -218,13 +358,30 @@ impl Edge {
         if let Some(ip) = public.filter(|_| socket.ip().is_unspecified()) {
             socket.set_ip(ip);
         }
-        let below = settings
-            .domain
-            .as_ref()
-            .and_then(|domain| format!("{name}.{domain}").parse().ok());
+        let domains = self.domains(name);
+        let awaits_certificate = !domains.is_empty() && self.certificates.acme().is_some();
+        for domain in domains {
+            if let Https::Ready { port } = self.https(&domain) {
+                socket.set_port(port);
+                return Address {
+                    socket,
+                    host: Some(domain),
+                    has_tls: true,
+                };
+            }
+        }
+        let settings = self.settings.read();
+        // A firewall may leave only the ports of HTTP and HTTPS open.
+        if let Some(port) = settings.http_port
+            && awaits_certificate
+            && settings.certificate.is_none()
+        {
+            socket.set_port(settings.public.map_or(port, |_| 80));
+        }
         Address {
             socket,
-            host: settings.sites.get(&name).cloned().flatten().or(below),
+            // Without a certificate, nothing shows that a domain of the publisher leads here.
+            host: settings.hosts_of(name).next(),
             has_tls: settings.certificate.is_some(),
         }
     }
@@ -244,7 +401,10 @@ impl Edge {
     }
 
     pub(crate) async fn status(&self, name: SiteName, to: PeerId) -> Option<EdgeStatus> {
-        let site = self.site(name)?;
+        let site = self.site(name);
+        if site.is_none() && !self.is_welcome(name, to) {
+            return None;
+        }
         let room = self.room(&self.reserved.lock(), name);
         let offer = Offer {
             address: self.address(name),
@@ -252,10 +412,10 @@ impl Edge {
             room,
         };
         Some(EdgeStatus {
-            head: site.stage.head(),
+            head: site.as_ref().and_then(|it| it.stage.head()),
             offer,
-            left: site.left(self, to),
-            obstacle: site.obstacle(self),
+            left: site.as_ref().map_or(0, |it| it.left(self, to)),
+            obstacle: site.and_then(|it| it.obstacle(self)),
         })
     }
 }
@@ -264,21 +424,36 @@ impl Catalogue for Edge {
     const PARTS_AHEAD: usize = 1;
 
     fn site_at(&self, host: &str) -> Option<SiteName> {
-        let settings = self.settings.read();
-        let is = |domain: &Option<Domain>, text: &str| {
-            domain
-                .as_ref()
-                .is_some_and(|it| it.as_str().eq_ignore_ascii_case(text))
-        };
-        match settings.sites.iter().find(|(_, own)| is(own, host)) {
-            Some((&name, _)) => Some(name),
-            None => host
-                .split_once('.')
-                .filter(|(_, rest)| is(&settings.domain, rest))?
-                .0
-                .parse()
-                .ok(),
+        let named = self.settings.read().site_at(host);
+        named.or_else(|| self.fleet.read().site_at(host))
+    }
+
+    fn origins(&self, name: SiteName) -> Option<Origins> {
+        let asked = self.site(name)?.domains();
+        let mut domains = BTreeMap::new();
+        if self.fleet.read().get(name).is_some() {
+            for domain in asked.unwrap_or_default() {
+                let why = "another site has the domain there".into();
+                domains.insert(domain, Https::Missing { why });
+            }
         }
+        for domain in self.domains(name) {
+            let https = self.https(&domain);
+            domains.insert(domain, https);
+        }
+        Some(Origins {
+            port: self.own_port(name).and_then(Result::ok),
+            domains,
+        })
+    }
+
+    fn secure_origin(&self, host: &str) -> Option<String> {
+        let domain: Domain = host.parse().ok()?;
+        self.https(&domain).origin(domain.as_str())
+    }
+
+    fn proof(&self, token: &str) -> Option<String> {
+        self.certificates.acme()?.proof(token)
     }
 
     async fn stage(&self, name: SiteName, _: bool) -> Result<Arc<Stage>, HttpError> {
@@ -289,12 +464,14 @@ impl Catalogue for Edge {
     fn admit(&self, name: SiteName, file: BlobId) -> Result<(), HttpError> {
         let site = self.site(name);
         let settings = self.settings.read();
-        if site.is_some_and(|site| site.has_denied_publisher(&settings))
+        if site
+            .as_ref()
+            .is_some_and(|site| site.has_denied_publisher(&settings))
             || settings.denied_sites.contains(&name)
             || settings.denied_files.contains(&file)
         {
             Err(HttpError::Denied)
-        } else if !settings.sites.contains_key(&name) || settings.listen.is_none() {
+        } else if site.is_none() || settings.listen.is_none() {
             Err(HttpError::NoSite)
         } else if settings.is_paused {
             Err(HttpError::Paused)
@@ -305,7 +482,7 @@ impl Catalogue for Edge {
 
     async fn part(&self, _: SiteName, file: Output, part: u32) -> Option<Bytes> {
         self.shelf
-            .cached(file, part, self.shelf.read(file, part))
+            .cached(file, part, || self.shelf.read(file, part))
             .await
     }
 }

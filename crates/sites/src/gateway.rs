@@ -6,7 +6,7 @@ mod sources;
 
 use crate::{
     Error, Head, Result, head,
-    http::{Catalogue, HttpError, Server},
+    http::{Catalogue, Entrance, HttpError, Port, Server},
     links::{self, Links},
     publisher::Publisher,
     stage::Stage,
@@ -39,7 +39,7 @@ pub struct Gateway {
     publisher: Arc<Publisher>,
     folder: Folder,
     sites: Mutex<BTreeMap<SiteName, Arc<Opened>>>,
-    server: Mutex<Option<Server>>,
+    server: Mutex<Option<Port>>,
 }
 
 struct Opened {
@@ -92,13 +92,9 @@ impl Gateway {
         }
         let saved = self.folder.load::<u16>(PORT).ok().flatten();
         let start = |port| {
-            Server::start(
-                (Ipv4Addr::LOCALHOST, port).into(),
-                Arc::clone(self),
-                None,
-                None,
-            )
-            .ok()
+            Server::new(Arc::clone(self), None, None)
+                .open((Ipv4Addr::LOCALHOST, port).into(), Entrance::default())
+                .ok()
         };
         let started = saved
             .into_iter()
@@ -221,9 +217,14 @@ impl Catalogue for Gateway {
 
     async fn part(&self, name: SiteName, file: Output, part: u32) -> Option<Bytes> {
         let shelf = &self.publisher.shelf;
-        let read = async {
+        let read = || async {
             match shelf.read(file, part).await {
-                None => self.site(name)?.sources.read(shelf, file, part).await,
+                None => self
+                    .site(name)?
+                    .sources
+                    .read(shelf, file, part)
+                    .await
+                    .map(Into::into),
                 here => here,
             }
         };

@@ -1,14 +1,16 @@
 //! HTTP for browsers and players. specs/sites.md §3. Nothing here logs.
 
 mod file;
+mod isolation;
 mod near;
 pub mod path;
 mod route;
 mod server;
+mod site;
 
-pub use server::Server;
+pub use server::{Entrance, Port, Server};
 
-use crate::stage::Stage;
+use crate::{Origins, stage::Stage};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http_body_util::{Either, Full, StreamBody};
@@ -50,6 +52,21 @@ pub trait Catalogue: Send + Sync + 'static {
         file: Output,
         part: u32,
     ) -> impl Future<Output = Option<Bytes>> + Send;
+
+    /// What an edge has for a site, beyond its address in the roster.
+    fn origins(&self, _: SiteName) -> Option<Origins> {
+        None
+    }
+
+    /// Where an edge serves this host over HTTPS.
+    fn secure_origin(&self, _host: &str) -> Option<String> {
+        None
+    }
+
+    /// What an edge shows to its certificate authority for this token.
+    fn proof(&self, _token: &str) -> Option<String> {
+        None
+    }
 }
 
 /// Why a request gets no file. The text is the response's body, and never repeats the request.
@@ -65,6 +82,8 @@ pub enum HttpError {
     Body,
     #[error("No such site is served here.")]
     NoSite,
+    #[error("This port answers only under the IP address of its edge.")]
+    Misdirected,
     #[error("Run `pocketmesh site open NAME` on this device, and use the link that it prints.")]
     NotOpened,
     #[error("The site has no such file.")]
@@ -88,6 +107,7 @@ impl HttpError {
                 begin(StatusCode::METHOD_NOT_ALLOWED).header(header::ALLOW, "GET, HEAD")
             }
             Self::Body => begin(StatusCode::PAYLOAD_TOO_LARGE),
+            Self::Misdirected => begin(StatusCode::MISDIRECTED_REQUEST),
             Self::NoSite | Self::NotOpened | Self::NoFile => begin(StatusCode::NOT_FOUND),
             Self::Denied | Self::Removed => begin(StatusCode::GONE),
             Self::Paused | Self::Unavailable => {
@@ -110,12 +130,22 @@ fn begin(status: StatusCode) -> Builder {
             header::CACHE_CONTROL,
             const { HeaderValue::from_static("no-cache") },
         );
-        headers.insert(
-            header::X_CONTENT_TYPE_OPTIONS,
-            const { HeaderValue::from_static("nosniff") },
-        );
     }
     response
+}
+
+fn text(request: &Request, name: HeaderName) -> &str {
+    let value = request.headers.get(name);
+    value.and_then(|it| it.to_str().ok()).unwrap_or_default()
+}
+
+/// The query of the request goes along, unless the target has one.
+fn redirect(request: &Request, status: StatusCode, mut target: String) -> Response {
+    if let Some(query) = request.uri.query().filter(|_| !target.contains('?')) {
+        let end = target.find('#').unwrap_or(target.len());
+        target.insert_str(end, &format!("?{query}"));
+    }
+    finish(begin(status).header(header::LOCATION, target), "")
 }
 
 /// Only the target of a redirect can be an invalid header.

@@ -4,25 +4,35 @@
 //! | --- | --- |
 //! | `head`, `version` | what a name signs, and the files that this stands for |
 //! | `publisher`, `visit` | the own sites, and the challenge of their edges |
+//! | `prepare`, `additions` | what a publisher adds to its owner's files |
+//! | `rules`, `hashed`, `media` | what the files of a site say about how to serve it |
 //! | `supply`, `upload`, `download` | where files come from, and how far they have got |
 //! | `edge` | the sites of others that this device serves in public |
 //! | `gateway` | the sites that its owner reads, with every byte verified |
 //! | `http` | the server of the last two |
+//! | `origin`, `tls`, `acme` | an origin for each site, and its certificates |
 //! | `request`, `links`, `service` | requests to other peers, and the answers to theirs |
 //!
 //! This crate moves and verifies bytes. `pocketmesh-protocol` decides who is an edge and who is
 //! paid, and the daemon carries both ways through a [`Host`].
 
+mod acme;
+mod additions;
 pub mod check;
 mod download;
 mod edge;
 mod error;
 mod gateway;
+pub mod hashed;
 mod head;
 mod http;
 mod links;
+mod media;
+mod origin;
+mod prepare;
 mod publisher;
 pub mod request;
+pub mod rules;
 mod service;
 mod shelf;
 mod stage;
@@ -35,12 +45,13 @@ mod version;
 mod visit;
 
 pub use download::Download;
-pub use edge::{Hosted, Settings};
+pub use edge::{CertificateState, Hosted, Settings};
 pub use error::{Error, Result};
 pub use head::{Content, Head};
+pub use origin::{Https, Origins, Sandboxed};
 pub use publisher::{Draft, Own, saved_words};
 pub use service::Sites;
-pub use tls::{Certificate, CertificateError};
+pub use tls::{Certificate, CertificateError, Identity};
 pub use upload::Upload;
 
 use pocketmesh_io::BoxStream;
@@ -64,6 +75,8 @@ pub trait Host: Send + Sync + 'static {
     async fn search(&self, name: SiteName) -> Vec<PeerId>;
     /// Where to dial a peer that claims this address. Only a public one is taken on its word.
     async fn locate(&self, peer: PeerId, claimed: IpAddr) -> Option<IpAddr>;
+    /// Looks a host name up. Only an edge that orders certificates does that.
+    async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>>;
     /// This device's public addresses, as far as it knows them.
     fn public_ips(&self) -> Vec<IpAddr>;
     /// This edge's prices for serving a site of `publisher`.

@@ -1,8 +1,12 @@
 //! The own sites: their keys, their heads, and the versions to which they can roll back.
 
 use crate::{
-    Content, Download, Error, Event, Head, Host, Result, Upload, head,
+    Content, Download, Error, Event, Head, Host, Origins, Result, Sandboxed, Upload,
+    additions::DOMAINS_MAX,
+    head,
+    http::path::INDEX,
     links::{self, Links},
+    prepare::{self, Prepared, Sources},
     request::Ask,
     shelf::{Pin, Shelf},
     supply::Supply,
@@ -15,7 +19,7 @@ use pocketmesh_types::{
     Hash, Output, PeerId,
     factors::Requirements,
     limits,
-    site::{Edge, Offer, SiteName, is_label},
+    site::{Domain, Edge, Offer, SiteName, is_label},
 };
 use pocketmesh_wire::{Key, Signer};
 use serde::{Deserialize, Serialize};
@@ -34,6 +38,7 @@ const VERSIONS_MAX: usize = 6;
 const EDGES: usize = 3;
 
 /// What the owner publishes. A setting that is `None` stays as it was.
+#[derive(Default)]
 pub struct Draft {
     pub label: String,
     pub trees: Vec<Output>,
@@ -41,6 +46,9 @@ pub struct Draft {
     pub wanted: Option<usize>,
     pub chosen: Option<Vec<PeerId>>,
     pub require: Option<Requirements>,
+    pub domains: Option<Vec<Domain>>,
+    /// Whether the hashed files of earlier versions go at once.
+    pub is_fresh: bool,
 }
 
 /// The record of an own site on disk.
@@ -70,6 +78,10 @@ pub struct Own {
     /// The oldest first.
     versions: Vec<Arc<Version>>,
     pub upload: Arc<Upload>,
+    /// What the last visits have found. A port is named only if this device could read the site there.
+    pub origins: Arc<Mutex<BTreeMap<PeerId, Origins>>>,
+    /// What the owner should know about the last publication or rollback since the start.
+    pub notes: Vec<String>,
 }
 
 impl Own {
@@ -80,9 +92,26 @@ impl Own {
             .filter(|it| Some(&it.content) == self.head.body.content.as_ref())
     }
 
-    /// The number of files, if they are here.
+    /// The number of the owner's files, if they are here.
     pub fn files(&self) -> Option<usize> {
-        Some(self.version()?.files.len())
+        Some(self.version()?.own_count)
+    }
+
+    /// The paths of these files.
+    pub fn paths(&self) -> Vec<String> {
+        let files = self.version().into_iter().flat_map(|it| it.own_files());
+        files.map(|(path, _)| path.clone()).collect()
+    }
+
+    /// What the edges of the own fleet are asked to serve it at.
+    pub fn domains(&self) -> &[Domain] {
+        self.versions.last().map_or(&[], |it| &it.additions.domains)
+    }
+
+    /// Whether a visit has found that parts of it fail without an origin of its own.
+    pub fn needs_origin(&self) -> bool {
+        let known = self.version().and_then(|it| it.known_sandboxed());
+        known.is_some_and(|it| it != Sandboxed::Works)
     }
 
     /// How often it can roll back.
@@ -101,6 +130,18 @@ impl Own {
         head.publisher == device
             && !self.is_gone()
             && (head.content.is_none() || self.version().is_some())
+    }
+
+    /// Adds a version. It replaces one with the same files, to which nobody would roll back.
+    fn push(&mut self, Prepared { version, notes }: Prepared) {
+        self.versions.pop_if(|last| {
+            last.content.is_spa == version.content.is_spa
+                && last.own_files().eq(version.own_files())
+        });
+        self.versions.push(version);
+        self.versions
+            .drain(..self.versions.len().saturating_sub(VERSIONS_MAX));
+        self.notes = notes;
     }
 
     fn sign(&mut self, head: Head) {
@@ -184,6 +225,8 @@ impl Publisher {
                     head: saved.head,
                     versions,
                     upload: Arc::default(),
+                    origins: Arc::default(),
+                    notes: Vec::new(),
                 })
                 .await;
         }
@@ -196,6 +239,15 @@ impl Publisher {
 
     pub fn get(&self, name: SiteName) -> Result<Own> {
         self.sites.lock().get(&name).cloned().ok_or(Error::NotFound)
+    }
+
+    /// How the front page of a site begins.
+    pub async fn front(&self, own: &Own) -> Option<String> {
+        let bytes = self
+            .shelf
+            .read(*own.version()?.files.get(INDEX)?, 0)
+            .await?;
+        Some(String::from_utf8_lossy(&bytes[..bytes.len().min(256)]).into_owned())
     }
 
     /// The latest restore, while it runs.
@@ -299,6 +351,8 @@ impl Publisher {
                     head: Signed::new(head, &Key::from_seed(&seed.0)),
                     versions: Vec::new(),
                     upload: Arc::default(),
+                    origins: Arc::default(),
+                    notes: Vec::new(),
                 }
             }))
     }
@@ -320,6 +374,8 @@ impl Publisher {
                 limits::SITE_TREES_MAX
             )));
         }
+        let domains = draft.domains.unwrap_or_else(|| own.domains().to_vec());
+        self.check_domains(&own.label, &domains)?;
         let is_spa = draft
             .is_spa
             .unwrap_or(old.content.as_ref().is_some_and(|it| it.is_spa));
@@ -339,29 +395,45 @@ impl Publisher {
             )));
         }
         version.blobs().for_each(|blob| self.staged.remove(blob.id));
+        let sources = Sources {
+            draft: version,
+            former: own.versions.last().cloned(),
+            is_fresh: draft.is_fresh,
+            domains,
+        };
+        let prepared = prepare::run(&self.shelf, sources).await?;
         let head = Head {
             wanted,
             chosen,
             require: draft.require.unwrap_or(old.require),
             publisher: self.host.me(),
-            content: Some(version.content.clone()),
+            content: Some(prepared.version.content.clone()),
             ..old.clone()
         };
-        if own
-            .versions
-            .last()
-            .is_none_or(|last| last.content != version.content)
-        {
-            own.versions.push(version);
-            own.versions
-                .drain(..own.versions.len().saturating_sub(VERSIONS_MAX));
-        }
+        own.push(prepared);
         if head != old {
             own.head.body = head;
             own.advance(self.host.me());
         }
         let name = name_of(own.seed);
         self.save(turn, own).await.map(|()| name)
+    }
+
+    fn check_domains(&self, label: &str, domains: &[Domain]) -> Result<()> {
+        if domains.len() > DOMAINS_MAX {
+            return Err(Error::Invalid(format!(
+                "a site has at most {DOMAINS_MAX} domains"
+            )));
+        }
+        for other in self.sites.lock().values().filter(|it| it.label != label) {
+            if let Some(domain) = other.domains().iter().find(|it| domains.contains(it)) {
+                return Err(Error::Invalid(format!(
+                    "your site {} has {domain}: publish that with another --domain first",
+                    other.label
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Publishes the version before the present one, under a new serial.
@@ -383,7 +455,14 @@ impl Publisher {
                     .into(),
             ));
         }
-        own.versions.pop();
+        // Only the files go back. The domains stay, and tabs of the last version keep working.
+        let sources = Sources {
+            domains: own.domains().to_vec(),
+            draft: Arc::clone(&own.versions[own.earlier() - 1]),
+            former: own.versions.pop(),
+            is_fresh: false,
+        };
+        own.push(prepare::run(&self.shelf, sources).await?);
         own.advance(self.host.me());
         self.save(turn, own).await
     }
@@ -393,6 +472,7 @@ impl Publisher {
         let turn = self.turn().await;
         let mut own = self.get(name)?;
         own.versions.clear();
+        own.notes.clear();
         own.advance(self.host.me());
         self.save(turn, own).await
     }

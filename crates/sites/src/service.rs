@@ -1,7 +1,7 @@
 //! All sites of one daemon, and its answers to other peers. specs/sites.md §2.
 
 use crate::{
-    Event, Host, Result, Settings,
+    Event, Host, Result, Settings, acme,
     edge::{self, Edge},
     gateway::{self, Gateway},
     http::Catalogue,
@@ -44,11 +44,12 @@ impl Sites {
             child.create()?;
             child.tidy()?;
         }
+        let certificates = folder.child(acme::FOLDER);
         let store = blocking(move || Store::open(folder.path("blobs"), QUOTA_BYTES)).await;
         let shelf = Arc::new(Shelf::new(store.map_err(io::Error::other)?));
         let publisher = Publisher::open(Arc::clone(&host), Arc::clone(&shelf), own).await?;
         let gateway = Gateway::start(Arc::clone(&publisher), opened)?;
-        let edge = Edge::new(host, shelf, served);
+        let edge = Edge::new(host, shelf, served, certificates);
         edge.configure(settings).await;
         Ok(Arc::new(Self {
             publisher,
@@ -95,6 +96,7 @@ impl Sites {
         match ask {
             Ask::Look => stream.send(&self.edge.status(name, from).await).await?,
             Ask::Show(head) => {
+                self.edge.welcome(name, from, &head).await;
                 if let Some(site) = self.edge.site(name) {
                     site.on_shown(from, *head).await;
                     host.notify(name, Event::Asked(from)).await;

@@ -2,7 +2,7 @@
 
 use crate::{Result, links::Links, supply::Supply};
 use bytes::Bytes;
-use pocketmesh_blobs::{Durability, PART_BYTES, Progress, Store, Wanted};
+use pocketmesh_blobs::{Buffer, Durability, PART_BYTES, Progress, Store, Wanted};
 use pocketmesh_storage::blocking;
 use pocketmesh_types::{BlobId, Hash, Output, limits};
 use quick_cache::{Weighter, sync::Cache};
@@ -42,7 +42,7 @@ impl Weighter<Key, Bytes> for ByLength {
 }
 
 struct Part {
-    bytes: Vec<u8>,
+    bytes: Buffer,
     _memory: OwnedSemaphorePermit,
 }
 
@@ -97,12 +97,16 @@ impl Shelf {
     }
 
     /// A part from memory, or else from `read`, which has to verify it.
-    pub async fn cached(
+    pub async fn cached<F: Future<Output = Option<Buffer>>>(
         &self,
         file: Output,
         part: u32,
-        read: impl Future<Output = Option<Vec<u8>>>,
+        read: impl FnOnce() -> F,
     ) -> Option<Bytes> {
+        let key = (file.id, file.len, part);
+        if let Some(bytes) = self.cache.get(&key) {
+            return Some(bytes);
+        }
         let fill = async {
             let len = (file.len - u64::from(part) * PART_BYTES).min(PART_BYTES);
             let memory = Arc::clone(&self.memory)
@@ -110,18 +114,18 @@ impl Shelf {
                 .await
                 .map_err(drop)?;
             Ok::<_, ()>(Bytes::from_owner(Part {
-                bytes: read.await.ok_or(())?,
+                bytes: read().await.ok_or(())?,
                 _memory: memory,
             }))
         };
-        self.cache
-            .get_or_insert_async(&(file.id, file.len, part), fill)
+        // On the heap, it does not enlarge the future of every request.
+        Box::pin(self.cache.get_or_insert_async(&key, fill))
             .await
             .ok()
     }
 
     /// A verified part from the disk. A damaged file is missing from then on.
-    pub async fn read(&self, file: Output, part: u32) -> Option<Vec<u8>> {
+    pub async fn read(&self, file: Output, part: u32) -> Option<Buffer> {
         let _turn = self.disk_reads.acquire().await;
         let store = self.store.clone();
         blocking(move || store.part(file, part)).await.ok()

@@ -1,16 +1,19 @@
-//! TLS with the certificate of an edge's owner, and its check in a challenge.
+//! Certificates with their keys, and both sides of TLS.
 
 use pocketmesh_io::BoxStream;
-use pocketmesh_types::site::Address;
+use pocketmesh_types::UnixTime;
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
+    server::ResolvesServerCert,
+    sign::CertifiedKey,
 };
 use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, LazyLock},
+    time::Duration,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -53,35 +56,76 @@ fn read(path: &Path) -> Result<String, CertificateError> {
 }
 
 impl Certificate {
-    /// Whether browsers would take it for this host.
+    /// Reads the files, and checks that the key fits the certificate.
+    pub fn load(&self) -> Result<Identity, CertificateError> {
+        let no_certificate = || CertificateError::NoCertificate(self.chain.clone());
+        let chain = chain_in(&read(&self.chain)?).ok_or_else(no_certificate)?;
+        let key = PrivateKeyDer::from_pem_slice(read(&self.key)?.as_bytes())
+            .map_err(|_| CertificateError::NoKey(self.key.clone()))?;
+        let key = CertifiedKey::from_der(chain, key, &default_provider());
+        Identity::new(key.map_err(CertificateError::Mismatch)?).ok_or_else(no_certificate)
+    }
+}
+
+fn chain_in(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    chain.ok().filter(|it| !it.is_empty())
+}
+
+/// A chain of certificates with the key that fits it.
+#[derive(Clone)]
+pub struct Identity {
+    pub(crate) key: Arc<CertifiedKey>,
+    pub(crate) expires: UnixTime,
+    pub(crate) lifetime: Duration,
+}
+
+impl Identity {
+    fn new(key: CertifiedKey) -> Option<Self> {
+        let (_, first) = x509_parser::parse_x509_certificate(key.cert.first()?).ok()?;
+        let validity = first.validity();
+        let [from, until] = [validity.not_before, validity.not_after]
+            .map(|it| u64::try_from(it.timestamp()).unwrap_or(0));
+        Some(Self {
+            key: Arc::new(key),
+            expires: UnixTime(until * 1000),
+            lifetime: Duration::from_secs(until.saturating_sub(from)),
+        })
+    }
+
+    /// Reads a text that has both the key and the chain.
+    pub(crate) fn from_pem(pem: &str) -> Option<Self> {
+        let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;
+        Self::new(CertifiedKey::from_der(chain_in(pem)?, key, &default_provider()).ok()?)
+    }
+
+    /// Whether it names this host.
     pub fn covers(&self, host: &str) -> bool {
         let covers = || {
-            let first = CertificateDer::from_pem_slice(read(&self.chain).ok()?.as_bytes()).ok()?;
-            rustls::client::verify_server_name(&(&first).try_into().ok()?, &host.try_into().ok()?)
-                .ok()
+            let first = self.key.cert.first()?.try_into().ok()?;
+            rustls::client::verify_server_name(&first, &host.try_into().ok()?).ok()
         };
         covers().is_some()
     }
 
-    /// Reads the files, and checks that the key fits the certificate.
-    pub fn acceptor(&self) -> Result<TlsAcceptor, CertificateError> {
-        let chain: Result<Vec<_>, _> =
-            CertificateDer::pem_slice_iter(read(&self.chain)?.as_bytes()).collect();
-        let chain = chain.ok().filter(|it| !it.is_empty());
-        let chain = chain.ok_or_else(|| CertificateError::NoCertificate(self.chain.clone()))?;
-        let key = PrivateKeyDer::from_pem_slice(read(&self.key)?.as_bytes())
-            .map_err(|_| CertificateError::NoKey(self.key.clone()))?;
-        let mut config = ServerConfig::builder_with_provider(default_provider().into())
-            .with_safe_default_protocol_versions()
-            .and_then(|it| it.with_no_client_auth().with_single_cert(chain, key))
-            .map_err(CertificateError::Mismatch)?;
-        config.alpn_protocols = vec![HTTP2.into(), b"http/1.1".into()];
-        Ok(Arc::new(config).into())
+    pub(crate) fn left(&self, now: UnixTime) -> Duration {
+        Duration::from_millis(self.expires.0.saturating_sub(now.0))
     }
 }
 
-/// Does the TLS handshake of a client. It fails where a browser would warn.
-pub async fn connect(socket: BoxStream, address: &Address) -> io::Result<BoxStream> {
+/// The server's side. It asks `certificates` at each handshake, so a renewal needs no restart.
+pub fn acceptor(certificates: Arc<dyn ResolvesServerCert>) -> TlsAcceptor {
+    let mut config = ServerConfig::builder_with_provider(default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("the default provider has the default versions")
+        .with_no_client_auth()
+        .with_cert_resolver(certificates);
+    config.alpn_protocols = vec![HTTP2.into(), b"http/1.1".into()];
+    Arc::new(config).into()
+}
+
+/// Does the handshake of a client with a domain or an address. It fails where a browser would warn.
+pub async fn connect(socket: BoxStream, host: String) -> io::Result<BoxStream> {
     static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
         let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -92,10 +136,7 @@ pub async fn connect(socket: BoxStream, address: &Address) -> io::Result<BoxStre
         .map_err(io::Error::other)?
         .with_root_certificates(Arc::clone(&ROOTS))
         .with_no_client_auth();
-    let name = match &address.host {
-        Some(host) => ServerName::try_from(host.to_string()).map_err(io::Error::other)?,
-        None => address.socket.ip().into(),
-    };
+    let name = ServerName::try_from(host).map_err(io::Error::other)?;
     Ok(Box::new(
         TlsConnector::from(Arc::new(config))
             .connect(name, socket)

@@ -1,8 +1,10 @@
 //! The files of a site at one time.
 
 use crate::{
-    Content, Error, Result,
+    Content, Error, Result, Sandboxed,
+    additions::{self, Additions},
     links::Links,
+    rules::Rules,
     shelf::{Pin, Shelf},
     supply::Supply,
 };
@@ -12,6 +14,8 @@ use pocketmesh_blobs::{Progress, Store, own_order};
 use pocketmesh_storage::blocking;
 use pocketmesh_types::{BlobId, Output, Tree, limits};
 use std::{collections::BTreeMap, sync::Arc};
+use tokio::sync::OnceCell;
+use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 /// The line to each provider admits fewer requests if it is slow.
 const FETCHES_AT_ONCE: usize = 16;
@@ -21,7 +25,17 @@ const PAGE_BYTES: u64 = 4096;
 /// An immutable list of files. It pins their blobs while it exists.
 pub struct Version {
     pub content: Content,
+    /// The owner's files, and the additions.
     pub files: BTreeMap<String, Output>,
+    /// How many of them are the owner's.
+    pub own_count: usize,
+    pub additions: Additions,
+    /// The first request reads them.
+    pub(crate) rules: OnceCell<Rules>,
+    /// The paths with decomposed accents, as macOS writes them, by the form that people type.
+    decomposed: BTreeMap<String, String>,
+    sandboxed: OnceCell<Sandboxed>,
+    store: Store,
     /// The lengths of the files and the trees.
     blobs: BTreeMap<BlobId, u64>,
     pub pin: Pin,
@@ -35,22 +49,29 @@ fn invalid(why: impl std::fmt::Display) -> Error {
 impl Version {
     /// Reads the trees from the disk, and counts the bytes anew.
     pub async fn read(shelf: &Shelf, content: Content) -> Result<Arc<Self>> {
-        let store = shelf.store.clone();
         let mut version = Self {
             content,
             files: BTreeMap::new(),
+            own_count: 0,
+            additions: Additions::default(),
+            rules: OnceCell::new(),
+            decomposed: BTreeMap::new(),
+            sandboxed: OnceCell::new(),
+            store: shelf.store.clone(),
             blobs: BTreeMap::new(),
             pin: shelf.pin(),
             arriving: Mutex::default(),
         };
-        blocking(move || version.read_trees(&store).map(|()| Arc::new(version))).await
+        blocking(move || version.read_trees().map(|()| Arc::new(version))).await
     }
 
-    fn read_trees(&mut self, store: &Store) -> Result<()> {
+    fn read_trees(&mut self) -> Result<()> {
         self.content.bytes = 0;
         for tree in self.content.trees.clone() {
             self.count(tree)?;
-            let text = store.get(tree.id, tree.len.min(limits::TREE_BYTES_MAX))?;
+            let text = self
+                .store
+                .get(tree.id, tree.len.min(limits::TREE_BYTES_MAX))?;
             for file in Tree::from_text(str::from_utf8(&text).map_err(invalid)?)
                 .map_err(invalid)?
                 .files()
@@ -63,6 +84,12 @@ impl Version {
                 }
             }
         }
+        self.own_count = self.own_files().count();
+        self.additions = Additions::among(&self.files);
+        let decomposed = self.files.keys().filter(|path| !is_nfc(path));
+        self.decomposed = decomposed
+            .map(|path| (path.nfc().collect(), path.clone()))
+            .collect();
         Ok(())
     }
 
@@ -99,6 +126,34 @@ impl Version {
         } else {
             Err(invalid("the head states another size"))
         }
+    }
+
+    /// The files without the additions.
+    pub fn own_files(&self) -> impl Iterator<Item = (&String, &Output)> {
+        self.files
+            .iter()
+            .filter(|(path, _)| !path.starts_with(additions::FOLDER))
+    }
+
+    /// The file at a path, however the accents of either are composed.
+    pub fn file(&self, path: &str) -> Option<(&String, &Output)> {
+        self.files.get_key_value(path).or_else(|| {
+            let composed = String::from_iter(path.nfc());
+            self.files
+                .get_key_value(self.decomposed.get(&composed).unwrap_or(&composed))
+        })
+    }
+
+    /// How it does without an origin of its own. The files have to be here.
+    pub async fn sandboxed(self: &Arc<Self>) -> Sandboxed {
+        let this = Arc::clone(self);
+        let judge = || blocking(move || Sandboxed::judge(&this, &this.store));
+        *self.sandboxed.get_or_init(judge).await
+    }
+
+    /// The same, if anybody has asked before.
+    pub fn known_sandboxed(&self) -> Option<Sandboxed> {
+        self.sandboxed.get().copied()
     }
 
     /// Whether this blob is one of its files or trees.

@@ -1,8 +1,10 @@
 //! A visit to an edge: it gets the head, and is challenged. specs/sites.md §4.
 
 use crate::{
+    Https, Origins, Sandboxed,
     http::{EDGE, path},
     links::{AskError, Links},
+    origin,
     publisher::{Own, Publisher},
     request::{Ask, EdgeStatus},
     shelf::Shelf,
@@ -13,10 +15,11 @@ use bytes::Bytes;
 use futures::future::join_all;
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper::{
-    Request,
+    Request, StatusCode,
     body::Frame,
     client::conn::http1,
     header::{HOST, RANGE},
+    http::request::Builder,
 };
 use hyper_util::rt::TokioIo;
 use pocketmesh_blobs::{Connect, Fault, GROUP_BYTES};
@@ -34,6 +37,9 @@ use tokio::{
 const DRAWS: u8 = 7;
 /// How long the web server of an edge may make no progress.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The same at a site's own port. A firewall that drops packets delays each visit by this.
+const OWN_PORT_TIMEOUT: Duration = Duration::from_secs(5);
+const ORIGINS_BYTES_MAX: usize = 64 << 10;
 /// The pause before an edge that waits for our line is asked again.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The longest pause that an upload adds between two questions.
@@ -47,11 +53,13 @@ struct Sample<'a> {
     group: u32,
 }
 
+#[derive(Clone, Copy)]
 struct Challenge<'a> {
     shelf: &'a Shelf,
     links: &'a Links,
     edge: PeerId,
     address: &'a Address,
+    patience: Duration,
 }
 
 /// Visits an edge. An error is the sentence for [`Verdict::Failing`].
@@ -97,13 +105,14 @@ async fn examine(
         links,
         edge,
         address: &offer.address,
+        patience: HTTP_TIMEOUT,
     };
     let version = own.version().filter(|_| own.head.body.has_edge(edge));
-    let samples = version.map(|it| draw(it, seed)).unwrap_or_default();
-    let tests = Vec::from_iter(samples.into_iter().map(|sample| challenge.test(sample)));
-    let faults = join_all(tests).await.into_iter().filter_map(Result::err);
-    let Some(fault) = faults.max_by_key(|it| (*it == Verdict::Altered, *it == Verdict::Lost))
-    else {
+    let outcome = match version {
+        Some(version) => challenge.run(own, version, seed).await,
+        None => Ok(()),
+    };
+    let Err(fault) = outcome else {
         return Ok(Verdict::Serving { serial, offer });
     };
     let status = links.ask(edge, Ask::Look).await;
@@ -207,6 +216,74 @@ fn draw(version: &Version, seed: Hash) -> BTreeSet<Sample<'_>> {
 }
 
 impl Challenge<'_> {
+    /// Returns the gravest fault.
+    async fn run(&self, own: &Own, version: &Arc<Version>, seed: Hash) -> Result<(), Verdict> {
+        let samples = draw(version, seed);
+        let tests = Vec::from_iter(samples.iter().map(|&sample| self.test(sample)));
+        let origin = self.test_origin(own, version, samples.first().copied());
+        let (tested, origin) = tokio::join!(join_all(tests), origin);
+        let faults = [origin].into_iter().chain(tested).filter_map(Result::err);
+        faults
+            .max_by_key(|it| (*it == Verdict::Altered, *it == Verdict::Lost))
+            .map_or(Ok(()), Err)
+    }
+
+    /// Learns the site's origins at the edge, and fails if readers would get a blank page there.
+    async fn test_origin(
+        &self,
+        own: &Own,
+        version: &Arc<Version>,
+        sample: Option<Sample<'_>>,
+    ) -> Result<(), Verdict> {
+        let mut has_origin = self.address.host.is_some();
+        let mut lack = "the edge has neither a port nor a domain for it".to_owned();
+        if let Some(mut origins) = self.origins().await {
+            if let Some((address, sample)) = origins.beside(self.address).zip(sample) {
+                let there = Challenge {
+                    address: &address,
+                    patience: OWN_PORT_TIMEOUT,
+                    ..*self
+                };
+                match there.test(sample).await {
+                    Ok(()) => has_origin = true,
+                    Err(Verdict::Failing(why)) => {
+                        origins.port = None;
+                        lack = why;
+                    }
+                    Err(fault) => return Err(fault),
+                }
+            }
+            for domain in own.domains() {
+                match origins.domains.get(domain) {
+                    Some(Https::Missing { why }) => {
+                        lack = format!("{domain} has no certificate ({why:.400})")
+                    }
+                    // The next visit will find the site there.
+                    Some(Https::Ordered | Https::Ready { .. }) => has_origin = true,
+                    None => {}
+                }
+            }
+            own.origins.lock().insert(self.edge, origins);
+        } else {
+            own.origins.lock().remove(&self.edge);
+        }
+        if !has_origin && version.sandboxed().await == Sandboxed::Fails {
+            return Err(Verdict::Failing(format!(
+                "the site needs an origin of its own, but {lack}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// `None` at an edge of an older release.
+    async fn origins(&self) -> Option<Origins> {
+        let request = Request::get(format!("{}{}", origin::PATH, self.links.name));
+        let answer = self.get(request, StatusCode::OK, ORIGINS_BYTES_MAX);
+        let line = self.links.line(self.edge);
+        let json = line.while_moving(self.patience, answer).await.ok()?.ok()?;
+        serde_json::from_slice(&json).ok()
+    }
+
     /// Reads a sample with its proof, and checks that browsers get the same bytes.
     async fn test(&self, sample: Sample<'_>) -> Result<(), Verdict> {
         let groups = sample.group..sample.group + 1;
@@ -223,9 +300,16 @@ impl Challenge<'_> {
             _ if fault.is_silence() => Verdict::Failing(format!("it {fault}")),
             _ => Verdict::Altered,
         })?;
+        let start = u64::from(sample.group) * GROUP_BYTES;
+        let request = Request::get(self.address.top(self.links.name) + &path::encode(sample.path))
+            .header(
+                RANGE,
+                format!("bytes={start}-{}", start + signed.len() as u64 - 1),
+            );
+        let answer = self.get(request, StatusCode::PARTIAL_CONTENT, signed.len());
         let line = self.links.line(self.edge);
         match line
-            .while_moving(HTTP_TIMEOUT, self.get(sample, signed.len()))
+            .while_moving(self.patience, answer)
             .await
             .unwrap_or(Err("no answer".into()))
         {
@@ -238,10 +322,11 @@ impl Challenge<'_> {
         }
     }
 
-    /// Reads a sample over HTTP, as a browser would. It looks up no name, and follows no redirect.
+    /// Reads up to `len` bytes, as a browser would. It looks up no name, and follows no redirect.
     async fn get(
         &self,
-        sample: Sample<'_>,
+        request: Builder,
+        expected: StatusCode,
         len: usize,
     ) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
         let mut socket = self
@@ -249,12 +334,14 @@ impl Challenge<'_> {
             .host
             .pace(TcpStream::connect(self.address.socket).await?);
         if self.address.has_tls {
-            socket = tls::connect(socket, self.address).await?;
+            let host = match &self.address.host {
+                Some(host) => host.to_string(),
+                None => self.address.socket.ip().to_string(),
+            };
+            socket = tls::connect(socket, host).await?;
         }
-        let start = u64::from(sample.group) * GROUP_BYTES;
-        let request = Request::get(self.address.top(self.links.name) + &path::encode(sample.path))
+        let request = request
             .header(HOST, self.address.authority())
-            .header(RANGE, format!("bytes={start}-{}", start + len as u64 - 1))
             .body(Empty::<Bytes>::new())?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
         let exchange = async move {
@@ -267,7 +354,7 @@ impl Challenge<'_> {
             {
                 return Err("another server answers there".into());
             }
-            if response.status() != hyper::StatusCode::PARTIAL_CONTENT {
+            if response.status() != expected {
                 return Err(response.status().to_string().into());
             }
             let line = self.links.line(self.edge);

@@ -81,6 +81,9 @@ impl Host for Device {
     async fn locate(&self, _: PeerId, claimed: IpAddr) -> Option<IpAddr> {
         Some(claimed)
     }
+    async fn resolve(&self, _: &str) -> io::Result<Vec<IpAddr>> {
+        Ok(Vec::new())
+    }
     fn public_ips(&self) -> Vec<IpAddr> {
         Vec::new()
     }
@@ -147,7 +150,7 @@ impl Scene {
         Settings {
             listen: Some(([127, 0, 0, 1], 0).into()),
             space: 1 << 20,
-            sites: [(self.name, None)].into(),
+            sites: [(self.name, Vec::new())].into(),
             ..Settings::default()
         }
     }
@@ -174,10 +177,7 @@ impl Scene {
         let draft = Draft {
             label: "blog".into(),
             trees,
-            is_spa: None,
-            wanted: None,
-            chosen: None,
-            require: None,
+            ..Draft::default()
         };
         owner
             .publisher

@@ -15,8 +15,9 @@ use std::{net::SocketAddr, path::PathBuf};
 pub enum Site {
     /// Publish a folder, or update its site; sends only what has changed
     ///
-    /// --spa, --edges, --with and --require hold for later updates too. The exit code is 3 if the
-    /// site has no edge yet, or if one does not serve this version; the daemon goes on.
+    /// --spa, --domain, --edges, --with and --require hold for later updates too. The exit code is
+    /// 3 if the site has no edge yet, if one does not serve this version, or if a domain has no
+    /// HTTPS; the daemon goes on.
     Publish(Box<Publish>),
     /// List your sites, and those that you have opened
     List,
@@ -76,6 +77,13 @@ pub struct Publish {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_name = "true|false", hide_possible_values = true)]
     pub spa: Option<bool>,
+    /// Serve it at this domain, which leads to an edge of your fleet; can be repeated, and `none`
+    /// lifts it
+    #[arg(long, value_delimiter = ',')]
+    pub domain: Vec<Domain>,
+    /// Remove the hashed files of earlier versions now, not after a week
+    #[arg(long)]
+    pub fresh: bool,
     /// How many edges to hire [default: 3, or all of --with]
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=limits::EDGES_MAX as i64))]
     pub edges: Option<u8>,
@@ -91,7 +99,7 @@ pub struct Publish {
     /// Only list the files that would be published
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask before the first publication
+    /// Do not ask before the first publication, or if the folder looks wrong
     #[arg(short, long)]
     pub yes: bool,
 }
@@ -99,18 +107,18 @@ pub struct Publish {
 /// `edge`
 #[derive(Debug, Subcommand)]
 pub enum Edge {
-    /// Open a public port for the sites that you accept; what you do not name stays as it was
+    /// Serve your fleet's sites and those that you accept; what you do not name stays as it was
     Enable(Enable),
-    /// Close the port, and delete the files of all sites
+    /// Close the ports, and delete the files of all sites
     Disable,
     /// Accept a site with all its future versions, or take back the denial of a file
     Allow {
         /// The name of a site, or the hash of a file
         #[arg(value_name = "NAME|HASH")]
         what: String,
-        /// A domain of this site alone, which leads to this device; without this, it has none
-        #[arg(long)]
-        domain: Option<Domain>,
+        /// Add a domain that leads to this device; can be repeated; without this, the site has none
+        #[arg(long, value_delimiter = ',')]
+        domain: Vec<Domain>,
     },
     /// Stop serving a site or a file at once, and delete it
     Deny {
@@ -133,6 +141,12 @@ pub struct Enable {
     /// Give each site the host NAME.DOMAIN; *.DOMAIN must lead to this device
     #[arg(long)]
     pub domain: Option<Domain>,
+    /// Get and renew a certificate for each domain, from Let's Encrypt; opens ports 80 and 443
+    #[arg(long)]
+    pub https: bool,
+    /// The same from another authority, by the link of its ACME directory
+    #[arg(long, value_name = "URL")]
+    pub acme: Option<String>,
     /// Serve HTTPS and HTTP/2 with this chain of certificates, in PEM
     #[arg(long, value_name = "FILE", requires = "key", value_parser = path())]
     pub cert: Option<PathBuf>,

@@ -12,15 +12,17 @@ use crate::{
     output, quantity,
     terminal::one_line,
 };
-use pocketmesh_api::site::{EdgeStatus, GET_EDGE, HostedSite};
+use pocketmesh_api::site::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite};
 use pocketmesh_node::EdgeSettings;
 use pocketmesh_types::{
     BlobId,
-    site::{Domain, EdgePrices},
+    site::{Domain, EdgePrices, SiteName},
     size::Size,
 };
 use serde_json::{Value, json};
 use std::{net::SocketAddr, path::PathBuf};
+
+const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Edge) -> Outcome {
@@ -36,16 +38,17 @@ pub async fn dispatch(context: &Context, command: Edge) -> Outcome {
             .await
         }
         Edge::Allow { what, domain } => admit(context, &what, true, domain).await,
-        Edge::Deny { what } => admit(context, &what, false, None).await,
+        Edge::Deny { what } => admit(context, &what, false, Vec::new()).await,
         Edge::List => {
             let edge = context.client().call(GET_EDGE, ()).await?;
             if context.json {
                 return output::json(&edge).map(|()| Exit::Complete);
             }
             let sites = String::from_iter(edge.sites.iter().map(lines));
+            let certificates = String::from_iter(edge.certificates.iter().map(certificate_line));
             let denied = String::from_iter(edge.denied.iter().map(|it| format!("deny  {it}\n")));
             output::text(format!(
-                "edge  {}\n{sites}{denied}{}",
+                "edge  {}\n{sites}{certificates}{denied}{}",
                 line(&edge),
                 findings(&edge.findings)
             ))
@@ -80,6 +83,10 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
     let absolute = |path: Option<PathBuf>| path.map(|it| std::path::absolute(&it).unwrap_or(it));
     edge.cert = absolute(args.cert).or(edge.cert);
     edge.key = absolute(args.key).or(edge.key);
+    edge.acme = args
+        .acme
+        .or(edge.acme)
+        .or(args.https.then(|| LETS_ENCRYPT.into()));
     check_certificate(&edge)?;
     if edge.cert.is_some() && edge.domain.is_none() {
         context.note(
@@ -100,11 +107,20 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
     if edge.listen.is_none() {
         output::note(format!(
             "This device becomes a PUBLIC web server on {listen}, with up to {space} of its disk.\n\
-             It serves only sites that you accept, but their publishers can change them at any time.\n\
+             It serves your fleet's sites and those that you accept, which can change at any time.\n\
              Readers see your address. You may be liable for what it serves, and get the complaints.\n\
              The pay is credit by the hour, whatever the traffic; your rules on hours and data hold."
         ));
+        if let [first, last] = edge.site_ports[..] {
+            output::note(format!(
+                "A site without a domain gets a port from {first} to {last}: let readers reach these.\n\
+                 Such a site shares its cookies with all that browsers use at this IP address."
+            ));
+        }
         confirm("enable the edge?", args.yes)?;
+    }
+    if let Some(directory) = edge.acme.as_ref().filter(|_| edge.acme != before.acme) {
+        agree_to_authority(directory, &edge, args.yes)?;
     }
     let _lock = context.lock_settings();
     let settings = port_settings(EdgeSettings {
@@ -114,15 +130,34 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
     });
     if apply(context, "edge", &settings).await? {
         let status = context.client().call(GET_EDGE, ()).await?;
-        if let Some(closed) = status.findings.first().filter(|_| status.listens.is_none()) {
+        if let Some(closed) = status.findings.iter().find(|it| it.code == "port_closed") {
             apply(context, "edge", &port_settings(before)).await?;
+            let remedy = match status.listens {
+                None => "name another --listen",
+                Some(_) => "correct that, or set `edge.http_port` and `edge.https_port`",
+            };
             return Err(Error::failed(format!(
-                "{}, so nothing was changed: name another --listen",
+                "{}, so nothing was changed: {remedy}",
                 closed.text
             )));
         }
     }
     change(context, settings, &format!("the edge is on at {listen}")).await
+}
+
+fn agree_to_authority(directory: &str, edge: &EdgeSettings, yes: bool) -> Result<(), Error> {
+    let (authority, terms) = match directory {
+        LETS_ENCRYPT => ("Let's Encrypt", "https://letsencrypt.org/repository/"),
+        other => (other, "its directory links to them"),
+    };
+    output::note(format!(
+        "The edge opens ports {} and {}, and asks {authority} for certificates.\n\
+         You agree to that authority's terms ({terms}).\n\
+         It learns this device's address, and may list each domain in PUBLIC logs.",
+        edge.http_port.unwrap_or(80),
+        edge.https_port,
+    ));
+    confirm("agree, and use this authority?", yes)
 }
 
 /// Those that `enable` changes.
@@ -134,6 +169,7 @@ fn port_settings(edge: EdgeSettings) -> Value {
         "domain": edge.domain,
         "cert": text(edge.cert),
         "key": text(edge.key),
+        "acme": edge.acme,
         "space": edge.space.0,
     })
 }
@@ -142,8 +178,8 @@ fn check_certificate(edge: &EdgeSettings) -> Result<(), Error> {
     let Some(certificate) = edge.certificate() else {
         return Ok(());
     };
-    certificate
-        .acceptor()
+    let certificate = certificate
+        .load()
         .map_err(|why| Error::usage(format!("{why}: correct --cert and --key")))?;
     let own = edge
         .own_domains
@@ -154,15 +190,15 @@ fn check_certificate(edge: &EdgeSettings) -> Result<(), Error> {
         .iter()
         .map(|domain| format!("NAME.{domain}"))
         .chain(own);
-    match hosts.find(|host| !certificate.covers(host)) {
+    match hosts.find(|host| edge.acme.is_none() && !certificate.covers(host)) {
         Some(host) => Err(Error::usage(format!(
-            "the certificate does not cover {host}: get one that does"
+            "the certificate does not cover {host}: get one that does, or use `edge enable --https`"
         ))),
         None => Ok(()),
     }
 }
 
-async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<Domain>) -> Outcome {
+async fn admit(context: &Context, what: &str, is_allowed: bool, domains: Vec<Domain>) -> Outcome {
     let _lock = context.lock_settings();
     let mut edge = context.home()?.config().edge.clone();
     if let Ok(file) = what.trim().trim_matches('"').parse::<BlobId>() {
@@ -192,13 +228,16 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<D
              which `curl -I LINK` shows as `etag`, or {name} for the whole site"
         )));
     }
-    if !is_allowed && !edge.sites.contains(&name) && !edge.denied_sites.contains(&name) {
+    if !is_allowed
+        && !edge.sites.contains(&name)
+        && !edge.denied_sites.contains(&name)
+        && !is_hosted(context, name).await
+    {
         return Err(Error::usage(
             "this edge has not accepted a site of that name: compare it with `pocketmesh edge list`",
         ));
     }
-    edge.own_domains.retain(|(site, _)| *site != name);
-    edge.own_domains.extend(domain.map(|domain| (name, domain)));
+    set_domains(context, &mut edge, name, domains);
     let done = if is_allowed {
         edge.denied_sites.remove(&name);
         edge.sites.insert(name);
@@ -215,6 +254,34 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domain: Option<D
         "denied_sites": edge.denied_sites,
     });
     change(context, settings, done).await
+}
+
+/// The sites of the fleet are in no setting.
+async fn is_hosted(context: &Context, name: SiteName) -> bool {
+    let edge = context.client().call(GET_EDGE, ()).await;
+    edge.is_ok_and(|edge| edge.sites.iter().any(|site| site.name == name))
+}
+
+/// Adds these domains to a site. Without any, it takes the site's domains away.
+fn set_domains(context: &Context, edge: &mut EdgeSettings, name: SiteName, domains: Vec<Domain>) {
+    if domains.is_empty() {
+        for (_, domain) in edge.own_domains.extract_if(.., |(site, _)| *site == name) {
+            context.note(format!("the site no longer has {domain}"));
+        }
+    }
+    for domain in domains {
+        if !edge.domains_of(name).contains(&domain) {
+            edge.own_domains.push((name, domain));
+        }
+    }
+}
+
+fn certificate_line(certificate: &EdgeCertificate) -> String {
+    let state = match certificate.expires {
+        Some(at) => format!("valid until {} UTC", quantity::utc(at)),
+        None => "not issued yet".into(),
+    };
+    format!("cert  {}: {state}\n", one_line(&certificate.name))
 }
 
 pub fn line(edge: &EdgeStatus) -> String {

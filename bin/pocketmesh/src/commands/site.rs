@@ -1,5 +1,6 @@
 //! `site`: publishing folders, and reading sites through the own daemon.
 
+mod doubts;
 mod folder;
 mod follow;
 mod publish;
@@ -125,6 +126,10 @@ fn has(site: &Site, state: EdgeState) -> bool {
     site.edges.iter().any(|edge| edge.state == state)
 }
 
+fn finds(site: &Site, code: &str) -> bool {
+    site.findings.iter().any(|it| it.code == code)
+}
+
 fn serving(site: &Site) -> usize {
     site.edges
         .iter()
@@ -150,7 +155,8 @@ fn show(context: &Context, name: SiteName, site: Option<Site>) -> Outcome {
     } else {
         output::text(page(&site))?
     }
-    Ok(if is_served(&site) {
+    let lacks_https = finds(&site, "no_https") || finds(&site, "https_ordered");
+    Ok(if is_served(&site) && !lacks_https {
         Exit::Complete
     } else {
         Exit::Partial
@@ -173,13 +179,8 @@ fn page(site: &Site) -> String {
         quantity::utc(site.published),
         site.name
     );
-    if let Some(edge) = site
-        .edges
-        .iter()
-        .filter(|edge| edge.state == EdgeState::Serving)
-        .min_by_key(|edge| edge.url.starts_with("http:"))
-    {
-        page += &format!("link  {}\n", edge.near_url);
+    for link in &site.links {
+        page += &format!("link  {link}\n");
     }
     if let Some(transfer) = &site.transfer {
         page += &format!("sent  {}\n", progress::line(transfer));

@@ -10,12 +10,21 @@ def edge(lab, host=None, *flags):
 
 
 def open_to_browsers(peer):
-    """Makes an edge of a peer. If it has a router, that forwards the web server's port alone."""
+    """Makes an edge of a peer. If it has a router, that forwards the web server's ports alone."""
     front = getattr(peer.host, "router", None) or peer.host
     if front is not peer.host:
-        front.sh(f"nft add rule ip router forwarded iif eth0 tcp dport 8080 dnat to {peer.host.ip}")
+        for ports in ("8080", "18100-18199"):
+            rule = f"iif eth0 tcp dport {ports} dnat to {peer.host.ip}"
+            front.sh(f"nft add rule ip router forwarded {rule}")
     peer.cli("edge", "enable", "--yes", "--public", f"{front.ip}:8080")
     return peer
+
+
+def close_ports(host, ports):
+    """Puts a firewall before a port, or a range of them."""
+    host.sh(f"""nft add table ip wall
+        nft add chain ip wall in '{{ type filter hook input priority 0; }}'
+        nft add rule ip wall in tcp dport {ports} reject with tcp reset""")
 
 
 class Site:
@@ -25,7 +34,9 @@ class Site:
         self.owner = owner
         self.label = label
         self.folder = owner.lab.folder / label
-        self.name = self.publish(files, "--yes", "--edges", len(edges), *flags, code=3)["name"]
+        # The owner's own edge serves it at once.
+        code = 0 if owner in edges else 3
+        self.name = self.publish(files, "--yes", "--edges", len(edges), *flags, code=code)["name"]
         for peer in edges:
             peer.cli("edge", "allow", self.name)
         self.wait_for(edges)
@@ -49,6 +60,10 @@ class Site:
 
     def at(self, peer):
         return f"http://{peer.host.ip}:8080/{self.name}/"
+
+    def own(self, peer):
+        """The link that `site status` prints for an edge."""
+        return self.edges()[peer.id]["url"]
 
     def through(self, reader):
         return reader.json("site", "open", self.name)["url"]

@@ -6,6 +6,7 @@ import socket
 import socketserver
 import time
 
+import pytest
 from lab import MIB, REPOSITORY, get, run, until, write
 from sites import Site, edge
 
@@ -62,6 +63,7 @@ def test_an_update_sends_its_changes_and_a_page_keeps_its_version(lab):
     assert get(top + "some/route", User_Agent="early", **PAGE).body == b"2"
     assert get(top + "app.js", User_Agent="early").body == b"2"
     assert get(top + "missing.js").status == 404
+    assert {get(top + it, Accept="*/*").body for it in ("users/7", "search/a%2Fb")} == {b"2"}
 
     site.owner.cli("site", "rollback", "blog")
     assert get(top).body == b"1"
@@ -166,18 +168,20 @@ def test_an_edge_that_alters_a_byte_is_replaced_and_not_paid(lab):
         peer.cli("ledger", "audit")
 
 
-def test_a_byte_that_the_disk_has_changed_is_never_served(lab):
+@pytest.mark.parametrize("rest", [b"", bytes(MIB)], ids=["small", "large"])
+def test_a_byte_that_the_disk_has_changed_is_never_served(lab, rest):
+    right = b"right" + rest
     server = edge(lab)
-    site = Site(lab.peer(), [server], {"index.html": "right"})
+    site = Site(lab.peer(), [server], {"index.html": right})
     site.owner.kill()
     server.kill()
-    [file] = [it for it in server.home.glob("sites/blobs/??/*") if it.read_bytes() == b"right"]
-    file.write_bytes(b"wrong")
+    [file] = [it for it in server.home.glob("sites/blobs/??/*") if it.read_bytes() == right]
+    file.write_bytes(b"wrong" + rest)
     server.start()
     server.cli("edge", "list")
     assert get(site.at(server)).status == 503
     site.owner.start()
-    until(lambda: get(site.at(server)).body == b"right")
+    until(lambda: get(site.at(server), Range="bytes=0-4").body == b"right")
 
 
 def test_the_owner_of_an_edge_has_the_last_word(lab):
@@ -185,7 +189,9 @@ def test_the_owner_of_an_edge_has_the_last_word(lab):
     site = Site(lab.peer(), [server], {"index.html": "fine", "bad": "bad", "large": bytes(4 * MIB)})
     top = site.at(server)
     server.cli("edge", "allow", top, "--domain", "blog.example")
-    assert get(f"http://{server.host.ip}:8080/", Host="Blog.example:8080").body == b"fine"
+    server.cli("edge", "allow", top, "--domain", "www.blog.example")
+    for host in ("Blog.example:8080", "www.blog.example"):
+        assert get(f"http://{server.host.ip}:8080/", Host=host).body == b"fine"
     assert "edge.space" in site.publish({"more": bytes(5 * MIB)}, code=3)["edges"][0]["reason"]
     site.owner.cli("site", "rollback", "blog")
 

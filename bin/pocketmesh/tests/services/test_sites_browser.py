@@ -1,14 +1,15 @@
-"""Sites in a real browser. specs/sites.md §3 and §5."""
+"""Sites in a real browser. specs/sites.md §3, §5 and §6."""
 
 import base64
 import hashlib
 import os
+from pathlib import Path
 
 import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from lab import MIB, REPOSITORY, Link, run
-from sites import Site, edge
+from lab import MIB, REPOSITORY, Link, run, write
+from sites import Site, close_ports, edge
 
 PAGE = """<!doctype html><link rel=stylesheet href=style.css><h1>plain</h1>
 <script type=module src=app.js></script><video src=film.webm preload=metadata></video>"""
@@ -63,14 +64,15 @@ def test_a_reader_ends_at_the_nearest_edge_that_is_left(lab, browser):
 
     page.goto(entrance + "index.html?a=1#b", wait_until="commit")
     assert_works(page)
-    assert page.url == site.at(near) + "index.html?a=1#b"
+    assert page.url == site.own(near) + "index.html?a=1#b"
     assert max(int(it.split()[1].split("-")[0]) for it in ranges) > MIB
 
+    second_best = site.own(middle)
     owner.kill()
     near.kill()
     page.goto(entrance, wait_until="commit")
     assert_works(page)
-    assert page.url == site.at(middle)
+    assert page.url == second_best
     page.goto(site.through(lab.peer(lab.middle)))
     assert_works(page)
 
@@ -116,6 +118,15 @@ def test_a_site_reads_neither_the_storage_of_another_nor_the_api(lab, browser, m
         assert_is_apart(bank)
     assert page.evaluate("performance.getEntriesByType('navigation')[0].nextHopProtocol") == "h2"
 
+    bank, evil = [site.own(reader) for site in sites]
+    page.goto(bank)
+    page.evaluate("localStorage.secret = 'pin'; document.cookie = 'shared=yes'")
+    page.goto(evil)
+    # Cookies ignore ports, as the guide says.
+    assert page.evaluate(STORED) == [None, "shared=yes"]
+    assert page.evaluate(READ, f"/{sites[0].name}/") == 404
+    assert_is_apart(bank)
+
     bank, evil = [f"http://127.0.0.1:8080/{site.name}/" for site in sites]
     page.goto(evil)
     assert page.evaluate(STORED) == "blocked"
@@ -136,3 +147,69 @@ def test_our_manual_works_even_in_the_sandbox(lab, browser):
     page.goto(site.at(server))
     page.get_by_role("navigation").get_by_role("link", name="Publish a site").click()
     page.get_by_role("heading", name="Publish a site").wait_for()
+
+
+def printed_link(site):
+    lines = site.owner.cli("site", "status", site.label).stdout.splitlines()
+    [link] = [it.split()[1] for it in lines if it.startswith("link ")]
+    return link
+
+
+def test_the_builds_of_vite_and_mkdocs_work_unchanged_at_the_printed_link(lab, browser):
+    modules = Path(os.environ["LAB_VITE"], "node_modules")
+    create = [modules / ".bin/create-vite", "react", "--template", "react", "--no-interactive"]
+    run(*create, cwd=lab.folder)
+    (lab.folder / "react/node_modules").symlink_to(modules)
+    run(modules / ".bin/vite", "build", "--outDir", "../app", cwd=lab.folder / "react")
+    pages = {"docs/index.md": "# Zoo", "docs/animals.md": "# Animals\n\nThe aardvark digs."}
+    write(lab.folder, pages | {"mkdocs.yml": "site_name: Zoo\ntheme: material"})
+    run("mkdocs", "build", "--site-dir", "zoo", cwd=lab.folder)
+    server = edge(lab)
+    owner = lab.peer()
+    app = Site(owner, [server], {}, "--spa", label="app")
+    zoo = Site(owner, [server], {}, label="zoo")
+    page = browser()
+
+    # The last is the link that earlier releases have printed.
+    links = [printed_link(app), printed_link(app) + "users/7", app.at(server) + "users/7"]
+    for visits, link in enumerate(links, 1):
+        page.goto(link, wait_until="commit")
+        page.get_by_role("button", name="Count is 0").click()
+        page.get_by_role("button", name="Count is 1").wait_for()
+        page.evaluate("Promise.all([...document.images].map((it) => it.decode()))")
+        assert page.evaluate("localStorage.visits = +(localStorage.visits ?? 0) + 1") == visits
+    assert page.url == app.own(server) + "users/7"
+
+    page.goto(printed_link(zoo), wait_until="commit")
+    page.get_by_placeholder("Search").click()
+    page.get_by_text("Type to start searching").wait_for()
+    page.keyboard.type("aardvark")
+    page.locator(".md-search-result__link").click()
+    page.wait_for_url(zoo.own(server) + "animals/**")
+    assert page.evaluate("localStorage.visits") is None
+
+
+def test_no_reader_is_sent_to_an_edge_at_which_the_site_cannot_work(lab, browser):
+    walled = edge(lab)
+    close_ports(walled.host, "18100-18199")
+    far = edge(lab, lab.server(Link(rtt_ms=100)))
+    site = Site(lab.peer(), [walled], {"index.html": "plain"})
+    link = printed_link(site)
+    page = browser()
+    page.goto(link, wait_until="commit")
+    page.wait_for_url(site.at(walled))
+
+    script = {"app.js": "document.write(localStorage.length, ' stored')"}
+    status = site.publish(script | {"index.html": "<script src=app.js></script>"}, "--edges", 2)
+    assert status["findings"][0]["code"] == "edge_sandboxed"
+    page.goto(link)
+    page.get_by_text("needs a port or a domain").wait_for()
+
+    far.cli("edge", "allow", site.name)
+    site.wait_for([walled, far])
+    site.publish({"index.html": "<script src=/app.js></script>"}, code=3)
+    assert "origin of its own" in site.edges()[walled.id]["reason"]
+    for entrance in (link, site.at(walled)):
+        page.goto(entrance, wait_until="commit")
+        page.get_by_text("0 stored").wait_for()
+        assert page.url == site.own(far)

@@ -15,7 +15,11 @@ pytestmark = pytest.mark.xdist_group("http")
 LARGE = os.urandom(MIB + 1)
 ODD = ["a b+c.txt", "100%.txt", "%2F", "a..b", "?x#y", "größe/日本語 🦀.txt", "_near/x"]
 FILES = {name: name for name in [*ODD, "index.html", "404.html", "about.html", "docs/index.html"]}
-FILES |= {"app.js": "plain", "app.js.gz": gzip.compress(b"plain"), "app.js.br": "brotli"}
+FILES |= {"app.js": "plain", "app.js.gz": gzip.compress(b"plain")}
+FILES |= {"app.js.br": bytes.fromhex("0b0280706c61696e03")}
+FILES |= {"app.js.zst": bytes.fromhex("28b52ffd0058290000706c61696e")}
+FILES |= {"cafe\u0301.txt": "decomposed", "LICENSE": "text", "program": b"\x7fELF\0"}
+FILES |= {".well-known/apple-app-site-association": "{}"}
 FILES |= {"large.mp4": LARGE, "empty": "", "a.wasm": "", "a.svg": "", "a.woff2": "", "A.MJS": ""}
 
 
@@ -26,10 +30,12 @@ def served(tmp_path_factory):
         yield server, Site(lab.peer(), [server], FILES), lab.peer(lab.middle)
 
 
-@pytest.fixture(scope="module", params=["edge", "own daemon"])
+@pytest.fixture(scope="module", params=["folder", "own port", "own daemon"])
 def top(request, served):
     server, site, reader = served
-    return site.at(server) if request.param == "edge" else site.through(reader)
+    if request.param == "own daemon":
+        return site.through(reader)
+    return site.at(server) if request.param == "folder" else site.own(server)
 
 
 def test_paths_lead_to_their_files(top):
@@ -38,11 +44,16 @@ def test_paths_lead_to_their_files(top):
         "docs/": "docs/index.html",
         "about?x=/../": "about.html",
         "empty": "",
+        "/docs//index.html": "docs/index.html",
+        quote("caf\u00e9.txt"): "decomposed",
     }
     for path, body in (found | {quote(name): name for name in ODD}).items():
         response = get(top + path)
         assert (response.status, response.body.decode()) == (200, body)
     assert get(top + "docs?x=1").headers["location"].endswith("/docs/?x=1")
+    assert get(top + "about/").headers["location"].endswith("/about")
+    assert not get(top + "/docs").headers["location"].startswith("//")
+    assert get(top + "docs%2Findex.html").status == 404
     missing = get(top + "nothing", Range="bytes=0-1")
     assert (missing.status, missing.body) == (404, b"404.html")
 
@@ -53,6 +64,9 @@ def test_head_has_the_type_and_the_length(top):
         "a.wasm": "application/wasm",
         "a.svg": "image/svg+xml",
         "a.woff2": "font/woff2",
+        "LICENSE": "text/plain",
+        "program": "octet-stream",
+        ".well-known/apple-app-site-association": "application/json",
     }
     for path, kind in (
         types | {"A.MJS": "/javascript", "empty": "octet-stream", "large.mp4": "video/mp4"}
@@ -89,14 +103,15 @@ def test_a_precompressed_file_goes_to_those_who_accept_it(top):
     for accepted, coding, ending in [
         ("gzip, br", "br", ".br"),
         ("br;q=0, GZIP;q=0.5", "gzip", ".gz"),
-        ("zstd", None, ""),
+        ("zstd", "zstd", ".zst"),
+        ("deflate", None, ""),
     ]:
         response = get(top + "app.js", Accept_Encoding=accepted)
         assert response.headers["content-encoding"] == coding
         assert response.body == get(top + "app.js" + ending).body
         assert "javascript" in response.headers["content-type"]
         tags.add(response.headers["etag"])
-    assert len(tags) == 3
+    assert len(tags) == 4
 
 
 def test_crooked_requests_are_refused(top):
@@ -105,9 +120,8 @@ def test_crooked_requests_are_refused(top):
         "../../config.toml",
         "%2e%2E/x",
         "docs/./",
-        "docs%2Findex.html",
+        "docs%2F..",
         "docs%5c",
-        "/docs",
     ]
     for path in [*crooked, "index.html%00", "%c0%ae", "a%0d%0aX:1"]:
         assert get(top + path).status == 400, path

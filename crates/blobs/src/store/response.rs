@@ -66,7 +66,18 @@ impl Selection {
 
 impl Store {
     /// One part of a blob. It is verified now, however lately the whole blob was.
-    pub fn part(&self, blob: Output, part: u32) -> Result<Vec<u8>, GetError> {
+    pub fn part(&self, blob: Output, part: u32) -> Result<Buffer, GetError> {
+        if has_tree(blob.len)
+            && self.len(blob.id) == Some(blob.len)
+            && let Ok(file) = self.0.files.open_blob(blob.id)
+            && let Ok(outboard) = self.0.files.open_tree(blob.id)
+            && let Some(bytes) =
+                tree::read_part(blob.id, blob.len, part, &file, outboard, self.buffers())
+        {
+            self.record_use(blob.id);
+            return Ok(bytes);
+        }
+        // This way reads all other parts, and deals with damage.
         let groups = tree::groups_of_part(blob.len, part);
         let selection = Selection::Groups {
             first: groups.start,
@@ -74,7 +85,7 @@ impl Store {
         };
         match self.respond(blob.id, blob.len, selection)? {
             Response::Given { len, encoded } if len == blob.len => {
-                Ok(tree::data_of(len, &groups, &encoded))
+                Ok(tree::data_of(len, &groups, &encoded).into())
             }
             _ => Err(GetError::Missing(blob.id)),
         }

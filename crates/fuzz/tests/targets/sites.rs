@@ -38,6 +38,10 @@ impl Host for Edge {
         None
     }
 
+    async fn resolve(&self, _: &str) -> io::Result<Vec<IpAddr>> {
+        Ok(Vec::new())
+    }
+
     fn public_ips(&self) -> Vec<IpAddr> {
         Vec::new()
     }
@@ -72,7 +76,7 @@ async fn serve(Request { name, ask }: Request, bytes: &[u8]) {
     let settings = Settings {
         listen: Some(([127, 0, 0, 1], 0).into()),
         space: 1 << 20,
-        sites: [(name, None)].into(),
+        sites: [(name, Vec::new())].into(),
         ..Settings::default()
     };
     let sites = Sites::open(Arc::new(Edge), folder.path().into(), settings)

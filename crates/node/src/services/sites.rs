@@ -1,14 +1,16 @@
 //! Sites: carries values between the protocol, which decides, and `pocketmesh-sites`, which moves
 //! the bytes. specs/sites.md.
 
+mod certificates;
 pub mod entries;
 mod handlers;
 mod host;
+mod links;
 pub mod settings;
 mod views;
 
 use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::admission::Admitted;
+use crate::{admission::Admitted, clock::wall};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use pocketmesh_api::{Answer, Api};
@@ -68,7 +70,7 @@ impl Service for Sites {
             is_paused,
         } = rules;
         self.host.enforce(
-            config.edge.settings(is_paused, peer.denied()),
+            config.edge.settings(is_paused, peer, wall()),
             peer.capacity().is_disk_full(),
         );
         let terms = config.site.terms(&config.edge);

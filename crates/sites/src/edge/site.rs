@@ -13,7 +13,11 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Fault, FetchError};
 use pocketmesh_storage::{Folder, Signed, blocking};
-use pocketmesh_types::{BlobId, PeerId, site::SiteName, size::Size};
+use pocketmesh_types::{
+    BlobId, PeerId,
+    site::{Domain, SiteName},
+    size::Size,
+};
 use serde::{Deserialize, Serialize};
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
@@ -102,6 +106,13 @@ impl Site {
     pub(super) fn is_hired(&self, edge: &Edge) -> bool {
         self.head()
             .is_some_and(|it| content_to_serve(edge, &it.body).is_some())
+    }
+
+    /// The domains that the served version asks for. `None` until a head is in force.
+    pub(super) fn domains(&self) -> Option<Vec<Domain>> {
+        self.stage.publisher()?;
+        let version = self.stage.version();
+        Some(version.map_or(Vec::new(), |it| it.additions.domains.clone()))
     }
 
     /// Whether a denied peer has published the newest head, or the one that readers still get.
@@ -324,6 +335,7 @@ impl Site {
             .insert(self.name, version.as_ref().map_or(0, |it| it.content.bytes));
         self.next.lock().clone_from(&version);
         self.stage.switch(head.clone(), version);
+        edge.review_domains();
         Ok(())
     }
 

@@ -1,7 +1,11 @@
 //! The response for one file: its coding, conditions, range and body. RFC 9110 §12.5.3, §13, §14.
 
-use super::{Body, Catalogue, HttpError, Request, Response, begin, finish, route::text};
-use crate::{stage::Stage, version::Version};
+use super::{Body, Catalogue, HttpError, Request, Response, begin, finish, text};
+use crate::{
+    media::{self, Coding},
+    stage::Stage,
+    version::Version,
+};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use headers::{ETag, HeaderMapExt, IfMatch, IfNoneMatch};
@@ -18,9 +22,6 @@ use std::{
     ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
-
-/// Each coding with the ending of its files, the best first.
-const CODINGS: [(&str, &str); 3] = [("br", "br"), ("zstd", "zst"), ("gzip", "gz")];
 
 pub struct File<C> {
     pub catalogue: Arc<C>,
@@ -45,6 +46,10 @@ impl<C: Catalogue> File<C> {
         status: StatusCode,
     ) -> Result<Response, HttpError> {
         self.catalogue.admit(self.name, self.content.id)?;
+        let media_type = match media::by_name(path) {
+            Some(known) => known,
+            None => Box::pin(self.sniff()).await?,
+        };
         let mut response = begin(status).header(
             header::VARY,
             const { HeaderValue::from_static("accept-encoding") },
@@ -56,7 +61,8 @@ impl<C: Catalogue> File<C> {
         let len = self.content.len;
         let mut range = 0..len;
         if status == StatusCode::OK {
-            let tag = format!("\"{}\"", self.content.id);
+            let hex = blake3::Hash::from_bytes(*self.content.id.as_bytes()).to_hex();
+            let tag = ["\"", hex.as_str(), "\""].concat();
             response = response.header(header::ETAG, &tag);
             if let Some(status) = unmet_condition(request, &tag) {
                 return Ok(finish(response.status(status), ""));
@@ -80,16 +86,13 @@ impl<C: Catalogue> File<C> {
             }
         }
         response = match coding {
-            Some(coding) => response.header(header::CONTENT_ENCODING, coding),
+            Some(coding) => response.header(header::CONTENT_ENCODING, coding.name()),
             None => response.header(
                 header::ACCEPT_RANGES,
                 const { HeaderValue::from_static("bytes") },
             ),
         };
-        response = match mime_guess::from_path(path)
-            .first_raw()
-            .unwrap_or("application/octet-stream")
-        {
+        response = match media_type {
             text if text.starts_with("text/") => {
                 response.header(header::CONTENT_TYPE, [text, "; charset=utf-8"].concat())
             }
@@ -105,19 +108,36 @@ impl<C: Catalogue> File<C> {
         Ok(response)
     }
 
-    /// Players count their ranges in plain bytes.
-    fn precompressed(&self, request: &Request, path: &str) -> Option<(&'static str, Output)> {
+    async fn sniff(&self) -> Result<&'static str, HttpError> {
+        let first = match self.content.len {
+            0 => Some(Bytes::new()),
+            _ => self.catalogue.part(self.name, self.content, 0).await,
+        };
+        Ok(media::by_content(&first.ok_or(HttpError::Unavailable)?))
+    }
+
+    /// The best form that the reader accepts: one of the owner's, or else the publisher's.
+    fn precompressed(&self, request: &Request, path: &str) -> Option<(Coding, Output)> {
         let accepted = text(request, header::ACCEPT_ENCODING);
-        let is_whole = !accepted.is_empty() && !request.headers.contains_key(header::RANGE);
-        CODINGS
+        // Players count their ranges in plain bytes.
+        if accepted.is_empty() || request.headers.contains_key(header::RANGE) {
+            return None;
+        }
+        let Version {
+            files, additions, ..
+        } = &*self.version;
+        let mut codings = Coding::ALL
             .into_iter()
-            .filter(|(coding, _)| is_whole && accepts(accepted, coding))
-            .find_map(|(coding, ending)| {
-                Some((
-                    coding,
-                    *self.version.files.get(&format!("{path}.{ending}"))?,
-                ))
-            })
+            .filter(|it| accepts(accepted, it.name()));
+        codings.find_map(|coding| {
+            let path = coding.path_of(path);
+            let content = match files.get(&path) {
+                Some(own) if !additions.stale.contains(&path) => own,
+                _ if coding == Coding::Gzip => additions.gzipped.get(&self.content.id)?,
+                _ => return None,
+            };
+            Some((coding, *content))
+        })
     }
 
     /// Reads the first part now, while a failure can still be a status. A later one cuts the body.

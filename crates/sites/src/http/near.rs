@@ -1,7 +1,7 @@
 //! The page with which a browser finds its nearest edge. specs/sites.md §5.
 
-use super::{HttpError, Response, begin, finish};
-use crate::stage::Stage;
+use super::{Catalogue, HttpError, Request, Response, begin, finish, path, redirect};
+use crate::{Sandboxed, origin, stage::Stage};
 use hyper::{StatusCode, header::CONTENT_TYPE};
 use pocketmesh_types::site::{Edge, SiteName};
 
@@ -9,22 +9,44 @@ pub const PAGE: &str = "/_near/";
 pub const PING: &str = "/_ping/";
 
 /// Renders the page. It inserts only numbers, names and domains, none of which can be markup.
-pub fn page(name: SiteName, stage: &Stage) -> Result<Response, HttpError> {
+pub async fn page(catalogue: &impl Catalogue, name: SiteName) -> Result<Response, HttpError> {
+    let stage = catalogue.stage(name, false).await?;
     let head = stage.head().ok_or(HttpError::Unavailable)?.body;
     head.content.ok_or(HttpError::Removed)?;
     let link = |Edge { address, .. }: &Edge| {
-        let ping = format!("{}{PING}{name}/{}", address.origin(), head.serial);
         format!(
-            r#"<li><a href="{}" data-ping="{ping}">{}</a>"#,
+            r#"<li><a href="{}">{}</a>"#,
             address.url(name),
             address.authority()
         )
     };
+    let works_in_sandbox = match stage.version() {
+        Some(version) => version.sandboxed().await == Sandboxed::Works,
+        None => false,
+    };
     let page = include_str!("near.html")
+        .replace("{ping}", &format!("{PING}{name}/{}", head.serial))
+        .replace("{origins}", &format!("{}{name}", origin::PATH))
+        .replace("{works_in_sandbox}", &works_in_sandbox.to_string())
         .replace("{edges}", &String::from_iter(head.roster.iter().map(link)));
     Ok(finish(
         begin(StatusCode::OK).header(CONTENT_TYPE, "text/html; charset=utf-8"),
         page,
+    ))
+}
+
+/// Sends a browser through the page, to a decoded path of the site.
+pub fn detour(request: &Request, name: SiteName, wanted: &str) -> Response {
+    let target = format!("{PAGE}{name}/{}", path::encode(wanted));
+    redirect(request, StatusCode::FOUND, target)
+}
+
+/// Tells the page and the publisher where else the site is.
+pub fn origins(catalogue: &impl Catalogue, name: SiteName) -> Result<Response, HttpError> {
+    let origins = catalogue.origins(name).ok_or(HttpError::NoSite)?;
+    Ok(finish(
+        begin(StatusCode::OK).header(CONTENT_TYPE, "application/json"),
+        serde_json::to_vec(&origins).expect("all keys are text"),
     ))
 }
 

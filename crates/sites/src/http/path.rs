@@ -1,59 +1,86 @@
 //! From the path of a request to a file of a site. No path ever reaches the file system.
 
 use super::HttpError;
-use crate::version::Version;
-use pocketmesh_types::{limits, tree};
+use crate::{additions, rules, version::Version};
+use pocketmesh_storage::now;
+use pocketmesh_types::{Output, limits, tree};
 
 pub const INDEX: &str = "index.html";
-const NOT_FOUND: &str = "404.html";
+pub const NOT_FOUND: &str = "404.html";
+/// Stands for `%2F` in a decoded path. No file has it in its name, but an application's route may.
+const ENCODED_SLASH: &str = "\\";
 
-pub enum Found {
-    File(String),
-    /// A folder without its final slash. Relative links need one, so the server redirects.
-    Folder,
-    /// The site's own page for missing files.
-    Missing(String),
+/// A file under its own path.
+#[derive(Clone, Copy)]
+pub struct Entry<'a> {
+    pub path: &'a str,
+    pub content: Output,
+}
+
+pub enum Found<'a> {
+    File(Entry<'a>),
+    /// The same path with or without a final slash. Relative links depend on that slash, so the
+    /// server redirects.
+    Beside(String),
 }
 
 pub fn encode(path: &str) -> String {
-    Vec::from_iter(path.split('/').map(urlencoding::encode)).join("/")
+    let encode = |name: &str| urlencoding::encode(&name.replace(ENCODED_SLASH, "/")).into_owned();
+    Vec::from_iter(path.split('/').map(encode)).join("/")
 }
 
-/// Decodes what follows the top of a site. It refuses what other servers would normalise.
+/// Decodes what follows the top of a site, and drops leading and doubled slashes.
 pub fn decode(raw: &str) -> Result<String, HttpError> {
     let mut path = String::with_capacity(raw.len());
-    for piece in raw.split_inclusive('/') {
+    for piece in raw.split_inclusive('/').filter(|it| *it != "/") {
         let (name, slash) = piece
             .strip_suffix('/')
             .map_or((piece, ""), |name| (name, "/"));
-        let name = urlencoding::decode(name).map_err(|_| HttpError::Path)?;
+        let mut name = urlencoding::decode(name).map_err(|_| HttpError::Path)?;
         if name.len() > limits::NAME_BYTES_MAX || path.len() + name.len() > limits::PATH_BYTES_MAX {
             return Err(HttpError::LongPath);
         }
-        if !tree::is_name(&name) {
+        if !name.split('/').all(|it| it.is_empty() || tree::is_name(it)) {
             return Err(HttpError::Path);
+        }
+        if name.contains('/') {
+            name = name.replace('/', ENCODED_SLASH).into();
         }
         path.extend([&name, slash]);
     }
     Ok(path)
 }
 
-/// Tries the file, a folder's index, `PATH.html`, a single-page app's index, and `404.html`.
-pub fn find(version: &Version, mut path: String, wants_html: bool) -> Option<Found> {
-    if path.is_empty() || path.ends_with('/') {
-        path += INDEX;
+/// Tries the file, a folder's index, and `PATH.html`.
+pub fn find<'a>(version: &'a Version, path: &str) -> Option<Found<'a>> {
+    let bare = path.strip_suffix('/').unwrap_or(path);
+    let index = || entry(version, format!("{bare}/{INDEX}").trim_start_matches('/'));
+    let page = || entry(version, &format!("{bare}.html"));
+    if path.is_empty() {
+        index().map(Found::File)
+    } else if path.ends_with('/') {
+        index()
+            .map(Found::File)
+            .or_else(|| page().map(|_| Found::Beside(bare.into())))
+    } else {
+        entry(version, path)
+            .map(Found::File)
+            .or_else(|| index().map(|_| Found::Beside(format!("{path}/"))))
+            .or_else(|| page().map(Found::File))
     }
-    if version.files.contains_key(&path) {
-        return Some(Found::File(path));
+}
+
+/// The file that readers get at this path: one of the owner's, or a kept one.
+pub fn entry<'a>(version: &'a Version, path: &str) -> Option<Entry<'a>> {
+    if path.starts_with(additions::FOLDER) || [rules::REDIRECTS, rules::HEADERS].contains(&path) {
+        return None;
     }
-    let existing = |path: String| version.files.contains_key(&path).then_some(path);
-    existing(format!("{path}/{INDEX}"))
-        .map(|_| Found::Folder)
-        .or_else(|| existing(format!("{path}.html")).map(Found::File))
-        .or_else(|| {
-            existing(INDEX.into())
-                .filter(|_| version.content.is_spa && wants_html)
-                .map(Found::File)
-        })
-        .or_else(|| existing(NOT_FOUND.into()).map(Found::Missing))
+    if let Some((path, &content)) = version.file(path) {
+        return Some(Entry { path, content });
+    }
+    let (path, kept) = version.additions.kept.get_key_value(path)?;
+    (kept.until > now()).then_some(Entry {
+        path,
+        content: kept.content,
+    })
 }

@@ -1,26 +1,19 @@
-//! Finds the site of a request, and keeps the sites of one server apart.
+//! Finds the site of a request, and answers what an edge says for itself.
 
 use super::{
-    Catalogue, EDGE, HttpError, Request, Response, begin,
-    file::File,
-    finish, near,
-    path::{self, Found},
+    Catalogue, EDGE, Entrance, HttpError, Request, Response, begin, finish, isolation, near, path,
+    redirect, site::SiteRequest, text,
 };
-use crate::stage::Reader;
+use crate::{acme, origin, rules::Place, stage::Reader};
 use hyper::{
     Method, StatusCode,
     header::{self, HeaderName, HeaderValue},
 };
 use pocketmesh_types::site::SiteName;
-use std::sync::{Arc, atomic::Ordering::Relaxed};
-
-/// Without `allow-same-origin`, each page has an origin of its own, and no storage.
-const SANDBOX: HeaderValue = HeaderValue::from_static(
-    "sandbox allow-scripts allow-forms allow-modals \
-     allow-downloads allow-popups allow-popups-to-escape-sandbox",
-);
-/// It stops siblings under one domain from joining their origins with `document.domain`.
-const OWN_CLUSTER: HeaderName = HeaderName::from_static("origin-agent-cluster");
+use std::{
+    net::Ipv4Addr,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 pub struct Router<C> {
     pub catalogue: Arc<C>,
@@ -28,42 +21,41 @@ pub struct Router<C> {
     pub edge: Option<HeaderValue>,
 }
 
-pub fn text(request: &Request, name: HeaderName) -> &str {
-    request
-        .headers
-        .get(name)
-        .and_then(|it| it.to_str().ok())
-        .unwrap_or_default()
-}
-
 /// Splits `NAME/rest` into the name and `/rest`.
 fn named(path: &str) -> Option<(SiteName, &str)> {
-    let (name, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
-    Some((name.parse().ok()?, rest))
+    let (name, rest) = path.split_at_checked(52)?;
+    (rest.is_empty() || rest.starts_with('/')).then_some((name.parse().ok()?, rest))
 }
 
-fn redirect(request: &Request, path: String) -> Response {
-    let query = request
-        .uri
-        .query()
-        .map(|it| format!("?{it}"))
-        .unwrap_or_default();
-    finish(
-        begin(StatusCode::FOUND).header(header::LOCATION, path + &query),
-        "",
-    )
+/// Without its port. Of an address of IPv6, only the `[` counts.
+fn host_of(request: &Request) -> &str {
+    let stated = || text(request, header::HOST).split(':').next();
+    request.uri.host().or_else(stated).unwrap_or_default()
+}
+
+fn is_address(host: &str) -> bool {
+    host.starts_with('[') || host.parse::<Ipv4Addr>().is_ok()
 }
 
 impl<C: Catalogue> Router<C> {
-    pub async fn respond(&self, request: &Request, has_body: bool, reader: Reader) -> Response {
-        let host = request
-            .uri
-            .host()
-            .or_else(|| text(request, header::HOST).split(':').next());
-        let site = host.and_then(|host| self.catalogue.site_at(host));
+    pub async fn respond(
+        &self,
+        request: &Request,
+        has_body: bool,
+        mut entrance: Entrance,
+        reader: Reader,
+    ) -> Response {
+        let host = host_of(request);
+        // Cookies ignore ports. Under a domain, a site's port would get the cookies of that domain.
+        let is_misdirected = entrance.site.is_some() && !is_address(host);
+        entrance.site = entrance.site.or_else(|| self.catalogue.site_at(host));
         let answer = match request.method {
+            _ if is_misdirected => Err(HttpError::Misdirected),
             Method::GET | Method::HEAD if has_body => Err(HttpError::Body),
-            Method::GET | Method::HEAD => self.route(request, site, reader).await,
+            Method::GET | Method::HEAD => match self.for_edge(request.uri.path()).await {
+                Some(answer) => answer,
+                None => self.for_site(request, host, entrance, reader).await,
+            },
             _ => Err(HttpError::Method),
         };
         let mut response = answer.unwrap_or_else(HttpError::response);
@@ -71,51 +63,57 @@ impl<C: Catalogue> Router<C> {
             *response.body_mut() = super::Body::Left(Default::default());
         }
         let headers = response.headers_mut();
-        match site {
-            Some(_) => headers.insert(OWN_CLUSTER, HeaderValue::from_static("?1")),
-            None => headers.insert(header::CONTENT_SECURITY_POLICY, SANDBOX),
-        };
+        isolation::impose(headers, entrance.site.is_some(), self.edge.is_some());
         if let Some(edge) = &self.edge {
             headers.insert(EDGE, edge.clone());
-            // All of it is public, and to a page in the sandbox even its own modules are foreign.
-            headers.insert(
-                header::ACCESS_CONTROL_ALLOW_ORIGIN,
-                HeaderValue::from_static("*"),
-            );
-        } else {
-            // Other pages are not to learn which sites the owner has opened.
-            headers.insert(
-                "cross-origin-resource-policy",
-                HeaderValue::from_static("same-origin"),
-            );
         }
         response
     }
 
-    async fn route(
+    /// `None` unless the path is one of the edge's own.
+    async fn for_edge(&self, path: &str) -> Option<Result<Response, HttpError>> {
+        self.edge.as_ref()?;
+        let catalogue = &*self.catalogue;
+        let below = |top| named(path.strip_prefix(top)?);
+        if let Some((name, _)) = below(near::PAGE) {
+            Some(Box::pin(near::page(catalogue, name)).await)
+        } else if let Some((name, serial)) = below(near::PING) {
+            let stage = catalogue.stage(name, false).await;
+            Some(stage.and_then(|stage| near::ping(&stage, serial)))
+        } else if let Some((name, _)) = below(origin::PATH) {
+            Some(near::origins(catalogue, name))
+        } else {
+            let proof = catalogue.proof(path.strip_prefix(acme::PROOF_PATH)?)?;
+            Some(Ok(finish(begin(StatusCode::OK), proof)))
+        }
+    }
+
+    async fn for_site(
         &self,
         request: &Request,
-        site: Option<SiteName>,
+        host: &str,
+        Entrance { site, has_tls }: Entrance,
         reader: Reader,
     ) -> Result<Response, HttpError> {
         let path = request.uri.path();
-        let below = |top| named(path.strip_prefix(top)?).filter(|_| self.edge.is_some());
-        if let Some((name, _)) = below(near::PAGE) {
-            return near::page(name, &*self.catalogue.stage(name, false).await?);
+        if !has_tls
+            && !is_address(host)
+            && let Some(origin) = self.catalogue.secure_origin(host)
+        {
+            return Ok(redirect(
+                request,
+                StatusCode::MOVED_PERMANENTLY,
+                origin + path,
+            ));
         }
-        if let Some((name, serial)) = below(near::PING) {
-            return near::ping(&*self.catalogue.stage(name, false).await?, serial);
-        }
-        let unknown = if self.edge.is_some() {
-            HttpError::NoSite
-        } else {
-            HttpError::NotOpened
+        let (name, rest) = match (site, path.strip_prefix('/').and_then(named)) {
+            // A site may have been built for its folder at an edge.
+            (Some(site), Some((name, rest))) if name == site => (name, rest),
+            (Some(site), _) => (site, path),
+            (None, _) if self.edge.is_none() => return Err(HttpError::NotOpened),
+            (None, below) => below.ok_or(HttpError::NoSite)?,
         };
-        let (name, rest) = site
-            .map(|name| (name, path))
-            .or_else(|| below("/"))
-            .ok_or(unknown)?;
-        let wanted = path::decode(rest.strip_prefix('/').unwrap_or(rest))?;
+        let wanted = path::decode(rest)?;
         let wants_html = text(request, header::ACCEPT).contains("text/html");
         let is_page = wants_html
             && text(request, const { HeaderName::from_static("sec-fetch-dest") }) != "iframe";
@@ -125,29 +123,30 @@ impl<C: Catalogue> Router<C> {
                 Some(None) => Err(HttpError::Removed),
                 // A former edge still knows the way to the others.
                 Some(_) if wants_html && self.edge.is_some() => {
-                    Ok(redirect(request, format!("{}{name}{rest}", near::PAGE)))
+                    Ok(near::detour(request, name, &wanted))
                 }
                 _ => Err(HttpError::Unavailable),
             };
         };
         stage.hits.fetch_add(1, Relaxed);
-        let found = if rest.is_empty() {
-            Some(Found::Folder)
-        } else {
-            path::find(&version, wanted, wants_html)
-        };
-        let (status, path) = match found.ok_or(HttpError::NoFile)? {
-            Found::Folder => return Ok(redirect(request, format!("{path}/"))),
-            Found::File(path) => (StatusCode::OK, path),
-            Found::Missing(path) => (StatusCode::NOT_FOUND, path),
-        };
-        let file = File {
-            catalogue: Arc::clone(&self.catalogue),
+        if rest.is_empty() {
+            return Ok(redirect(request, StatusCode::FOUND, format!("{path}/")));
+        }
+        let request = SiteRequest {
+            catalogue: &self.catalogue,
             name,
-            stage,
-            content: version.files[&path],
-            version,
+            stage: &stage,
+            version: &version,
+            request,
+            top: &path[..path.len() - rest.len()],
+            place: Place {
+                has_tls,
+                host,
+                path: &wanted,
+            },
+            wants_html,
+            is_sandboxed: site.is_none(),
         };
-        file.respond(request, &path, status).await
+        request.respond().await
     }
 }

@@ -1,9 +1,6 @@
 //! Accepts connections, and bounds what each of them can take.
 
-use super::{
-    Catalogue,
-    route::{Router, text},
-};
+use super::{Catalogue, route::Router, text};
 use crate::{Host, stage::Reader, tls};
 use http_body_util::BodyExt;
 use hyper::{
@@ -15,6 +12,7 @@ use hyper::{
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use pocketmesh_io::{BoxStream, Listener};
+use pocketmesh_types::site::SiteName;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     collections::HashMap,
@@ -45,28 +43,57 @@ const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// After that, a connection ends if it neither sends a request nor reads for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// An HTTP server. Dropping it closes the port and all connections.
-pub struct Server {
+/// An HTTP server. Its ports share the bounds on connections.
+pub struct Server<C> {
+    router: Router<C>,
+    tls: Option<TlsAcceptor>,
+    host: Option<Arc<dyn Host>>,
+    hasher: RandomState,
+    counts: Arc<Mutex<Counts>>,
+}
+
+/// What one port is for.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entrance {
+    /// The site that has it alone.
+    pub site: Option<SiteName>,
+    pub has_tls: bool,
+}
+
+/// An open port. Dropping it closes the port and its connections.
+pub struct Port {
     pub address: SocketAddr,
-    tls: Arc<Mutex<Option<TlsAcceptor>>>,
     task: JoinSet<()>,
 }
 
-struct Shared<C> {
-    router: Router<C>,
-    tls: Arc<Mutex<Option<TlsAcceptor>>>,
-    host: Option<Arc<dyn Host>>,
-    hasher: RandomState,
+impl Port {
+    /// Returns when the port is free.
+    pub async fn close(mut self) {
+        self.task.shutdown().await;
+    }
 }
 
-impl Server {
-    /// Binds and serves. An edge passes its `host`, which puts the traffic under the owner's rules.
-    pub fn start(
-        address: SocketAddr,
-        catalogue: Arc<impl Catalogue>,
+impl<C: Catalogue> Server<C> {
+    /// An edge passes its `host`, which puts the traffic under the owner's rules.
+    pub fn new(
+        catalogue: Arc<C>,
         tls: Option<TlsAcceptor>,
         host: Option<Arc<dyn Host>>,
-    ) -> io::Result<Self> {
+    ) -> Arc<Self> {
+        let edge = host
+            .as_ref()
+            .and_then(|host| host.me().to_string().try_into().ok());
+        Arc::new(Self {
+            router: Router { catalogue, edge },
+            tls,
+            host,
+            hasher: RandomState::new(),
+            counts: Arc::default(),
+        })
+    }
+
+    /// Binds and serves.
+    pub fn open(self: &Arc<Self>, address: SocketAddr, entrance: Entrance) -> io::Result<Port> {
         let socket = if address.is_ipv4() {
             TcpSocket::new_v4()
         } else {
@@ -75,31 +102,10 @@ impl Server {
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         let listener = socket.listen(CONNECTIONS_MAX as u32)?;
-        let tls = Arc::new(Mutex::new(tls));
-        let edge = host
-            .as_ref()
-            .and_then(|host| host.me().to_string().try_into().ok());
-        let shared = Shared {
-            router: Router { catalogue, edge },
-            tls: Arc::clone(&tls),
-            host,
-            hasher: RandomState::new(),
-        };
-        Ok(Self {
+        Ok(Port {
             address: listener.local_addr()?,
-            tls,
-            task: JoinSet::from_iter([accept(listener, Arc::new(shared))]),
+            task: JoinSet::from_iter([accept(listener, Arc::clone(self), entrance)]),
         })
-    }
-
-    /// Replaces the certificate for new connections.
-    pub fn set_tls(&self, tls: Option<TlsAcceptor>) {
-        *self.tls.lock() = tls;
-    }
-
-    /// Returns when the port is free.
-    pub async fn stop(mut self) {
-        self.task.shutdown().await;
     }
 }
 
@@ -120,64 +126,74 @@ fn connections_max() -> usize {
     (if suffices { wanted } else { has }) as usize / 2
 }
 
-/// The number of open connections of each origin: an IPv4 address or an IPv6 /64, hashed.
-type Counts = Arc<Mutex<HashMap<u64, usize>>>;
+/// The numbers of open connections.
+#[derive(Default)]
+struct Counts {
+    all: usize,
+    /// By an IPv4 address or an IPv6 /64, hashed.
+    by_origin: HashMap<u64, usize>,
+}
 
 /// Counts one connection until it is dropped.
 struct Counted {
-    counts: Counts,
+    counts: Arc<Mutex<Counts>>,
     origin: u64,
 }
 
 impl Counted {
-    fn new(counts: &Counts, origin: u64) -> Self {
-        *counts.lock().entry(origin).or_default() += 1;
-        Self {
+    /// `None` if there is no room for it.
+    fn new(counts: &Arc<Mutex<Counts>>, origin: u64, most: usize) -> Option<Self> {
+        let Counts { all, by_origin } = &mut *counts.lock();
+        let count = by_origin.get(&origin).copied().unwrap_or(0);
+        let bound = if count < ORIGIN_CONNECTIONS_MAX {
+            most
+        } else {
+            most / 2
+        };
+        if *all >= bound {
+            return None;
+        }
+        *all += 1;
+        by_origin.insert(origin, count + 1);
+        Some(Self {
             counts: Arc::clone(counts),
             origin,
-        }
+        })
     }
 }
 
 impl Drop for Counted {
     fn drop(&mut self) {
         let mut counts = self.counts.lock();
-        if let Some(count @ 2..) = counts.remove(&self.origin) {
-            counts.insert(self.origin, count - 1);
+        counts.all -= 1;
+        if let Some(count @ 2..) = counts.by_origin.remove(&self.origin) {
+            counts.by_origin.insert(self.origin, count - 1);
         }
     }
 }
 
-async fn accept<C: Catalogue>(listener: TcpListener, shared: Arc<Shared<C>>) {
+async fn accept<C: Catalogue>(listener: TcpListener, server: Arc<Server<C>>, entrance: Entrance) {
     let most = connections_max();
     // One more, so that a surplus reader is turned away at once and can try another edge.
     let mut listener = Listener::new(listener, most + 1);
-    let counts = Counts::default();
     loop {
         let (socket, from) = listener.accept().await;
         let origin = match from.ip().to_canonical() {
-            IpAddr::V4(ip) => shared.hasher.hash_one(ip),
-            IpAddr::V6(ip) => shared.hasher.hash_one(&ip.segments()[..4]),
+            IpAddr::V4(ip) => server.hasher.hash_one(ip),
+            IpAddr::V6(ip) => server.hasher.hash_one(&ip.segments()[..4]),
         };
-        let count = counts.lock().get(&origin).copied().unwrap_or(0);
-        let bound = if count < ORIGIN_CONNECTIONS_MAX {
-            most
-        } else {
-            most / 2
-        };
-        if listener.connections() >= bound {
+        let Some(counted) = Counted::new(&server.counts, origin, most) else {
             continue;
-        }
-        let counted = Counted::new(&counts, origin);
-        let socket = match &shared.host {
+        };
+        let socket = match &server.host {
             Some(host) => host.pace(socket),
             None => Box::new(socket),
         };
-        let shared = Arc::clone(&shared);
+        let server = Arc::clone(&server);
         listener.spawn(async move {
             let has_moved = Arc::new(AtomicBool::new(false));
             tokio::select! {
-                _ = serve_connection(shared, socket, origin, Arc::clone(&has_moved)) => {}
+                _ = serve_connection(server, socket, entrance, origin, Arc::clone(&has_moved)) => {}
                 () = stalled(&has_moved) => {}
             }
             drop(counted);
@@ -193,28 +209,31 @@ async fn stalled(has_moved: &AtomicBool) {
 }
 
 async fn serve_connection<C: Catalogue>(
-    shared: Arc<Shared<C>>,
+    server: Arc<Server<C>>,
     mut socket: BoxStream,
+    entrance: Entrance,
     origin: u64,
     has_moved: Arc<AtomicBool>,
 ) -> Option<()> {
     let mut is_http2 = false;
-    let acceptor = shared.tls.lock().clone();
-    if let Some(acceptor) = acceptor {
-        let secured = acceptor.accept(socket).await.ok()?;
+    if entrance.has_tls {
+        let secured = server.tls.as_ref()?.accept(socket).await.ok()?;
         is_http2 = secured.get_ref().1.alpn_protocol() == Some(tls::HTTP2);
         socket = Box::new(secured);
     }
     let service = service_fn(move |request: hyper::Request<Incoming>| {
         has_moved.store(true, Relaxed);
-        let shared = Arc::clone(&shared);
+        let server = Arc::clone(&server);
         let has_moved = Arc::clone(&has_moved);
         let (request, body) = request.into_parts();
         // In HTTP/2 an empty body may end with a frame of its own.
         let has_body = body.size_hint().exact().map_or(!is_http2, |len| len > 0);
         async move {
-            let reader = Reader(shared.hasher.hash_one((origin, text(&request, USER_AGENT))));
-            let response = shared.router.respond(&request, has_body, reader).await;
+            let reader = Reader(server.hasher.hash_one((origin, text(&request, USER_AGENT))));
+            let response = server
+                .router
+                .respond(&request, has_body, entrance, reader)
+                .await;
             Ok::<_, Infallible>(
                 response.map(|body| body.inspect_frame(move |_| has_moved.store(true, Relaxed))),
             )

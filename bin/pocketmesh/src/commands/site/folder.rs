@@ -11,6 +11,9 @@ use std::{
 use walkdir::{DirEntry, WalkDir};
 
 pub const INDEX: &str = "index.html";
+/// How a list of files begins, which tells it from a page of the owner.
+pub const LISTING_START: &str =
+    "<!doctype html>\n<meta name=\"viewport\" content=\"width=device-width\">\n<title>/";
 /// Besides all that begins with a dot, these often hold secrets or are of no use to readers.
 const PRIVATE_NAMES: [&str; 9] = [
     "icon\r",
@@ -189,10 +192,8 @@ impl Folder {
                 )
             }));
             let title = as_text(&top);
-            let page = format!(
-                "<!doctype html>\n<meta name=\"viewport\" content=\"width=device-width\">\n\
-                 <title>/{title}</title>\n<h1>/{title}</h1>\n<ul>\n{rows}</ul>\n"
-            );
+            let page =
+                format!("{LISTING_START}{title}</title>\n<h1>/{title}</h1>\n<ul>\n{rows}</ul>\n");
             self.add((top + INDEX).as_ref(), Source::Made(page))?;
         }
         Ok(())

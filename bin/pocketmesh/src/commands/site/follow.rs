@@ -1,11 +1,12 @@
 //! Waits for the edges of a site, also through an outage.
 
-use super::{has, is_served, show};
+use super::{finds, has, is_served, show};
 use crate::{
     activity::Activity,
     context::Context,
     exit::{Error, Outcome},
     progress,
+    terminal::one_line,
 };
 use pocketmesh_api::{
     site::{self as api, EdgeState, Site},
@@ -21,6 +22,8 @@ pub const POLL_LAST: Duration = Duration::from_millis(250);
 const STANDSTILL_TIMEOUT: Duration = Duration::from_secs(300);
 /// After an outage, the edges get this long to be found again.
 const RECONNECT: Duration = Duration::from_secs(30);
+/// How long a command waits for an authority.
+const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Whether every edge has a verdict.
@@ -29,13 +32,14 @@ pub fn is_settled(site: &Site) -> bool {
 }
 
 fn is_cut_off(site: &Site) -> bool {
-    site.findings.iter().any(|it| it.code == "cut_off")
+    finds(site, "cut_off")
 }
 
 /// Waits until a change has reached the edges, or they have failed, and prints the site.
 pub async fn change(context: &Context, name: SiteName, is_done: impl Fn(&Site) -> bool) -> Outcome {
     let mut cut_off_at = None;
     let mut is_first_try = true;
+    let mut ordered_at = None;
     loop {
         let has_ended = |site: &Site| {
             if is_cut_off(site) {
@@ -51,7 +55,17 @@ pub async fn change(context: &Context, name: SiteName, is_done: impl Fn(&Site) -
             let is_doubtful = is_first_try && has(site, EdgeState::Failing);
             !is_served(site) && !is_cut_off(site) && (is_reconnecting || is_doubtful)
         });
-        if !may_recover {
+        let is_ordered = site.as_ref().is_some_and(|it| finds(it, "https_ordered"));
+        if is_ordered && ordered_at.is_none() {
+            context.note("waiting for the certificates");
+            ordered_at = Some(Instant::now());
+        }
+        let may_be_issued =
+            is_ordered && ordered_at.is_some_and(|at| at.elapsed() < CERTIFICATE_TIMEOUT);
+        if !may_recover && !may_be_issued {
+            for note in site.iter().flat_map(|site| &site.notes) {
+                context.note(one_line(note));
+            }
             return show(context, name, site);
         }
         if !std::mem::take(&mut is_first_try) {

@@ -1,6 +1,7 @@
 //! `site publish`: hashes a folder, and uploads what the daemon lacks.
 
 use super::{
+    doubts,
     folder::{self, Folder, INDEX, Source},
     follow::{self, is_settled},
     saved_words,
@@ -18,15 +19,24 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::site::{self as api, PublishSite};
-use pocketmesh_types::{BlobId, Hash, Output, limits, site, size::Size, tree::File};
+use pocketmesh_types::{
+    BlobId, Hash, Output, limits,
+    site::{self, Domain, SiteName},
+    size::Size,
+    tree::File,
+};
 use serde_json::json;
-use std::{collections::BTreeMap, fs};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+};
 use tokio::task::spawn_blocking;
 
 const UPLOADS_AT_ONCE: usize = 16;
 const LEFT_OUT_SHOWN: usize = 8;
 
 pub async fn run(context: &Context, args: Publish) -> Outcome {
+    let domains = domains(args.domain)?;
     let mut folder = folder::read(&args.dir, &args.include)?;
     if !folder.files.contains_key(INDEX) {
         if args.spa == Some(true) {
@@ -37,16 +47,14 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         context.note("there is no index.html, so readers get a list of the files");
         folder.add_listings()?;
     }
+    doubts::note_ignored_rules(&folder)?;
     if args.dry_run {
         return list(context, &folder);
     }
-    let is_first = !context
-        .client()
-        .call(api::GET_SITES, ())
-        .await?
-        .own
+    let own = context.client().call(api::GET_SITES, ()).await?.own;
+    let before = own
         .iter()
-        .any(|it| it.label == args.label && !it.is_removed);
+        .find(|it| it.label == args.label && !it.is_removed);
     let mut chosen = match &args.with[..] {
         [] => None,
         [any] if any == "any" => Some(Vec::new()),
@@ -62,8 +70,9 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
             .filter(|&count| count > 0)
     });
     note_left_out(context, &folder, LEFT_OUT_SHOWN);
-    if is_first {
-        ask(context, &folder, args.yes)?;
+    match before {
+        None => ask(&folder, args.yes)?,
+        Some(site) => doubts::confirm_update(context, site.name, &folder, args.yes).await?,
     }
 
     let had_words = saved_words(context)?.is_some();
@@ -74,8 +83,10 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         require: args.require,
         edges,
         chosen,
+        domains,
+        fresh: args.fresh.then_some(true),
     };
-    let name = context.client().call(api::PUBLISH_SITE, &request).await?;
+    let name = submit(context, &request).await?;
     // Standard error may go to the log of a build, so the words themselves are not shown.
     if !had_words {
         context.note(format!(
@@ -84,11 +95,34 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
             context.program
         ));
     }
-    let hires = is_first || edges.is_some() || args.require.is_some() || !args.with.is_empty();
+    let hires =
+        before.is_none() || edges.is_some() || args.require.is_some() || !args.with.is_empty();
     follow::change(context, name, |site| {
         is_settled(site) && !(site.is_searching && (hires || site.edges.is_empty()))
     })
     .await
+}
+
+/// `None` leaves the domains as they are.
+fn domains(mut named: Vec<Domain>) -> Result<Option<Vec<Domain>>, Error> {
+    let mut seen = BTreeSet::new();
+    named.retain(|it| seen.insert(it.clone()));
+    match &named[..] {
+        [] => Ok(None),
+        [only] if only.as_str() == "none" => Ok(Some(Vec::new())),
+        all if all.iter().all(|it| it.as_str().contains('.')) => Ok(Some(named)),
+        _ => Err(Error::usage(
+            "--domain takes whole domains such as example.org, or `none` alone",
+        )),
+    }
+}
+
+async fn submit(context: &Context, request: &PublishSite) -> Result<SiteName, Error> {
+    let activity = Activity::new(context, &[]);
+    activity.show("compressing the files");
+    Ok(activity
+        .wait_for(context.client().call(api::PUBLISH_SITE, request))
+        .await?)
 }
 
 fn list(context: &Context, folder: &Folder) -> Outcome {
@@ -120,19 +154,7 @@ fn note_left_out(context: &Context, folder: &Folder, most: usize) {
     }
 }
 
-fn ask(context: &Context, folder: &Folder, yes: bool) -> Result<(), Error> {
-    if let Source::File {
-        place,
-        len: ..=1_000_000,
-    } = &folder.files[INDEX]
-        && let Ok(page) = fs::read_to_string(place)
-        && ["src=\"/", "href=\"/"]
-            .iter()
-            .any(|link| page.split(link).skip(1).any(|rest| !rest.starts_with('/')))
-    {
-        context
-            .note("index.html has links that begin with /, which work only at edges with a domain");
-    }
+fn ask(folder: &Folder, yes: bool) -> Result<(), Error> {
     output::note(format!(
         "This makes {} ({}) PUBLIC. Anyone may read and copy them, and copies outlast a removal.\n\
          Each edge that serves them is paid by the hour, from your credit.",

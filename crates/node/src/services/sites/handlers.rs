@@ -20,6 +20,7 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
     api.on(api::STAGE_SITE, host, stage);
     api.on(api::PUT_SITE_BLOB, host, put);
     api.on(api::PUBLISH_SITE, host, publish);
+    api.on(api::LIST_SITE_FILES, host, files);
     api.on(api::CHECK_SITE, host, check);
     api.on(api::ROLL_BACK_SITE, host, roll_back);
     api.on(api::REMOVE_SITE, host, remove);
@@ -94,11 +95,15 @@ async fn publish(host: &Host, request: PublishSite) -> Answer<SiteName> {
         edges,
         chosen,
         require,
+        domains,
+        fresh,
     } = request;
     let draft = Draft {
         label,
         trees,
         is_spa: spa,
+        domains,
+        is_fresh: fresh.unwrap_or(false),
         require,
         wanted: edges.map(usize::from),
         chosen,
@@ -116,6 +121,15 @@ async fn publish(host: &Host, request: PublishSite) -> Answer<SiteName> {
         .await
         .map_err(failure)?;
     check(host, name).await.map(|()| name)
+}
+
+async fn files(host: &Host, name: SiteName) -> Answer<api::SiteFiles> {
+    let sites = sites(host).await?;
+    let own = sites.publisher.get(name).map_err(failure)?;
+    Ok(api::SiteFiles {
+        paths: own.paths(),
+        front: sites.publisher.front(&own).await,
+    })
 }
 
 async fn check(host: &Host, name: SiteName) -> Answer<()> {

@@ -179,6 +179,10 @@ impl pocketmesh_sites::Host for Host {
         )
     }
 
+    async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
+        pocketmesh_network::resolve(name).await
+    }
+
     fn public_ips(&self) -> Vec<IpAddr> {
         let addresses = self.context.network.reachability().addresses;
         addresses

@@ -1,6 +1,6 @@
 //! How the own sites and this edge stand, and why.
 
-use super::Host;
+use super::{Host, certificates, links::Serving};
 use crate::{
     clock::wall,
     services::{Health, View},
@@ -53,7 +53,7 @@ fn site(view: View<'_>, network: &Handle, name: SiteName, own: &Own, is_enrollin
     let edges = Vec::from_iter(
         head.roster
             .iter()
-            .map(|edge| site_edge(name, head.serial, publisher, edge)),
+            .map(|edge| site_edge(name, own, publisher, edge)),
     );
     let is_unasked = own.is_tended_by(view.peer.me())
         && edges.iter().any(|edge| edge.state == EdgeState::Unasked);
@@ -71,6 +71,8 @@ fn site(view: View<'_>, network: &Handle, name: SiteName, own: &Own, is_enrollin
         findings: publisher
             .map(|publisher| findings(view, network, name, own, publisher, &edges))
             .unwrap_or_default(),
+        links: Serving::new(own, &edges).links(),
+        notes: own.notes.clone(),
         transfer: None,
         edges,
     }
@@ -108,10 +110,12 @@ pub fn download(network: &Handle, download: &Download) -> Transfer {
 
 fn site_edge(
     name: SiteName,
-    newest: u64,
+    own: &Own,
     publisher: Option<&Publisher>,
     Edge { peer, address }: &Edge,
 ) -> SiteEdge {
+    let newest = own.head.body.serial;
+    let origins = own.origins.lock().get(peer).cloned().unwrap_or_default();
     let verdict = publisher.and_then(|publisher| publisher.verdict(peer));
     let (state, reason) = match verdict {
         Some(Verdict::Serving { serial, .. }) if *serial == newest => (EdgeState::Serving, None),
@@ -123,7 +127,7 @@ fn site_edge(
     };
     SiteEdge {
         peer: *peer,
-        url: address.url(name),
+        url: origins.url(address, name),
         near_url: format!("{}/_near/{name}/", address.origin()),
         state,
         reason,
@@ -199,6 +203,7 @@ fn edge_findings(
          and is replaced after `site.patience` if another has accepted the site";
         findings.push(Finding::new("edge_failing", text, "tell its owner"));
     }
+    findings.extend(Serving::new(own, edges).findings());
     if edges.len() < head.wanted {
         let who = if head.chosen.is_empty() {
             "the owner of an edge"
@@ -249,6 +254,7 @@ pub fn edge(view: View<'_>, sites: Option<&Sites>, is_paused: bool) -> EdgeStatu
         HostedSite {
             name: site.name,
             url: site.url,
+            domains: site.domains,
             is_hired: site.is_hired,
             published: site.serial.map(UnixTime),
             obstacle: site.obstacle,
@@ -259,16 +265,45 @@ pub fn edge(view: View<'_>, sites: Option<&Sites>, is_paused: bool) -> EdgeStatu
             sent: site.sent,
         }
     };
-    let hosted = Vec::from_iter(
-        sites
-            .into_iter()
-            .flat_map(|sites| sites.edge.hosted())
-            .map(row),
+    let edge = sites.filter(|_| config.listen.is_some()).map(|it| &it.edge);
+    let hosted = edge.map(|it| it.hosted()).unwrap_or_default();
+    let states = edge.map(|it| it.certificates()).unwrap_or_default();
+    let port = edge.map(|it| it.port());
+    let ports = edge.map(|it| it.port().err().or(it.web_failure()).map_or(Ok(()), Err));
+    let mut findings = Vec::from_iter(why_idle(ports, is_paused, &hosted));
+    findings.extend(
+        states
+            .iter()
+            .filter_map(|it| certificates::finding(it, config)),
     );
-    let port = sites
-        .filter(|_| config.listen.is_some())
-        .map(|sites| sites.edge.port());
-    let finding = match &port {
+    findings.extend(hosted.iter().filter_map(why_sandboxed));
+    EdgeStatus {
+        is_on: config.listen.is_some(),
+        listens: port.and_then(Result::ok).map(|address| address.to_string()),
+        space: config.space.0,
+        used: hosted.iter().map(|site| site.bytes).sum(),
+        sites: hosted.into_iter().map(row).collect(),
+        certificates: states
+            .iter()
+            .map(|it| certificates::view(it, config))
+            .collect(),
+        denied: config
+            .denied_sites
+            .iter()
+            .map(ToString::to_string)
+            .chain(config.denied_files.iter().map(ToString::to_string))
+            .collect(),
+        findings,
+    }
+}
+
+/// `ports` is `None` while the edge is off.
+fn why_idle(
+    ports: Option<Result<(), String>>,
+    is_paused: bool,
+    hosted: &[Hosted],
+) -> Option<Finding> {
+    match ports {
         None => Some(Finding::new(
             "edge_off",
             "this device serves no sites",
@@ -287,24 +322,19 @@ pub fn edge(view: View<'_>, sites: Option<&Sites>, is_paused: bool) -> EdgeStatu
         _ if hosted.is_empty() => Some(Finding::new(
             "no_sites",
             "you have accepted no site",
-            "run `pocketmesh edge allow NAME`",
+            "publish one in your fleet, or run `pocketmesh edge allow NAME`",
         )),
         _ => None,
-    };
-    EdgeStatus {
-        is_on: config.listen.is_some(),
-        listens: port.and_then(Result::ok).map(|address| address.to_string()),
-        space: config.space.0,
-        used: hosted.iter().map(|site| site.bytes).sum(),
-        sites: hosted,
-        denied: config
-            .denied_sites
-            .iter()
-            .map(ToString::to_string)
-            .chain(config.denied_files.iter().map(ToString::to_string))
-            .collect(),
-        findings: Vec::from_iter(finding),
     }
+}
+
+fn why_sandboxed(site: &Hosted) -> Option<Finding> {
+    let why = site.port_failure.as_ref()?;
+    Some(Finding::new(
+        "no_site_port",
+        format!("the site {} has no port of its own ({why})", site.name),
+        "free the port, or change `edge.site_ports`",
+    ))
 }
 
 /// The findings of `site status` and `edge list` that are no choice of the owner.
@@ -326,10 +356,15 @@ pub async fn health(host: Arc<Host>) -> Answer<Health> {
         for site in sites(view, &network, &opened, false).own {
             add_site(&mut health, site, view.is_offline);
         }
-        let of_edge = edge(view, Some(&opened), false).findings.into_iter();
-        health
-            .failures
-            .extend(of_edge.filter(|finding| finding.code == "port_closed"));
+        for finding in edge(view, Some(&opened), false).findings {
+            match finding.code.as_str() {
+                "port_closed" | certificates::EXPIRED => health.failures.push(finding),
+                "no_site_port" | certificates::EXPIRING | certificates::MISSING => {
+                    health.warnings.push(finding);
+                }
+                _ => {}
+            }
+        }
         health
     };
     host.context.event_loop.ask(look).await

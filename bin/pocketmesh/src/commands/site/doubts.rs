@@ -1,0 +1,84 @@
+//! What an owner should hear before a folder is published.
+
+use super::folder::{Folder, INDEX, LISTING_START, Source};
+use crate::{
+    commands::run::consent::{confirm, terminal},
+    context::Context,
+    exit::Error,
+    output,
+    terminal::one_line,
+};
+use pocketmesh_api::site::{LIST_SITE_FILES, SiteFiles};
+use pocketmesh_node::{site_hashed, site_rules};
+use pocketmesh_types::site::SiteName;
+use std::{fs::File, io::Read};
+
+const PROJECT: &str = "package.json";
+
+/// Names each line of `_redirects` and `_headers` that edges will not follow.
+pub fn note_ignored_rules(folder: &Folder) -> Result<(), Error> {
+    for name in [site_rules::REDIRECTS, site_rules::HEADERS] {
+        if let Some(Source::File { place, .. }) = folder.files.get(name) {
+            let mut bytes = Vec::new();
+            File::open(place)
+                .and_then(|file| file.take(site_rules::BYTES_MAX + 1).read_to_end(&mut bytes))
+                .map_err(|error| Error::unreadable("the file", place, &error))?;
+            for fault in site_rules::faults(name, &bytes) {
+                output::note(one_line(&fault));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Warns of an update that looks like the wrong folder. On a terminal, it asks.
+pub async fn confirm_update(
+    context: &Context,
+    name: SiteName,
+    folder: &Folder,
+    yes: bool,
+) -> Result<(), Error> {
+    let before = match context.client().call(LIST_SITE_FILES, &name).await {
+        Ok(before) => before,
+        // The daemon may be of an older release. The upload reports any other failure.
+        Err(_) => return Ok(()),
+    };
+    let Some(doubt) = doubt(&before, folder) else {
+        return Ok(());
+    };
+    output::note(format!("This may be the wrong folder: {doubt}."));
+    confirm(
+        "replace the site with it, in PUBLIC?",
+        yes || terminal().is_none(),
+    )
+}
+
+fn doubt(before: &SiteFiles, folder: &Folder) -> Option<String> {
+    let is_listing = matches!(folder.files.get(INDEX), Some(Source::Made(_)));
+    if is_listing
+        && before
+            .front
+            .as_ref()
+            .is_some_and(|it| !it.starts_with(LISTING_START))
+    {
+        return Some("the site has an index.html, and this folder has none".into());
+    }
+    // Each build renames its hashed files and their compressed forms, and every site has an index.
+    let is_lasting = |path: &&String| {
+        let plain = path.rsplit_once('.').map_or("", |(plain, _)| plain);
+        *path != INDEX && !site_hashed::may_be(path) && !site_hashed::may_be(plain)
+    };
+    let lasting = Vec::from_iter(before.paths.iter().filter(is_lasting));
+    let gone = Vec::from_iter(lasting.iter().filter(|it| !folder.files.contains_key(**it)));
+    if 2 * gone.len() > lasting.len() {
+        return Some(format!(
+            "it lacks {} of the site's {} files, such as {}",
+            gone.len(),
+            before.paths.len(),
+            one_line(gone[0])
+        ));
+    }
+    let is_project =
+        folder.files.contains_key(PROJECT) && !before.paths.iter().any(|it| it == PROJECT);
+    is_project.then(|| format!("it has a {PROJECT}, as the sources of a site do"))
+}

@@ -1,0 +1,166 @@
+"""What a publication does with the output of a build. specs/sites.md §1 and §3."""
+
+import gzip
+import shlex
+import shutil
+
+import pytest
+from lab import get, write
+from sites import Site, edge
+
+SCRIPT = "".join(f"export const value{it} = 1;\n" for it in range(500))
+REDIRECTS = """\ufeff# As Windows saves it.\r
+/old /new.html\r
+/blog/:year/* /posts/:splat?year=:year 302
+/away https://example.org/größe#top 307  # a comment
+/new.html /never 301
+/hidden.txt /new.html 404!
+/docs /docs/ 301!
+/app/* /new 200
+/go* /:splat
+/api/* https://example.org/:splat 200
+/ /de 302 Language=de
+"""
+HEADERS = """/*
+  X-Frame-Options: DENY
+  Content-Security-Policy: sandbox allow-scripts allow-same-origin
+  Access-Control-Allow-Origin: https://example.org
+  Cross-Origin-Resource-Policy: cross-origin
+  Service-Worker-Allowed: /
+  Set-Cookie: a=b
+  Clear-Site-Data: "*"
+  Origin-Agent-Cluster: ?0
+  Content-Length: 1
+/*.html
+  Cache-Control: max-age=60
+  ! X-Frame-Options
+docs/*
+  X-Lost: 1
+"""
+
+
+@pytest.fixture
+def site(lab):
+    server = edge(lab, lab.middle)
+    return Site(server, [server], {"index.html": "front"})
+
+
+def update(site, files, *flags):
+    """Replaces all files but the front page. Returns what the owner is told."""
+    shutil.rmtree(site.folder)
+    write(site.folder, {"index.html": "front"} | files)
+    said = site.owner.cli("site", "publish", site.folder, "--as", site.label, *flags).stderr
+    return " ".join(said.split())
+
+
+def test_text_is_compressed_and_never_stale(site):
+    url = site.own(site.owner) + "app.js"
+    stale = {"app.js.gz": gzip.compress(SCRIPT.encode()), "app.js.br": "x", "app.js.zst": "x"}
+    for files in ({"app.js": SCRIPT}, {"app.js": SCRIPT + "new"} | stale):
+        said = update(site, files)
+        body = get(url, Accept_Encoding="gzip, br, zstd").body
+        assert gzip.decompress(body).decode() == files["app.js"]
+        assert len(body) < len(SCRIPT) / 4
+        assert site.status()["files"] == 1 + len(files)
+    assert all(name in said for name in stale)
+    assert get(url + ".gz").body == stale["app.js.gz"]
+    assert site.publish({})["published"] == site.publish({})["published"]
+
+
+def test_hashed_files_are_cached_and_outlive_updates_by_a_week(site):
+    top = site.own(site.owner)
+    hashed = ["assets/index-BUKvEFiA.js", "js/bundle.79ae519e.min.js", "_nuxt/D-x3_k9Q.css"]
+    named = ["assets/Inter-SemiBold.woff2", "assets/a-IMG_1234.jpg", "app-20240131.js"]
+    plain = ["my-settings.js", "photos/79ae519e.jpg", "assets/bill-79ae519e.pdf"]
+    update(site, {it: it for it in hashed + named + plain})
+    for path in hashed + named + plain:
+        assert ("immutable" in get(top + path).headers["cache-control"]) == (path in hashed), path
+
+    assert "looks hashed" in update(site, {hashed[0]: "changed"})
+    assert get(top + hashed[0]).headers["cache-control"] == "no-cache"
+    assert "--fresh" in update(site, {"assets/index-Cq7xT2mZ.js": "newest"})
+    site.owner.cli("site", "rollback", site.label)
+    site.owner.kill()
+    site.owner.start().cli("edge", "list")
+    assert get(top + hashed[1]).body.decode() == hashed[1]
+    assert get(top + "assets/index-Cq7xT2mZ.js").body == b"newest"
+    assert {get(top + it).status for it in plain} == {404}
+    update(site, {hashed[2]: "last"}, "--fresh")
+    assert get(top + hashed[1]).status == 404
+
+    update(site, {})
+    for days, status in [(6, 200), (8, 404)]:
+        site.owner.stop()
+        clock = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+{days}d"]
+        site.owner.start(wrapper=[*clock, "DONT_FAKE_MONOTONIC=1"]).cli("edge", "list")
+        assert get(top + hashed[2]).status == status
+
+
+def test_redirects_are_followed_or_named(site):
+    files = {"new.html": "new", "hidden.txt": "hidden" * 9999, "docs/index.html": "docs"}
+    said = update(site, files | {"_redirects": REDIRECTS})
+    assert [it for it in range(12) if f"line {it} of _redirects" in said] == [10, 11]
+    for top, folder in [
+        (site.own(site.owner), ""),
+        (site.through(site.owner), ""),
+        (site.at(site.owner), f"/{site.name}"),
+    ]:
+        for path, status, target in [
+            ("old/?a=1", 301, f"{folder}/new.html?a=1"),
+            ("blog/2024/a%20b/c", 302, f"{folder}/posts/a%20b/c?year=2024"),
+            ("away?a", 307, "https://example.org/gr%C3%B6%C3%9Fe?a#top"),
+            ("docs", 301, f"{folder}/docs/"),
+            ("go//example.org", 301, f"{folder}/example.org"),
+            ("docs/", 200, "docs"),
+            ("new.html", 200, "new"),
+            ("app/users/7", 200, "new"),
+            ("hidden.txt", 404, "new"),
+            ("", 200, "front"),
+        ]:
+            got = get(top + path)
+            assert (got.status, got.headers["location"] or got.body.decode()) == (status, target)
+        assert [get(top + it).status for it in ("api/x", "_redirects")] == [404, 404]
+
+
+def test_headers_are_sent_but_cannot_weaken_the_isolation(site):
+    said = update(site, {"_headers": HEADERS, "404.html": "missing"})
+    assert [it for it in range(16) if f"line {it} of _headers" in said] == [7, 8, 9, 10, 14, 15]
+    top = site.own(site.owner)
+    own, page, missing = (get(top + it).headers for it in ("", "index.html", "gone.html"))
+    assert (own["x-frame-options"], own["origin-agent-cluster"]) == ("DENY", "?1")
+    assert own["set-cookie"] is own["clear-site-data"] is None
+    assert (page["cache-control"], missing["cache-control"]) == ("max-age=60", "no-cache")
+    assert page["x-frame-options"] is page["x-lost"] is None
+
+    shared = get(site.at(site.owner)).headers
+    policies = shared.get_all("content-security-policy")
+    assert any(it.startswith("sandbox") and "same-origin" not in it for it in policies)
+    assert shared["service-worker-allowed"] is None
+    private = get(site.through(site.owner)).headers
+    assert private["access-control-allow-origin"] is None
+    assert private.get_all("cross-origin-resource-policy") == ["same-origin"]
+
+
+def test_an_update_from_the_wrong_folder_asks_on_a_terminal(lab, site):
+    wrong = write(lab.folder / "office", {"customers.csv": "ana"})
+    command = site.owner.command("site", "publish", wrong, "--as", site.label)
+    on_terminal = ["script", "-qec", shlex.join(map(str, command)), "/dev/null"]
+    assert "wrong folder" in lab.middle.run(*on_terminal, input="n\n", code=1).stdout
+    assert get(site.own(site.owner)).body == b"front"
+    lab.middle.run(*on_terminal, input="y\n")
+    assert "wrong folder" not in lab.middle.run(*command).stderr
+    # Without a terminal it only warns.
+    assert "such as customers.csv" in update(site, {})
+
+
+def test_a_port_never_passes_to_another_site(lab):
+    server = lab.peer(settings={"edge.site_ports": [9000, 9000]})
+    server.cli("edge", "enable", "--yes")
+    first = Site(server, [server], {"index.html": "1"})
+    assert first.own(server).endswith(":9000/")
+    # Under a domain, it would get that domain's cookies.
+    assert get(f"http://{server.host.ip}:9000/", Host="bank.example:9000").status == 421
+    server.cli("edge", "deny", first.name)
+    second = Site(server, [server], {"index.html": "2"}, label="second")
+    assert second.own(server).endswith(f":8080/{second.name}/")
+    assert server.json("edge", "list")["findings"][0]["code"] == "no_site_port"

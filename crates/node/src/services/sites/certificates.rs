@@ -1,0 +1,54 @@
+//! What the owner of an edge has to know about its certificates. specs/sites.md §7.
+
+use super::settings::Edge;
+use crate::clock::wall;
+use pocketmesh_api::{Finding, site::EdgeCertificate};
+use pocketmesh_sites::CertificateState;
+
+pub const EXPIRED: &str = "certificate_expired";
+pub const EXPIRING: &str = "certificate_expiring";
+pub const MISSING: &str = "certificate_missing";
+
+const DAY_MS: u64 = 24 * 3600 * 1000;
+
+pub fn view(state: &CertificateState, settings: &Edge) -> EdgeCertificate {
+    let file = || {
+        settings
+            .cert
+            .clone()
+            .unwrap_or_default()
+            .display()
+            .to_string()
+    };
+    EdgeCertificate {
+        name: state.domain.as_ref().map_or_else(file, ToString::to_string),
+        expires: state.expires,
+    }
+}
+
+/// `None` if all is well, and during the first order.
+pub fn finding(state: &CertificateState, settings: &Edge) -> Option<Finding> {
+    if !state.is_overdue && state.failure.is_none() {
+        return None;
+    }
+    let (code, what) = match state
+        .expires
+        .map(|at| at.0.saturating_sub(wall().0).div_ceil(DAY_MS))
+    {
+        None => (MISSING, "was not issued".into()),
+        Some(0) => (EXPIRED, "has expired, so browsers refuse it".into()),
+        Some(1) => (EXPIRING, "expires within a day".into()),
+        Some(days) => (EXPIRING, format!("expires within {days} days")),
+    };
+    let why = String::from_iter(state.failure.iter().map(|why| format!(" ({why})")));
+    let remedy = match state.domain {
+        Some(_) => "check that the domain leads to port 80 of this device; the edge tries again",
+        None => "renew it; the edge reads the file again within a minute",
+    };
+    let name = view(state, settings).name;
+    Some(Finding::new(
+        code,
+        format!("the certificate {name} {what}{why}"),
+        remedy,
+    ))
+}

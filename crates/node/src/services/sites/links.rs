@@ -1,0 +1,123 @@
+//! Which links of an own site work, and why the others do not. specs/sites.md §6 and §7.
+
+use pocketmesh_api::{
+    Finding,
+    site::{EdgeState, SiteEdge},
+};
+use pocketmesh_sites::{Https, Origins, Own};
+use pocketmesh_types::site::{Address, Domain};
+
+/// The edges that serve a site, with what they give it.
+pub struct Serving<'a> {
+    own: &'a Own,
+    edges: Vec<Edge<'a>>,
+}
+
+struct Edge<'a> {
+    view: &'a SiteEdge,
+    address: &'a Address,
+    /// `None` for an older release.
+    origins: Option<Origins>,
+}
+
+impl Edge<'_> {
+    fn is_sandboxed(&self) -> bool {
+        self.address.host.is_none() && self.origins.as_ref().is_none_or(|it| it.port.is_none())
+    }
+
+    fn https(&self, domain: &Domain) -> Option<&Https> {
+        self.origins.as_ref()?.domains.get(domain)
+    }
+}
+
+impl<'a> Serving<'a> {
+    /// `views` are in the order of the roster.
+    pub fn new(own: &'a Own, views: &'a [SiteEdge]) -> Self {
+        let edges = views
+            .iter()
+            .zip(&own.head.body.roster)
+            .map(|(view, edge)| Edge {
+                view,
+                address: &edge.address,
+                origins: own.origins.lock().get(&edge.peer).cloned(),
+            });
+        let edges = edges
+            .filter(|it| it.view.state == EdgeState::Serving)
+            .collect();
+        Self { own, edges }
+    }
+
+    /// The links to hand out.
+    pub fn links(&self) -> Vec<String> {
+        let secure = Vec::from_iter(self.own.domains().iter().filter_map(|it| self.link_at(it)));
+        if !secure.is_empty() {
+            return secure;
+        }
+        let best = self
+            .edges
+            .iter()
+            .min_by_key(|it| (it.is_sandboxed(), it.origins.is_none(), !it.address.has_tls));
+        Vec::from_iter(best.map(|edge| {
+            // One edge needs no race, and that of an older release might end in a sandbox.
+            let is_direct = self.own.head.body.roster.len() == 1 || edge.origins.is_none();
+            if is_direct && edge.address.host.is_some() {
+                edge.view.url.clone()
+            } else {
+                edge.view.near_url.clone()
+            }
+        }))
+    }
+
+    fn link_at(&self, domain: &Domain) -> Option<String> {
+        let mut edges = self.edges.iter();
+        edges.find_map(|it| Some(it.https(domain)?.origin(domain.as_str())? + "/"))
+    }
+
+    pub fn findings(&self) -> Vec<Finding> {
+        let limping = self
+            .edges
+            .iter()
+            .filter(|it| it.is_sandboxed() && self.own.needs_origin());
+        let limping = limping.map(|edge| {
+            let text = format!(
+                "{} serves the site only in a sandbox, where storage, workers and links from / fail",
+                edge.view.peer.short()
+            );
+            let remedy = "have its owner update it, and open `edge.site_ports` in the firewall";
+            Finding::new("edge_sandboxed", text, remedy)
+        });
+        let domains = self.own.domains().iter();
+        let insecure = domains.filter(|it| !self.edges.is_empty() && self.link_at(it).is_none());
+        limping
+            .chain(insecure.map(|it| self.why_insecure(it)))
+            .collect()
+    }
+
+    fn why_insecure(&self, domain: &Domain) -> Finding {
+        let states = self
+            .edges
+            .iter()
+            .filter_map(|it| Some((it.view.peer, it.https(domain)?)));
+        match states.max_by_key(|(_, https)| **https == Https::Ordered) {
+            Some((edge, Https::Missing { why })) => Finding::new(
+                "no_https",
+                format!(
+                    "{domain} has no certificate at {} ({why:.400})",
+                    edge.short()
+                ),
+                "the domain must lead to that edge's ports 80 and 443; `site status` tries again",
+            ),
+            Some(_) => Finding::new(
+                "https_ordered",
+                format!("the certificate for {domain} is ordered"),
+                "ask again with `pocketmesh site status`",
+            ),
+            None => Finding::new(
+                "no_https",
+                format!("no edge serves {domain}"),
+                "run `pocketmesh edge enable --https` in your fleet, \
+                 or have an edge's owner add the domain with `edge allow --domain`",
+            ),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Gets a certificate for each domain from one authority, and renews it. specs/sites.md §7.
+
+mod client;
+mod order;
+
+use crate::{Host, tls::Identity};
+use parking_lot::Mutex;
+use pocketmesh_storage::{Folder, blocking, now};
+use pocketmesh_types::{Hash, site::Domain};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
+
+pub const FOLDER: &str = "acme";
+/// Where the authority looks for the proof, before its token. RFC 8555 §8.3.
+pub const PROOF_PATH: &str = "/.well-known/acme-challenge/";
+
+/// The pause grows sixfold. So an hour has at most five failures, which Let's Encrypt allows.
+const FIRST_PAUSE: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_hours(6);
+/// The pause when an owner may just have corrected the cause.
+const HURRIED_PAUSE: Duration = Duration::from_secs(60);
+/// Timers stand still while a device sleeps, and certificates age.
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+
+/// The certificates of one authority. Only [`run`](Self::run) talks to it.
+pub struct Acme {
+    /// The link of the authority's directory.
+    pub directory: String,
+    host: Arc<dyn Host>,
+    folder: Folder,
+    domains: Mutex<BTreeMap<Domain, Standing>>,
+    /// `TOKEN.THUMBPRINT`, during an order.
+    proof: Mutex<Option<String>>,
+    changed: Notify,
+}
+
+/// How one domain stands.
+#[derive(Clone, Default)]
+pub struct Standing {
+    pub identity: Option<Identity>,
+    /// Why the last order has failed.
+    pub failure: Option<String>,
+    ordered: Option<Instant>,
+    /// The least time from that order to the next.
+    pause: Duration,
+    is_hurried: bool,
+}
+
+impl Standing {
+    /// The time until the next order. It is zero during one.
+    pub fn wait(&self) -> Duration {
+        let pause = if self.is_hurried {
+            self.pause.min(HURRIED_PAUSE)
+        } else {
+            self.pause
+        };
+        let paused = self.ordered.map(|at| pause.saturating_sub(at.elapsed()));
+        let fresh = self
+            .identity
+            .as_ref()
+            .map(|it| it.left(now()).saturating_sub(it.lifetime / 3));
+        paused.max(fresh).unwrap_or_default()
+    }
+
+    fn on_ordered(&mut self, outcome: Result<Identity, String>) {
+        self.pause = match &outcome {
+            // With a wrong clock, a new certificate may look old at once.
+            Ok(identity) => (identity.lifetime / 3).max(FIRST_PAUSE),
+            Err(_) if self.failure.is_some() => (6 * self.pause).min(PAUSE_MAX),
+            Err(_) => FIRST_PAUSE,
+        };
+        self.ordered = Some(Instant::now());
+        self.is_hurried = false;
+        self.failure = outcome.as_ref().err().cloned();
+        self.identity = outcome.ok().or(self.identity.take());
+    }
+}
+
+impl Acme {
+    pub fn new(host: Arc<dyn Host>, all: &Folder, directory: String) -> Arc<Self> {
+        Arc::new(Self {
+            folder: all.child(Hash::of(directory.as_bytes())),
+            directory,
+            host,
+            domains: Mutex::default(),
+            proof: Mutex::default(),
+            changed: Notify::new(),
+        })
+    }
+
+    /// Sets the domains that need a certificate, and loads those that were saved.
+    pub fn want(&self, wanted: BTreeSet<Domain>) {
+        let mut domains = self.domains.lock();
+        domains.retain(|domain, _| wanted.contains(domain));
+        for domain in wanted {
+            domains.entry(domain).or_insert_with_key(|domain| {
+                // A new order replaces a damaged file.
+                let pem = self.folder.load::<String>(domain).ok().flatten();
+                Standing {
+                    identity: pem.and_then(|pem| Identity::from_pem(&pem)),
+                    ..Standing::default()
+                }
+            });
+        }
+        self.changed.notify_one();
+    }
+
+    /// Shortens the pause after failed orders, once.
+    pub fn hurry(&self) {
+        for standing in self.domains.lock().values_mut() {
+            standing.is_hurried = standing.failure.is_some();
+        }
+        self.changed.notify_one();
+    }
+
+    pub fn standing(&self, domain: &Domain) -> Option<Standing> {
+        self.domains.lock().get(domain).cloned()
+    }
+
+    pub fn standings(&self) -> BTreeMap<Domain, Standing> {
+        self.domains.lock().clone()
+    }
+
+    /// What the authority expects at [`PROOF_PATH`] for this token.
+    pub fn proof(&self, token: &str) -> Option<String> {
+        let proof = self.proof.lock().clone()?;
+        (proof.split_once('.')?.0 == token).then_some(proof)
+    }
+
+    /// Orders what is due, one domain at a time.
+    pub async fn run(self: Arc<Self>) {
+        loop {
+            let standings = self.standings().into_iter();
+            let next = standings
+                .map(|(domain, it)| (it.wait(), it.ordered, domain))
+                .min();
+            match next {
+                Some((Duration::ZERO, _, domain)) => self.renew(domain).await,
+                Some((wait, ..)) => {
+                    let _ = timeout(wait.min(LOOK_EVERY), self.changed.notified()).await;
+                }
+                None => self.changed.notified().await,
+            }
+        }
+    }
+
+    async fn renew(&self, domain: Domain) {
+        let outcome = self.obtain(&domain).await;
+        self.proof.lock().take();
+        match &outcome {
+            Ok(_) => tracing::info!(%domain, "got a certificate"),
+            Err(why) => tracing::warn!(%domain, ?why, "failed to get a certificate"),
+        }
+        if let Some(standing) = self.domains.lock().get_mut(&domain) {
+            standing.on_ordered(outcome);
+        }
+    }
+
+    async fn obtain(&self, domain: &Domain) -> Result<Identity, String> {
+        let pem = order::run(self, domain).await?;
+        let identity = Identity::from_pem(&pem)
+            .filter(|it| it.covers(domain.as_str()))
+            .ok_or("the authority has sent a certificate that does not fit")?;
+        // Even on a full disk, readers should get it.
+        if let Err(error) = self.save(domain.to_string(), pem).await {
+            tracing::warn!(%domain, %error, "failed to save a certificate; a restart orders another");
+        }
+        Ok(identity)
+    }
+
+    async fn save(&self, name: String, text: String) -> std::io::Result<()> {
+        let folder = self.folder.clone();
+        blocking(move || folder.create().and_then(|()| folder.save(name, &text))).await
+    }
+}

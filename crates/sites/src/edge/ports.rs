@@ -1,0 +1,167 @@
+//! The ports of an edge: those for all sites, and one for each site without a host.
+
+use super::{Edge, Settings};
+use crate::http::{Entrance, Port, Server};
+use pocketmesh_storage::Folder;
+use pocketmesh_types::{Hash, site::SiteName};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
+
+/// The file with the [`Given`] ports.
+pub const FILE: &str = "ports";
+
+/// Browsers keep storage and cached scripts by port, so a port never passes to another site.
+pub type Given = BTreeMap<u16, SiteName>;
+
+/// Which ports are open, or a sentence on why not.
+pub struct Opened {
+    pub main: Result<SocketAddr, String>,
+    /// Those of HTTP and HTTPS, as far as the settings ask for them.
+    pub web: Result<(), String>,
+    pub own: BTreeMap<SiteName, Result<u16, String>>,
+}
+
+impl Opened {
+    pub fn none(why: &str) -> Self {
+        Self {
+            main: Err(why.into()),
+            web: Ok(()),
+            own: BTreeMap::new(),
+        }
+    }
+}
+
+/// Dropping it closes all ports.
+pub struct Ports {
+    server: Arc<Server<Edge>>,
+    folder: Folder,
+    /// By what was asked for, which may be port 0.
+    open: BTreeMap<(SocketAddr, Entrance), Port>,
+}
+
+impl Ports {
+    pub fn new(server: Arc<Server<Edge>>, folder: Folder) -> Self {
+        Self {
+            server,
+            folder,
+            open: BTreeMap::new(),
+        }
+    }
+
+    /// Opens and closes ports until they fit the settings and the accepted `sites`.
+    pub async fn adjust(
+        &mut self,
+        listen: SocketAddr,
+        settings: &Settings,
+        sites: &BTreeSet<SiteName>,
+    ) -> Opened {
+        let has_tls = settings.certificate.is_some();
+        let shared = |port, has_tls| {
+            (
+                SocketAddr::new(listen.ip(), port),
+                Entrance {
+                    site: None,
+                    has_tls,
+                },
+            )
+        };
+        let main = shared(listen.port(), has_tls);
+        let mut web = Vec::from_iter(settings.http_port.map(|port| shared(port, false)));
+        web.extend(
+            settings
+                .acme
+                .as_ref()
+                .map(|_| shared(settings.https_port, true)),
+        );
+
+        let is_wanted = |key @ (address, entrance): &(SocketAddr, Entrance)| match entrance.site {
+            None => *key == main || web.contains(key),
+            Some(name) => {
+                sites.contains(&name)
+                    && settings.site_ports.contains(&address.port())
+                    && address.ip() == listen.ip()
+                    && entrance.has_tls == has_tls
+            }
+        };
+        for (_, port) in Vec::from_iter(self.open.extract_if(.., |key, _| !is_wanted(key))) {
+            port.close().await;
+        }
+        let mut opened = Opened {
+            main: self.ensure(main),
+            web: web.into_iter().try_for_each(|it| self.ensure(it).map(drop)),
+            own: BTreeMap::new(),
+        };
+        for &name in sites {
+            let port = self.ensure_own(listen.ip(), name, settings).transpose();
+            opened.own.extend(port.map(|port| (name, port)));
+        }
+        opened
+    }
+
+    /// Returns when all ports are free.
+    pub async fn close(self) {
+        for port in self.open.into_values() {
+            port.close().await;
+        }
+    }
+
+    fn ensure(&mut self, key: (SocketAddr, Entrance)) -> Result<SocketAddr, String> {
+        if let Some(port) = self.open.get(&key) {
+            return Ok(port.address);
+        }
+        let (address, entrance) = key;
+        let port = self.server.open(address, entrance).map_err(|error| {
+            let hint = match error.kind() {
+                io::ErrorKind::PermissionDenied => "; a port below 1024 needs CAP_NET_BIND_SERVICE",
+                _ => "",
+            };
+            format!("cannot listen on {address}: {error}{hint}")
+        })?;
+        Ok(self.open.entry(key).or_insert(port).address)
+    }
+
+    /// A site with a host needs no port. It keeps one that it has, because links may name it.
+    fn ensure_own(
+        &mut self,
+        ip: IpAddr,
+        name: SiteName,
+        settings: &Settings,
+    ) -> Result<Option<u16>, String> {
+        let entrance = Entrance {
+            site: Some(name),
+            has_tls: settings.certificate.is_some(),
+        };
+        let key = |port| (SocketAddr::new(ip, port), entrance);
+        let given = self.folder.load::<Given>(FILE);
+        let mut given = given
+            .map_err(|error| error.to_string())?
+            .unwrap_or_default();
+        let mut range = settings.site_ports.clone();
+        if let Some(&port) = range
+            .iter()
+            .find(|&port| *port == 0 || given.get(port) == Some(&name))
+        {
+            return self.ensure(key(port)).map(|it| Some(it.port()));
+        }
+        if range.is_empty() || settings.hosts_of(name).next().is_some() {
+            return Ok(None);
+        }
+        // So a site most likely gets its port again, even if the file is lost.
+        let first = Hash(name.0).to_u64() % range.len() as u64;
+        range.rotate_left(first as usize);
+        let port = range
+            .into_iter()
+            .find(|&port| !given.contains_key(&port) && self.ensure(key(port)).is_ok())
+            .ok_or("no port of `edge.site_ports` is free and has never had a site")?;
+        given.insert(port, name);
+        if let Err(error) = self.folder.save(FILE, &given) {
+            self.open.remove(&key(port));
+            return Err(format!("cannot save its port: {error}"));
+        }
+        Ok(Some(port))
+    }
+}

@@ -1,0 +1,105 @@
+//! `_redirects`: each line is `FROM TO [STATUS][!]`, and the first that matches counts.
+
+use super::pattern::{Captures, Pattern, Place, is_in_placeholder, split_scheme};
+use crate::http::path;
+use hyper::StatusCode;
+use pocketmesh_types::limits;
+
+/// Each can repeat the whole path of a request.
+const PLACEHOLDERS_MAX: usize = 16;
+
+#[derive(Default)]
+pub struct Redirects(Vec<Rule>);
+
+struct Rule {
+    from: Pattern,
+    /// A path from the site's top, or a link. It is valid in a header.
+    to: String,
+    status: StatusCode,
+    /// Whether it holds even where a file exists.
+    is_forced: bool,
+}
+
+/// A redirect to `target`, or else that file with this status.
+pub struct Action {
+    pub status: StatusCode,
+    pub target: String,
+}
+
+impl Redirects {
+    pub(super) fn add(&mut self, line: &str) -> Result<(), &'static str> {
+        let words = line
+            .split_whitespace()
+            .take_while(|it| !it.starts_with('#'));
+        let (from, to, status) = match Vec::from_iter(words)[..] {
+            [from, to] => (from, to, "301"),
+            [from, to, status] => (from, to, status),
+            _ => return Err("write FROM TO STATUS, without conditions"),
+        };
+        let is_link = split_scheme(to).is_some() || to.starts_with("//");
+        if !is_link && !to.starts_with('/') {
+            return Err("begin the target with / or https://; a rule cannot match a query");
+        }
+        if to.len() > limits::PATH_BYTES_MAX || to.matches(':').count() > PLACEHOLDERS_MAX {
+            return Err("the target is too long");
+        }
+        let code = status
+            .strip_suffix('!')
+            .unwrap_or(status)
+            .parse::<StatusCode>()
+            .ok();
+        let code = code
+            .filter(|it| matches!(it.as_u16(), 200 | 301..=303 | 307 | 308 | 404 | 410 | 451))
+            .ok_or("the status is one of 200, 301, 302, 303, 307, 308, 404, 410 and 451")?;
+        if is_link && !code.is_redirection() {
+            return Err("an edge fetches nothing from other servers, so use a redirect");
+        }
+        self.0.push(Rule {
+            from: Pattern::parse(from)?,
+            to: String::from_iter(to.bytes().map(escape)),
+            status: code,
+            is_forced: status.ends_with('!'),
+        });
+        Ok(())
+    }
+
+    pub fn find(&self, place: Place<'_>, has_file: bool) -> Option<Action> {
+        let mut rules = self.0.iter().filter(|rule| rule.is_forced || !has_file);
+        let action = rules.find_map(|rule| {
+            Some(Action {
+                status: rule.status,
+                target: fill(&rule.to, &rule.from.matches(place)?),
+            })
+        })?;
+        // `/docs /docs/ 301!` also matches its own target.
+        let is_loop = action.status.is_redirection()
+            && action.target.strip_prefix('/') == Some(&path::encode(place.path));
+        (!is_loop).then_some(action)
+    }
+}
+
+fn escape(byte: u8) -> String {
+    if byte.is_ascii_graphic() {
+        char::from(byte).into()
+    } else {
+        format!("%{byte:02X}")
+    }
+}
+
+fn fill(target: &str, captures: &Captures<'_>) -> String {
+    let mut pieces = target.split(':');
+    let mut filled = String::from_iter(pieces.next());
+    for piece in pieces {
+        let rest = piece.trim_start_matches(is_in_placeholder);
+        let name = &piece[..piece.len() - rest.len()];
+        match captures.iter().find(|(it, _)| *it == name) {
+            Some((_, value)) => filled.extend([&path::encode(value), rest]),
+            None => filled.extend([":", piece]),
+        }
+    }
+    // A reader must not turn `/:splat` into `//another.host`.
+    while filled.starts_with("//") && !target.starts_with("//") {
+        filled.remove(0);
+    }
+    filled
+}

@@ -1,4 +1,4 @@
-"""An edge beside one worker of nginx and beside kubo. Needs wrk, nginx and ipfs.
+"""An edge beside one worker of nginx, and beside kubo if it is installed. Needs wrk and nginx.
 
 Each server has core 0, and wrk has core 1. They take turns, and the median of five rounds counts.
 """
@@ -8,8 +8,11 @@ import re
 import shutil
 import time
 from statistics import median
+from urllib.parse import urlsplit
 
-from lab import IS_LONG, MIB, Link, get, run, sized, until, write
+import pytest
+import trustme
+from lab import MIB, Link, get, run, sized, until, write
 from sites import Site, edge
 
 ONE_CORE = ["taskset", "-c", "0"]
@@ -18,7 +21,12 @@ NGINX = """daemon off; user root; worker_processes 1; pid nginx.pid; events {{}}
 http {{ access_log off; keepalive_requests 100000000; root {root};
     client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .;
     scgi_temp_path .;
-    server {{ listen 8081; sendfile on; tcp_nopush on; }} server {{ listen 8082; }} }}"""
+    open_file_cache max=16; output_buffers 2 256k;
+    ssl_protocols TLSv1.3; ssl_certificate edge.pem; ssl_certificate_key edge.pem;
+    server {{ listen 8081; sendfile on; tcp_nopush on; }} server {{ listen 8082; }}
+    server {{ listen 8084 ssl; ssl_buffer_size 256k; }} server {{ listen 8085 ssl; }} }}"""
+# A turn has few whole requests of a large file, so the bytes count.
+REPORT = """done = function(it) print("bytes a second: " .. it.bytes / it.duration * 1e6) end"""
 
 
 def wrk(url, connections, seconds):
@@ -40,9 +48,16 @@ def rate(report):
     return float(re.search(r"Requests/sec: *(\S+)", report)[1])
 
 
-def served(lab, sizes):
+def speed(url, connections, script):
+    """Bytes a second."""
+    report = run(*wrk(url, connections, 1), "--script", script).stdout
+    assert not re.search("Socket errors|Non-2xx", report), report
+    return float(re.search(r"bytes a second: (\S+)", report)[1])
+
+
+def served(lab, sizes, *flags):
     server = lab.peer(lab.middle, wrapper=ONE_CORE)
-    server.cli("edge", "enable", "--yes")
+    server.cli("edge", "enable", "--yes", *flags)
     return server, Site(
         lab.peer(), [server], {f"{name}.mp4": os.urandom(SIZES[name]) for name in sizes}
     )
@@ -62,30 +77,48 @@ def start_kubo(lab, site, monkeypatch):
     return f"8083/ipfs/{root}"
 
 
-def test_requests_a_second(lab, monkeypatch):
-    _, site = served(lab, SIZES)
-    write(lab.folder, {"nginx.conf": NGINX.format(root=site.folder)})
+def response_bytes(url, size, root):
+    """With the headers, which differ between the servers."""
+    sizes = ["-o", "/dev/null", "-w", "%{size_header} %{size_download}"]
+    report = run("curl", "-fsS", "--http1.1", "--cacert", root, *sizes, url).stdout
+    head, body = map(int, report.split())
+    assert body == SIZES[size]
+    return head + body
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_requests_a_second(lab, monkeypatch, scheme):
+    root, pem, script = (lab.folder / it for it in ("root.pem", "edge.pem", "report.lua"))
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path(root)
+    issued = authority.issue_cert("127.0.0.1", lab.middle.ip)
+    issued.private_key_and_cert_chain_pem.write_to_path(pem)
+    monkeypatch.setenv("SSL_CERT_FILE", str(root))
+    server, site = served(lab, SIZES, *(["--cert", pem, "--key", pem] if scheme == "https" else []))
+    write(lab.folder, {"nginx.conf": NGINX.format(root=site.folder), script.name: REPORT})
     lab.spawn(lab.middle, *ONE_CORE, "nginx", "-e", "stderr", "-p", lab.folder, "-c", "nginx.conf")
-    until(lambda: ":8082" in lab.middle.sh("ss -Htln"))
-    tops = {
-        "edge": f"8080/{site.name}",
-        "nginx, sendfile": "8081",
-        "nginx": "8082",
-    }
-    # Debian has no package of it.
-    if IS_LONG or shutil.which("ipfs"):
-        tops["kubo"] = start_kubo(lab, site, monkeypatch)
-    for size, connections in zip(SIZES, sized([2], [64, 8, 1]), strict=True):
-        urls = {who: f"http://127.0.0.1:{top}/{size}.mp4" for who, top in tops.items()}
-        assert {len(get(url).body) for url in urls.values()} == {SIZES[size]}
+    until(lambda: ":8084" in lab.middle.sh("ss -Htln"))
+    tops = {"edge": urlsplit(site.own(server)).port}
+    if scheme == "https":
+        tops |= {"nginx, 256k": 8084, "nginx": 8085}
+    else:
+        tops |= {"nginx, sendfile": 8081, "nginx": 8082}
+        # Debian has no package of it.
+        if shutil.which("ipfs"):
+            tops["kubo"] = start_kubo(lab, site, monkeypatch)
+    # With more connections, a short turn over TLS would measure their handshakes.
+    counts = [64, 8, 1] if scheme == "http" else [8, 4, 1]
+    for size, connections in zip(SIZES, sized([2], counts), strict=True):
+        urls = {who: f"{scheme}://127.0.0.1:{top}/{size}.mp4" for who, top in tops.items()}
+        each = {who: response_bytes(url, size, root) for who, url in urls.items()}
         rounds = [
-            {who: rate(run(*wrk(url, connections, 2)).stdout) for who, url in urls.items()}
+            {who: speed(url, connections, script) / each[who] for who, url in urls.items()}
             for _ in range(sized(1, 5))
         ]
         for who in tops:
             ratio = median(it["edge"] / it[who] for it in rounds)
             typical = median(it[who] for it in rounds)
-            print(f"{size:8}{who:18}{typical:10.1f} a second; edge {ratio:.2f}")
+            print(f"{scheme:6}{size:8}{who:18}{typical:10.1f} a second; edge {ratio:.2f}")
 
 
 def test_an_update(lab):

@@ -34,7 +34,7 @@ pub use exec::Exec;
 pub use fleet::Fleet;
 pub use job::{Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh};
-pub use model::{AddModel, Chat, Infer, Model, RunOptions};
+pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, Sizing};
 pub use native::{Native, NativeJob};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
@@ -211,13 +211,14 @@ pub enum Command {
     /// Answer many prompts with a language model
     ///
     /// Each line of the input is a request in JSON, such as {"prompt": "Hello", "max_tokens": 50}.
-    /// Further keys are messages, chat, temperature, top_p, seed, stop, frequency_penalty,
-    /// presence_penalty, logprobs, schema and id. Such an object after `--` holds for all lines.
+    /// Further keys are messages, chat, think, temperature, top_p, top_k, min_p, seed, stop,
+    /// frequency_penalty, presence_penalty, logprobs, schema, count and id. Such an object after
+    /// `--` holds for all lines.
     ///
     /// The result has a line of JSON for each token and each answer. With
     /// -o DIR, the answers alone are in DIR/answers.jsonl. Blank lines get no answer. If a request
     /// fails, the exit code is 3.
-    Generate(Infer),
+    Generate(Generate),
     /// Turn texts into vectors, for search and clustering
     ///
     /// Each line of the input that is not blank is a text. The result has a row of little-endian

@@ -100,7 +100,9 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Job(command) => job::dispatch(&context, command).await,
         Command::Model(command) => model::dispatch(&context, command).await,
         Command::Chat(args) => chat::run(&context, args).await,
-        Command::Generate(args) => infer::run(&context, ModelKind::Generate, args, None).await,
+        Command::Generate(args) => {
+            infer::run(&context, ModelKind::Generate, args.into(), None).await
+        }
         Command::Embed(args) => infer::run(&context, ModelKind::Embed, args, None).await,
         Command::Rerank { query, texts } => {
             infer::run(&context, ModelKind::Rerank, texts, Some(query)).await

@@ -148,9 +148,56 @@ impl Runtime {
     }
 }
 
-/// The ids that stand for the same program in an owner's list: for a runtime, those of all releases.
+/// The ids that the programs for models had in earlier releases.
+const FORMER_GUESTS: [(Builtin, &str); 8] = [
+    (
+        Builtin::Embed,
+        "5c1118e55b46aec5fadb09cfab28411c83c83a9e8c4c541f39c242e93f40b7d4",
+    ),
+    (
+        Builtin::Generate,
+        "56c275dc778a88c79ee3c5398748f7005b4b5c17d483b8a70f10199cbebef314",
+    ),
+    (
+        Builtin::GenerateCheck,
+        "8f8376cf7daa68cb08bd3c4e43ec0a5c7765965a743fd041f87df5874d4ea38e",
+    ),
+    (
+        Builtin::Classify,
+        "838c1a223f9e9ff9e9ae55e57ed69b4a9a956b4d15f3536e4f09d91a9f27887a",
+    ),
+    (
+        Builtin::Embed,
+        "4e5b79b55a6779635bcf1bdcc503d8b037a2deaaaf3d694a6eb9c9a68df19a32",
+    ),
+    (
+        Builtin::Generate,
+        "f2146e1283731d5057083004e42a8fdb2f175d3e285e2f9538ac1f2c3d5becde",
+    ),
+    (
+        Builtin::GenerateCheck,
+        "9d53827cc3d46429e29da906ee8ee52d47d17d6a9b57316bdeada2471497f272",
+    ),
+    (
+        Builtin::Classify,
+        "a85a644668761cae0b417bdc90b0ebea5c389e6935c73316832bc452fac10c32",
+    ),
+];
+
+/// The ids that stand for the same program in an owner's list: for a runtime or the program of a
+/// model, those of all releases.
 pub fn versions_of(program: BlobId) -> Vec<BlobId> {
-    Runtime::with_any_id(program).map_or(vec![program], |runtime| runtime.ids().collect())
+    if let Some(runtime) = Runtime::with_any_id(program) {
+        return runtime.ids().collect();
+    }
+    let mut guests = FORMER_GUESTS.iter().map(|(guest, _)| {
+        let former = FORMER_GUESTS.iter().filter(|(other, _)| other == guest);
+        let former = former.map(|(_, id)| id.parse().expect("a test reads these"));
+        Vec::from_iter(former.chain([guest.id()]))
+    });
+    guests
+        .find(|ids| ids.contains(&program))
+        .unwrap_or(vec![program])
 }
 
 /// A program from `crates/guests/wasm`.

@@ -70,6 +70,8 @@ pub enum Code {
     EmptyInput,
     /// The range is empty, so there are no tasks.
     EmptyRange,
+    /// A prompt has more tokens than the model's context.
+    ContextLengthExceeded,
     /// The request has no valid token, or a login has no valid code.
     Unauthorized,
     /// The request's host, origin, token or cost is not allowed.
@@ -110,6 +112,7 @@ impl Code {
             Self::Invalid
             | Self::BadProgram
             | Self::UnknownImport
+            | Self::ContextLengthExceeded
             | Self::EmptyInput
             | Self::EmptyRange => 400,
             Self::Unauthorized => 401,

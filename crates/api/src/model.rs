@@ -2,9 +2,15 @@
 //!
 //! The command line and the OpenAI-compatible API both take their jobs from here.
 
+mod plan;
+mod prompts;
+
+pub use plan::{DEFAULT_CONTEXT, Plan};
+pub use prompts::Prompts;
+
 use crate::endpoint::{Endpoint, Json, SUBMIT};
-use crate::{Answer, Builtin, Code, Failure, Finding, Input, InputFile, Limits, Split, SubmitJob};
-use pocketmesh_types::{BlobId, Policy, UnixTime, limits};
+use crate::{Answer, Builtin, Code, Failure, Finding, Split};
+use pocketmesh_types::{BlobId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -34,17 +40,6 @@ const NAME_BYTES_MAX: usize = 64;
 const TASKS_ENOUGH: u64 = 10_000;
 /// Beyond this many texts, the overhead of a task no longer matters. *Guess*.
 const TEXTS_PER_TASK_MAX: u64 = 64;
-/// Memory for a task's input and output. *Guess*.
-const SPARE_BYTES: u64 = 16 << 20;
-/// What a guest maps of a GGUF file: up to a sixteenth, and then this much if the header is longer.
-const HEADER_BYTES: u64 = 32 << 20;
-/// The fuel limit for each weight and token. *Guess*: twice what generating with floats takes.
-const FUEL_PER_WEIGHT: u64 = 2;
-/// A model of this size fills its context within the default time limit. *Guess*. Strangers refuse
-/// a longer one by default.
-const BYTES_PER_DEFAULT_TIME: u64 = 2 << 30;
-/// Fuel for the warm-up and for reading the input. *Guess*.
-const SPARE_FUEL: u64 = 10_000_000_000;
 
 /// A file of weights that the daemon keeps under a name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -76,8 +71,25 @@ pub struct ModelDescription {
     pub context: u32,
     /// The length of the model's vectors, or the number of its classes.
     pub dimensions: u32,
-    /// The bytes that a task needs besides the file.
+    /// The bytes that a task needs besides the file; for a language model, with up to 2,048 tokens.
     pub working_memory: u64,
+    /// Only a language model has it, unless an earlier release has added that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<Generation>,
+    /// The commit of the hub from which it was downloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<String>,
+}
+
+/// The further facts about a language model.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Generation {
+    /// The bytes that a task needs for each token beyond 2,048.
+    pub token_memory: u64,
+    /// The most fuel that a token's attention takes for each earlier token.
+    pub pair_fuel: u64,
+    /// Whether it may begin an answer with thoughts.
+    pub thinks: bool,
 }
 
 /// The work that a model does.
@@ -172,10 +184,10 @@ impl Model {
     }
 
     /// Finds the model with this name, or else the only one of this kind whose name contains it. A
-    /// hub's `OWNER/NAME` stands for `NAME`. The empty name and `default` find the owner's choice,
-    /// or else the oldest model of the kind.
+    /// hub's `OWNER/NAME` and Ollama's `NAME:latest` stand for `NAME`. The empty name and `default`
+    /// find the owner's choice, or else the oldest model of the kind.
     pub fn find<'a>(models: &'a [Self], name: &str, kind: Option<ModelKind>) -> Answer<&'a Self> {
-        let name = name.to_lowercase();
+        let name = Self::untagged(name).to_lowercase();
         let whole = name.split('/').nth(1).unwrap_or(&name);
         let mut found: Vec<_> = models.iter().filter(|model| model.name == whole).collect();
         if found.is_empty() && matches!(&*name, "" | "default") {
@@ -204,6 +216,19 @@ impl Model {
                 Err(Failure::new(Code::Ambiguous, message))
             }
         }
+    }
+
+    /// A name without the tag that Ollama's users add.
+    pub fn untagged(name: &str) -> &str {
+        name.strip_suffix(":latest").unwrap_or(name)
+    }
+
+    /// What to tell the owner if an earlier release, which knew no longer context, has added it.
+    pub fn renewal(&self) -> Option<&'static str> {
+        let about = &self.description;
+        let is_old = about.kind == ModelKind::Generate && about.generation.is_none();
+        (is_old && about.context == DEFAULT_CONTEXT)
+            .then_some("repeat its `pocketmesh model add` to get the model's whole context")
     }
 
     /// What to tell the owner if the disk has lost the weights.
@@ -237,91 +262,6 @@ impl Model {
             // One answer takes seconds.
             ModelKind::Generate => Split::Lines(1),
             ModelKind::Classify => Split::File,
-        }
-    }
-
-    /// The memory limit of a task in bytes. What the program maps of the file counts a second time,
-    /// although a device holds it only once.
-    pub fn memory(&self) -> u64 {
-        let mapped = match &*self.description.architecture {
-            "onnx" => self.len,
-            _ => self.len.min(HEADER_BYTES) + (self.len / 16).min(HEADER_BYTES / 2),
-        };
-        let parts = [self.len, mapped, self.description.working_memory];
-        let bytes = parts.into_iter().fold(SPARE_BYTES, u64::saturating_add);
-        bytes
-            .min(limits::TASK_MEMORY_BYTES_MAX)
-            .next_multiple_of(1 << 20)
-    }
-
-    /// The fuel limit of a task, with which each of its items may fill the context. It does not
-    /// depend on the items, because only jobs with equal limits share a warm-up.
-    pub fn fuel(&self, split: Split) -> u64 {
-        let items = match (self.description.kind, split) {
-            // A convolution uses each weight many times, so their number says little.
-            (ModelKind::Classify, _) => return limits::DEFAULT_TASK_FUEL,
-            (_, Split::Lines(lines) | Split::Records(lines) | Split::RawLines(lines)) => lines,
-            _ => 1,
-        };
-        let factors = [
-            items,
-            self.description.context.into(),
-            self.description.parameters,
-        ];
-        let fuel = factors
-            .into_iter()
-            .fold(FUEL_PER_WEIGHT, u64::saturating_mul);
-        let fuel = fuel.min(limits::TASK_FUEL_MAX / 2);
-        fuel.next_multiple_of(SPARE_FUEL) + SPARE_FUEL
-    }
-
-    /// The time limit of a task in milliseconds, unless the default suffices.
-    pub fn time_ms(&self) -> Option<u64> {
-        let times = self
-            .len
-            .min(limits::SHARED_FILE_BYTES_MAX)
-            .div_ceil(BYTES_PER_DEFAULT_TIME);
-        (times > 1).then_some(times * limits::DEFAULT_TASK_WALL_MS)
-    }
-
-    /// The job that runs this model on an input, with the default for everything else.
-    pub fn job(&self, input: Input) -> SubmitJob {
-        let kind = self.description.kind;
-        let split = match input {
-            Input::Split { split, .. } => split,
-            Input::None | Input::Range { .. } => Split::File,
-        };
-        SubmitJob {
-            name: kind.name().into(),
-            program: kind.program().id(),
-            args: Vec::new(),
-            env: Vec::new(),
-            input,
-            files: vec![InputFile {
-                path: MODEL_PATH.into(),
-                blob: self.blob,
-                len: self.len,
-            }],
-            input_name: String::new(),
-            reduce: None,
-            check: kind.check().map(Builtin::id),
-            stream: false,
-            ok_codes: Vec::new(),
-            native: None,
-            verification: Policy::default(),
-            max_price: None,
-            per_gib: None,
-            budget: None,
-            limits: Limits {
-                fuel: Some(self.fuel(split)),
-                memory: Some(self.memory()),
-                wall_ms: self.time_ms(),
-                ..Limits::default()
-            },
-            mesh: false,
-            fleet_only: None,
-            require: Default::default(),
-            deadline_ms: None,
         }
     }
 }

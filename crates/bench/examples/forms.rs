@@ -29,7 +29,7 @@ fn main() -> anyhow::Result<()> {
         program: program.id(),
         name: "program".into(),
         args: Vec::new(),
-        env: Vec::new(),
+        env: vec![("CONTEXT".into(), "32768".into())],
         stdin: input.into(),
         files: files.into(),
         input_name: String::new(),

@@ -10,5 +10,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(folder.join("bert.gguf"), made::bert(1))?;
     fs::write(folder.join("resnet.onnx"), made::resnet(1))?;
     fs::write(folder.join("reranker.gguf"), made::reranker(1))?;
+    fs::write(folder.join("thinker.gguf"), made::thinker(1))?;
     Ok(())
 }

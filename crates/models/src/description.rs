@@ -31,6 +31,18 @@ pub struct Description {
     pub dimensions: u32,
     /// The bytes that a task needs besides the file, and the part of it that a guest maps.
     pub working_memory: u64,
+    pub generation: Option<Generation>,
+}
+
+/// The further facts about a language model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Generation {
+    /// The bytes that a task needs for each token beyond the default context.
+    pub token_memory: u64,
+    /// The most fuel that a token's attention takes for each earlier token.
+    pub pair_fuel: u64,
+    /// Whether its chat template knows of thoughts.
+    pub thinks: bool,
 }
 
 /// Loads a GGUF file as its guest does. Of an ONNX file, it checks the input and the operators.
@@ -48,6 +60,12 @@ pub fn describe_file(path: &Path) -> Option<Result<Description, Error>> {
 }
 
 fn describe_gguf(file: Gguf) -> Result<Description, Error> {
+    if let Ok(count @ 2..) = file.size("split.count") {
+        return Err(Error::new(format!(
+            "it is one of {count} parts: put all into one folder, with names such as \
+             NAME-00001-of-{count:05}.gguf"
+        )));
+    }
     let architecture = file.text("general.architecture")?;
     known::check(&file, architecture)?;
     let description = |kind, context: usize, width: usize, working_memory| Description {
@@ -58,6 +76,7 @@ fn describe_gguf(file: Gguf) -> Result<Description, Error> {
         context: context as u32,
         dimensions: width as u32,
         working_memory,
+        generation: None,
     };
     if matches!(architecture, "resnet" | "vit") {
         let model = Vision::load(&file)?;
@@ -80,12 +99,20 @@ fn describe_gguf(file: Gguf) -> Result<Description, Error> {
             model.working_memory(),
         ))
     } else {
-        let model = LanguageModel::load(&file)?.generator;
-        Ok(description(
-            Kind::Generate,
-            model.context(),
-            model.width(),
-            model.working_memory(),
-        ))
+        let model = LanguageModel::load(&file)?;
+        let generator = &model.generator;
+        Ok(Description {
+            generation: Some(Generation {
+                token_memory: generator.token_memory(),
+                pair_fuel: generator.pair_fuel(),
+                thinks: model.thinks(),
+            }),
+            ..description(
+                Kind::Generate,
+                generator.context(),
+                generator.width(),
+                generator.working_memory(),
+            )
+        })
     }
 }

@@ -1,20 +1,22 @@
 //! The lines that `generate.wasm` reads and writes, and their check. specs/inference.md §7.
 
+mod reply;
 mod request;
 mod template;
 
 pub use request::{Call, Form, Request};
 
-use pocketmesh_nn::inference::{Answer, Finish, Generator, Guide};
-use pocketmesh_nn::{Error, gguf::Gguf, tokenizer::Tokenizer};
-use serde::Serialize;
-use serde_json::Value;
+use pocketmesh_nn::inference::{Answer, Generator, Guide};
+use pocketmesh_nn::{Error, gguf::Gguf};
+use reply::Reply;
 use std::io::{self, Write};
 use template::Template;
 
 /// These enclose the call of a function.
 pub const CALL_START: &str = "<tool_call>";
 pub const CALL_END: &str = "</tool_call>";
+/// The answers that share a pass over the weights. More would hardly be faster.
+const TOGETHER_MAX: usize = 8;
 
 /// Makes the guide that keeps an answer in a form.
 pub type Guides = fn(&Generator, Form) -> Result<Box<dyn Guide>, Error>;
@@ -43,68 +45,35 @@ impl<'a> LanguageModel<'a> {
             guides,
         })
     }
-}
 
-#[derive(Serialize)]
-struct Logprob {
-    token: String,
-    logprob: f32,
-    bytes: Vec<u8>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    top_logprobs: Option<Vec<Logprob>>,
-}
-
-impl Logprob {
-    fn of(tokenizer: &Tokenizer, logprobs: Vec<(u32, f32)>) -> Option<Self> {
-        let mut all = logprobs.into_iter().map(|(token, logprob)| {
-            let bytes = tokenizer.decode(token);
-            Self {
-                token: String::from_utf8_lossy(&bytes).into(),
-                logprob,
-                bytes,
-                top_logprobs: None,
-            }
-        });
-        let chosen = all.next().filter(|chosen| !chosen.bytes.is_empty())?;
-        Some(Self {
-            top_logprobs: Some(all.collect()),
-            ..chosen
-        })
+    /// Whether its chat template knows of thoughts.
+    pub fn thinks(&self) -> bool {
+        self.template.as_ref().is_some_and(Template::thinks)
     }
 }
 
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Line<'a> {
-    Token {
-        token: u32,
-        text: &'a str,
-    },
-    Answer {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        id: Option<&'a Value>,
-        text: &'a str,
-        finish_reason: &'a str,
-        prompt_tokens: usize,
-        completion_tokens: usize,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        logprobs: &'a Vec<Logprob>,
-    },
-    Error {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        id: Option<&'a Value>,
-        error: String,
-    },
-}
-
-/// Answers each line of `input`. Each token is flushed as soon as it is chosen.
+/// Answers each line of `input`. Neighbours that fit the context together share their passes over
+/// the weights, which changes no byte of the output.
 pub fn run(
     model: &LanguageModel,
     defaults: &Request,
     input: &[u8],
     output: &mut impl Write,
 ) -> io::Result<()> {
-    items(input).try_for_each(|item| answer(model, defaults, item, &[], output))
+    let context = model.generator.context();
+    let room = |replies: &[Reply]| replies.iter().map(|reply| reply.room).sum::<usize>();
+    let mut replies = Vec::new();
+    for item in items(input) {
+        let reply = Reply::to(item, model, defaults, std::iter::empty());
+        if room(&replies) + reply.room > context {
+            finish(&mut replies, output)?;
+        }
+        replies.push(reply);
+        if replies.len() == TOGETHER_MAX || room(&replies) == context {
+            finish(&mut replies, output)?;
+        }
+    }
+    finish(&mut replies, output)
 }
 
 /// Lets the model read the messages in the beginning of an input. The next turn of a chat begins
@@ -121,7 +90,10 @@ pub fn read_ahead(model: &LanguageModel, beginning: &[u8]) -> bool {
 /// draft, which makes the model faster but cannot change its answer.
 pub fn check(model: &LanguageModel, defaults: &Request, input: &[u8], claimed: &[u8]) -> bool {
     let mut rest = Expected(claimed);
-    let agrees = items(input).all(|item| answer(model, defaults, item, rest.0, &mut rest).is_ok());
+    let agrees = items(input).all(|item| {
+        let reply = Reply::to(item, model, defaults, items(rest.0).map_while(token_of));
+        finish(&mut vec![reply], &mut rest).is_ok()
+    });
     agrees && rest.0.is_empty()
 }
 
@@ -129,85 +101,17 @@ fn items(input: &[u8]) -> impl Iterator<Item = &[u8]> {
     input.split_inclusive(|&byte| byte == b'\n')
 }
 
-fn answer(
-    model: &LanguageModel,
-    defaults: &Request,
-    item: &[u8],
-    claimed: &[u8],
-    output: &mut dyn Write,
-) -> io::Result<()> {
-    let request = Request::parse(item);
-    let id = request
-        .as_ref()
-        .ok()
-        .and_then(|request| request.id.as_ref());
-    let draft = items(claimed).map_while(token_of);
-    let answer = request
-        .as_ref()
-        .map_err(Error::clone)
-        .and_then(|request| request.answer(defaults, model, draft));
-    match answer {
-        Ok(answer) => {
-            let may_call = request
-                .as_ref()
-                .is_ok_and(|it| it.form(defaults).is_some_and(|form| !form.calls.is_empty()));
-            write_answer(id, &model.generator.tokenizer, may_call, answer, output)
+/// Completes and removes all replies. The first one writes each token as soon as it is chosen, and
+/// the lines of the others wait for their turn.
+fn finish(replies: &mut Vec<Reply>, output: &mut dyn Write) -> io::Result<()> {
+    while let Some(first) = replies.first_mut() {
+        first.write(output)?;
+        if first.answer.is_none() {
+            replies.remove(0);
+        } else {
+            Answer::read_together(replies.iter_mut().filter_map(|it| it.answer.as_mut()));
+            replies.iter_mut().for_each(Reply::advance);
         }
-        Err(error) => Line::Error {
-            id,
-            error: error.to_string(),
-        }
-        .write(output),
-    }
-}
-
-fn write_answer(
-    id: Option<&Value>,
-    tokenizer: &Tokenizer,
-    may_call: bool,
-    answer: Answer,
-    output: &mut dyn Write,
-) -> io::Result<()> {
-    let prompt_tokens = answer.prompt_tokens();
-    let mut text = String::new();
-    let mut logprobs = Vec::new();
-    for (step, completion_tokens) in answer.zip(1..) {
-        let step = match step {
-            Ok(step) => step,
-            Err(error) => {
-                return Line::Error {
-                    id,
-                    error: error.to_string(),
-                }
-                .write(output);
-            }
-        };
-        logprobs.extend(Logprob::of(tokenizer, step.logprobs));
-        Line::Token {
-            token: step.token,
-            text: &step.text,
-        }
-        .write(output)?;
-        text += &step.text;
-        let finish_reason = match step.finish {
-            Some(Finish::Stop)
-                if may_call && text.starts_with(CALL_START) && text.ends_with(CALL_END) =>
-            {
-                "tool_calls"
-            }
-            Some(Finish::Stop) => "stop",
-            Some(Finish::Length) => "length",
-            None => continue,
-        };
-        Line::Answer {
-            id,
-            text: &text,
-            finish_reason,
-            prompt_tokens,
-            completion_tokens,
-            logprobs: &logprobs,
-        }
-        .write(output)?;
     }
     Ok(())
 }
@@ -215,15 +119,6 @@ fn write_answer(
 fn token_of(line: &[u8]) -> Option<u32> {
     let rest = str::from_utf8(line).ok()?.strip_prefix(r#"{"token":"#)?;
     rest.split_once(',')?.0.parse().ok()
-}
-
-impl Line<'_> {
-    fn write(&self, output: &mut dyn Write) -> io::Result<()> {
-        let mut line = serde_json::to_vec(self)?;
-        line.push(b'\n');
-        output.write_all(&line)?;
-        output.flush()
-    }
 }
 
 /// A writer that accepts only these bytes.

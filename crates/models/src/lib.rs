@@ -9,10 +9,12 @@ pub mod generate;
 pub mod hub;
 pub mod made;
 mod onnx;
+#[cfg(not(target_family = "wasm"))]
+pub mod parts;
 pub mod rerank;
 #[cfg(not(target_family = "wasm"))]
 mod safetensors;
 mod writer;
 
-pub use description::{Description, Kind, describe, describe_file};
+pub use description::{Description, Generation, Kind, describe, describe_file};
 pub use pocketmesh_nn::Error;

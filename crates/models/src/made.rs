@@ -26,8 +26,48 @@ pub fn coarse_llama(seed: u64) -> Vec<u8> {
     llama_in(Format::Q4_0, seed)
 }
 
-fn llama_in(format: Format, seed: u64) -> Vec<u8> {
-    let special = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"];
+/// A much smaller llama with a context of 32,768 tokens. It thinks unless its template is told not
+/// to, and at a temperature of 1, its thoughts soon end.
+pub fn thinker(seed: u64) -> Vec<u8> {
+    let special = [
+        "<|endoftext|>",
+        "<|im_start|>",
+        "<|im_end|>",
+        "<think>",
+        "</think>",
+    ];
+    let mut settings = llama_settings(&special);
+    for (key, size) in [
+        ("hidden_size", 32),
+        ("intermediate_size", 32),
+        ("num_attention_heads", 2),
+        ("num_key_value_heads", 1),
+        ("num_hidden_layers", 2),
+        ("max_position_embeddings", 32_768),
+    ] {
+        settings.config[key] = size.into();
+    }
+    let switch = "{% if enable_thinking is not false %}<think>{% endif %}";
+    settings.template = Some([CHAT_TEMPLATE, switch].concat());
+    let mut random = Random(seed);
+    let file = assemble(&settings, Format::Q8_0, &mut |name, shape| {
+        let mut values = random.tensor(name, shape);
+        if name == "lm_head.weight" {
+            for (token, row) in values.chunks_mut(shape[1]).enumerate() {
+                let factor = match special.get(token) {
+                    Some(&"</think>") => 8.0,
+                    _ if token < special.len() + 256 => 0.0,
+                    _ => 4.0,
+                };
+                row.iter_mut().for_each(|value| *value *= factor);
+            }
+        }
+        Ok(values)
+    });
+    file.expect("the settings are supported")
+}
+
+fn llama_settings(special: &[&str]) -> Settings {
     // GPT-2 has a visible character for each byte. `Ġ` is the space.
     let bytes = ('!'..='~')
         .chain('¡'..='¬')
@@ -38,12 +78,18 @@ fn llama_in(format: Format, seed: u64) -> Vec<u8> {
         .collect();
     merges.extend(syllables().map(|text| format!("Ġ {text}")));
     let merged = merges.iter().map(|merge| merge.replace(' ', ""));
-    let mut settings = settings("llama", &special, bytes.chain(merged));
+    let mut settings = settings("llama", special, bytes.chain(merged));
     settings.config["num_key_value_heads"] = 2.into();
     settings.config["eos_token_id"] = 2.into();
     settings.tokenizer["model"]["merges"] = merges.into();
     settings.tokenizer["pre_tokenizer"] = json!({"type": "ByteLevel"});
     settings.template = Some(CHAT_TEMPLATE.into());
+    settings
+}
+
+fn llama_in(format: Format, seed: u64) -> Vec<u8> {
+    let special = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"];
+    let settings = llama_settings(&special);
     let mut random = Random(seed);
     let file = assemble(&settings, format, &mut |name, shape| {
         let mut values = random.tensor(name, shape);

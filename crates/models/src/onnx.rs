@@ -205,6 +205,7 @@ pub fn describe(bytes: &[u8]) -> Result<Description, Error> {
         .first()
         .and_then(|output| output.shape().into_iter().max());
     Ok(Description {
+        generation: None,
         kind: Kind::Classify,
         architecture: "onnx".into(),
         licence: licence.map(|property| printable(&property.value)),

@@ -6,12 +6,12 @@ mod rotary;
 use crate::gguf::Gguf;
 use crate::layers::{Norm, heads};
 use crate::{Error, Matrix, math};
-use block::{Block, History};
+use block::{Block, History, Span};
 use pocketmesh_kernels::{Activation, Attention};
 use rotary::Rotary;
 
-/// Jobs reserve memory for a full context. Measured: this one takes 94 MB with SmolLM2-135M.
-const CONTEXT_MAX: usize = 2048;
+/// Beyond this, one prompt would take a processor hours.
+const CONTEXT_MAX: usize = 1 << 15;
 
 pub(crate) struct Decoder<'a> {
     pub shape: Shape,
@@ -48,7 +48,15 @@ pub(crate) struct Shape {
 pub(crate) struct Cache {
     /// Truncating them forgets the last ones.
     pub tokens: Vec<u32>,
+    /// The tokens for which it has memory.
+    pub room: usize,
     blocks: Vec<History>,
+}
+
+/// Further tokens for a cache. They must exist, and fit the context.
+pub(crate) struct Reading<'a> {
+    pub cache: &'a mut Cache,
+    pub tokens: &'a [u32],
 }
 
 impl<'a> Decoder<'a> {
@@ -86,31 +94,40 @@ impl<'a> Decoder<'a> {
             .map(|_| [floats; 2].map(Vec::with_capacity));
         Cache {
             tokens: Vec::new(),
+            room: tokens,
             blocks: blocks.collect(),
         }
     }
 
-    /// Reads further tokens, which must exist and fit the context. Returns the scores of all
-    /// possible successors for each of them, except for the first `skip`.
-    pub fn read(&self, cache: &mut Cache, tokens: &[u32], skip: usize) -> Vec<f32> {
+    /// Does all readings in one pass over the weights. Returns the scores of all possible
+    /// successors for each token, except for the first `skip` of the first reading.
+    pub fn read(&self, readings: &mut [Reading], skip: usize) -> Vec<f32> {
         let shape = &self.shape;
-        let start = cache.tokens.len();
-        cache.tokens.extend(tokens);
-        let mut states = Vec::with_capacity(tokens.len() * shape.width);
-        for (&token, position) in tokens.iter().zip(start..) {
-            states.extend(self.embed(token, position));
+        let mut states = Vec::new();
+        let mut positions = Vec::new();
+        for Reading { cache, tokens } in &mut *readings {
+            let start = cache.tokens.len();
+            for floats in cache.blocks.as_flattened_mut() {
+                floats.truncate(start * shape.key_width());
+            }
+            cache.tokens.extend(*tokens);
+            for (&token, position) in tokens.iter().zip(start..) {
+                states.extend(self.embed(token, position));
+                positions.push(position);
+            }
         }
         let turns = self
             .rotary
             .each_ref()
-            .map(|rotary| rotary.turns(start..cache.tokens.len()));
-        for (index, (block, history)) in self.blocks.iter().zip(&mut cache.blocks).enumerate() {
-            history
-                .iter_mut()
-                .for_each(|floats| floats.truncate(start * shape.key_width()));
+            .map(|rotary| rotary.turns(&positions));
+        for (index, block) in self.blocks.iter().enumerate() {
+            let spans = readings.iter_mut().map(|reading| Span {
+                history: &mut reading.cache.blocks[index],
+                tokens: reading.tokens.len(),
+            });
             // Later tokens need only the keys and values of the last block.
             let skip = if index + 1 == shape.blocks { skip } else { 0 };
-            block.apply(shape, history, &turns, &mut states, skip);
+            block.apply(shape, spans, &turns, &mut states, skip);
         }
         let states = self.output_norm.of(&states[skip * shape.width..]);
         self.output.multiply(&states, &[], Activation::None)
@@ -161,6 +178,18 @@ impl Shape {
             attention: heads(file, name, context)?,
             epsilon: file.float(&format!("{name}.attention.layer_norm_{epsilon}"))?,
         })
+    }
+
+    /// The most fuel that a token's attention takes for each earlier token.
+    pub fn pair_fuel(&self) -> u64 {
+        let [one, two] = [1, 2].map(|keys| {
+            Attention {
+                keys,
+                ..self.attention
+            }
+            .fuel()
+        });
+        self.blocks as u64 * (two - one)
     }
 
     pub fn query_width(&self) -> usize {

@@ -5,6 +5,7 @@
 use crate::matrix::Place;
 use crate::{Error, Format, Matrix};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Keys, and tensors. Guess: a llama of 405 billion parameters has about 1,100 tensors.
 const ENTRIES_MAX: usize = 1 << 13;
@@ -19,6 +20,18 @@ const LIST: u32 = 9;
 pub struct Gguf<'a> {
     values: BTreeMap<&'a str, Value<'a>>,
     tensors: BTreeMap<&'a str, Matrix<'a>>,
+    pub layout: Layout<'a>,
+}
+
+/// The entries of a file as it stores them, for copying them into another.
+#[derive(Default)]
+pub struct Layout<'a> {
+    /// Each key, and its whole entry.
+    pub keys: Vec<(&'a str, &'a [u8])>,
+    /// Each tensor's entry up to its offset, and the place of its weights in the file.
+    pub tensors: Vec<(&'a [u8], Range<u64>)>,
+    /// Weights begin at multiples of this.
+    pub alignment: usize,
 }
 
 /// The value of a key.
@@ -51,16 +64,20 @@ impl<'a> Gguf<'a> {
         let mut file = Self {
             values: BTreeMap::new(),
             tensors: BTreeMap::new(),
+            layout: Layout::default(),
         };
         for _ in 0..reader.size(ENTRIES_MAX)? {
+            let entry = reader.0;
             let key = reader.text()?;
             let kind = reader.u32()?;
             insert(&mut file.values, key, reader.value(kind)?)?;
+            file.layout.keys.push((key, reader.since(entry)));
         }
         let headers = (0..tensor_count).map(|_| reader.tensor());
         let mut headers = headers.collect::<Result<Vec<_>, _>>()?;
         let alignment = file.size_or("general.alignment", DEFAULT_ALIGNMENT)?;
         let start = (bytes.len() - reader.0.len()).next_multiple_of(alignment);
+        file.layout.alignment = alignment;
 
         // If tensors could overlap, a small file could describe a huge model.
         headers.sort_by_key(|header| header.offset);
@@ -77,6 +94,7 @@ impl<'a> Gguf<'a> {
                 return Err(damaged("it ends too early"));
             }
             insert(&mut file.tensors, header.name, matrix)?;
+            file.layout.tensors.push((header.entry, at..end));
         }
         Ok(file)
     }
@@ -224,6 +242,8 @@ fn damaged(reason: &str) -> Error {
 }
 
 struct TensorHeader<'a> {
+    /// Its bytes up to the offset.
+    entry: &'a [u8],
     name: &'a str,
     format: Format,
     /// The product of all dimensions but the first.
@@ -236,6 +256,11 @@ struct TensorHeader<'a> {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
+    /// The bytes that were read since `start` remained.
+    fn since(&self, start: &'a [u8]) -> &'a [u8] {
+        &start[..start.len() - self.0.len()]
+    }
+
     fn take(&mut self, len: usize) -> Result<&'a [u8], Error> {
         self.0
             .split_off(..len)
@@ -289,11 +314,12 @@ impl<'a> Reader<'a> {
         for _ in 0..len {
             self.value(kind)?;
         }
-        let bytes = &start[..start.len() - self.0.len()];
+        let bytes = self.since(start);
         Ok(Value::List { kind, bytes })
     }
 
     fn tensor(&mut self) -> Result<TensorHeader<'a>, Error> {
+        let start = self.0;
         let name = self.text()?;
         let dimensions = self.u32()?;
         if !(1..=DIMENSIONS_MAX).contains(&dimensions) {
@@ -311,8 +337,10 @@ impl<'a> Reader<'a> {
                  Q5_0, Q5_1, Q8_0, Q4_K, Q5_K or Q6_K"
             ))
         })?;
+        let entry = self.since(start);
         let offset = u64::from_le_bytes(self.array()?);
         Ok(TensorHeader {
+            entry,
             name,
             format,
             rows,

@@ -1,22 +1,35 @@
 //! Generates text: from the tokens of a prompt to those of its answer. specs/inference.md §6.
 
+mod answer;
 mod sampling;
 mod text;
+mod thoughts;
+
+pub use answer::{Answer, Finish, Step};
+pub use thoughts::{THOUGHTS_END, THOUGHTS_START, Thinking};
 
 use crate::Error;
-use crate::decoder::{Cache, Decoder, Shape};
+use crate::decoder::{Cache, Decoder, Reading, Shape};
 use crate::gguf::{Gguf, invalid};
 use crate::tokenizer::Tokenizer;
-use sampling::Sampler;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use text::Text;
 
+/// The context of a job that names none.
+pub const DEFAULT_CONTEXT: usize = 2048;
+/// What a guest's 4 GiB leave beside its program, the model's header and its input.
+const WORKING_MEMORY_MAX: u64 = 3900 << 20;
+/// For a token's text and `logprobs`, and for finding it in the prompt. *Guess*.
+const TOKEN_SPARE_BYTES: u64 = 4 << 10;
 /// The tokens that share one pass over the weights. It changes no result.
 const BATCH: usize = 64;
 /// Fewer tokens are not worth a snapshot. *Guess*.
 const AHEAD_MIN: usize = 160;
+/// A snapshot copies the whole cache, so that has to grow by one part in this many.
+const AHEAD_PARTS: usize = 6;
 /// Bounds the tokenizer's work on a prompt. Guess: four times what English needs.
 const PROMPT_BYTES_PER_TOKEN: usize = 16;
+/// Of a longer prompt, only so much is counted.
+const SAMPLE_BYTES: usize = 64 << 10;
 /// The key for further tokens that end an answer.
 pub const ENDS_KEY: &str = "tokenizer.ggml.eos_token_ids";
 /// These two limits are OpenAI's.
@@ -28,6 +41,7 @@ const STOP_WORD_BYTES_MAX: usize = 256;
 /// A language model with its tokenizer. It keeps nothing from one answer to the next.
 pub struct Generator<'a> {
     decoder: Decoder<'a>,
+    context: usize,
     pub tokenizer: Tokenizer<'a>,
     /// The token before every prompt, if the model wants one.
     begin: Option<u32>,
@@ -52,6 +66,11 @@ pub struct Options {
     pub temperature: f32,
     /// The model draws among the likeliest tokens that have this probability together.
     pub top_p: f32,
+    /// It draws among so many of the likeliest tokens; with 0, among all.
+    pub top_k: usize,
+    /// It draws no token that has less than this share of the highest probability.
+    pub min_p: f32,
+    pub thinking: Thinking,
     pub seed: u64,
     /// The answer ends before the first of these.
     pub stop: Vec<String>,
@@ -61,46 +80,6 @@ pub struct Options {
     pub presence_penalty: f32,
     /// Asks for [`Step::logprobs`], with so many of the likeliest tokens.
     pub logprobs: Option<usize>,
-}
-
-/// One token of an answer.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Step {
-    pub token: u32,
-    /// Text that is now certain. Parts of characters and of stop words wait for later steps.
-    pub text: String,
-    /// Set in the last step.
-    pub finish: Option<Finish>,
-    /// This token and then the likeliest ones, each with the logarithm of its probability.
-    pub logprobs: Vec<(u32, f32)>,
-}
-
-/// Why an answer ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Finish {
-    /// The model ended it, or wrote a stop word.
-    Stop,
-    /// It reached `max_tokens`, or the end of the context.
-    Length,
-}
-
-/// An answer, which is computed while its steps are taken.
-pub struct Answer<'a> {
-    generator: &'a Generator<'a>,
-    sampler: Sampler,
-    guide: Option<Box<dyn Guide>>,
-    logprobs: Option<usize>,
-    text: Text,
-    cache: Cache,
-    /// The prompt, the answer so far, and the rest of the draft.
-    tokens: Vec<u32>,
-    prompt_len: usize,
-    /// The place of the next token in `tokens`.
-    position: usize,
-    /// The position at which the answer ends.
-    limit: usize,
-    /// For the successors of the last tokens in the cache.
-    scores: Vec<f32>,
 }
 
 impl<'a> Generator<'a> {
@@ -122,21 +101,37 @@ impl<'a> Generator<'a> {
                 .map(|id| id as u32),
         );
         let has_begin = file.flag("tokenizer.ggml.add_bos_token", tokenizer.marks_beginning());
-        Ok(Self {
+        let mut generator = Self {
+            context: 0,
             decoder: Decoder::load(file, shape, tokenizer.count())?,
-
             begin: has_begin
                 .then(|| token("tokenizer.ggml.bos_token_id"))
                 .transpose()?,
             ends,
             tokenizer,
             ahead: Mutex::default(),
-        })
+        };
+        generator.limit_context(usize::MAX);
+        Ok(generator)
     }
 
     /// The most tokens that a prompt and its answer can have together.
     pub fn context(&self) -> usize {
-        self.decoder.shape.context
+        self.context
+    }
+
+    /// Takes a job's context, if the model's own is not shorter. That changes only where an answer
+    /// is cut.
+    pub fn limit_context(&mut self, tokens: usize) {
+        self.context = tokens.min(self.own_context());
+    }
+
+    /// The context for which the model was made, or as much of it as a guest has memory for.
+    fn own_context(&self) -> usize {
+        let further =
+            WORKING_MEMORY_MAX.saturating_sub(self.working_memory()) / self.token_memory();
+        let fitting = (1 + further as usize / DEFAULT_CONTEXT) * DEFAULT_CONTEXT;
+        self.decoder.shape.context.min(fitting)
     }
 
     /// The length of the vector that stands for a token.
@@ -144,15 +139,26 @@ impl<'a> Generator<'a> {
         self.decoder.shape.width
     }
 
-    /// The bytes that a guest needs for a full context, besides the model's file and its input.
+    /// The bytes that a guest needs for the default context, besides the file and its input.
     pub fn working_memory(&self) -> u64 {
         let shape = &self.decoder.shape;
-        let cache = 2 * (shape.blocks * shape.context) as u64 * shape.key_width() as u64;
+        let tokens = shape.context.min(DEFAULT_CONTEXT) as u64 * self.token_memory();
         let batch = BATCH as u64
             * (2 * self.tokenizer.count()
                 + 4 * shape.hidden
                 + 12 * shape.width.max(shape.query_width())) as u64;
-        4 * (cache + batch) + 64 * self.tokenizer.entries() as u64 + (8 << 20)
+        tokens + 4 * batch + 64 * self.tokenizer.entries() as u64 + (8 << 20)
+    }
+
+    /// The bytes that each further token of context needs.
+    pub fn token_memory(&self) -> u64 {
+        let shape = &self.decoder.shape;
+        2 * 4 * shape.blocks as u64 * shape.key_width() as u64 + TOKEN_SPARE_BYTES
+    }
+
+    /// The most fuel that a token's attention takes for each earlier token.
+    pub fn pair_fuel(&self) -> u64 {
+        self.decoder.shape.pair_fuel()
     }
 
     /// Begins an answer. Fails if an option is out of range, or if the prompt is empty or too long.
@@ -168,30 +174,7 @@ impl<'a> Generator<'a> {
     ) -> Result<Answer<'_>, Error> {
         options.check()?;
         self.complete(&mut tokens)?;
-        let prompt_len = tokens.len();
-        let room = options.max_tokens.min(self.context() - prompt_len);
-        let sampler = Sampler::new(&options, &tokens);
-        // Nothing follows the last token, so the model need not read it.
-        let draft = draft.into_iter().take(room - 1);
-        tokens.extend(
-            draft.take_while(|&token| {
-                (token as usize) < self.tokenizer.count() && !self.is_end(token)
-            }),
-        );
-        Ok(Answer {
-            generator: self,
-            sampler,
-            guide,
-            logprobs: options.logprobs,
-            text: Text::new(options.stop),
-            // The last token of the prompt has to be read for its scores.
-            cache: self.cache_for(&tokens[..prompt_len - 1], prompt_len + room),
-            tokens,
-            prompt_len,
-            position: prompt_len,
-            limit: prompt_len + room,
-            scores: Vec::new(),
-        })
+        Ok(Answer::new(self, tokens, options, guide, draft))
     }
 
     /// Reads a guess of how the next prompt begins. That changes no answer, but saves it time.
@@ -202,10 +185,12 @@ impl<'a> Generator<'a> {
         }
         let mut cache = self.cache_for(&tokens, self.context());
         let unread = Some(&tokens[cache.tokens.len()..])
-            .filter(|it| it.len() >= AHEAD_MIN)
+            .filter(|it| it.len() >= AHEAD_MIN.max(cache.tokens.len() / AHEAD_PARTS))
             .unwrap_or_default();
-        for batch in unread.chunks(BATCH) {
-            self.decoder.read(&mut cache, batch, batch.len());
+        for tokens in unread.chunks(BATCH) {
+            let cache = &mut cache;
+            self.decoder
+                .read(&mut [Reading { cache, tokens }], tokens.len());
         }
         *self.ahead() = Some(cache);
         !unread.is_empty()
@@ -236,7 +221,7 @@ impl<'a> Generator<'a> {
             tokens.splice(..0, self.begin);
         }
         if tokens.len() >= self.context() {
-            return Err(self.too_long());
+            return Err(self.too_long(&tokens.len().to_string()));
         }
         Ok(())
     }
@@ -244,16 +229,25 @@ impl<'a> Generator<'a> {
     /// Refuses a prompt that cannot fit, before the tokenizer spends time on it.
     pub fn check_len(&self, prompt: &str) -> Result<(), Error> {
         if prompt.len() > PROMPT_BYTES_PER_TOKEN * self.context() {
-            return Err(self.too_long());
+            let sample = &prompt[..prompt.floor_char_boundary(SAMPLE_BYTES)];
+            let counted = self.tokenizer.encode(sample).len() as u64;
+            let tokens = counted * prompt.len() as u64 / sample.len() as u64;
+            return Err(self.too_long(&format!("about {}", tokens.max(self.context as u64))));
         }
         Ok(())
     }
 
-    fn too_long(&self) -> Error {
+    /// OpenAI's clients look for these words, to shorten a chat by themselves.
+    fn too_long(&self, tokens: &str) -> Error {
+        let context = self.context;
+        let advice = match self.own_context() {
+            own if own > context => format!(", or raise the job's CONTEXT, up to {own}"),
+            _ => String::new(),
+        };
         Error::new(format!(
-            "the prompt is too long for the model's context of {} tokens: shorten it, or begin a \
-             new chat",
-            self.context()
+            "the prompt is too long. This model's maximum context length is {context} tokens. \
+             However, your messages resulted in {tokens} tokens. Please reduce the length of the \
+             messages{advice}"
         ))
     }
 
@@ -271,6 +265,8 @@ impl Options {
             Err(Error::new("`temperature` must be 0 or more"))
         } else if !(0.0..=1.0).contains(&self.top_p) {
             Err(Error::new("`top_p` must be between 0 and 1"))
+        } else if !(0.0..=1.0).contains(&self.min_p) {
+            Err(Error::new("`min_p` must be between 0 and 1"))
         } else if self
             .frequency_penalty
             .abs()
@@ -293,75 +289,5 @@ impl Options {
         } else {
             Ok(())
         }
-    }
-}
-
-impl Answer<'_> {
-    /// The length of the prompt, with the tokens of the chat template.
-    pub fn prompt_tokens(&self) -> usize {
-        self.prompt_len
-    }
-
-    /// The model's scores for the next token.
-    fn scores(&mut self) -> Vec<f32> {
-        while self.cache.tokens.len() < self.position {
-            let unread = &self.tokens[self.cache.tokens.len()..];
-            let batch = &unread[..unread.len().min(BATCH)];
-            let skip = batch.len().min(self.position - 1 - self.cache.tokens.len());
-            self.scores = self.generator.decoder.read(&mut self.cache, batch, skip);
-        }
-        let mut scores = self.scores.rchunks(self.generator.tokenizer.count());
-        let scores = scores.nth(self.cache.tokens.len() - self.position);
-        scores
-            .expect("the last batch contains the previous token")
-            .to_vec()
-    }
-
-    fn step(&mut self) -> Result<Step, Error> {
-        let mut scores = self.scores();
-        let unchanged = self.logprobs.map(|count| (scores.clone(), count));
-        if let Some(guide) = &mut self.guide {
-            let last = self.tokens[self.prompt_len..self.position].last();
-            guide.restrict(last.copied(), &mut scores)?;
-        }
-        let token = self.sampler.choose(&mut scores);
-        if self.tokens.get(self.position) != Some(&token) {
-            // The draft has ended, or is wrong from here on.
-            self.tokens.truncate(self.position);
-            self.tokens.push(token);
-            self.cache.tokens.truncate(self.position);
-        }
-        self.position += 1;
-
-        let finish = if self.generator.is_end(token)
-            || self
-                .text
-                .push(&self.generator.tokenizer.decode(token))
-                .is_break()
-        {
-            self.limit = self.position;
-            Some(Finish::Stop)
-        } else {
-            (self.position == self.limit).then_some(Finish::Length)
-        };
-        let text = self.text.take(finish.is_some());
-        Ok(Step {
-            token,
-            text,
-            finish,
-            logprobs: unchanged.map_or(Vec::new(), |(scores, count)| {
-                sampling::logprobs(&scores, token, count)
-            }),
-        })
-    }
-}
-
-impl Iterator for Answer<'_> {
-    /// Only a guide can fail, and that ends the answer.
-    type Item = Result<Step, Error>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let step = (self.position < self.limit).then(|| self.step())?;
-        Some(step.inspect_err(|_| self.limit = self.position))
     }
 }

@@ -14,5 +14,5 @@ pub use documents::Documents;
 pub use server::register;
 pub use types::{
     ChatChunk, ChatRequest, Checked, Delta, DeltaChoice, FinishReason, JobOptions, Message,
-    Provenance, Role, StreamOptions, Texts, Unsupported, Usage,
+    Provenance, Role, StreamOptions, Texts, ThinkingSwitch, Thoughts, Unsupported, Usage,
 };

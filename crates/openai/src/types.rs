@@ -8,11 +8,13 @@ mod chat;
 pub(crate) mod embedding;
 pub(crate) mod form;
 mod line;
+mod thinking;
 
 pub use chat::{
     ChatChunk, ChatRequest, Delta, DeltaChoice, FinishReason, Message, Role, StreamOptions,
 };
 pub(crate) use chat::{ChatCompletion, Choice, Logprobs, TokenLogprob, text_or_parts};
+pub use thinking::{ThinkingSwitch, Thoughts};
 
 use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow};
 use pocketmesh_types::{BlobId, Credits, JobId, Price};
@@ -97,6 +99,15 @@ pub struct Usage {
     pub prompt_tokens: u64,
     pub completion_tokens: u64,
     pub total_tokens: u64,
+    /// Absent unless the model has thought.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_tokens_details: Option<CompletionDetails>,
+}
+
+/// The part of `completion_tokens` that is no answer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CompletionDetails {
+    pub reasoning_tokens: u64,
 }
 
 impl Usage {
@@ -105,6 +116,7 @@ impl Usage {
             prompt_tokens,
             completion_tokens,
             total_tokens: prompt_tokens + completion_tokens,
+            completion_tokens_details: None,
         }
     }
 }
@@ -158,7 +170,9 @@ fn changes_nothing(name: &str, value: &Value) -> bool {
         _ if value.is_null() => true,
         "user" | "safety_identifier" | "metadata" | "name" | "store" | "service_tier" => true,
         // These only save time, or allow what never happens.
-        "prediction" | "parallel_tool_calls" | "max_tool_calls" | "stream_options" => true,
+        "prediction" | "parallel_tool_calls" | "keep_alive" | "stream_options" => true,
+        "max_tool_calls" => value != 0,
+        "repeat_penalty" | "repetition_penalty" => value == 1.0,
         _ if name.starts_with("prompt_cache_") => true,
         // OpenAI's client adds this to a message that it has parsed.
         "parsed" => true,

@@ -117,6 +117,11 @@ impl Snapshot {
         })
     }
 
+    /// Whether both were taken as one, and differ at most in their fuel.
+    pub(crate) fn has_memory_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.extents, &other.extents)
+    }
+
     /// What the warm-up left of the fuel limit.
     pub(crate) fn fuel_left(&self) -> Fuel {
         self.fuel_left

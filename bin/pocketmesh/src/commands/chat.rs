@@ -9,8 +9,10 @@ use crate::sources::Source;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use futures::TryStreamExt;
-use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS};
-use pocketmesh_openai::{ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role};
+use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts};
+use pocketmesh_openai::{
+    ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role, ThinkingSwitch,
+};
 use pocketmesh_text::Items;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
@@ -18,7 +20,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-const HELP: &str = "Each line is a message. /clear forgets them all; /bye or Ctrl-D ends the chat.";
+const HELP: &str = "Each line is a message. /clear forgets them all; /bye or Ctrl-D ends the chat.\n\
+    /set think and /set nothink switch the thoughts of a model that has them.";
 
 /// Answers one message, or each line of standard input.
 pub async fn run(context: &Context, args: Chat) -> Outcome {
@@ -39,7 +42,14 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
     let request = ChatRequest {
         model: model.name.clone(),
         messages: system.into_iter().collect(),
-        max_tokens: Some(args.max_tokens),
+        max_tokens: args.max_tokens,
+        top_k: args.top_k,
+        top_p: args.top_p,
+        min_p: args.min_p,
+        thinking: ThinkingSwitch {
+            think: args.think,
+            ..ThinkingSwitch::default()
+        },
         temperature: Some(args.temperature),
         seed: Some(seed.into()),
         pocketmesh: JobOptions {
@@ -71,15 +81,10 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
             }
             let mut lines = infer::lines_of(&Source::Stdin, io::stdin());
             while let Some(message) = next_message(&mut lines)? {
-                match message.trim() {
-                    "/bye" => break,
-                    "/help" | "/?" => output::note(HELP),
-                    "/clear" => conversation
-                        .request
-                        .messages
-                        .retain(|it| it.role == Role::System),
-                    _ => conversation.answer(message).await?,
+                if message.trim() == "/bye" {
+                    break;
                 }
+                conversation.take(message).await?;
             }
         }
     }
@@ -112,6 +117,13 @@ fn next_message(lines: &mut Items<io::Stdin>) -> Result<Option<String>, Error> {
     Ok(line.map_err(Error::usage)?.map(|item| item.text))
 }
 
+/// An answer as it was streamed, and the chunk that says whether it is right.
+struct Received {
+    thoughts: String,
+    text: String,
+    last: ChatChunk,
+}
+
 struct Conversation<'a> {
     context: &'a Context,
     model: Model,
@@ -121,22 +133,42 @@ struct Conversation<'a> {
 }
 
 impl Conversation<'_> {
+    /// Obeys a line, or answers it.
+    async fn take(&mut self, line: String) -> Result<(), Error> {
+        let thinks = self.model.description.generation.is_none_or(|it| it.thinks);
+        match line.trim() {
+            "/help" | "/?" => output::note(HELP),
+            "/clear" => self.request.messages.retain(|it| it.role == Role::System),
+            "/set think" if !thinks => output::note("this model does not support thinking"),
+            "/set think" => self.request.thinking.think = Some(true),
+            "/set nothink" => self.request.thinking.think = Some(false),
+            _ => self.answer(line).await?,
+        }
+        Ok(())
+    }
+
     async fn answer(&mut self, message: String) -> Result<(), Error> {
         self.request
             .messages
             .push(Message::new(Role::User, message));
         if self.context.verbose > 0 {
-            self.show_run()?;
+            self.show_run().await?;
         }
         // A script could not take back a text that turns out to be wrong.
         let is_live = io::stdout().is_terminal() && !self.context.json;
         let began = Instant::now();
-        let (streamed, last) = self.receive(is_live).await?;
+        let Received {
+            thoughts,
+            text,
+            last,
+        } = self.receive(is_live).await?;
         let is_corrected = last.pocketmesh.correction.is_some();
-        let text = last.pocketmesh.correction.clone().unwrap_or(streamed);
+        let text = last.pocketmesh.correction.clone().unwrap_or(text);
+        let thoughts = Some(thoughts).filter(|it| !it.is_empty() && !is_corrected);
         if self.context.json {
             output::json_line(&json!({
                 "text": text,
+                "thinking": thoughts,
                 "finish_reason": finish_reason(&last),
                 "usage": last.usage,
                 "seed": self.request.seed,
@@ -148,6 +180,8 @@ impl Conversation<'_> {
         } else {
             if is_live {
                 output::text("\nWRONG: the text above has failed its check. The right answer is:")?;
+            } else if let Some(thoughts) = thoughts {
+                self.context.note(row("thought", one_line(thoughts.trim())));
             }
             output::in_memory(format!("{text}\n").as_bytes()).await?;
         }
@@ -158,8 +192,7 @@ impl Conversation<'_> {
         Ok(())
     }
 
-    /// Returns the text as it was streamed, and the chunk that says whether it is right.
-    async fn receive(&self, is_live: bool) -> Result<(String, ChatChunk), Error> {
+    async fn receive(&self, is_live: bool) -> Result<Received, Error> {
         let activity = Activity::new(self.context, &[]);
         activity.show(format!(
             "waiting for an answer: `{} job list` says more",
@@ -167,6 +200,8 @@ impl Conversation<'_> {
         ));
         let mut waiting = Some(activity);
         let mut chunks = pocketmesh_openai::chat(&self.context.client(), &self.request).await?;
+        let shows_thoughts = is_live && !self.context.quiet;
+        let mut thoughts = String::new();
         let mut text = String::new();
         loop {
             let chunk = match chunks.try_next().await {
@@ -178,26 +213,42 @@ impl Conversation<'_> {
                     return Err(error.into());
                 }
             };
+            thoughts += chunk.thoughts();
+            if shows_thoughts && !thoughts.is_empty() && text.is_empty() {
+                if waiting.take().is_some() {
+                    output::note("Thinking...");
+                }
+                output::foreign_note(chunk.thoughts().as_bytes());
+                if !chunk.text().is_empty() {
+                    output::foreign_note(b"\n...done thinking.\n\n");
+                }
+            }
             text += chunk.text();
             if is_live && !text.is_empty() {
                 drop(waiting.take());
                 output::in_memory(chunk.text().as_bytes()).await?;
             }
             if !chunk.pocketmesh.provisional {
-                return Ok((text, chunk));
+                return Ok(Received {
+                    thoughts,
+                    text,
+                    last: chunk,
+                });
             }
         }
     }
 
-    fn show_run(&self) -> Result<(), Error> {
+    async fn show_run(&self) -> Result<(), Error> {
         let flags = [
             self.request.pocketmesh.mesh.then_some("--mesh"),
             self.privacy.fleet_only.then_some("--fleet-only"),
             self.privacy.no_fleet_only.then_some("--no-fleet-only"),
         ];
         let options = RunOptions(flags.into_iter().flatten().map(Into::into).collect());
-        let words = infer::run_words(&self.model, 1, &["-".into()], &options, &[]);
         let line = self.request.line().map_err(Error::usage)?;
+        let mut prompts = Prompts::new(&self.model, None);
+        infer::measure(&self.context.client(), &mut prompts, &line).await;
+        let words = infer::run_words(&prompts.plan(None), &["-".into()], &options, &[]);
         // The `echo` of some shells would read the backslashes in JSON.
         let pipe = format!("printf '%s\\n' {} | ", quoted(line.trim_end()));
         infer::show_run(self.context, &pipe, &words);

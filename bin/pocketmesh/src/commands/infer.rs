@@ -5,11 +5,13 @@ mod answers;
 mod items;
 mod lines;
 mod npy;
+mod prompts;
 mod tally;
 
 pub use lines::lines_of;
+pub use prompts::measure;
 
-use super::run::{self, Plan, row};
+use super::run::{self, row};
 use super::storage::jobs as stored;
 use crate::activity::Activity;
 use crate::cli::{Infer, Run, RunOptions};
@@ -21,8 +23,9 @@ use crate::{job_files, output, quantity};
 use answers::Flaws;
 use clap::FromArgMatches;
 use items::{Items, Reading};
+use pocketmesh_api::model::{MODEL_PATH, Plan};
 use pocketmesh_api::result::GET_STDOUT;
-use pocketmesh_api::{Model, ModelKind, ResultScope, Split, model::MODEL_PATH};
+use pocketmesh_api::{Model, ModelKind, ResultScope, Split};
 use pocketmesh_types::{JobId, text::quoted};
 use serde_json::json;
 use std::ffi::OsString;
@@ -79,6 +82,7 @@ pub async fn run(
     let reading = Reading {
         client: &client,
         model: &model,
+        args: &args.args,
         measures: is_binary,
         is_dry,
         wrap: (query.is_some() || adds_flag || is_typed && !is_binary).then_some(&wrap),
@@ -97,7 +101,11 @@ pub async fn run(
         activity.show("reading the input");
         Items::lines(sources, args.input, reading).await?
     };
-    run_items(context, &model, items, &args.options, &args.args).await
+    let plan = match &items.prompts {
+        Some(prompts) => prompts::plan(prompts, args.sizing)?,
+        None => Plan::new(&model, items.count),
+    };
+    run_items(context, &plan, items, &args.options, &args.args).await
 }
 
 fn is_detached(options: &RunOptions) -> bool {
@@ -110,21 +118,21 @@ fn is_binary(kind: ModelKind, args: &[String]) -> bool {
 
 async fn run_items(
     context: &Context,
-    model: &Model,
+    plan: &Plan,
     items: Items,
     options: &RunOptions,
     args: &[String],
 ) -> Outcome {
-    let kind = model.description.kind;
+    let kind = plan.model.description.kind;
     let is_binary = is_binary(kind, args);
     let is_detached = is_detached(options);
-    let words = run_words(model, items.count, &items.input, options, args);
+    let words = run_words(plan, &items.input, options, args);
     let matches = job_files::parser()
         .try_get_matches_from(&words)
         .map_err(Error::usage)?;
     let mut run = Run::from_arg_matches(&matches).map_err(Error::usage)?;
     if options.has("--dry-run") {
-        return run::print_job_file(&matches, &Plan::check(&run)?);
+        return run::print_job_file(&matches, &run::Plan::check(&run)?);
     }
     show_run(context, "", &words);
     // A result in the storage is not on this disk.
@@ -161,7 +169,7 @@ async fn run_items(
     };
     if let Some(folder) = folder.filter(|_| is_binary && is_complete) {
         let stdout = folder.join("stdout");
-        let width = model.description.dimensions;
+        let width = plan.model.description.dimensions;
         let code = match array {
             Some(array) => {
                 npy::replace(&folder, width, &array)?;
@@ -180,7 +188,7 @@ async fn run_items(
         let lines = quantity::count(blank_lines, "blank line");
         output::note(row("skipped", format!("{lines}, without an answer")));
     }
-    show_flaws(context, model, &flaws);
+    show_flaws(context, &plan.model, &flaws);
     let is_flawed = flaws.failed.count > 0 || flaws.cut.count > 0;
     // The exit code of a detached command says only that the job was submitted.
     Ok(if is_flawed && !is_detached {
@@ -247,34 +255,35 @@ fn show_flaws(context: &Context, model: &Model, flaws: &Flaws) {
     }
 }
 
-/// The arguments with which `run` submits [`Model::job`], changed by the person's `options`.
+/// The arguments with which `run` submits [`Plan::job`], changed by the person's `options`.
 pub fn run_words(
-    model: &Model,
-    items: u64,
+    plan: &Plan,
     inputs: &[PathBuf],
     options: &RunOptions,
     args: &[String],
 ) -> Vec<OsString> {
-    let kind = model.description.kind;
-    let split = model.split(items);
+    let kind = plan.model.description.kind;
     let mut own = vec![
         format!("{BUILTIN}{}", kind.program().name()),
-        format!("--input={}:{MODEL_PATH}", model.blob),
+        format!("--input={}:{MODEL_PATH}", plan.model.blob),
     ];
     // Replicas have no audits, and so no use for a checking program.
     if let Some(check) = kind.check().filter(|_| !options.has("--replicas")) {
         own.push(format!("--check={BUILTIN}{}", check.name()));
     }
     if !options.has("--memory") {
-        own.push(format!("--memory={}MiB", model.memory() >> 20));
+        own.push(format!("--memory={}MiB", plan.memory() >> 20));
     }
     if !options.has("--fuel") {
-        own.push(format!("--fuel={}G", model.fuel(split) / 1_000_000_000));
+        own.push(format!("--fuel={}G", plan.fuel() / 1_000_000_000));
     }
-    if let Some(ms) = model.time_ms().filter(|_| !options.has("--timeout")) {
+    if let Some(ms) = plan.time_ms().filter(|_| !options.has("--timeout")) {
         own.push(format!("--timeout={}s", ms / 1000));
     }
-    if let Split::Lines(lines) = split {
+    for (name, value) in plan.env() {
+        own.push(format!("--env={name}={value}"));
+    }
+    if let Split::Lines(lines) = plan.split {
         own.push(format!("--split=lines={lines}"));
     }
     let mut words: Vec<OsString> = own.into_iter().map(Into::into).collect();

@@ -4,6 +4,7 @@ mod available;
 mod download;
 mod file;
 mod hub;
+mod resolver;
 
 use crate::activity::Activity;
 use crate::cli::{self, AddModel};
@@ -13,7 +14,9 @@ use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity, sources, wait};
 use download::{Download, Fetched};
-use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, PREFER_MODEL, PreferModel, REMOVE_MODEL};
+use pocketmesh_api::model::{
+    ADD_MODEL, LIST_MODELS, PREFER_MODEL, Plan, PreferModel, REMOVE_MODEL,
+};
 use pocketmesh_api::{self as api, Model, ModelKind, RemoveModel, blob::PUT_BLOB};
 use pocketmesh_node::home::Size;
 use std::io::Cursor;
@@ -25,12 +28,16 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
     match command {
         cli::Model::Add(args) => {
             super::daemon::offer(context).await?;
+            let is_from_hub = args.from_hub.is_some();
             let interrupted = wait::interrupted().map_err(Error::failed)?;
             let model = tokio::select! {
                 added = add(context, args) => added?,
                 () = interrupted => return Err(Error::interrupted("add the model again to use it")),
             };
             show(context, &model)?;
+            if is_from_hub && model.description.revision.is_none() {
+                context.note("the hub names no commit, so the download was not pinned to one");
+            }
             context.note(next_step(context, &model));
         }
         cli::Model::List { available: true } => available::list(context)?,
@@ -50,7 +57,7 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
 
 async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     let download = match (&args.from_hub, &args.from_package) {
-        (Some(id), _) => Some(Download::hub(id)?),
+        (Some(id), _) => Some(Download::hub(id, args.revision)?),
         (_, Some(package)) => Some(Download::package(package)?),
         (None, None) => None,
     };
@@ -66,20 +73,30 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     client.call(LIST_MODELS, ()).await?;
 
     let activity = Activity::new(context, &[]);
-    let fetched = match &download {
-        Some(download) => Some(download.fetch(&activity).await?),
+    let fetched = download.as_ref().map(Download::folder).transpose()?;
+    let revision = match download.as_ref().zip(fetched.as_ref()) {
+        Some((download, folder)) => download.fetch(folder, &activity).await?,
         None => None,
     };
     let path = fetched.as_ref().map_or(path, |folder| folder.path().into());
     activity.show("checking the model");
     let loading = tokio::task::spawn_blocking(move || file::load(&path, &shown));
     let loaded = activity.wait_for(loading).await.map_err(Error::failed)?;
-    let (weights, description) =
-        loaded.inspect_err(|_| fetched.iter().for_each(Fetched::discard))?;
+    // After a full disk, the download is still good.
+    if loaded
+        .as_ref()
+        .is_err_and(|error| error.exit == Exit::Usage)
+    {
+        fetched.iter().for_each(Fetched::discard);
+    }
+    let (weights, mut description) = loaded?;
+    description.revision = revision;
     activity.show("storing the model");
     let chunks = match weights {
         file::Weights::Bytes(bytes) => sources::chunks(Cursor::new(bytes)),
         file::Weights::File(file) => file.open().await?,
+        // An open file outlives its name.
+        file::Weights::Joined(file) => sources::Source::File(file.path().into()).open().await?,
     };
     let blob = activity.wait_for(client.call(PUT_BLOB, chunks)).await?.id;
     let request = api::AddModel {
@@ -93,6 +110,10 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
 }
 
 fn default_name(source: &Path) -> String {
+    let file = source.file_name().unwrap_or_default().to_string_lossy();
+    if let Some((stem, _)) = pocketmesh_models::parts::stem_and_count(&file) {
+        return stem.to_lowercase();
+    }
     // In `Qwen2.5`, the dot begins no extension.
     let name = if file::is_model_file(source) {
         source.file_stem()
@@ -130,7 +151,7 @@ fn list(context: &Context, models: &[Model]) -> Result<(), Error> {
                 if is_default { " (default)" } else { "" }
             ),
             Size(model.len).to_string(),
-            Size(model.memory()).to_string(),
+            Size(Plan::new(model, 1).memory()).to_string(),
             licence(model),
             model.blob.short(),
         ]);
@@ -150,13 +171,16 @@ fn show(context: &Context, model: &Model) -> Result<(), Error> {
     let width = quantity::grouped(about.dimensions.into());
     let work = match about.kind {
         ModelKind::Embed => format!("embed the first {tokens} tokens of a text in {width} numbers"),
+        ModelKind::Generate if about.generation.is_some_and(|it| it.thinks) => {
+            format!("generate, chat and think, within {tokens} tokens")
+        }
         ModelKind::Generate => format!("generate and chat, within {tokens} tokens"),
         ModelKind::Rerank => format!("score a query and a text, within {tokens} tokens"),
         ModelKind::Classify => format!("classify pictures into {width} classes"),
     };
     let architecture = one_line(&about.architecture);
     let weights = quantity::grouped(about.parameters);
-    let rows = [
+    let mut rows = vec![
         ("name", model.name.clone()),
         ("can", work),
         (
@@ -164,16 +188,33 @@ fn show(context: &Context, model: &Model) -> Result<(), Error> {
             format!("{architecture} (checked), {weights} weights"),
         ),
         ("size", Size(model.len).to_string()),
-        (
-            "memory",
-            format!("at most {} for a task", Size(model.memory())),
-        ),
+        ("memory", memory(model)),
         ("licence", licence(model)),
         ("hash", model.blob.to_string()),
     ];
-    output::page(
-        rows.map(|(label, text)| format!("{label:<14}{text}"))
-            .join("\n"),
+    rows.extend(
+        about
+            .revision
+            .as_deref()
+            .map(|it| ("revision", one_line(it))),
+    );
+    rows.extend(model.renewal().map(|advice| ("note", advice.into())));
+    let rows = rows
+        .iter()
+        .map(|(label, text)| format!("{label:<14}{text}"));
+    output::page(Vec::from_iter(rows).join("\n"))
+}
+
+fn memory(model: &Model) -> String {
+    let [usual, longest] = [Plan::new(model, 1), Plan::longest(model)];
+    let text = format!("at most {} for a task", Size(usual.memory()));
+    if usual.context == longest.context {
+        return text;
+    }
+    let [few, all] = [usual.context, longest.context].map(|it| quantity::grouped(it.into()));
+    format!(
+        "{text} of {few} tokens, and {} for {all}",
+        Size(longest.memory())
     )
 }
 

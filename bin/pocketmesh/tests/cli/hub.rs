@@ -1,7 +1,7 @@
 //! Downloads from a hub that fails in the ways which `huggingface_hub` 2.8 handles.
 
 use crate::lone::LoneDaemon;
-use crate::program::{Ended, Place, assert_contains, names};
+use crate::program::{Ended, Place, assert_contains, names, typed};
 use pocketmesh_models::made;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -30,24 +30,41 @@ fn part(file: &[u8], start: usize, end: usize) -> Vec<u8> {
     )
 }
 
-/// Adds a model from a hub that gives these answers, and then 404. Also returns the requests.
+fn commit_of(path: &str) -> String {
+    blake3::hash(path.as_bytes()).to_hex()[..40].into()
+}
+
+/// The answer to `HEAD` for a large file of a repository that was renamed.
+fn head(path: &str) -> Vec<u8> {
+    let head = match path.strip_prefix("/renamed").map(commit_of) {
+        Some(commit) => format!("302 Found\r\nLocation: /stored\r\nX-Repo-Commit: {commit}"),
+        None => format!("307 Renamed\r\nLocation: /renamed{path}"),
+    };
+    answer(&head, 0, b"")
+}
+
+/// Adds a model from a hub that gives these answers, and then 404. Also returns each `GET`.
 fn add(place: &Place, name: &str, answers: Vec<Vec<u8>>) -> (Ended, Vec<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let (sender, requests) = mpsc::sync_channel(100);
     std::thread::spawn(move || {
-        let answers = answers
-            .into_iter()
-            .chain(vec![answer("404 Not Found", 0, b""); 20]);
-        for (answer, mut stream) in answers.zip(listener.incoming().flatten()) {
+        let mut answers = answers.into_iter();
+        for mut stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            let _ = sender.send(lines.take_while(|line| !line.is_empty()).collect());
+            let request: String = lines.take_while(|line| !line.is_empty()).collect();
+            let answer = if let ["HEAD", path, ..] = Vec::from_iter(request.split(' '))[..] {
+                head(path)
+            } else {
+                let _ = sender.send(request.clone());
+                answers.next().unwrap_or(answer("404 Not Found", 0, b""))
+            };
             let _ = stream.write_all(&answer);
         }
     });
     let ended = place.run_with(
         ("HF_ENDPOINT", &url),
-        &["-q", "--json", "model", "add", "--from-hub", name],
+        &typed(&format!("-q --json model add --from-hub {name}"), &[]),
     );
     (ended, requests.try_iter().collect())
 }
@@ -119,4 +136,21 @@ fn a_model_is_refused_before_its_weights_are_downloaded() {
     add(&place, "a/b/c.gguf", vec![answer("200 OK", 1 << 40, b"")])
         .0
         .fails(2, &["smaller"]);
+}
+
+#[test]
+fn all_files_come_from_the_commit_that_the_hub_names_first() {
+    let place = Place::cold();
+    let _daemon = LoneDaemon::start(&place);
+    let file = made::bert(1);
+    let answers = || vec![part(&file, 0, file.len())];
+    let (ended, requests) = add(&place, "a/b/c.gguf --revision refs/pr/1", answers());
+    let commit = commit_of("/a/b/resolve/refs%2Fpr%2F1/c.gguf");
+    assert_eq!(ended.json()["description"]["revision"], commit);
+    assert_contains(&requests[0], &format!("/a/b/resolve/{commit}/c.gguf"));
+
+    let (ended, requests) = add(&place, "a/b/c-00001-of-00002.gguf", answers());
+    ended.fails(2, &["no c-00002-of-00002.gguf"]);
+    let commit = commit_of("/a/b/resolve/main/c-00001-of-00002.gguf");
+    assert_contains(&requests[1], &format!("{commit}/c-00002-of-00002.gguf"));
 }

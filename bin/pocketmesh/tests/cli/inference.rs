@@ -88,7 +88,15 @@ fn a_long_chat_is_the_same_when_the_guest_reads_ahead() {
     assert!(native.starts_with(b"{\"token\""));
     let place = Place::new();
     place.file("input", input);
-    assert_eq!(exec(&place, "generate", &file, &["-i", "input"]), native);
+    assert_eq!(
+        exec(
+            &place,
+            "generate",
+            &file,
+            &["-i", "input", "--env=READ_AHEAD=1"]
+        ),
+        native
+    );
 }
 
 #[test]

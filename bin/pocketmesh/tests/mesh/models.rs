@@ -6,7 +6,7 @@ use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::made;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use pocketmesh_types::BlobId;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 
 fn add(mesh: &Testnet, name: &str, model: &[u8]) {
@@ -69,4 +69,24 @@ fn a_model_keeps_its_name_and_gives_one_answer_to_all_commands() {
 
     mesh.ok(1, &["model", "rm", "tiny-llama"]);
     assert!(mesh.fails(1, 2, &["chat", "Hello"]).contains("no model"));
+}
+
+#[test]
+fn a_stranger_fills_the_longest_context_and_no_more() {
+    let mesh = Testnet::start(2);
+    add(&mesh, "thinker.gguf", &made::thinker(1));
+    let prompts = |tokens| {
+        let request = json!({"prompt": " la".repeat(tokens), "chat": false});
+        write(&mesh, "prompts", request.to_string())
+    };
+    let stdout = mesh
+        .ok(1, &["generate", "--mesh", "-i", &prompts(32_760)])
+        .stdout;
+    let stdout = String::from_utf8(stdout).unwrap();
+    assert!(
+        stdout.contains(r#""prompt_tokens":32760,"completion_tokens":8"#),
+        "{stdout}"
+    );
+    let said = mesh.fails(1, 3, &["generate", "-i", &prompts(32_769)]);
+    assert!(said.contains("32768") && said.contains("32769"), "{said}");
 }

@@ -1,7 +1,8 @@
 //! How models are found and turned into jobs.
 
 use crate::{rig::Running, samples::model};
-use pocketmesh_api::{model::LIST_MODELS, *};
+use pocketmesh_api::model::{Generation, LIST_MODELS, Plan, Prompts};
+use pocketmesh_api::*;
 use pocketmesh_types::limits;
 
 #[tokio::test]
@@ -18,6 +19,7 @@ async fn a_model_is_found_by_its_name_or_by_a_part_that_only_it_has() {
     let models = client.call(LIST_MODELS, ()).await.expect("a list");
     for (name, kind, expected) in [
         ("smollm2", None, Ok("smollm2")),
+        ("smollm2:latest", None, Ok("smollm2")),
         ("MiniLM", None, Ok("all-minilm")),
         ("", Some(ModelKind::Embed), Ok("all-minilm")),
         ("Owner/SmolLM2", None, Ok("smollm2")),
@@ -44,9 +46,52 @@ fn no_description_leads_beyond_the_limits_of_a_task() {
     let mut model = model("huge", ModelKind::Generate);
     model.description.parameters = u64::MAX;
     model.description.working_memory = u64::MAX;
-    assert_eq!(model.memory(), limits::TASK_MEMORY_BYTES_MAX);
-    assert!(model.fuel(Split::Lines(u64::MAX)) <= limits::TASK_FUEL_MAX);
-    assert_eq!(model.time_ms(), None);
-    model.len = u64::MAX;
-    assert_eq!(model.time_ms(), Some(40 * 60_000));
+    let mut plan = Plan::new(&model, 1);
+    plan.split = Split::Lines(u64::MAX);
+    assert_eq!(plan.time_ms(), None);
+    plan.model.len = u64::MAX;
+    assert_eq!(plan.time_ms(), Some(40 * 60_000));
+    plan.context = u32::MAX;
+    plan.model.description.generation = Some(Generation {
+        token_memory: u64::MAX,
+        pair_fuel: u64::MAX,
+        thinks: true,
+    });
+    assert_eq!(plan.memory(), limits::TASK_MEMORY_BYTES_MAX);
+    assert!(plan.fuel() <= limits::TASK_FUEL_MAX);
+    assert_eq!(plan.time_ms(), Some(limits::TASK_WALL_MS_MAX));
+}
+
+#[test]
+fn a_job_gets_the_context_that_its_prompts_need() {
+    let mut model = model("long", ModelKind::Generate);
+    model.description.context = 30_000;
+    let long = format!("{{\"prompt\":\"{}\"}}\n", "a".repeat(9000));
+    for (lines, counts, context, together, reads_ahead) in [
+        ("{}\n", "", 2048, 1, true),
+        (r#"{"max_tokens":99999}"#, "", 30_000, 1, true),
+        (&"{}\n".repeat(100), "", 2048, 8, false),
+        (&long, r#"{"prompt_tokens":3996}"#, 4096, 1, true),
+        (&long, r#"{"prompt_tokens":3997}"#, 8192, 1, true),
+        (&long, r#"{"error":"too long"}"#, 30_000, 1, false),
+        (&long, "", 16_384, 1, false),
+    ] {
+        let mut prompts = Prompts::new(&model, Some(r#"{"max_tokens":100}"#));
+        assert_eq!(prompts.counting_job(lines).is_some(), lines == long);
+        prompts.add(lines, counts.as_bytes());
+        let plan = prompts.plan(None);
+        assert_eq!(
+            (plan.context, plan.split, plan.reads_ahead),
+            (context, Split::Lines(together), reads_ahead)
+        );
+    }
+}
+
+#[test]
+fn a_list_that_names_an_earlier_program_for_models_holds_for_this_one() {
+    for guest in [Builtin::Embed, Builtin::Generate, Builtin::Classify] {
+        let ids = builtin::versions_of(guest.id());
+        assert_ne!(ids[0], guest.id());
+        assert_eq!(builtin::versions_of(ids[0]), ids);
+    }
 }

@@ -418,6 +418,8 @@ pub fn model(name: &str, kind: ModelKind) -> Model {
             context: 256,
             dimensions: 64,
             working_memory: 1 << 20,
+            generation: None,
+            revision: None,
         },
     }
 }

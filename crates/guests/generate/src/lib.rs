@@ -4,15 +4,22 @@ mod grammar;
 
 use pocketmesh_guests::{arguments, model};
 use pocketmesh_models::generate::{self, LanguageModel, Request};
-use pocketmesh_nn::Error;
+use pocketmesh_nn::{Error, inference::DEFAULT_CONTEXT};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
 static GENERATOR: LazyLock<Result<LanguageModel, Error>> = LazyLock::new(|| {
     let mut model = LanguageModel::load(&model::FILE.parse()?)?;
     model.guides = grammar::guide;
+    model.generator.limit_context(context()?);
     Ok(model)
 });
+
+/// The job's context is in its environment, because a warm-up sees no arguments.
+fn context() -> Result<usize, Error> {
+    let tokens = std::env::var("CONTEXT").map_or(Ok(DEFAULT_CONTEXT), |text| text.parse());
+    tokens.map_err(|_| Error::new("CONTEXT must be a number of tokens"))
+}
 
 /// Loads the model. If that fails, [`run`] reports it.
 pub fn warm_up() {
@@ -21,6 +28,10 @@ pub fn warm_up() {
 
 /// Reads the conversation so far. Returns whether the memory is worth keeping.
 pub fn read_ahead() -> bool {
+    // The beginning of a prompt does not show whether all of it fits. So the job has to say that.
+    if !std::env::var("READ_AHEAD").is_ok_and(|value| value == "1") {
+        return false;
+    }
     let (Ok(model), Ok(beginning)) = (&*GENERATOR, arguments::read_all()) else {
         return false;
     };

@@ -2,16 +2,18 @@
 
 use super::{
     LanguageModel,
-    template::{self, Turn},
+    template::{self, Prompt, Turn},
 };
 use pocketmesh_nn::Error;
-use pocketmesh_nn::inference::{Answer, Options};
+use pocketmesh_nn::inference::{Answer, Options, Thinking};
 use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 
 const DEFAULT_MAX_TOKENS: u64 = 256;
+/// Thoughts count too, and alone take more than the usual default.
+const DEFAULT_MAX_TOKENS_THINKING: u64 = 2048;
 /// A parsed line can take many times its size. No prompt that fits a context needs more.
-const LINE_BYTES_MAX: usize = 256 << 10;
+const LINE_BYTES_MAX: usize = 1 << 20;
 /// A pair of surrogates.
 const ESCAPE_BYTES_MAX: usize = 12;
 
@@ -26,6 +28,10 @@ pub struct Request {
     max_tokens: Option<u64>,
     temperature: Option<f32>,
     top_p: Option<f32>,
+    top_k: Option<u32>,
+    min_p: Option<f32>,
+    think: Option<bool>,
+    count: Option<bool>,
     seed: Option<u64>,
     stop: Option<Vec<String>>,
     frequency_penalty: Option<f32>,
@@ -55,11 +61,6 @@ pub struct Form<'a> {
 impl Request {
     /// Reads a JSON object. It refuses unknown keys, because a misspelt limit would be expensive.
     pub fn parse(json: &[u8]) -> Result<Self, Error> {
-        if json.len() > LINE_BYTES_MAX {
-            return Err(Error::new(
-                "the request is too long for the model's context",
-            ));
-        }
         if !json.trim_ascii_start().starts_with(b"{") {
             return Err(Error::new(
                 r#"write a request in JSON, such as {"prompt": "Hello"}"#,
@@ -67,6 +68,20 @@ impl Request {
         }
         serde_json::from_slice(json)
             .map_err(|error| Error::new(format!("the request is invalid: {error}")))
+    }
+
+    /// The same for a line of the input, which may have any length.
+    pub(super) fn of_line(line: &[u8], model: &LanguageModel) -> Result<Self, Error> {
+        if line.len() > LINE_BYTES_MAX {
+            let text = str::from_utf8(line).map_err(|_| Error::new("the request is not UTF-8"))?;
+            model.generator.check_len(text)?;
+        }
+        Self::parse(line)
+    }
+
+    /// Whether it asks only for the length of its prompt.
+    pub(super) fn counts(&self, defaults: &Self) -> bool {
+        self.count.or(defaults.count) == Some(true)
     }
 
     /// A guess of the chat with which a line begins. It may be cut anywhere.
@@ -98,13 +113,20 @@ impl Request {
         model: &'a LanguageModel,
         draft: impl Iterator<Item = u32>,
     ) -> Result<Answer<'a>, Error> {
-        let tokens = self.tokens(defaults, model)?;
-        let mut options = self.options(defaults);
+        let Prompt { tokens, thinking } = self.prompt(defaults, model)?;
+        if thinking == Thinking::Absent && self.think.or(defaults.think) == Some(true) {
+            return Err(Error::new(
+                "this model does not support thinking, or not without its chat template: leave \
+                 out `think` and `reasoning_effort`",
+            ));
+        }
+        let mut options = self.options(defaults, thinking);
         if self.messages.is_some() && model.template.is_none() {
             options.stop.push(template::TRANSCRIPT_STOP.into());
         }
         let guide = self
             .form(defaults)
+            .filter(|_| !self.counts(defaults))
             .map(|form| (model.guides)(&model.generator, form));
         model
             .generator
@@ -113,25 +135,35 @@ impl Request {
 
     /// The tokens of the prompt or the chat.
     pub fn tokens(&self, defaults: &Self, model: &LanguageModel) -> Result<Vec<u32>, Error> {
+        Ok(self.prompt(defaults, model)?.tokens)
+    }
+
+    fn prompt(&self, defaults: &Self, model: &LanguageModel) -> Result<Prompt, Error> {
         let generator = &model.generator;
-        match (&self.prompt, self.messages.as_deref(), &model.template) {
+        let think = self.think.or(defaults.think);
+        let tokens = match (&self.prompt, self.messages.as_deref(), &model.template) {
             (Some(text), None, Some(template)) if self.chat.or(defaults.chat) != Some(false) => {
-                template.encode(
-                    generator,
-                    &[Turn {
-                        role: "user".into(),
-                        content: text.clone(),
-                    }],
-                )
+                let turn = Turn {
+                    role: "user".into(),
+                    content: text.clone(),
+                    ..Turn::default()
+                };
+                return template.encode(generator, &[turn], think);
             }
-            (Some(text), None, _) => generator
-                .check_len(text)
-                .map(|()| generator.tokenizer.encode(text)),
-            (None, Some([]), _) => Ok(Vec::new()),
-            (None, Some(turns), Some(template)) => template.encode(generator, turns),
-            (None, Some(turns), None) => template::transcript(generator, turns),
-            _ => Err(Error::new("a request needs either `prompt` or `messages`")),
-        }
+            (Some(text), None, _) => {
+                generator.check_len(text)?;
+                generator.tokenizer.encode(text)
+            }
+            (None, Some([]), _) => Vec::new(),
+            (None, Some(turns), Some(template)) => return template.encode(generator, turns, think),
+            (None, Some(turns), None) => template::transcript(generator, turns)?,
+            _ => return Err(Error::new("a request needs either `prompt` or `messages`")),
+        };
+        let thinking = match think {
+            Some(false) => Thinking::Forbidden,
+            _ => Thinking::Absent,
+        };
+        Ok(Prompt { tokens, thinking })
     }
 
     pub(super) fn form<'a>(&'a self, defaults: &'a Self) -> Option<Form<'a>> {
@@ -149,16 +181,20 @@ impl Request {
         })
     }
 
-    fn options(&self, defaults: &Self) -> Options {
-        let max_tokens = self
-            .max_tokens
-            .or(defaults.max_tokens)
-            .unwrap_or(DEFAULT_MAX_TOKENS);
+    fn options(&self, defaults: &Self, thinking: Thinking) -> Options {
+        let usual = match thinking {
+            Thinking::Possible | Thinking::Open => DEFAULT_MAX_TOKENS_THINKING,
+            _ => DEFAULT_MAX_TOKENS,
+        };
+        let max_tokens = self.max_tokens.or(defaults.max_tokens).unwrap_or(usual);
         let stop = self.stop.as_ref().or(defaults.stop.as_ref());
         Options {
             max_tokens: max_tokens.try_into().unwrap_or(usize::MAX),
             temperature: self.temperature.or(defaults.temperature).unwrap_or(0.0),
             top_p: self.top_p.or(defaults.top_p).unwrap_or(1.0),
+            top_k: self.top_k.or(defaults.top_k).unwrap_or(0) as usize,
+            min_p: self.min_p.or(defaults.min_p).unwrap_or(0.0),
+            thinking,
             seed: self.seed.or(defaults.seed).unwrap_or(0),
             stop: stop.cloned().unwrap_or_default(),
             frequency_penalty: self

@@ -1,8 +1,10 @@
 //! Turns a chat into tokens, with the model's own Jinja template. specs/inference.md §4.
 
 use minijinja::{Environment, ErrorKind, Value, context, syntax::SyntaxConfig};
-use pocketmesh_nn::{Error, gguf::Gguf, inference::Generator, tokenizer::Tokenizer};
+use pocketmesh_nn::inference::{Generator, THOUGHTS_END, THOUGHTS_START, Thinking};
+use pocketmesh_nn::{Error, gguf::Gguf, tokenizer::Tokenizer};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// Ends the assistant's turn in a [`transcript`].
 pub const TRANSCRIPT_STOP: &str = "\nuser:";
@@ -15,10 +17,19 @@ const MARK: char = '\u{fdd0}';
 const STEPS_MAX: u64 = 1_000_000;
 
 /// One turn of a chat.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub struct Turn {
     pub role: String,
     pub content: String,
+    /// The template decides whether the model sees these two.
+    pub name: Option<String>,
+    pub thinking: Option<String>,
+}
+
+/// What a model reads before it answers.
+pub struct Prompt {
+    pub tokens: Vec<u32>,
+    pub thinking: Thinking,
 }
 
 pub struct Template<'a> {
@@ -49,17 +60,46 @@ impl<'a> Template<'a> {
         })
     }
 
+    /// Whether it has a switch for thoughts, or their tags.
+    pub fn thinks(&self) -> bool {
+        let signs = ["enable_thinking", THOUGHTS_START, THOUGHTS_END];
+        signs.iter().any(|sign| self.source.contains(sign))
+    }
+
     /// Only the template can write a control token, so no message can speak in another role.
-    pub fn encode(&self, generator: &Generator, turns: &[Turn]) -> Result<Vec<u32>, Error> {
+    pub fn encode(
+        &self,
+        generator: &Generator,
+        turns: &[Turn],
+        think: Option<bool>,
+    ) -> Result<Prompt, Error> {
         let tokenizer = &generator.tokenizer;
         let messages = turns.iter().map(|turn| {
-            let [role, content] =
-                [&turn.role, &turn.content].map(|text| self.hide(tokenizer, text));
-            context! { role, content }
+            let fields = [
+                ("role", Some(&turn.role)),
+                ("content", Some(&turn.content)),
+                ("name", turn.name.as_ref()),
+                ("reasoning_content", turn.thinking.as_ref()),
+            ];
+            let given = fields
+                .into_iter()
+                .filter_map(|(key, text)| Some((key, Value::from(self.hide(tokenizer, text?)))));
+            Value::from(BTreeMap::from_iter(given))
         });
-        let text = self.render(messages.collect());
-        let text =
+        let text = self.render(messages.collect(), think);
+        let mut text =
             text.map_err(|error| Error::new(format!("the model's chat template fails: {error}")))?;
+        let is_open = text.trim_end().ends_with(THOUGHTS_START);
+        let thinking = match think {
+            _ if !self.thinks() => Thinking::Absent,
+            Some(false) => Thinking::Forbidden,
+            _ if is_open => Thinking::Open,
+            _ => Thinking::Possible,
+        };
+        // A template without a switch, such as that of DeepSeek-R1, always begins the thoughts.
+        if is_open && thinking == Thinking::Forbidden {
+            text.extend(["\n", THOUGHTS_END, "\n\n"]);
+        }
         generator.check_len(&text)?;
         let mut tokens = Vec::new();
         let mut rest = text.as_str();
@@ -69,11 +109,11 @@ impl<'a> Template<'a> {
             rest = after;
         }
         tokenizer.encode_plain(&reveal(tokenizer, rest), &mut tokens);
-        Ok(tokens)
+        Ok(Prompt { tokens, thinking })
     }
 
     /// Runs the template as transformers does, but without a clock.
-    fn render(&self, messages: Value) -> Result<String, minijinja::Error> {
+    fn render(&self, messages: Value, think: Option<bool>) -> Result<String, minijinja::Error> {
         // These tags only mark the text to be trained on.
         let mut source = self.source.to_owned();
         for end in [" %}", " -%}"] {
@@ -97,6 +137,9 @@ impl<'a> Template<'a> {
         jinja.add_function("raise_exception", |why: String| {
             Err::<Value, _>(minijinja::Error::new(ErrorKind::InvalidOperation, why))
         });
+        if let Some(think) = think {
+            jinja.add_global("enable_thinking", think);
+        }
         let variables = context! {
             messages,
             add_generation_prompt => true,
@@ -144,7 +187,7 @@ pub fn transcript(generator: &Generator, turns: &[Turn]) -> Result<Vec<u32>, Err
     let mut lines = Vec::from_iter(
         turns
             .iter()
-            .map(|Turn { role, content }| format!("{role}: {content}\n")),
+            .map(|Turn { role, content, .. }| format!("{role}: {content}\n")),
     );
     lines.push("assistant:".into());
     generator.check_len(&lines.concat())?;

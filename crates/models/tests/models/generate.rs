@@ -150,6 +150,19 @@ fn a_request_that_cannot_be_answered_says_why() {
         (json!({"prompt": "a", "max_tokens": 0}), "`max_tokens`"),
         (json!({"prompt": "a", "temperature": -1}), "`temperature`"),
         (json!({"prompt": "a", "top_p": 2}), "`top_p`"),
+        (json!({"prompt": "a", "min_p": 2}), "`min_p`"),
+        (
+            json!({"prompt": "a", "think": true}),
+            "does not support thinking",
+        ),
+        (
+            json!({"prompt": " la".repeat(600), "chat": false}),
+            "512 tokens. However, your messages resulted in 600 tokens",
+        ),
+        (
+            json!({"prompt": " la".repeat(9000), "chat": false}),
+            "about 9000 tokens",
+        ),
         (json!({"prompt": "a", "stop": [""]}), "`stop`"),
     ] {
         request["id"] = 7.into();
@@ -216,4 +229,37 @@ fn no_answer_ends_in_half_a_character() {
         }
     }
     assert!(halves > 0);
+}
+
+#[test]
+fn answers_that_share_their_passes_are_those_of_each_alone() {
+    // The first ones fill a pass, and later ones the context. Those without a token are refused.
+    let requests = Vec::from_iter((0..20).map(|at| {
+        let request = json!({
+            "prompt": " la".repeat(at * at / 2), "max_tokens": (at + 3) * 5 % 11,
+            "temperature": 1, "logprobs": 2,
+        });
+        format!("{request}\n")
+    }));
+    let alone = String::from_iter(requests.iter().map(|request| output(request)));
+    assert_eq!(output(&requests.concat()), alone);
+}
+
+#[test]
+fn top_k_and_min_p_leave_only_the_likeliest_tokens() {
+    let steps = |key: &str, value: Value| {
+        let request =
+            json!({"prompt": "a", "max_tokens": 60, "temperature": 1, "logprobs": 20, key: value});
+        answer(&request)["logprobs"].as_array().unwrap().clone()
+    };
+    let ranks = steps("top_k", 3.into()).into_iter().map(|step| {
+        let mut top = step["top_logprobs"].as_array().unwrap().iter();
+        top.position(|it| it["token"] == step["token"]).unwrap()
+    });
+    assert_eq!(ranks.max(), Some(2));
+    let shares = steps("min_p", 0.5.into()).into_iter().map(|step| {
+        let [own, top] = [&step, &step["top_logprobs"][0]].map(|it| it["logprob"].as_f64());
+        (own.unwrap() - top.unwrap()).exp()
+    });
+    assert!((0.499..0.6).contains(&shares.fold(1.0, f64::min)));
 }

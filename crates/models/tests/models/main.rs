@@ -5,4 +5,6 @@ mod description;
 mod embed;
 mod generate;
 mod hub;
+mod parts;
 mod sentences;
+mod thoughts;

@@ -10,6 +10,12 @@ use pocketmesh_kernels::{Activation, Attention};
 /// The keys and the values of the tokens so far.
 pub(super) type History = [Vec<f32>; 2];
 
+/// Neighbouring tokens of a pass that continue the same text.
+pub(super) struct Span<'a> {
+    pub history: &'a mut History,
+    pub tokens: usize,
+}
+
 pub(super) struct Block<'a> {
     attention_norm: Norm,
     /// Query, key and value.
@@ -78,11 +84,11 @@ impl<'a> Block<'a> {
         })
     }
 
-    /// Adds all tokens to the history, and changes their states, except for the first `skip`.
-    pub fn apply(
+    /// Adds all tokens to their histories, and changes the states of all but the first `skip`.
+    pub fn apply<'h>(
         &self,
         shape: &Shape,
-        history: &mut History,
+        spans: impl Iterator<Item = Span<'h>>,
         turns: &[Turns; 2],
         states: &mut [f32],
         skip: usize,
@@ -96,15 +102,23 @@ impl<'a> Block<'a> {
             norm.iter().for_each(|norm| norm.apply(heads));
             turns[usize::from(self.window.is_some())].apply(heads);
         }
-        history[0].extend(keys);
-        history[1].extend(values);
+        let [query_width, key_width] = [shape.query_width(), shape.key_width()];
+        let mut mixed = Vec::with_capacity(queries.len());
+        let mut start = 0;
+        for Span { history, tokens } in spans {
+            let end = start + tokens;
+            for (floats, new) in history.iter_mut().zip([&keys, &values]) {
+                floats.extend(&new[start * key_width..end * key_width]);
+            }
+            if end > skip {
+                let queries = &queries[start.max(skip) * query_width..end * query_width];
+                self.attend(shape, queries, history, &mut mixed);
+            }
+            start = end;
+        }
         let states = &mut states[skip * shape.width..];
         if !states.is_empty() {
-            self.add(
-                0,
-                states,
-                self.attend(shape, &queries[skip * shape.query_width()..], history),
-            );
+            self.add(0, states, self.attention_output.apply(&mixed));
             self.add(1, states, self.feed_forward(shape, states));
         }
     }
@@ -116,16 +130,20 @@ impl<'a> Block<'a> {
         math::add(states, &outputs);
     }
 
-    fn attend(&self, shape: &Shape, queries: &[f32], [keys, values]: &History) -> Vec<f32> {
+    fn attend(
+        &self,
+        shape: &Shape,
+        queries: &[f32],
+        [keys, values]: &History,
+        mixed: &mut Vec<f32>,
+    ) {
         let attention = Attention {
             queries: queries.len() / shape.query_width(),
             keys: keys.len() / shape.key_width(),
             window: self.window.unwrap_or(shape.context),
             ..shape.attention
         };
-        let mut mixed = Vec::new();
-        kernels::attention(attention, [queries, keys, values, &[]], &mut mixed);
-        self.attention_output.apply(&mixed)
+        kernels::attention(attention, [queries, keys, values, &[]], mixed);
     }
 
     fn feed_forward(&self, shape: &Shape, states: &[f32]) -> Vec<f32> {

@@ -3,7 +3,6 @@
 use super::{Family, Shape};
 use crate::gguf::Gguf;
 use crate::{Error, math};
-use std::ops::Range;
 
 /// The default turns nothing.
 #[derive(Default)]
@@ -63,8 +62,8 @@ impl Rotary {
         Ok([all, window.unwrap_or_default()])
     }
 
-    pub fn turns(&self, positions: Range<usize>) -> Turns<'_> {
-        let tokens = positions.map(|position| {
+    pub fn turns(&self, positions: &[usize]) -> Turns<'_> {
+        let tokens = positions.iter().map(|&position| {
             [math::cos, math::sin].map(|function| {
                 Vec::from_iter(
                     self.steps

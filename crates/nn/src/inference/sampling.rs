@@ -14,6 +14,8 @@ const LOGPROB_LIMIT: f32 = 9999.0;
 pub(super) struct Sampler {
     temperature: f32,
     top_p: f32,
+    top_k: usize,
+    min_p: f32,
     state: u64,
     frequency_penalty: f32,
     presence_penalty: f32,
@@ -27,6 +29,8 @@ impl Sampler {
         Self {
             temperature: options.temperature,
             top_p: options.top_p,
+            top_k: options.top_k,
+            min_p: options.min_p,
             frequency_penalty: options.frequency_penalty,
             presence_penalty: options.presence_penalty,
             counts: BTreeMap::new(),
@@ -54,18 +58,27 @@ impl Sampler {
             .iter()
             .map(|score| (math::exp((score - top) / self.temperature) * WEIGHT_MAX) as u32);
         let weights: Vec<u32> = weights.collect();
-        let mut total: u64 = weights.iter().copied().map(u64::from).sum();
         let mut candidates: Vec<(u32, u32)> = (0..).zip(weights).collect();
+        if (1..candidates.len()).contains(&self.top_k) {
+            candidates.select_nth_unstable_by_key(self.top_k, rank);
+            candidates.truncate(self.top_k);
+            candidates.sort_unstable_by_key(rank);
+        }
         if self.top_p < 1.0 {
+            let total = total(&candidates);
             let wanted = (total as f64 * f64::from(self.top_p)) as u64;
             // The other tokens reach `wanted` without the lightest ones, which need no sorting.
             let least = (total - wanted) / candidates.len() as u64;
             candidates.retain(|&(_, weight)| u64::from(weight) >= least);
-            candidates.sort_unstable_by_key(|&(token, weight)| (Reverse(weight), token));
-            (_, total) = reach(&candidates, wanted);
+            candidates.sort_unstable_by_key(rank);
+            candidates.truncate(reach(&candidates, wanted) + 1);
+        }
+        if self.min_p > 0.0 {
+            let least = (self.min_p * WEIGHT_MAX) as u32;
+            candidates.retain(|&(_, weight)| weight >= least);
         }
         self.state = mix(self.state);
-        reach(&candidates, self.state % total + 1).0
+        candidates[reach(&candidates, self.state % total(&candidates) + 1)].0
     }
 }
 
@@ -90,12 +103,24 @@ pub(super) fn logprobs(scores: &[f32], chosen: u32, count: usize) -> Vec<(u32, f
     best
 }
 
-/// The token with which the sum of the weights reaches `wanted`, and that sum.
-fn reach(candidates: &[(u32, u32)], wanted: u64) -> (u32, u64) {
+/// The likeliest token comes first, and of equals the one with the lowest number.
+fn rank(&(token, weight): &(u32, u32)) -> impl Ord + use<> {
+    (Reverse(weight), token)
+}
+
+fn total(candidates: &[(u32, u32)]) -> u64 {
+    candidates
+        .iter()
+        .map(|&(_, weight)| u64::from(weight))
+        .sum()
+}
+
+/// The place of the candidate with which the sum of the weights reaches `wanted`.
+fn reach(candidates: &[(u32, u32)], wanted: u64) -> usize {
     let mut sum = 0;
-    let reached = candidates.iter().find_map(|&(token, weight)| {
+    let reached = candidates.iter().position(|&(_, weight)| {
         sum += u64::from(weight);
-        (sum >= wanted).then_some((token, sum))
+        sum >= wanted
     });
     reached.expect("nobody wants more than the total")
 }

@@ -15,14 +15,14 @@ impl Text {
         }
     }
 
-    /// Breaks if the bytes complete a stop word. The text then ends before it.
-    pub fn push(&mut self, bytes: &[u8]) -> ControlFlow<()> {
+    /// Breaks if the bytes complete a stop word, with that word and all after it. The text then
+    /// ends before it.
+    pub fn push(&mut self, bytes: &[u8]) -> ControlFlow<Vec<u8>> {
         self.pending.extend(bytes);
-        let Some(at) = self.find(|rest, word| rest.starts_with(word)) else {
-            return ControlFlow::Continue(());
-        };
-        self.pending.truncate(at);
-        ControlFlow::Break(())
+        match self.find(|rest, word| rest.starts_with(word)) {
+            Some(at) => ControlFlow::Break(self.pending.split_off(at)),
+            None => ControlFlow::Continue(()),
+        }
     }
 
     /// Takes the text, except for half a character, or an end that may still become a stop word.

@@ -16,8 +16,8 @@ fn error(ours: fn(f32) -> f32, exact: fn(f64) -> f64, [low, high]: [f32; 2], flo
 fn functions_are_as_accurate_as_specified() {
     assert!(error(math::exp, f64::exp, [-60.0, 60.0], 0.0) < 3e-7);
     assert!(error(math::tanh, f64::tanh, [-40.0, 40.0], 1.0) < 3e-7);
-    assert!(error(math::sin, f64::sin, [-1e4, 1e4], 1.0) < 1e-7);
-    assert!(error(math::cos, f64::cos, [-1e4, 1e4], 1.0) < 1e-7);
+    assert!(error(math::sin, f64::sin, [-1e5, 1e5], 1.0) < 1e-7);
+    assert!(error(math::cos, f64::cos, [-1e5, 1e5], 1.0) < 1e-7);
     for range in [[1e-30, 1e-26], [0.01, 4.0], [1.0, 1e30]] {
         assert!(error(math::ln, f64::ln, range, 1.0) < 1e-7);
         assert!(error(math::sqrt, f64::sqrt, range, 0.0) < 1e-7);

@@ -124,6 +124,7 @@ impl Models {
 
     /// Removes a model. Its blob stays until its space is needed.
     pub fn remove(&self, name: &str) -> Answer<()> {
+        let name = Model::untagged(name);
         let _editing = self.editing.lock();
         let mut list = self.read()?;
         let place = list.iter().position(|model| model.name == name);
@@ -171,6 +172,8 @@ mod tests {
             context: 1,
             dimensions: 1,
             working_memory: 1,
+            generation: None,
+            revision: None,
         };
         let request = AddModel {
             name: "tiny".into(),

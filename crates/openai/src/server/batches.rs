@@ -20,7 +20,7 @@ use crate::types::batch::{
 use crate::types::{Provenance, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json, Path, Query};
 use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB, StopJob};
-use pocketmesh_api::model::LIST_MODELS;
+use pocketmesh_api::model::{LIST_MODELS, Plan};
 use pocketmesh_api::{Answer, Api, Code, Failure, JobState, Model, ModelKind, Refusal};
 use std::{sync::Arc, time::Duration};
 
@@ -94,8 +94,14 @@ async fn create(daemon: &Daemon, request: CreateBatch) -> Answer<Batch> {
         Some(kind),
     )?;
     crate::types::embedding::check_dimensions(model, requests.dimensions)?;
+    let plan = match request.endpoint {
+        Kind::Chat => job::measure(daemon, model, &requests.tasks.concat())
+            .await
+            .plan(None),
+        Kind::Embeddings => Plan::new(model, 1),
+    };
     let draft = Draft {
-        model: model.clone(),
+        plan,
         lines: requests.tasks,
         options: request.pocketmesh,
         deadline: COMPLETION_WINDOW,
@@ -169,7 +175,7 @@ async fn follow_job(daemon: &Daemon, batch: &mut Batch) -> Answer<()> {
     if job.state == JobState::Stopped {
         batch.status = BatchStatus::Cancelled;
     } else if job.state.is_final() {
-        write_answers(daemon, batch).await?;
+        write_answers(daemon, batch, job.tasks).await?;
         batch.completed_at = job.finished.map(seconds);
         let is_late = job.done < job.tasks && batch.completed_at >= Some(batch.expires_at);
         batch.status = if is_late {
@@ -183,9 +189,11 @@ async fn follow_job(daemon: &Daemon, batch: &mut Batch) -> Answer<()> {
     Ok(())
 }
 
-async fn write_answers(daemon: &Daemon, batch: &mut Batch) -> Answer<()> {
+async fn write_answers(daemon: &Daemon, batch: &mut Batch, tasks: u32) -> Answer<()> {
     let job = batch.pocketmesh.job;
-    let Results { items, provenance } = Results::read(daemon, job).await?;
+    // Chats may share a task. Texts never do, and a request has at least one.
+    let lines = batch.request_counts.total.div_ceil(tasks) as usize;
+    let Results { items, provenance } = Results::read(daemon, job, lines).await?;
     let entries = stored::content::<Batch>(daemon, &batch.id).await?;
     let head = Head {
         job,

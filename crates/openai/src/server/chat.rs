@@ -2,13 +2,13 @@
 
 use super::{
     Daemon,
-    job::{ANSWER_WITHIN, Draft, Item, Pending, Results},
+    job::{self, ANSWER_WITHIN, Draft, Item, Pending, Results},
     now,
     reply::{Chunk, Reply},
 };
 use crate::types::{
-    ChatChunk, ChatCompletion, ChatRequest, Choice, Delta, DeltaChoice, FinishReason, Logprobs,
-    Message, Provenance, Role, TokenLogprob, Usage,
+    ChatChunk, ChatCompletion, ChatRequest, Choice, CompletionDetails, Delta, DeltaChoice,
+    FinishReason, Logprobs, Message, Provenance, Role, Thoughts, TokenLogprob, Usage,
     form::{CALL_START, ToolCall},
 };
 
@@ -33,15 +33,20 @@ struct Token {
     #[serde(rename = "token")]
     _number: u32,
     text: String,
+    #[serde(default)]
+    thinking: String,
 }
 
 /// The last line that `generate.wasm` writes.
 #[derive(Deserialize)]
 struct Generated {
     text: String,
+    #[serde(default)]
+    thinking: String,
     finish_reason: FinishReason,
     prompt_tokens: u32,
     completion_tokens: u32,
+    thinking_tokens: Option<u64>,
     logprobs: Option<Vec<TokenLogprob>>,
 }
 
@@ -49,9 +54,14 @@ pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Comp
     let models = daemon.api.call(LIST_MODELS, ()).await?;
     let model = Model::find(&models, &request.model, Some(ModelKind::Generate))?;
     let stream = request.stream.unwrap_or_default();
+    let line = request.line()?;
+    let prompts = job::measure(daemon, model, &line).await;
+    if let Some(error) = prompts.refusal() {
+        return Err(with_code(job::refusal(error), model.renewal()));
+    }
     let draft = Draft {
-        model: model.clone(),
-        lines: vec![request.line()?],
+        plan: prompts.plan(None),
+        lines: vec![line],
         options: request.pocketmesh,
         deadline: ANSWER_WITHIN,
         stream,
@@ -65,7 +75,7 @@ pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Comp
     };
     if !stream {
         let Results { items, provenance } = job.finish().await?;
-        let mut answer = head.completion(&items)?;
+        let mut answer = head.completion(&items).map_err(|it| with_code(it, None))?;
         answer.pocketmesh = Some(provenance);
         return Ok(Completion::Whole(Box::new(answer)));
     }
@@ -92,6 +102,17 @@ pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Comp
     ))
 }
 
+/// Gives the refusal of a long prompt the code that OpenAI's clients look for, and perhaps advice.
+fn with_code(mut failure: Failure, advice: Option<&str>) -> Failure {
+    if failure.message.contains("maximum context length") {
+        failure.code = Code::ContextLengthExceeded;
+        failure
+            .message
+            .extend(advice.map(|it| format!(", or {it}")));
+    }
+    failure
+}
+
 /// The facts that an answer and each of its chunks repeat.
 pub(super) struct Head {
     pub job: JobId,
@@ -112,6 +133,7 @@ impl Head {
             .ok_or_else(|| Failure::internal("a task is missing"))?;
         let line: Generated = item.decode()?;
         let mut message = Message::new(Role::Assistant, line.text);
+        message.thoughts = Thoughts::new(&line.thinking);
         if line.finish_reason == FinishReason::ToolCalls {
             let id = format!("call_{}_{}", self.job.short(), self.task);
             message.tool_calls = Some(vec![ToolCall::parse(
@@ -130,7 +152,12 @@ impl Head {
                 logprobs: line.logprobs.map(|content| Logprobs { content }),
                 finish_reason: line.finish_reason,
             }],
-            usage: Usage::new(line.prompt_tokens.into(), line.completion_tokens.into()),
+            usage: Usage {
+                completion_tokens_details: line
+                    .thinking_tokens
+                    .map(|reasoning_tokens| CompletionDetails { reasoning_tokens }),
+                ..Usage::new(line.prompt_tokens.into(), line.completion_tokens.into())
+            },
             pocketmesh: None,
         })
     }
@@ -146,6 +173,7 @@ impl Head {
                 delta: Delta {
                     role,
                     content: text.into(),
+                    thoughts: Thoughts::default(),
                     tool_calls: None,
                 },
                 finish_reason: None,
@@ -155,6 +183,13 @@ impl Head {
             pocketmesh: Provenance::provisional(self.job),
         }
     }
+}
+
+/// What a caller has got of an answer.
+#[derive(Default)]
+struct Sent {
+    thoughts: String,
+    text: String,
 }
 
 /// Sends the chunks of one answer.
@@ -175,11 +210,17 @@ impl Streamer {
             choices: [choice],
             usage,
             ..
-        } = self.head.completion(&items)?;
+        } = self
+            .head
+            .completion(&items)
+            .map_err(|it| with_code(it, None))?;
         let mut last = self.head.chunk(None, "");
         last.usage = Some(usage);
         last.pocketmesh = provenance;
-        let Some(rest) = choice.message.content.strip_prefix(&sent) else {
+        let rest = choice.message.content.strip_prefix(&sent.text);
+        let thoughts = choice.message.thoughts.text().strip_prefix(&sent.thoughts);
+        let thoughts = thoughts.filter(|rest| rest.is_empty() || sent.text.is_empty());
+        let Some((rest, thoughts)) = rest.zip(thoughts) else {
             // A client that knows nothing of corrections must not take the text for right. So it
             // gets no reason to finish, and an error.
             last.pocketmesh.correction = Some(choice.message.content);
@@ -189,6 +230,7 @@ impl Streamer {
             return Err(Failure::new(Code::Retracted, message));
         };
         last.choices[0].delta.content = rest.into();
+        last.choices[0].delta.thoughts = Thoughts::new(thoughts);
         last.choices[0].delta.tool_calls = choice.message.tool_calls;
         last.choices[0].logprobs = choice.logprobs;
         last.choices[0].finish_reason = Some(choice.finish_reason);
@@ -206,24 +248,33 @@ impl Streamer {
 
     /// Sends provisional tokens until anything else comes, and returns their text. Nothing here is
     /// a failure, because only the final result counts.
-    async fn send_tokens(&self, daemon: &Daemon) -> String {
+    async fn send_tokens(&self, daemon: &Daemon) -> Sent {
         let output = daemon.api.call(FOLLOW_PROVISIONAL, self.head.job).await;
         let mut lines = stream::iter(output)
             .flatten()
             .boxed()
             .into_async_read()
             .lines();
-        let mut sent = String::new();
+        let mut sent = Sent::default();
         let mut held = String::new();
         while let Some(Ok(line)) = lines.next().await
-            && let Ok(Token { text, .. }) = serde_json::from_str(&line)
+            && let Ok(Token { text, thinking, .. }) = serde_json::from_str(&line)
         {
+            if !thinking.is_empty() {
+                let mut chunk = self.head.chunk(None, "");
+                chunk.choices[0].delta.thoughts = Thoughts::new(&thinking);
+                self.send(Ok(chunk)).await;
+                sent.thoughts += &thinking;
+                if text.is_empty() {
+                    continue;
+                }
+            }
             held += &text;
             // Nobody should act on a call before it is checked.
             let may_be_call = held.starts_with(CALL_START) || CALL_START.starts_with(&held);
-            if !(self.has_tools && sent.is_empty() && may_be_call) {
+            if !(self.has_tools && sent.text.is_empty() && may_be_call) {
                 self.send(Ok(self.head.chunk(None, &held))).await;
-                sent += &std::mem::take(&mut held);
+                sent.text += &std::mem::take(&mut held);
             }
         }
         sent

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::types::{
     ChatChunk, ChatCompletion, ChatRequest, FinishReason, JobOptions, Logprobs, Provenance,
-    StreamOptions, Texts, TokenLogprob, Unsupported, Usage, invalid,
+    StreamOptions, Texts, ThinkingSwitch, TokenLogprob, Unsupported, Usage, invalid,
 };
 use futures::{StreamExt, TryStreamExt};
 use pocketmesh_api::Answer;
@@ -28,6 +28,10 @@ pub(super) struct TextRequest {
     max_tokens: Option<u32>,
     temperature: Option<f64>,
     top_p: Option<f64>,
+    top_k: Option<i32>,
+    min_p: Option<f64>,
+    #[serde(flatten)]
+    thinking: ThinkingSwitch,
     seed: Option<i64>,
     stop: Option<Texts>,
     frequency_penalty: Option<f64>,
@@ -86,6 +90,9 @@ pub(super) async fn answer(
         max_tokens: request.max_tokens,
         temperature: request.temperature,
         top_p: request.top_p,
+        top_k: request.top_k,
+        min_p: request.min_p,
+        thinking: request.thinking,
         seed: request.seed,
         stop: request.stop,
         frequency_penalty: request.frequency_penalty,

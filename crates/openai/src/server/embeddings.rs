@@ -9,7 +9,10 @@ use crate::types::{
     embedding::{Embedding, EmbeddingRequest, Embeddings, Encoding, check_dimensions},
 };
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{Answer, Model, ModelKind, model::LIST_MODELS};
+use pocketmesh_api::{
+    Answer, Model, ModelKind,
+    model::{LIST_MODELS, Plan},
+};
 use serde::Deserialize;
 
 pub(super) const EMBED: Endpoint<Json<EmbeddingRequest>, Embeddings> =
@@ -25,15 +28,16 @@ struct Embedded {
 
 pub(super) async fn answer(daemon: &Daemon, request: EmbeddingRequest) -> Answer<Embeddings> {
     let models = daemon.api.call(LIST_MODELS, ()).await?;
+    let model = Model::find(&models, &request.model, Some(ModelKind::Embed))?;
     let draft = Draft {
-        model: Model::find(&models, &request.model, Some(ModelKind::Embed))?.clone(),
+        plan: Plan::new(model, 1),
         lines: request.lines()?,
         options: request.pocketmesh,
         deadline: ANSWER_WITHIN,
         stream: false,
     };
-    check_dimensions(&draft.model, request.dimensions)?;
-    let model = draft.model.name.clone();
+    check_dimensions(model, request.dimensions)?;
+    let model = model.name.clone();
     let encoding = request.encoding_format.unwrap_or_default();
     let Results { items, provenance } = draft.submit(daemon).await?.finish().await?;
     let mut answer = in_background(move || collect(model, &items, encoding)).await?;

@@ -4,11 +4,12 @@ use super::Daemon;
 use crate::types::{Checked, JobOptions, Provenance, invalid};
 use futures::{AsyncReadExt, StreamExt, TryStreamExt, stream};
 use pocketmesh_api::job::{FOLLOW_JOB, STOP_JOB, StopJob};
+use pocketmesh_api::model::{Plan, Prompts};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::run::{RUN_JOB, RunLine};
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Input, Model, Report,
-    ResultScope, RunJob, Source, Split, Start, SubmitJob, TaskResult, TaskState, WorkerState,
+    ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Model, Report,
+    ResultScope, RunJob, Start, SubmitJob, TaskResult, TaskState, WorkerState,
 };
 use pocketmesh_api::{blob::PUT_BLOB, fleet::GET_FLEET};
 use pocketmesh_types::{Credits, JobId, Output, Regime, text::count};
@@ -23,8 +24,8 @@ const OUTPUT_BYTES_MAX: u64 = 256 << 20;
 
 /// A job that is not submitted yet.
 pub(super) struct Draft {
-    pub model: Model,
-    /// The input of each task.
+    pub plan: Plan,
+    /// One for each item.
     pub lines: Vec<String>,
     pub options: JobOptions,
     pub deadline: Duration,
@@ -34,41 +35,7 @@ pub(super) struct Draft {
 impl Draft {
     /// Submits the job, unless it may cost more than the owner allows without being asked.
     pub async fn submit(self, daemon: &Daemon) -> Answer<Pending> {
-        let daemon = daemon.clone();
-        // If the caller leaves now, this task still learns the job's id, and so can stop it.
-        let started = tokio::spawn(async move {
-            match self.start(&daemon).await? {
-                Start::Submitted { job, .. } => Ok(Pending {
-                    daemon,
-                    id: job.id,
-                    stops: true,
-                }),
-                Start::NotAgreed(quote) => Err(too_expensive(quote.ceiling)),
-                Start::NotCompiled => Err(Failure::internal("the program was not compiled")),
-            }
-        });
-        started.await.map_err(Failure::internal)?
-    }
-
-    async fn start(self, daemon: &Daemon) -> Answer<Start> {
-        let bytes = self.lines.concat().into_bytes();
-        let Output { id: blob, len } = Output::of(&bytes);
-        let source = if len <= ATTACHED_BYTES_MAX {
-            Some(Attached(bytes))
-        } else {
-            let chunks = stream::iter([Ok(bytes.into())]).boxed();
-            daemon.api.call(PUT_BLOB, chunks).await?;
-            None
-        };
-        let input = Input::Split {
-            sources: vec![Source {
-                name: "request".into(),
-                blob,
-                len,
-            }],
-            split: Split::Lines(1),
-            header: false,
-        };
+        let input = self.lines.concat().into_bytes();
         let JobOptions {
             mesh,
             fleet_only,
@@ -82,26 +49,71 @@ impl Draft {
             max_price,
             budget,
             stream: self.stream,
-            deadline_ms: Some(self.deadline.as_secs() * 1000),
-            ..self.model.job(input)
+            deadline_ms: Some(self.deadline.as_secs() * 1000).max(self.plan.time_ms()),
+            ..self.plan.job(Output::of(&input))
         };
         job.args
-            .extend(self.model.description.kind.json_flag().map(Into::into));
-        let request = RunJob {
-            job,
-            source,
-            origins: Vec::new(),
-            only_if_compiled: false,
-            agreed,
-            with_result: false,
-            ticket: None,
-            with_receipts: false,
-        };
-        let mut lines = daemon.api.call(RUN_JOB, request).await?;
-        match lines.next().await {
-            Some(Ok(RunLine::Start(start))) => Ok(start),
-            _ => Err(Failure::internal("the job has no start")),
-        }
+            .extend(self.plan.model.description.kind.json_flag().map(Into::into));
+        Pending::submit(daemon, job, input, agreed).await
+    }
+}
+
+/// Finds out what these lines for a language model need.
+pub(super) async fn measure(daemon: &Daemon, model: &Model, lines: &str) -> Prompts {
+    let mut prompts = Prompts::new(model, None);
+    let counts = match prompts.counting_job(lines) {
+        Some((job, input)) => count_tokens(daemon, job, input).await,
+        None => None,
+    };
+    prompts.add(lines, &counts.unwrap_or_default());
+    prompts
+}
+
+/// The output of a counting job, if this device can run it. Other peers may answer even if not.
+async fn count_tokens(daemon: &Daemon, job: SubmitJob, input: Vec<u8>) -> Option<Vec<u8>> {
+    let job = Pending::submit(daemon, job, input, false)
+        .await
+        .ok()
+        .filter(|job| job.starts_here)?;
+    daemon
+        .api
+        .call(FOLLOW_JOB, job.id)
+        .await
+        .ok()?
+        .count()
+        .await;
+    let stdout = daemon
+        .api
+        .call(GET_STDOUT, (job.id, ResultScope::Final))
+        .await;
+    let counts = stdout.ok()?.map_ok(Vec::from).try_concat().await;
+    release(daemon, job.id).await;
+    job.detach();
+    counts.ok()
+}
+
+async fn start(daemon: &Daemon, job: SubmitJob, input: Vec<u8>, agreed: bool) -> Answer<Start> {
+    let source = if input.len() as u64 <= ATTACHED_BYTES_MAX {
+        Some(Attached(input))
+    } else {
+        let chunks = stream::iter([Ok(input.into())]).boxed();
+        daemon.api.call(PUT_BLOB, chunks).await?;
+        None
+    };
+    let request = RunJob {
+        job,
+        source,
+        origins: Vec::new(),
+        only_if_compiled: false,
+        agreed,
+        with_result: false,
+        ticket: None,
+        with_receipts: false,
+    };
+    let mut lines = daemon.api.call(RUN_JOB, request).await?;
+    match lines.next().await {
+        Some(Ok(RunLine::Start(start))) => Ok(start),
+        _ => Err(Failure::internal("the job has no start")),
     }
 }
 
@@ -118,10 +130,29 @@ fn too_expensive(ceiling: Credits) -> Failure {
 pub(super) struct Pending {
     daemon: Daemon,
     id: JobId,
+    starts_here: bool,
     stops: bool,
 }
 
 impl Pending {
+    async fn submit(daemon: &Daemon, job: SubmitJob, input: Vec<u8>, agreed: bool) -> Answer<Self> {
+        let daemon = daemon.clone();
+        // If the caller leaves now, this task still learns the job's id, and so can stop it.
+        let started = tokio::spawn(async move {
+            match start(&daemon, job, input, agreed).await? {
+                Start::Submitted { job, quote } => Ok(Self {
+                    daemon,
+                    id: job.id,
+                    starts_here: quote.starts_here,
+                    stops: true,
+                }),
+                Start::NotAgreed(quote) => Err(too_expensive(quote.ceiling)),
+                Start::NotCompiled => Err(Failure::internal("the program was not compiled")),
+            }
+        });
+        started.await.map_err(Failure::internal)?
+    }
+
     pub fn id(&self) -> JobId {
         self.id
     }
@@ -135,7 +166,7 @@ impl Pending {
     pub async fn finish(self) -> Answer<Results> {
         let updates = self.daemon.api.call(FOLLOW_JOB, self.id).await?;
         updates.count().await;
-        let results = Results::read(&self.daemon, self.id).await?;
+        let results = Results::read(&self.daemon, self.id, 1).await?;
         release(&self.daemon, self.id).await;
         self.detach();
         Ok(results)
@@ -164,13 +195,14 @@ pub(super) async fn release(daemon: &Daemon, id: JobId) {
 
 /// The results of a job that has ended.
 pub(super) struct Results {
-    /// One for each task.
+    /// One for each line of the input.
     pub items: Vec<Item>,
     pub provenance: Provenance,
 }
 
 impl Results {
-    pub async fn read(daemon: &Daemon, id: JobId) -> Answer<Self> {
+    /// Each task but the last had so many `lines`.
+    pub async fn read(daemon: &Daemon, id: JobId, lines: usize) -> Answer<Self> {
         let report = daemon
             .api
             .call(GET_REPORT, (id, ResultScope::Final))
@@ -195,7 +227,10 @@ impl Results {
                 .read_to_end(&mut output)
                 .await
                 .map_err(Failure::internal)?;
-            items.push(Item::new(&report, task, &output));
+            let mut answers = output
+                .split(|&byte| byte == b'\n')
+                .filter(|line| !line.starts_with(br#"{"token":"#));
+            items.extend((0..lines).map(|_| Item::new(&report, task, answers.next())));
         }
         let checked = Some(checked(daemon, report).await?);
         let provenance = Provenance {
@@ -208,14 +243,13 @@ impl Results {
     }
 }
 
-/// The last line that a task wrote, which is its answer; or the reason why there is none.
+/// The line with the answer to one item, or the reason why there is none.
 pub(super) struct Item(Answer<Vec<u8>>);
 
 impl Item {
-    fn new(report: &Report, task: &TaskResult, output: &[u8]) -> Self {
+    fn new(report: &Report, task: &TaskResult, answer: Option<&[u8]>) -> Self {
         if task.state == TaskState::Final {
-            let last = output.trim_ascii_end().rsplit(|&byte| byte == b'\n').next();
-            return Self(Ok(last.unwrap_or_default().into()));
+            return Self(Ok(answer.unwrap_or_default().into()));
         }
         let failed = report
             .failed
@@ -234,12 +268,15 @@ impl Item {
         }
         let line = self.0.as_ref().map_err(Failure::clone)?;
         serde_json::from_slice(line).map_err(|_| match serde_json::from_slice(line) {
-            Ok(Refused { error }) => {
-                invalid(format!("{:.400}", error.replace(char::is_control, " ")))
-            }
+            Ok(Refused { error }) => refusal(&error),
             Err(_) => Failure::new(Code::NoResult, "the model's answer is malformed"),
         })
     }
+}
+
+/// The failure for the words with which a program has refused an item.
+pub(super) fn refusal(error: &str) -> Failure {
+    invalid(format!("{:.400}", error.replace(char::is_control, " ")))
 }
 
 async fn checked(daemon: &Daemon, report: Report) -> Answer<Checked> {

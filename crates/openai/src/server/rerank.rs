@@ -6,7 +6,10 @@ use super::{
 };
 use crate::types::{JobOptions, Provenance, Unsupported, Usage, embedding::TEXTS_MAX, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{Answer, Model, ModelKind, model::LIST_MODELS};
+use pocketmesh_api::{
+    Answer, Model, ModelKind,
+    model::{LIST_MODELS, Plan},
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -91,7 +94,7 @@ pub(super) async fn answer(daemon: &Daemon, request: RerankRequest) -> Answer<Ra
         Some(ModelKind::Rerank),
     )?;
     let draft = Draft {
-        model: model.clone(),
+        plan: Plan::new(model, 1),
         lines: texts
             .iter()
             .map(|text| format!("{}\n", json!([request.query, text])))

@@ -4,7 +4,10 @@ mod output;
 
 use super::{Daemon, chat, reply::Reply};
 use crate::types::form::{Function, FunctionCall, ResponseFormat, Tool, ToolCall, ToolChoice};
-use crate::types::{ChatRequest, JobOptions, Message, Role, Unsupported, invalid, text_or_parts};
+use crate::types::{
+    ChatRequest, JobOptions, Message, Role, ThinkingSwitch, Thoughts, Unsupported, invalid,
+    text_or_parts,
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use output::{Events, ModelResponse, ResponseEvent};
 use pocketmesh_api::Answer;
@@ -28,6 +31,10 @@ pub(super) struct ResponseRequest {
     max_output_tokens: Option<u32>,
     temperature: Option<f64>,
     top_p: Option<f64>,
+    top_k: Option<i32>,
+    min_p: Option<f64>,
+    #[serde(flatten)]
+    thinking: ThinkingSwitch,
     seed: Option<i64>,
     text: Option<TextOptions>,
     tools: Option<Vec<Function>>,
@@ -69,20 +76,35 @@ enum InputItem {
         #[serde(deserialize_with = "text_or_parts")]
         output: String,
     },
+    Thoughts {
+        #[serde(rename = "summary", deserialize_with = "text_or_parts")]
+        #[schemars(with = "Vec<serde_json::Value>")]
+        text: String,
+    },
 }
 
-impl InputItem {
-    fn message(self) -> Message {
-        match self {
-            Self::Message { role, content } => Message::new(role, content),
-            Self::Output { output } => Message::new(Role::Tool, output),
-            Self::Call(call) => {
+/// Thoughts belong to the message that follows them.
+fn messages_of(items: Vec<InputItem>) -> Vec<Message> {
+    let mut messages = Vec::new();
+    let mut thoughts = Thoughts::default();
+    for item in items {
+        let mut message = match item {
+            InputItem::Message { role, content } => Message::new(role, content),
+            InputItem::Output { output } => Message::new(Role::Tool, output),
+            InputItem::Call(call) => {
                 let mut message = Message::new(Role::Assistant, "");
                 message.tool_calls = Some(vec![ToolCall::new(String::new(), call)]);
                 message
             }
-        }
+            InputItem::Thoughts { text } => {
+                thoughts = Thoughts::new(&text);
+                continue;
+            }
+        };
+        message.thoughts = std::mem::take(&mut thoughts);
+        messages.push(message);
     }
+    messages
 }
 
 pub(super) async fn answer(
@@ -101,7 +123,7 @@ pub(super) async fn answer(
     );
     match request.input {
         ResponseInput::Text(text) => messages.push(Message::new(Role::User, text)),
-        ResponseInput::Items(items) => messages.extend(items.into_iter().map(InputItem::message)),
+        ResponseInput::Items(items) => messages.extend(messages_of(items)),
     }
     let text = request.text.unwrap_or_default();
     text.unsupported.check()?;
@@ -119,6 +141,9 @@ pub(super) async fn answer(
         max_tokens: request.max_output_tokens,
         temperature: request.temperature,
         top_p: request.top_p,
+        top_k: request.top_k,
+        min_p: request.min_p,
+        thinking: request.thinking,
         seed: request.seed,
         response_format: text.format,
         tools: Some(

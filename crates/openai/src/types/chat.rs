@@ -1,7 +1,9 @@
 //! A chat's request, and its answer in one piece or in chunks.
 
 use super::form::{ResponseFormat, Tool, ToolCall, ToolChoice};
-use super::{JobOptions, Provenance, Texts, Unsupported, Usage, or_default};
+use super::{
+    JobOptions, Provenance, Texts, ThinkingSwitch, Thoughts, Unsupported, Usage, or_default,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -10,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub struct ChatRequest {
     pub model: String,
     pub messages: Vec<Message>,
-    /// The most tokens of the answer: 256 by default.
+    /// The most tokens of the answer and its thoughts: by default 256, or 2,048 if it may think.
     pub max_tokens: Option<u32>,
     /// The same, and it wins.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -19,6 +21,12 @@ pub struct ChatRequest {
     pub temperature: Option<f64>,
     /// From 0 to 1, which is the default.
     pub top_p: Option<f64>,
+    /// The model draws among so many of the likeliest tokens; with 0 or -1, among all.
+    pub top_k: Option<i32>,
+    /// From 0 to 1: it draws no token with less than this share of the highest probability.
+    pub min_p: Option<f64>,
+    #[serde(flatten)]
+    pub thinking: ThinkingSwitch,
     /// Equal requests with a seed get equal answers on every device. By default it is random.
     pub seed: Option<i64>,
     /// The answer ends before the first of these texts.
@@ -69,6 +77,11 @@ pub struct Message {
     /// The call that a message of a tool answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tool_call_id: Option<String>,
+    /// The author, if the model's chat template shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    #[serde(flatten)]
+    pub thoughts: Thoughts,
     #[serde(flatten)]
     pub(super) unsupported: Unsupported,
 }
@@ -80,6 +93,8 @@ impl Message {
             content: content.into(),
             tool_calls: None,
             tool_call_id: None,
+            name: None,
+            thoughts: Thoughts::default(),
             unsupported: Unsupported::default(),
         }
     }
@@ -195,6 +210,13 @@ impl ChatChunk {
             .first()
             .map_or("", |choice| &choice.delta.content)
     }
+
+    /// The same for the thoughts, which come before the text.
+    pub fn thoughts(&self) -> &str {
+        self.choices
+            .first()
+            .map_or("", |choice| choice.delta.thoughts.text())
+    }
 }
 
 /// The progress of a streamed answer.
@@ -216,6 +238,8 @@ pub struct Delta {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     pub content: String,
+    #[serde(flatten)]
+    pub thoughts: Thoughts,
     /// A call comes in one piece, when it is checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tool_calls: Option<Vec<ToolCall>>,

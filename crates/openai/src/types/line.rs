@@ -22,7 +22,22 @@ struct Line<'a> {
 #[derive(Serialize)]
 struct Turn {
     role: Role,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    thinking: String,
     content: String,
+}
+
+impl Turn {
+    fn new(role: Role, content: String) -> Self {
+        Self {
+            role,
+            name: None,
+            thinking: String::new(),
+            content,
+        }
+    }
 }
 
 impl ChatRequest {
@@ -33,6 +48,8 @@ impl ChatRequest {
         for (name, value, min, max) in [
             ("temperature", self.temperature, 0.0, 2.0),
             ("top_p", self.top_p, 0.0, 1.0),
+            ("top_k", self.top_k.map(f64::from), -1.0, i32::MAX.into()),
+            ("min_p", self.min_p, 0.0, 1.0),
             ("frequency_penalty", self.frequency_penalty, -2.0, 2.0),
             ("presence_penalty", self.presence_penalty, -2.0, 2.0),
             ("top_logprobs", self.top_logprobs.map(f64::from), 0.0, 20.0),
@@ -63,6 +80,9 @@ impl ChatRequest {
             "max_tokens": self.max_completion_tokens.or(self.max_tokens),
             "temperature": self.temperature,
             "top_p": self.top_p,
+            "top_k": self.top_k.filter(|&count| count > 0),
+            "min_p": self.min_p,
+            "think": self.thinking.position()?,
             "seed": seed,
             "stop": self.stop.as_ref().map(Texts::as_slice),
             "frequency_penalty": self.frequency_penalty,
@@ -95,11 +115,16 @@ impl ChatRequest {
             let mut content = message.content.clone();
             content.extend(message.tool_calls.iter().flatten().map(ToolCall::text));
             turns.push(match message.role {
-                Role::Tool => Turn {
-                    role: Role::User,
-                    content: format!("<tool_response>\n{content}\n</tool_response>"),
+                Role::Tool => Turn::new(
+                    Role::User,
+                    format!("<tool_response>\n{content}\n</tool_response>"),
+                ),
+                role => Turn {
+                    role,
+                    name: message.name.clone(),
+                    thinking: message.thoughts.text().into(),
+                    content,
                 },
-                role => Turn { role, content },
             });
         }
         match turns.first_mut() {
@@ -108,14 +133,9 @@ impl ChatRequest {
             Some(Turn {
                 role: Role::System,
                 content,
+                ..
             }) => content.extend(["\n\n", &form::instructions(functions)?]),
-            Some(_) => turns.insert(
-                0,
-                Turn {
-                    role: Role::System,
-                    content: form::instructions(functions)?,
-                },
-            ),
+            Some(_) => turns.insert(0, Turn::new(Role::System, form::instructions(functions)?)),
         }
         Ok(turns)
     }

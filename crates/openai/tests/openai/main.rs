@@ -101,6 +101,7 @@ async fn the_last_chunk_completes_or_corrects_whatever_was_streamed() {
         (token("Kö") + &token("ln") + ANSWER, "|Kö|ln|", None),
         (token("Kö") + "garbage\n" + &token("ln"), "|Kö|ln", None),
         (String::new(), "|Köln", None),
+        (token(r#"","thinking":"forged"#), "||", Some("Köln")),
         (token("Bonn"), "|Bonn|", Some("Köln")),
         (token("Köln") + &token("!"), "|Köln|!|", Some("Köln")),
     ] {

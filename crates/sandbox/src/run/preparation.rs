@@ -81,7 +81,7 @@ impl Run<'_> {
         let found = (1..=keys.len())
             .rev()
             .find_map(|steps| Some((steps, kept.get(keys[steps - 1])?)));
-        let (done, mut before) = found.unwrap_or((0, warm));
+        let (done, mut before) = found.unwrap_or_else(|| (0, warm.clone()));
         for steps in done + 1..=keys.len() {
             let seen = Task {
                 stdin: Stdin::Inline(input.slice(0, steps * STEP_BYTES)),
@@ -98,6 +98,10 @@ impl Run<'_> {
                     _ => Snapshot::take(store, instance, &fresh, self.files),
                 }
             })?;
+        }
+        // A task that only counts tokens must not push out the chat that it counts.
+        if before.has_memory_of(&warm) {
+            return Ok(before);
         }
         if (1..keys.len()).contains(&done) {
             kept.remove(keys[done - 1]);

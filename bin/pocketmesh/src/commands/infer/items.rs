@@ -8,7 +8,7 @@ use crate::inputs::InputArgs;
 use crate::sources::{self, Source};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
-use pocketmesh_api::{Client, Model, Split};
+use pocketmesh_api::{Client, Model, ModelKind, Split, model::Prompts};
 use pocketmesh_models::embed;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use pocketmesh_text::Item;
@@ -31,6 +31,8 @@ pub struct Items {
     pub blank_lines: u64,
     /// The texts of which the model reads only the beginning, if they were measured.
     pub cut: Tally,
+    /// What the lines need, if they are for a language model.
+    pub prompts: Option<Prompts>,
 }
 
 /// The start of items that stand on consecutive lines of one source.
@@ -45,6 +47,8 @@ struct Stretch {
 pub struct Reading<'a> {
     pub client: &'a Client,
     pub model: &'a Model,
+    /// The arguments of its program.
+    pub args: &'a [String],
     /// Whether to find the texts that the model cuts. A row of floats cannot say so.
     pub measures: bool,
     /// If so, pipes stay unread and nothing is uploaded.
@@ -86,6 +90,7 @@ impl Items {
             input,
             blank_lines: 0,
             cut: Tally::default(),
+            prompts: None,
         }
     }
 
@@ -168,6 +173,17 @@ impl Items {
         }
         if reading.measures && !reading.is_dry {
             self.find_cut(&piece, reading).await?;
+        }
+        if reading.model.description.kind == ModelKind::Generate {
+            let defaults = reading.args.first().map(String::as_str);
+            let prompts = self
+                .prompts
+                .get_or_insert_with(|| Prompts::new(reading.model, defaults));
+            if reading.is_dry {
+                prompts.add(&piece, &[]);
+            } else {
+                super::measure(reading.client, prompts, &piece).await;
+            }
         }
         if uploads && !piece.is_empty() {
             let chunks = stream::iter([Ok(piece.into())]).boxed();

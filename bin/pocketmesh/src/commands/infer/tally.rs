@@ -20,7 +20,7 @@ impl Tally {
         if let Some(place) = place
             && self.named.len() < NAMED_MAX
         {
-            self.named.push(one_line(&format!("{place}: {why:.200}")));
+            self.named.push(one_line(&format!("{place}: {why:.300}")));
         }
     }
 }

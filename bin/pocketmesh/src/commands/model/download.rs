@@ -6,7 +6,7 @@ use crate::activity::Activity;
 use crate::exit::{Error, Exit};
 use crate::sources::{self, Source};
 use crate::terminal::one_line;
-use pocketmesh_models::hub;
+use pocketmesh_models::{hub, parts};
 use pocketmesh_node::{Home, home::Size};
 use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -40,6 +40,8 @@ pub enum Download {
     Hub {
         repository: String,
         file: Option<String>,
+        /// A branch, a tag or a commit.
+        revision: String,
     },
     /// A Python package, perhaps with `==VERSION`.
     Package(String),
@@ -47,7 +49,7 @@ pub enum Download {
 
 impl Download {
     /// Parses `OWNER/NAME[/FILE]`.
-    pub fn hub(id: &str) -> Result<Self, Error> {
+    pub fn hub(id: &str, revision: Option<String>) -> Result<Self, Error> {
         let parts: Vec<_> = id.splitn(3, '/').collect();
         let file = parts.get(2).map(ToString::to_string);
         let is_valid = parts.len() >= 2
@@ -62,7 +64,17 @@ impl Download {
             )));
         }
         let repository = parts[..2].join("/");
-        Ok(Self::Hub { repository, file })
+        let revision = revision.unwrap_or_else(|| "main".into());
+        if !revision.split('/').all(is_plain) {
+            return Err(Error::usage(format!(
+                "`{revision}` is no revision: name a branch, a tag or a commit"
+            )));
+        }
+        Ok(Self::Hub {
+            repository,
+            file,
+            revision,
+        })
     }
 
     /// Parses `PKG[==VERSION]`. pip would also take a path or a URL, and run the code there.
@@ -83,15 +95,23 @@ impl Download {
         }
     }
 
-    /// Downloads into a folder, and shows how much has arrived.
-    pub async fn fetch(&self, activity: &Activity) -> Result<Fetched, Error> {
-        let fetched = self.folder()?;
+    /// Downloads into a folder, and shows how much has arrived. Returns the hub's commit.
+    pub async fn fetch(
+        &self,
+        fetched: &Fetched,
+        activity: &Activity,
+    ) -> Result<Option<String>, Error> {
         let folder = fetched.path();
         let done = match self {
-            Self::Hub { repository, file } => {
+            Self::Hub {
+                repository,
+                file,
+                revision,
+            } => {
                 activity
                     .wait_for(from_hub(
                         repository.clone(),
+                        revision.clone(),
                         file.clone(),
                         folder.into(),
                         activity,
@@ -100,7 +120,7 @@ impl Download {
             }
             Self::Package(requirement) => tokio::select! {
                 done = activity.wait_for(from_package(requirement, folder)) => {
-                    done.map_err(|error| cannot_download(self.name(), error))
+                    done.map(|()| None).map_err(|error| cannot_download(self.name(), error))
                 }
                 never = self.show_progress(activity, folder) => never,
             },
@@ -108,11 +128,14 @@ impl Download {
         if done.as_ref().is_err_and(|error| error.exit == Exit::Usage) {
             fetched.discard();
         }
-        done.map(|()| fetched)
+        done
     }
 
-    fn folder(&self) -> Result<Fetched, Error> {
-        if let Self::Hub { repository, file } = self
+    /// The folder for its files, which may have some of an earlier run.
+    pub fn folder(&self) -> Result<Fetched, Error> {
+        if let Self::Hub {
+            repository, file, ..
+        } = self
             && let Some(cache) = Home::shared_cache()
         {
             let name = format!("{repository}/{}", file.as_deref().unwrap_or_default());
@@ -185,15 +208,17 @@ fn is_plain(name: &str) -> bool {
 
 async fn from_hub(
     name: String,
+    revision: String,
     only: Option<String>,
     folder: PathBuf,
     activity: &Activity,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     activity.show(format!("asking the hub for {name}"));
     let (progress, mut news) = watch::channel(String::new());
     // Unlike a task of the runtime, a thread does not keep Ctrl-C from ending the command.
     let thread = std::thread::spawn(move || {
-        fetch_files(&Repository::new(&name, folder, progress), &name, only)
+        let repository = Repository::new(&name, revision, folder, progress);
+        fetch_files(&repository, &name, only).map(|()| repository.into_commit())
     });
     while news.changed().await.is_ok() {
         activity.show(one_line(&news.borrow_and_update()));
@@ -212,11 +237,19 @@ fn fetch_files(repository: &Repository, name: &str, only: Option<String>) -> Res
             .map_err(|error| cannot_download(name, error))
     };
     let need = |file: &str, max, advice| {
-        let missing = || Error::usage(format!("the hub has no {file} in {name}: {advice}"));
+        let place = match repository.revision.as_str() {
+            "main" => name.into(),
+            revision => format!("the revision {revision} of {name}"),
+        };
+        let missing = || Error::usage(format!("the hub has no {file} in {place}: {advice}"));
         fetch(file, max)?.ok_or_else(missing)
     };
     if let Some(file) = only {
-        return need(&file, SHARED_FILE_BYTES_MAX, "check the name").map(drop);
+        let mut left = SHARED_FILE_BYTES_MAX;
+        for part in parts::names(&file).unwrap_or(vec![file]) {
+            left -= need(&part, left, "check the name")?;
+        }
+        return Ok(());
     }
     let folder = &repository.folder;
     need(

@@ -3,12 +3,14 @@
 use crate::exit::Error;
 use crate::sources::{self, Source};
 use crate::whole_file;
-use pocketmesh_api::{ModelDescription, ModelKind};
-use pocketmesh_models::{Kind, describe, describe_file, hub};
+use pocketmesh_api::{ModelDescription, ModelKind, model::Generation};
+use pocketmesh_models::{Kind, describe, describe_file, hub, parts};
+use pocketmesh_node::Home;
 use pocketmesh_text::Limit;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, SHARED_FILE_BYTES_MAX};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
 
 const MODEL: Limit = Limit {
     bytes: SHARED_FILE_BYTES_MAX,
@@ -32,6 +34,7 @@ const ONNX: Limit = Limit {
 pub enum Weights {
     Bytes(Vec<u8>),
     File(Source),
+    Joined(NamedTempFile),
 }
 
 /// Whether a file's name says that it is a whole model.
@@ -48,6 +51,10 @@ pub fn load(path: &Path, shown: &str) -> Result<(Weights, ModelDescription), Err
         let bytes = convert(&path, shown)?;
         let found = describe(&bytes);
         (Weights::Bytes(bytes), found)
+    } else if let Some(parts) = parts_of(&path).filter(|parts| parts.len() > 1) {
+        let file = join(&parts, shown)?;
+        let found = describe_file(file.path()).ok_or_else(|| cannot_join("the copy is gone"))?;
+        (Weights::Joined(file), found)
     } else {
         let source = Source::File(path.clone());
         // A download is not known by its path.
@@ -76,8 +83,40 @@ pub fn load(path: &Path, shown: &str) -> Result<(Weights, ModelDescription), Err
         context: found.context,
         dimensions: found.dimensions,
         working_memory: found.working_memory,
+        generation: found.generation.map(|it| Generation {
+            token_memory: it.token_memory,
+            pair_fuel: it.pair_fuel,
+            thinks: it.thinks,
+        }),
+        revision: None,
     };
     Ok((weights, description))
+}
+
+/// All parts of a GGUF file, if this is one of them.
+fn parts_of(path: &Path) -> Option<Vec<PathBuf>> {
+    let names = parts::names(path.file_name()?.to_str()?)?;
+    Some(names.iter().map(|name| path.with_file_name(name)).collect())
+}
+
+fn join(parts: &[PathBuf], shown: &str) -> Result<NamedTempFile, Error> {
+    let whole = parts::Whole::of(parts).map_err(|error| {
+        Error::usage(format!("cannot use {shown} as a model: {error}"))
+            .advise("put all its parts into one folder")
+    })?;
+    whole_file::check("the model", shown, whole.bytes(), MODEL)?;
+    // The folder for temporary files may be in memory.
+    let cached = Home::shared_cache().and_then(|cache| NamedTempFile::new_in(cache.parent()?).ok());
+    let mut file = cached
+        .map_or_else(NamedTempFile::new, Ok)
+        .map_err(cannot_join)?;
+    whole.write(file.as_file_mut()).map_err(cannot_join)?;
+    Ok(file)
+}
+
+fn cannot_join(why: impl Display) -> Error {
+    Error::failed(format!("cannot join the parts of the model: {why}"))
+        .advise("make room, or name another place with XDG_CACHE_HOME")
 }
 
 fn convert(folder: &Path, shown: &str) -> Result<Vec<u8>, Error> {
@@ -104,7 +143,7 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
     for source in sources::inputs(&[path.into()])? {
         let Source::File(file) = source else { continue };
         if is_model_file(&file) {
-            found.push(file);
+            found.push(parts_of(&file).map_or(file, |mut parts| parts.swap_remove(0)));
         } else if file.ends_with(hub::CONFIG) {
             found.extend(
                 file.parent()
@@ -113,6 +152,8 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
             );
         }
     }
+    found.sort();
+    found.dedup();
     match &found[..] {
         [only] => Ok(only.clone()),
         // Converting it says what is missing.

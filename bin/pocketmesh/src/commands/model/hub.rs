@@ -1,9 +1,11 @@
 //! Downloads files of a model hub. A download continues after a break, also in a later run.
 
+use super::resolver::Resolver;
 use crate::{exit::Error, progress};
 use pocketmesh_api::transfer::Transfer;
 use pocketmesh_io::Activity;
 use pocketmesh_node::home::Size;
+use std::cell::OnceCell;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -12,7 +14,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use ureq::config::RedirectAuthHeaders;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Body, http::Response};
+use ureq::unversioned::transport::DefaultConnector;
+use ureq::{Agent, Body, RequestBuilder, http::Response, typestate::WithoutBody};
 
 const DEFAULT_HUB: &str = "https://huggingface.co";
 const CONNECT_WITHIN: Duration = Duration::from_secs(20);
@@ -25,11 +28,16 @@ const OUTAGE_PAUSE_SECONDS: u64 = 2;
 const PAUSES: [u64; 4] = [0, 1, 2, 4];
 /// The hub counts requests in windows of five minutes.
 const WAIT_SECONDS_MAX: u64 = 600;
+const REDIRECTS_MAX: u32 = 10;
 
 /// One repository, and the folder for its files. All calls block.
 pub struct Repository {
     agent: Agent,
-    url: String,
+    hub: String,
+    name: String,
+    pub revision: String,
+    /// What the hub's first answer has said that the revision is. All files come from there.
+    commit: OnceCell<Option<String>>,
     token: Option<String>,
     pub folder: PathBuf,
     /// What to show a person.
@@ -58,7 +66,12 @@ fn passing(error: impl ToString) -> Setback {
 }
 
 impl Repository {
-    pub fn new(name: &str, folder: PathBuf, progress: watch::Sender<String>) -> Self {
+    pub fn new(
+        name: &str,
+        revision: String,
+        folder: PathBuf,
+        progress: watch::Sender<String>,
+    ) -> Self {
         let roots = rustls_native_certs::load_native_certs().certs;
         let roots = Vec::from_iter(
             roots
@@ -82,13 +95,21 @@ impl Repository {
             .timeout_per_read(Some(SILENCE_MAX));
         let hub = variable("HF_ENDPOINT").unwrap_or_else(|| DEFAULT_HUB.into());
         Self {
-            agent: config.build().into(),
-            url: format!("{}/{name}/resolve/main", hub.trim_end_matches('/')),
+            agent: Agent::with_parts(config.build(), DefaultConnector::new(), Resolver),
+            hub: hub.trim_end_matches('/').into(),
+            name: name.into(),
+            revision,
+            commit: OnceCell::new(),
             token: token(),
             folder,
             progress,
             activity: Activity::default(),
         }
+    }
+
+    /// The commit from which the files came, unless the hub names none.
+    pub fn into_commit(self) -> Option<String> {
+        self.commit.into_inner().flatten()
     }
 
     /// Brings a file of at most `max` bytes up to date. Returns its length, if the hub has it.
@@ -200,13 +221,49 @@ impl Repository {
         Err(too_large())
     }
 
+    fn url(&self, file: &str) -> String {
+        let commit = self.commit.get().and_then(Option::as_ref);
+        let revision = urlencoding::encode(commit.unwrap_or(&self.revision));
+        format!("{}/{}/resolve/{revision}/{file}", self.hub, self.name)
+    }
+
     fn get(&self, name: &str, start: u64) -> Result<Response<Body>, Setback> {
-        let mut request = self.agent.get(format!("{}/{name}", self.url));
-        if let Some(token) = &self.token {
-            request = request.header("authorization", format!("Bearer {token}"));
+        if self.commit.get().is_none() {
+            let commit = self.ask_for_commit(name)?;
+            self.commit.get_or_init(|| commit);
         }
+        let mut request = self.agent.get(self.url(name));
         if start > 0 {
             request = request.header("range", format!("bytes={start}-"));
+        }
+        self.send(request)
+    }
+
+    /// The hub names the commit in its own answer, which for a large file is a redirect. Some
+    /// mirrors do that only for `HEAD`.
+    fn ask_for_commit(&self, name: &str) -> Result<Option<String>, Setback> {
+        let mut url = self.url(name);
+        for _ in 0..REDIRECTS_MAX {
+            let response = self.send(self.agent.head(&url).config().max_redirects(0).build())?;
+            let commit = header(&response, "x-repo-commit");
+            if commit.len() == 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+                return Ok(Some(commit.into()));
+            }
+            match (response.status().as_u16(), header(&response, "location")) {
+                (429 | 500 | 502..=504, _) => return Err(refusal(name, &response)),
+                // The repository has a new name.
+                (300..400, path) if path.starts_with('/') => {
+                    url = Vec::from_iter(self.hub.split('/').take(3)).join("/") + path;
+                }
+                _ => break,
+            }
+        }
+        Ok(None)
+    }
+
+    fn send(&self, mut request: RequestBuilder<WithoutBody>) -> Result<Response<Body>, Setback> {
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {token}"));
         }
         request.call().map_err(|error| match &error {
             // A refusal is an answer, so the line works.

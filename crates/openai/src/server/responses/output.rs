@@ -20,7 +20,7 @@ pub(crate) struct ModelResponse {
     status: &'static str,
     error: (),
     incomplete_details: Value,
-    /// One `message`, or one `function_call`.
+    /// Perhaps a `reasoning`, and then one `message` or one `function_call`.
     output: Vec<Value>,
     parallel_tool_calls: bool,
     tool_choice: Value,
@@ -52,6 +52,10 @@ impl ModelResponse {
         self.begin(&answer.id, answer.created, answer.model);
         self.pocketmesh = answer.pocketmesh;
         self.end(choice.finish_reason, answer.usage);
+        let thoughts = choice.message.thoughts.text();
+        if !thoughts.is_empty() {
+            self.output.push(self.reasoning(Some(thoughts)));
+        }
         self.output
             .push(match choice.message.tool_calls.as_deref() {
                 Some([call]) => self.call(call, &call.function.arguments),
@@ -76,13 +80,23 @@ impl ModelResponse {
             "input_tokens": usage.prompt_tokens,
             "input_tokens_details": {"cached_tokens": 0, "cache_write_tokens": 0},
             "output_tokens": usage.completion_tokens,
-            "output_tokens_details": {"reasoning_tokens": 0},
+            "output_tokens_details": usage.completion_tokens_details.unwrap_or_default(),
             "total_tokens": usage.total_tokens,
         });
     }
 
     fn item_id(&self) -> String {
         self.id.replace("resp_", "msg_")
+    }
+
+    fn reasoning_id(&self) -> String {
+        self.id.replace("resp_", "rs_")
+    }
+
+    /// Clients show the summary of thoughts, so that has all of them.
+    fn reasoning(&self, text: Option<&str>) -> Value {
+        let parts = Vec::from_iter(text.map(summary));
+        json!({"type": "reasoning", "id": self.reasoning_id(), "summary": parts})
     }
 
     fn message(&self, text: Option<&str>) -> Value {
@@ -98,6 +112,10 @@ impl ModelResponse {
             "call_id": call.id, "name": call.function.name, "arguments": arguments,
         })
     }
+}
+
+fn summary(text: &str) -> Value {
+    json!({"type": "summary_text", "text": text})
 }
 
 fn part(text: &str) -> Value {
@@ -127,6 +145,8 @@ pub(super) struct Events {
     response: ModelResponse,
     /// `None` until the answer is known to be a message.
     text: Option<String>,
+    /// `Some` while the model thinks.
+    thoughts: Option<String>,
     count: u64,
     due: Vec<ResponseEvent>,
 }
@@ -151,6 +171,12 @@ impl Events {
         }
         if let Some(choice) = chunk.choices.pop() {
             let ending = choice.finish_reason.zip(chunk.usage);
+            if !choice.delta.thoughts.text().is_empty() {
+                self.think(choice.delta.thoughts.text());
+            }
+            if ending.is_some() || !choice.delta.content.is_empty() {
+                self.end_thoughts();
+            }
             match (choice.delta.tool_calls.as_deref(), ending) {
                 (Some([call]), Some(ending)) => self.call(call, ending),
                 _ if choice.delta.content.is_empty() && ending.is_none() => {}
@@ -158,6 +184,29 @@ impl Events {
             }
         }
         std::mem::take(&mut self.due)
+    }
+
+    fn think(&mut self, delta: &str) {
+        if self.thoughts.is_none() {
+            let item = self.response.reasoning(None);
+            self.on_thoughts("output_item.added", json!({"item": item}));
+            self.on_thoughts("reasoning_summary_part.added", json!({"part": summary("")}));
+        }
+        self.thoughts.get_or_insert_default().push_str(delta);
+        self.on_thoughts("reasoning_summary_text.delta", json!({"delta": delta}));
+    }
+
+    fn end_thoughts(&mut self) {
+        if let Some(text) = self.thoughts.take() {
+            let item = self.response.reasoning(Some(&text));
+            self.on_thoughts("reasoning_summary_text.done", json!({"text": text}));
+            self.on_thoughts(
+                "reasoning_summary_part.done",
+                json!({"part": summary(&text)}),
+            );
+            self.on_thoughts("output_item.done", json!({"item": item}));
+            self.response.output.push(item);
+        }
     }
 
     fn text(&mut self, delta: &str, ending: Option<(FinishReason, Usage)>) {
@@ -201,9 +250,16 @@ impl Events {
         self.push(kind, json!({"response": self.response}));
     }
 
+    fn on_thoughts(&mut self, kind: &str, mut fields: Value) {
+        fields["item_id"] = self.response.reasoning_id().into();
+        fields["output_index"] = self.response.output.len().into();
+        fields["summary_index"] = 0.into();
+        self.push(kind, fields);
+    }
+
     fn on_item(&mut self, kind: &str, mut fields: Value) {
         fields["item_id"] = self.response.item_id().into();
-        fields["output_index"] = 0.into();
+        fields["output_index"] = self.response.output.len().into();
         fields["content_index"] = 0.into();
         self.push(kind, fields);
     }

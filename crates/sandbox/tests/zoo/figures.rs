@@ -15,8 +15,8 @@ use std::time::Duration;
 /// How often each animal runs.
 const ROUNDS: usize = 3;
 
-/// How many times as long as ordinary code a program may take for its fuel, unless it is one of
-/// [`expensive::MEASURED_BY_WORKERS`].
+/// How many times as long as ordinary code a program may take for its fuel, unless it
+/// [is measured by workers](expensive::is_measured_by_workers).
 const PRICE_RATIO_MAX: f64 = 20.0;
 
 /// Prints the measurements. Returns whether fuel costs are roughly proportional to time.
@@ -76,8 +76,7 @@ fn print_prices(animals: &[Animal], harness: &Harness) -> bool {
         };
         let times = nanos / usual;
         println!("{nanos:8.2} {times:7.1}   {}", animal.name);
-        is_fair &= times <= PRICE_RATIO_MAX
-            || expensive::MEASURED_BY_WORKERS.contains(&animal.name.as_str());
+        is_fair &= times <= PRICE_RATIO_MAX || expensive::is_measured_by_workers(&animal.name);
     }
     is_fair
 }

@@ -8,7 +8,7 @@ const NUMBERS: [(&str, u64); 2] = [
     ("", 0x3f31_3131_3f31_3131),
     (", subnormal", 0x0001_0001_3f31_3131),
 ];
-const CALLS: [&str; 20] = [
+const CALLS: [&str; 21] = [
     "product -1 0 0 1 1 1 2 0 0",
     "product -1 0 0 1 1 1048576 2 0 0",
     "product -1 0 0 1048576 1 1 2 0 0",
@@ -22,6 +22,7 @@ const CALLS: [&str; 20] = [
     "product -1 0 14 4096 4096 1 0 0 0",
     "attention 1 1 1 1 8 0 1 0 0 0 0",
     "attention 1 1 256 256 512 0 1 0 0 0 4",
+    "attention 1 32768 64 4 16 0 1 0 4 0 0",
     "attention 16 131072 1 1 8 0 1 0 4 0 4",
     "attention 256 256 1 1 512 0 1 0 4 0 0",
     "attention 4096 4096 1 1 512 1 1 0 4 0 0",

@@ -6,7 +6,6 @@ Folders are added by their paths, so the daemon needs no network. An argument se
 
 import json
 import shutil
-import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
@@ -15,6 +14,7 @@ from typing import Any
 
 import tokens
 import torch  # type: ignore[import-not-found]
+from commands import pocketmesh
 from huggingface_hub import snapshot_download  # type: ignore[import-not-found]
 from sentence_transformers import CrossEncoder, SentenceTransformer  # type: ignore[import-not-found]
 from skimage import data  # type: ignore[import-not-found]
@@ -35,14 +35,6 @@ CHANGES: dict[str, list[tuple[str, dict[str, object]]]] = {
     ],
     "google-bert/bert-base-cased": [("tokenizer_config", {"do_lower_case": None})],
 }
-
-
-def pocketmesh(*args: str | Path, text: str = "") -> str:
-    command = ["pocketmesh", "-q", *map(str, args)]
-    ended = subprocess.run(command, input=text, capture_output=True, errors="replace")
-    # A text that is cut gives 3. For `run`, that is a failed task, which must not be timed.
-    assert ended.returncode in ((0,) if args[0] == "run" else (0, 3)), ended.stderr
-    return ended.stdout
 
 
 def answers(*args: str, text: str = "") -> list[Any]:

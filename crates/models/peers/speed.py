@@ -1,48 +1,50 @@
 """Speed beside llama.cpp and onnxruntime, with the same threads. specs/inference.md.
 
-It needs `pocketmesh` on the path, and a running daemon. Our times are those of whole commands, with
-a warm runner. Arguments select among `minilm`, `smollm2` and `billion`.
+It needs `pocketmesh` and llama.cpp's programs on the path, and a running daemon. Our times are
+those of whole requests, with a warm runner.
 """
 
+import argparse
 import json
 import statistics
-import sys
 import time
+import urllib.request
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import gguf  # type: ignore[import-not-found]
-import llamacpp
 import numpy as np
 import onnxruntime  # type: ignore[import-not-found]
+from commands import output, pocketmesh
 from huggingface_hub import hf_hub_download, snapshot_download  # type: ignore[import-not-found]
-from reference import pocketmesh
 from rig import MINILM, SMOLLM2, TARGET, WORDS
 from tokenizers import Tokenizer  # type: ignore[import-not-found]
 
-ROUNDS = 3
+WRITTEN = 64
 FILES = ["*.json", "model.safetensors"]
-Work = Callable[[], object]
+# Does some work, and returns the rate of each of its parts.
+Trial = Callable[[], dict[str, float]]
 
 
-def seconds(work: Work) -> float:
+def timed(part: str, count: int, work: Callable[[], object]) -> dict[str, float]:
     began = time.perf_counter()
     work()
-    return time.perf_counter() - began
+    return {part: count / (time.perf_counter() - began)}
 
 
-def race(name: str, count: int, ours: Work, rivals: list[Work]) -> None:
+def race(name: str, rounds: int, ours: Trial, rivals: list[Trial]) -> None:
     """Takes their fastest way. A machine's speed drifts, so each ratio is taken within a round."""
-    theirs = min(rivals, key=seconds)
-    pairs = [(count / seconds(ours), count / seconds(theirs)) for _ in range(ROUNDS)]
-    rates = " and ".join(f"{statistics.median(side):.1f}" for side in zip(*pairs, strict=True))
-    least, *_, most = ratios = sorted(a / b for a, b in pairs)
-    print(
-        f"{name}: {rates} a second; {statistics.median(ratios):.2f} ({least:.2f} to {most:.2f})",
-        flush=True,
-    )
+    pairs: dict[str, list[tuple[float, float]]] = {}
+    for _ in range(rounds):
+        theirs = [rival() for rival in rivals]
+        for part, rate in ours().items():
+            pairs.setdefault(part, []).append((rate, max(it[part] for it in theirs)))
+    for part, rates in pairs.items():
+        both = " and ".join(f"{statistics.median(side):.1f}" for side in zip(*rates, strict=True))
+        ratios = sorted(a / b for a, b in rates)
+        spread = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
+        print(f"{name}, {part}: {both} a second; {spread}", flush=True)
 
 
 def run(program: str, model: str, text: str, split: str = "file") -> str:
@@ -53,19 +55,19 @@ def run(program: str, model: str, text: str, split: str = "file") -> str:
 
 
 def add(model: str) -> str:
-    """Returns its hash."""
-    added = json.loads(pocketmesh("--json", "model", "add", model, "--name", "timed"))
-    pocketmesh("model", "rm", "timed")
-    return str(added["blob"])
+    """Makes it the model `timed`, and returns its hash."""
+    if any(it["name"] == "timed" for it in json.loads(pocketmesh("--json", "model", "list"))):
+        pocketmesh("model", "rm", "timed")
+    return str(json.loads(pocketmesh("--json", "model", "add", model, "--name", "timed"))["blob"])
 
 
-def embed(threads: int, length: int) -> None:
+def embed(threads: int, length: int, rounds: int) -> None:
     folder = snapshot_download(MINILM, allow_patterns=FILES)
     tokenizer = Tokenizer.from_file(f"{folder}/tokenizer.json")
     tokenizer.no_padding()
     tokenizer.no_truncation()
     words = [word for word in WORDS if len(tokenizer.encode(word)) == 3]
-    texts = [" ".join(words[at:][: length - 2]) for at in range(512 if length < 64 else 256)]
+    texts = [" ".join(words[at:][: length - 2]) for at in range(256 if length < 64 else 128)]
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = threads
     peer = onnxruntime.InferenceSession(
@@ -84,45 +86,65 @@ def embed(threads: int, length: int) -> None:
 
     ours = partial(run, "embed", add(folder), "\n".join(texts), "lines=64")
     ours()
-    race(
-        f"MiniLM, {length} tokens, {threads} threads",
-        len(texts),
-        ours,
-        [partial(theirs, batch) for batch in (1, 4, 16, 64)],
-    )
+    rate = partial(timed, f"texts of {length} tokens", len(texts))
+    rivals: list[Trial] = [partial(rate, partial(theirs, batch)) for batch in (1, 4, 16)]
+    race(f"MiniLM, {threads} threads", rounds, partial(rate, ours), rivals)
 
 
-def generate(file: str, threads: int) -> None:
+def stream(prompt: str, tokens: int) -> dict[str, float]:
+    """Reading lasts from the request to the first token, and writing from there to the end."""
+    api = json.loads(pocketmesh("--json", "api"))
+    body = {"model": "timed", "prompt": prompt, "max_tokens": WRITTEN + 1, "stream": True}
+    headers = {"Authorization": f"Bearer {api['api_key']}", "Content-Type": "application/json"}
+    url = f"{api['base_url']}/completions"
+    began = time.perf_counter()
+    with urllib.request.urlopen(
+        urllib.request.Request(url, json.dumps(body).encode(), headers)
+    ) as lines:
+        chunks = [(time.perf_counter(), line) for line in lines if line.startswith(b"data: {")]
+    _, (first, _), *_, (ended, last) = chunks
+    usage = json.loads(last.removeprefix(b"data: "))["usage"]
+    assert (usage["prompt_tokens"], usage["completion_tokens"]) == (tokens, WRITTEN + 1), usage
+    return {"reading": tokens / (first - began), "writing": WRITTEN / (ended - first)}
+
+
+def llama(file: str, threads: int, read: int, answers: int, flash: str) -> dict[str, float]:
+    options = f"-t {threads} -tb {threads} -fa {flash} -c {answers * (read + 256)}"
+    work = f"-npp {read} -ntg {WRITTEN} -npl {answers} --output-format jsonl"
+    lines = output("llama-batched-bench", "-m", file, *options.split(), *work.split())
+    [rates] = [json.loads(line) for line in lines.splitlines() if line.startswith("{")]
+    whole = answers * WRITTEN / rates["t"]
+    return {"reading": rates["speed_pp"], "writing": rates["speed_tg"], "answering": whole}
+
+
+def generate(file: str, threads: int, lengths: list[int], rounds: int) -> None:
     model = add(file)
-    peers = [llamacpp.load(file, threads, flash_attn=flash) for flash in (False, True)]
-    words = peers[0].tokenize(" ".join(WORDS).encode())
-    for peer in peers:
-        peer.eval(words[:2])
-
-    def theirs(peer: Any, read: int, written: int) -> None:
-        peer.reset()
-        peer.eval(words[:read])
-        for token in words[read:][: written - 1]:
-            peer.eval([token])
-
+    tokenizer = Tokenizer.from_file(hf_hub_download(SMOLLM2, "tokenizer.json"))
+    words = [f" {word}" for word in WORDS if len(tokenizer.encode(f" {word}")) == 1]
+    # A model continues a text that repeats, and so writes all tokens.
+    words = words[:100] * 400
     name = f"{Path(file).name}, {threads} threads"
-    for work, read, written in ("reading", 512, 1), ("writing", 8, 128):
-        prompt = peers[0].detokenize(words[:read]).decode()
-        request = json.dumps({"prompt": prompt, "chat": False, "max_tokens": written}) + "\n"
-        ours = partial(run, "generate", model, request)
-        output = ours()
-        last = json.loads(output.splitlines()[-1])
-        assert (last["prompt_tokens"], last["completion_tokens"]) == (read, written), last
-        race(
-            f"{name}, {work}",
-            max(read, written),
-            ours,
-            [partial(theirs, peer, read, written) for peer in peers],
-        )
-    check = partial(run, "generate-check", model, f"{len(request)}\n{request}{output}")
+
+    def rivals(read: int, answers: int) -> list[Trial]:
+        return [partial(llama, file, threads, read, answers, flash) for flash in ("on", "off")]
+
+    requests = [
+        json.dumps({"prompt": "".join(words[at:][:8]), "chat": False, "max_tokens": WRITTEN}) + "\n"
+        for at in range(8)
+    ]
+    eight = partial(
+        pocketmesh, "generate", "-mtimed", "--parallel=8", "-i-", text="".join(requests)
+    )
+    written = eight().count('{"token":')
+    race(f"{name}, 8 at once", rounds, partial(timed, "answering", written, eight), rivals(8, 8))
+    for read in lengths:
+        ours = partial(stream, "".join(words[:read]), read)
+        race(f"{name}, {read} tokens", rounds, ours, rivals(read, 1))
+    write = partial(run, "generate", model, requests[0])
+    check = partial(run, "generate-check", model, f"{len(requests[0])}\n{requests[0]}{write()}")
     check()
-    share = statistics.median(seconds(check) / seconds(ours) for _ in range(3))
-    print(f"{name}, checking: {share:.2f} of writing")
+    rate = partial(timed, "checking beside our writing", WRITTEN)
+    race(name, rounds, partial(rate, check), [partial(rate, write)])
 
 
 def make(small: str, target: str, blocks: int) -> None:
@@ -133,7 +155,7 @@ def make(small: str, target: str, blocks: int) -> None:
         if key.startswith("tokenizer."):
             out.add_key_value(key, field.contents(), *field.types)
     out.add_block_count(blocks)
-    out.add_context_length(1024)
+    out.add_context_length(8192)
     out.add_embedding_length(2048)
     out.add_feed_forward_length(8192)
     out.add_head_count(32)
@@ -161,22 +183,38 @@ def make(small: str, target: str, blocks: int) -> None:
     out.close()
 
 
-def main() -> None:
-    (TARGET / "models").mkdir(exist_ok=True)
-    small = f"{TARGET}/models/smollm2"
+def quantised(name: str, form: str) -> str:
+    """The file that both programs run."""
+    folder = TARGET / "models"
+    folder.mkdir(parents=True, exist_ok=True)
+    small, source, file = (f"{folder}/{it}.gguf" for it in ("smollm2", name, f"{name}.{form}"))
     if not Path(small).exists():
-        llamacpp.convert(snapshot_download(SMOLLM2, allow_patterns=FILES), small)
-    for name in sys.argv[1:] or ["minilm", "smollm2", "billion"]:
-        file = f"{TARGET}/models/{name}"
-        if name == "billion":
-            make(small, file, 15)
-        files = [llamacpp.quantise(file, it) for it in ("Q4_0", "Q8_0") if name != "minilm"]
-        for threads in (2,) if name == "billion" else (1, 2):
-            pocketmesh("config", "set", "jobs.cores", str(threads))
-            for length in () if files else (34, 129):
-                embed(threads, length)
-            for each in files:
-                generate(each, threads)
+        blob = add(snapshot_download(SMOLLM2, allow_patterns=FILES))
+        pocketmesh("blob", "get", blob, "-o", small)
+    if not Path(source).exists():
+        make(small, source, 15)
+    if not Path(file).exists():
+        output("llama-quantize", "--allow-requantize", source, file, form)
+    return file
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("models", nargs="*", help="minilm, smollm2 or billion [default: all]")
+    parser.add_argument("--threads", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--formats", nargs="+", default=["Q4_0", "Q8_0"])
+    parser.add_argument("--tokens", nargs="*", type=int, default=[512, 4096])
+    args = parser.parse_args()
+    pocketmesh("config", "set", "jobs.cores", str(args.threads))
+    for name in args.models or ["minilm", "smollm2", "billion"]:
+        if name == "minilm":
+            for length in 34, 129:
+                embed(args.threads, length, args.rounds)
+        else:
+            for form in args.formats:
+                generate(quantised(name, form), args.threads, args.tokens, args.rounds)
+    pocketmesh("model", "rm", "timed")
 
 
 if __name__ == "__main__":

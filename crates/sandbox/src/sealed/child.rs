@@ -82,6 +82,8 @@ fn serve() -> io::Result<()> {
         return Ok(());
     }
     let engine = Engine::new(&config(&start)).map_err(io::Error::other)?;
+    // A container's limit is in files, which cannot be read after the next step.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     seal::restrict(&mut seal, &start);
     match start.role {
         Role::Runner => {
@@ -92,7 +94,7 @@ fn serve() -> io::Result<()> {
             work_sealed(seal, &engine, runner::serve)
         }
         Role::Compiler => {
-            compiler::start_threads(&engine);
+            compiler::start_threads(&engine, cores, start.data_bytes)?;
             work_sealed(seal, &engine, compiler::serve)
         }
     }

@@ -18,8 +18,17 @@ use std::sync::Arc;
 const TINY: &[u8] = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\
       \x07\x0a\x01\x06_start\0\0\x0a\x04\x01\x02\0\x0b";
 
-pub(super) fn start_threads(engine: &Engine) {
+/// A compiler has one thread for this much of its memory. *Measured* with `builtin:python`: each
+/// thread takes 20 MiB, so most of the memory is left for the code.
+const BYTES_PER_THREAD: u64 = 128 << 20;
+
+/// `memory` is the compiler's limit, in bytes.
+pub(super) fn start_threads(engine: &Engine, cores: usize, memory: u64) -> io::Result<()> {
+    let threads = (memory / BYTES_PER_THREAD).clamp(1, cores as u64);
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(threads as usize);
+    pool.build_global().map_err(io::Error::other)?;
     drop(engine.artifact(TINY));
+    Ok(())
 }
 
 /// Answers one request.

@@ -124,6 +124,7 @@ models-check:
     just models reference all-MiniLM-L6-v2
     just models architectures llama
     just models speed minilm
+    just models context
     just models exact
 
 # Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.

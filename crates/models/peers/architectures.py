@@ -16,6 +16,7 @@ import sentencepiece  # type: ignore[import-not-found]
 import tokens
 import torch  # type: ignore[import-not-found]
 import transformers  # type: ignore[import-not-found]
+from commands import pocketmesh
 from rig import ROOT
 from transformers.convert_slow_tokenizer import TikTokenConverter  # type: ignore[import-not-found]
 
@@ -102,13 +103,13 @@ def compare_gguf(file: str) -> None:
         return torch.tensor(peer.scores[: len(ids)])
 
     text = reference.TEXTS[2][:2000]
-    reference.pocketmesh("model", "add", file, "--name", "compared")
+    pocketmesh("model", "add", file, "--name", "compared")
     try:
         mean = reference.distance(
             {"prompt": text, "chat": False}, peer.tokenize(text.encode()), logits
         )
     finally:
-        reference.pocketmesh("model", "rm", "compared")
+        pocketmesh("model", "rm", "compared")
     print(f"  {Path(file).name} beside llama.cpp: logprobs differ by {mean:.3f}", flush=True)
 
 

@@ -70,6 +70,7 @@ Code: TypeAlias = Literal[
     "unknown_import",
     "empty_input",
     "empty_range",
+    "context_length_exceeded",
     "unauthorized",
     "forbidden",
     "media_type",
@@ -90,6 +91,10 @@ Code: TypeAlias = Literal[
 
 class CollectBlobs(TypedDict):
     check: NotRequired[bool]
+
+
+class CompletionDetails(TypedDict):
+    reasoning_tokens: int
 
 
 CompletionWindow: TypeAlias = Literal["24h"]
@@ -123,6 +128,9 @@ class EdgePrices(TypedDict):
 
 
 EdgeState: TypeAlias = Literal["fetching", "failing"] | Literal["unasked"] | Literal["serving"]
+
+
+Effort: TypeAlias = Literal["none", "minimal", "low", "medium", "high"]
 
 
 Encoding: TypeAlias = Literal["float", "base64"]
@@ -218,6 +226,12 @@ class FunctionCall(TypedDict):
     name: str
 
 
+class Generation(TypedDict):
+    pair_fuel: int
+    thinks: bool
+    token_memory: int
+
+
 class Gives(TypedDict):
     cores: int
     services: list[str]
@@ -250,6 +264,10 @@ class Input1(TypedDict):
 
 class InputItem2(TypedDict):
     output: str
+
+
+class InputItem3(TypedDict):
+    summary: list[Any]
 
 
 class InputPart(TypedDict):
@@ -496,6 +514,7 @@ class PythonEnvironment(TypedDict):
 
 
 class PythonRuntime(TypedDict):
+    caveats: dict[str, str]
     modules: list[str]
     packages: dict[str, str]
     version: str
@@ -512,6 +531,10 @@ class Ranked(TypedDict):
     logit: float
     relevance_score: float
     truncated: bool
+
+
+class Reasoning(TypedDict):
+    effort: NotRequired[Effort | None]
 
 
 class RefutedClaim(TypedDict):
@@ -660,6 +683,11 @@ class SiteEdge(TypedDict):
     url: str
 
 
+class SiteFiles(TypedDict):
+    front: str | None
+    paths: list[str]
+
+
 SiteName: TypeAlias = str
 
 
@@ -771,6 +799,10 @@ TaskState: TypeAlias = Literal["final", "held", "failed", "missing"]
 TaskStream: TypeAlias = Literal["stdout"] | Literal["input"] | Literal["stderr"]
 
 
+class TemplateArguments(TypedDict):
+    enable_thinking: NotRequired[bool | None]
+
+
 class TextLogprobs(TypedDict):
     token_logprobs: list[float]
     tokens: list[str]
@@ -813,6 +845,7 @@ UnixTime: TypeAlias = int
 
 class Usage(TypedDict):
     completion_tokens: int
+    completion_tokens_details: NotRequired[CompletionDetails | None]
     prompt_tokens: int
     total_tokens: int
 
@@ -982,6 +1015,11 @@ class Earned(TypedDict):
     service: Service | None
 
 
+class EdgeCertificate(TypedDict):
+    expires: UnixTime | None
+    name: str
+
+
 class Embedding(TypedDict):
     embedding: Vector
     index: int
@@ -1091,6 +1129,7 @@ class HeldBlob(TypedDict):
 
 class HostedSite(TypedDict):
     bytes: int
+    domains: list[Domain]
     hits: int
     is_hired: bool
     last_paid: UnixTime | None
@@ -1117,7 +1156,7 @@ class InputItem1(TypedDict):
     role: Role
 
 
-InputItem: TypeAlias = InputItem1 | FunctionCall | InputItem2
+InputItem: TypeAlias = InputItem1 | FunctionCall | InputItem2 | InputItem3
 
 
 class Invited(TypedDict):
@@ -1224,9 +1263,11 @@ class ModelDescription(TypedDict):
     architecture: str
     context: int
     dimensions: int
+    generation: NotRequired[Generation | None]
     kind: ModelKind
     licence: NotRequired[str | None]
     parameters: int
+    revision: NotRequired[str | None]
     working_memory: int
 
 
@@ -1360,7 +1401,9 @@ ProxyEvent: TypeAlias = ProxyEvent1 | ProxyEvent2 | Literal["quiet"]
 
 class PublishSite(TypedDict):
     chosen: NotRequired[list[PeerId] | None]
+    domains: NotRequired[list[Domain] | None]
     edges: NotRequired[int | None]
+    fresh: NotRequired[bool | None]
     label: str
     require: NotRequired[Requirements | None]
     spa: NotRequired[bool | None]
@@ -1437,18 +1480,24 @@ ResponseInput: TypeAlias = str | list[InputItem]
 
 
 class ResponseRequest(TypedDict):
+    chat_template_kwargs: NotRequired[TemplateArguments | None]
     input: ResponseInput
     instructions: NotRequired[str | None]
     max_output_tokens: NotRequired[int | None]
+    min_p: NotRequired[float | None]
     model: NotRequired[str | None]
     pocketmesh: NotRequired[JobOptions | None]
     previous_response_id: NotRequired[str | None]
+    reasoning: NotRequired[Reasoning | None]
+    reasoning_effort: NotRequired[Effort | None]
     seed: NotRequired[int | None]
     stream: NotRequired[bool | None]
     temperature: NotRequired[float | None]
     text: NotRequired[TextOptions | None]
+    think: NotRequired[bool | None]
     tool_choice: NotRequired[ToolChoice | None]
     tools: NotRequired[list[Function] | None]
+    top_k: NotRequired[int | None]
     top_p: NotRequired[float | None]
 
 
@@ -1594,18 +1643,24 @@ class TextChoice(TypedDict):
 
 
 class TextRequest(TypedDict):
+    chat_template_kwargs: NotRequired[TemplateArguments | None]
     frequency_penalty: NotRequired[float | None]
     logprobs: NotRequired[int | None]
     max_tokens: NotRequired[int | None]
+    min_p: NotRequired[float | None]
     model: str
     pocketmesh: NotRequired[JobOptions | None]
     presence_penalty: NotRequired[float | None]
     prompt: Texts
+    reasoning: NotRequired[Reasoning | None]
+    reasoning_effort: NotRequired[Effort | None]
     seed: NotRequired[int | None]
     stop: NotRequired[Texts | None]
     stream: NotRequired[bool | None]
     stream_options: NotRequired[StreamOptions | None]
     temperature: NotRequired[float | None]
+    think: NotRequired[bool | None]
+    top_k: NotRequired[int | None]
     top_p: NotRequired[float | None]
 
 
@@ -1697,6 +1752,8 @@ class DataSet(TypedDict):
 
 class Delta(TypedDict):
     content: str
+    reasoning: NotRequired[str | None]
+    reasoning_content: NotRequired[str | None]
     role: NotRequired[Role | None]
     tool_calls: NotRequired[list[ToolCall] | None]
 
@@ -1720,6 +1777,7 @@ class Earnings(TypedDict):
 
 
 class EdgeStatus(TypedDict):
+    certificates: list[EdgeCertificate]
     denied: list[str]
     findings: list[Finding]
     is_on: bool
@@ -1901,6 +1959,9 @@ class Mesh(TypedDict):
 
 class Message(TypedDict):
     content: str
+    name: NotRequired[str | None]
+    reasoning: NotRequired[str | None]
+    reasoning_content: NotRequired[str | None]
     role: Role
     tool_call_id: NotRequired[str | None]
     tool_calls: NotRequired[list[ToolCall] | None]
@@ -2012,7 +2073,9 @@ class Site(TypedDict):
     is_searching: bool
     is_visiting: bool
     label: str
+    links: list[str]
     name: SiteName
+    notes: list[str]
     published: UnixTime
     transfer: NotRequired[Transfer | None]
     wanted: int
@@ -2138,22 +2201,28 @@ class ChatChunk(TypedDict):
 
 
 class ChatRequest(TypedDict):
+    chat_template_kwargs: NotRequired[TemplateArguments | None]
     frequency_penalty: NotRequired[float | None]
     logprobs: NotRequired[bool | None]
     max_completion_tokens: NotRequired[int | None]
     max_tokens: NotRequired[int | None]
     messages: list[Message]
+    min_p: NotRequired[float | None]
     model: str
     pocketmesh: NotRequired[JobOptions]
     presence_penalty: NotRequired[float | None]
+    reasoning: NotRequired[Reasoning | None]
+    reasoning_effort: NotRequired[Effort | None]
     response_format: NotRequired[ResponseFormat | None]
     seed: NotRequired[int | None]
     stop: NotRequired[Texts | None]
     stream: NotRequired[bool | None]
     stream_options: NotRequired[StreamOptions | None]
     temperature: NotRequired[float | None]
+    think: NotRequired[bool | None]
     tool_choice: NotRequired[ToolChoice | None]
     tools: NotRequired[list[Tool] | None]
+    top_k: NotRequired[int | None]
     top_logprobs: NotRequired[int | None]
     top_p: NotRequired[float | None]
 

@@ -7,9 +7,10 @@ import { Download } from "../../ui/buttons";
 import { Badge, Foreign, PeerName, Problem, Sentence } from "../../ui/text";
 import type { Turn } from "./stream";
 
-export function Exchange({ prompt, text, provenance, usage, isCut, error }: Turn) {
+export function Exchange({ prompt, text, isThinking, provenance, usage, isCut, error }: Turn) {
   const checked = provenance?.checked;
-  const stage = error ? "not checked" : text ? "provisional" : "waiting";
+  const beforeText = isThinking ? "thinking" : "waiting";
+  const stage = error ? "not checked" : text ? "provisional" : beforeText;
   return (
     <article class="exchange">
       <p class="prompt">

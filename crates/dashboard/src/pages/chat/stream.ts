@@ -7,6 +7,8 @@ import type { ChatChunk, ChatRequest, Problem, Provenance, Usage } from "../../s
 export interface Turn {
   prompt: string;
   text: string;
+  /** Whether the model is writing thoughts, which come before its answer. */
+  isThinking?: boolean;
   provenance?: Provenance;
   usage?: Usage | null;
   /** Whether the answer has ended at its limit of tokens. */
@@ -30,6 +32,7 @@ export async function* chat(
     text = chunk.pocketmesh.correction ?? text + delta.content;
     yield {
       text,
+      isThinking: Boolean(delta.reasoning),
       provenance: chunk.pocketmesh,
       usage: chunk.usage,
       isCut: finish_reason === "length",

@@ -37,6 +37,9 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         Some(choice) => choice,
         None => is_private(context).await?,
     };
+    if args.temperature == 0.0 && (args.top_k.is_some() || args.top_p.or(args.min_p).is_some()) {
+        context.note("note: without --temperature, the likeliest token is always taken");
+    }
     let fresh = || (args.temperature > 0.0).then(|| RandomState::new().hash_one(()) as u32);
     let seed = args.seed.or_else(fresh).unwrap_or(0);
     let request = ChatRequest {

@@ -144,6 +144,7 @@ def test_headers_are_sent_but_cannot_weaken_the_isolation(site):
 def test_an_update_from_the_wrong_folder_asks_on_a_terminal(lab, site):
     wrong = write(lab.folder / "office", {"customers.csv": "ana"})
     command = site.owner.command("site", "publish", wrong, "--as", site.label)
+    assert "wrong folder" in lab.middle.run(*command, "--dry-run").stderr
     on_terminal = ["script", "-qec", shlex.join(map(str, command)), "/dev/null"]
     assert "wrong folder" in lab.middle.run(*on_terminal, input="n\n", code=1).stdout
     assert get(site.own(site.owner)).body == b"front"

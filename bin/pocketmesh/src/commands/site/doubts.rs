@@ -8,9 +8,8 @@ use crate::{
     output,
     terminal::one_line,
 };
-use pocketmesh_api::site::{LIST_SITE_FILES, SiteFiles};
+use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
 use pocketmesh_node::{site_hashed, site_rules};
-use pocketmesh_types::site::SiteName;
 use std::{fs::File, io::Read};
 
 const PROJECT: &str = "package.json";
@@ -31,26 +30,31 @@ pub fn note_ignored_rules(folder: &Folder) -> Result<(), Error> {
     Ok(())
 }
 
-/// Warns of an update that looks like the wrong folder. On a terminal, it asks.
+/// Warns of an update that looks like the wrong folder, and returns whether it has.
+pub async fn warn_of_update(context: &Context, site: &Site, folder: &Folder) -> bool {
+    // The daemon may be of an older release. The upload reports any other failure.
+    let before = context.client().call(LIST_SITE_FILES, &site.name).await;
+    let Some(doubt) = before.ok().and_then(|before| doubt(&before, folder)) else {
+        return false;
+    };
+    output::note(format!(
+        "This may be the wrong folder: {doubt}.\n`{} site rollback {}` undoes an update.",
+        context.program, site.label
+    ));
+    true
+}
+
+/// The same, but on a terminal it asks.
 pub async fn confirm_update(
     context: &Context,
-    name: SiteName,
+    site: &Site,
     folder: &Folder,
     yes: bool,
 ) -> Result<(), Error> {
-    let before = match context.client().call(LIST_SITE_FILES, &name).await {
-        Ok(before) => before,
-        // The daemon may be of an older release. The upload reports any other failure.
-        Err(_) => return Ok(()),
-    };
-    let Some(doubt) = doubt(&before, folder) else {
-        return Ok(());
-    };
-    output::note(format!("This may be the wrong folder: {doubt}."));
-    confirm(
-        "replace the site with it, in PUBLIC?",
-        yes || terminal().is_none(),
-    )
+    if warn_of_update(context, site, folder).await && terminal().is_some() {
+        confirm("replace the site with it, in PUBLIC?", yes)?;
+    }
+    Ok(())
 }
 
 fn doubt(before: &SiteFiles, folder: &Folder) -> Option<String> {

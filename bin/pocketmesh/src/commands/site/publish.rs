@@ -48,13 +48,15 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         folder.add_listings()?;
     }
     doubts::note_ignored_rules(&folder)?;
+    let before = published(context, &args.label).await;
     if args.dry_run {
+        // A dry run needs no daemon.
+        if let Ok(Some(site)) = &before {
+            doubts::warn_of_update(context, site, &folder).await;
+        }
         return list(context, &folder);
     }
-    let own = context.client().call(api::GET_SITES, ()).await?.own;
-    let before = own
-        .iter()
-        .find(|it| it.label == args.label && !it.is_removed);
+    let before = before?;
     let mut chosen = match &args.with[..] {
         [] => None,
         [any] if any == "any" => Some(Vec::new()),
@@ -70,9 +72,9 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
             .filter(|&count| count > 0)
     });
     note_left_out(context, &folder, LEFT_OUT_SHOWN);
-    match before {
+    match &before {
         None => ask(&folder, args.yes)?,
-        Some(site) => doubts::confirm_update(context, site.name, &folder, args.yes).await?,
+        Some(site) => doubts::confirm_update(context, site, &folder, args.yes).await?,
     }
 
     let had_words = saved_words(context)?.is_some();
@@ -101,6 +103,14 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         is_settled(site) && !(site.is_searching && (hires || site.edges.is_empty()))
     })
     .await
+}
+
+/// The owner's site with this label, unless it is removed.
+async fn published(context: &Context, label: &str) -> Result<Option<api::Site>, Error> {
+    let own = context.client().call(api::GET_SITES, ()).await?.own;
+    Ok(own
+        .into_iter()
+        .find(|it| it.label == label && !it.is_removed))
 }
 
 /// `None` leaves the domains as they are.

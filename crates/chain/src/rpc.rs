@@ -133,7 +133,7 @@ impl Http {
         }
         Self {
             url: url.into(),
-            agent: config.build().into(),
+            agent: pocketmesh_io::dns::http_agent(config.build()),
         }
     }
 

@@ -10,12 +10,14 @@
 //! | run as many requests at once as the line needs | [`InFlight`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
+//! | look up a name, also on Android | [`dns`] |
 
 #![warn(missing_docs)]
 
 mod activity;
 pub mod atomic_file;
 pub mod consent;
+pub mod dns;
 pub mod files;
 mod framed;
 mod in_flight;

@@ -1,6 +1,6 @@
 //! Dials requested by the user: parsing the address, and explaining a failure.
 
-use crate::{address, dns, gate::Refusal, identity};
+use crate::{address, gate::Refusal, identity};
 use futures::future::join_all;
 use libp2p::{
     Multiaddr, PeerId, TransportError,
@@ -8,6 +8,7 @@ use libp2p::{
     multiaddr::Protocol,
     swarm::{ConnectionDenied, DialError as SwarmError},
 };
+use pocketmesh_io::dns;
 use std::{error::Error, io, net::IpAddr, time::Duration};
 use tokio::time::timeout;
 
@@ -108,7 +109,11 @@ impl Target {
         let Some(Protocol::Dnsaddr(name)) = self.address.iter().next() else {
             return self.look_up_host().await;
         };
-        let listed = dns::list(&name).await?;
+        let texts = dns::texts(&format!("_dnsaddr.{name}")).await?;
+        let listed = texts
+            .iter()
+            .filter_map(|text| text.strip_prefix("dnsaddr=")?.parse().ok());
+        let listed: Vec<Multiaddr> = listed.collect();
         let mut targets: Vec<_> = listed.iter().flat_map(Self::parse).collect();
         targets.retain(|listed| self.peer.is_none() || listed.peer == self.peer);
         let found = join_all(targets.iter().take(RESOLVED_MAX).map(Self::look_up_host)).await;

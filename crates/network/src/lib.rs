@@ -34,7 +34,6 @@ mod config;
 mod crowd;
 mod dial;
 mod discovery;
-mod dns;
 mod door;
 mod driver;
 mod event;
@@ -76,7 +75,6 @@ pub use config::{
     BadNetworkName, Config, DhtRole, Limits, Participation, Rules, check_network_name,
 };
 pub use dial::DialError;
-pub use dns::host as resolve;
 pub use door::Members;
 pub use event::{Event, Events, GossipToken, Misbehaviour};
 pub use handle::{DisconnectReason, Handle, PeerInfo, PublishError, Reachability, Stopped};

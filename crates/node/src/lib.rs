@@ -62,7 +62,6 @@ pub use measures::atlas::unknown_factors;
 pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;
-pub use pocketmesh_network::resolve;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
 pub use pocketmesh_sites::{hashed as site_hashed, rules as site_rules, saved_words as site_words};
 pub use pocketmesh_storage::{Words, saved_words};

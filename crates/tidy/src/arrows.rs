@@ -257,6 +257,11 @@ const RESTRICTIONS: &[Restriction] = &[
         why: "programs run behind one interface",
     },
     Restriction {
+        library: "hickory*",
+        only_in: &[IO],
+        why: "`io::dns` is the one place that knows the name servers of Android",
+    },
+    Restriction {
         library: "alloy*",
         only_in: &[CHAIN],
         why: "a daemon without a chain must not pay for one",

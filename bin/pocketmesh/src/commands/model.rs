@@ -4,7 +4,6 @@ mod available;
 mod download;
 mod file;
 mod hub;
-mod resolver;
 
 use crate::activity::Activity;
 use crate::cli::{self, AddModel};

@@ -1,9 +1,8 @@
 //! Downloads files of a model hub. A download continues after a break, also in a later run.
 
-use super::resolver::Resolver;
 use crate::{exit::Error, progress};
 use pocketmesh_api::transfer::Transfer;
-use pocketmesh_io::Activity;
+use pocketmesh_io::{Activity, dns};
 use pocketmesh_node::home::Size;
 use std::cell::OnceCell;
 use std::fs::{self, File};
@@ -14,7 +13,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use ureq::config::RedirectAuthHeaders;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body, RequestBuilder, http::Response, typestate::WithoutBody};
 
 const DEFAULT_HUB: &str = "https://huggingface.co";
@@ -95,7 +93,7 @@ impl Repository {
             .timeout_per_read(Some(SILENCE_MAX));
         let hub = variable("HF_ENDPOINT").unwrap_or_else(|| DEFAULT_HUB.into());
         Self {
-            agent: Agent::with_parts(config.build(), DefaultConnector::new(), Resolver),
+            agent: dns::http_agent(config.build()),
             hub: hub.trim_end_matches('/').into(),
             name: name.into(),
             revision,

@@ -128,7 +128,7 @@ impl pocketmesh_exit::Host for Host {
     }
 
     async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
-        pocketmesh_network::resolve(name).await
+        pocketmesh_io::dns::host(name).await
     }
 
     fn own_ips(&self) -> Vec<IpAddr> {

@@ -180,7 +180,7 @@ impl pocketmesh_sites::Host for Host {
     }
 
     async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
-        pocketmesh_network::resolve(name).await
+        pocketmesh_io::dns::host(name).await
     }
 
     fn public_ips(&self) -> Vec<IpAddr> {

@@ -299,6 +299,18 @@ fn tasks_run_as_far_as_the_memory_allows_and_their_files_count_once() {
 }
 
 #[test]
+fn a_job_without_files_gets_no_memory_for_the_tree_that_it_names() {
+    let mut job = job("greedy", 20, 1);
+    job.limits.memory = 600 << 20;
+    job.files.id = Output::of(b"a list of files").id;
+    let mut worker = Worker::new(4);
+    worker.context.config.memory_max = 1000 << 20;
+    let id = worker.lease(REQUESTER, &job);
+    worker.act(|execution, _| execution.on_files_measured(job.files.id, 500 << 20));
+    assert_eq!(worker.assign(REQUESTER, id, &plain(0..20)).started.len(), 1);
+}
+
+#[test]
 fn tasks_that_each_need_all_memory_take_turns() {
     let mut worker = Worker::new(4);
     let mut running = BTreeSet::new();

@@ -10,7 +10,8 @@ pub struct Footprint {
     limit: u64,
     /// The part of the limit that the job's files take. All tasks with that tree share them.
     shared: u64,
-    tree: BlobId,
+    /// `None` for an empty list. Nobody reads that, so its id could be that of any other tree.
+    tree: Option<BlobId>,
 }
 
 impl Footprint {
@@ -24,13 +25,13 @@ impl Footprint {
                 job.limits.memory
             },
             shared: 0,
-            tree: job.files.id,
+            tree: (!job.files.is_empty()).then_some(job.files.id),
         }
     }
 
     /// The files of some tree have this size together.
     pub fn on_files_measured(&mut self, tree: BlobId, bytes: u64) {
-        if tree == self.tree {
+        if self.tree == Some(tree) {
             self.shared = bytes.min(self.limit);
         }
     }
@@ -43,7 +44,12 @@ pub fn fit(tasks: impl Iterator<Item = Footprint> + Clone, at_once: usize, memor
     if tasks.clone().all(|task| task.limit <= even_share) || tasks.clone().count() == 1 {
         return true;
     }
-    let trees = BTreeMap::from_iter(tasks.clone().map(|task| (task.tree, task.shared)));
+    // A lease may not have learned yet what another one knows of the same tree.
+    let mut trees = BTreeMap::new();
+    for task in tasks.clone() {
+        let shared = trees.entry(task.tree).or_insert(0);
+        *shared = task.shared.max(*shared);
+    }
     let mut own = Vec::from_iter(tasks.map(|task| task.limit - task.shared));
     own.sort_unstable_by_key(|&bytes| Reverse(bytes));
     own.iter().take(at_once).chain(trees.values()).sum::<u64>() <= memory

@@ -164,8 +164,11 @@ impl Sharing {
             if self.slots.in_line() >= slots && self.slots.has_other_kind(lease.terms()) {
                 return;
             }
-            // No smaller task passes this one, which might otherwise wait for ever.
-            if !self.slots.line_fits(lease.footprint(), memory) {
+            // No smaller task passes this one, which might otherwise wait for ever. But one that
+            // waits for a payment reserves nothing.
+            if earning::may_begin(context, &id, lease)
+                && !self.slots.line_fits(lease.footprint(), memory)
+            {
                 return;
             }
             match earning::begin(context, &id, lease, task) {

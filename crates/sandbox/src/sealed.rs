@@ -31,6 +31,7 @@ use parent::cores::Cores;
 use parent::group::Group;
 use parent::launch::{Launch, START_WAIT};
 use parent::link::Wait;
+use parent::tree_files::TreeFiles;
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, ProfileId, limits};
 use std::ffi::OsString;
@@ -69,6 +70,8 @@ pub struct SealedConfig {
     pub scarce_address_space: bool,
     /// The largest memory limit that a task may have, in bytes.
     pub memory: u64,
+    /// Idle runners end if their files and those of a new task would exceed this, in bytes.
+    pub files_memory: u64,
     /// How long compiling a program may take by the clock. This allows for a machine that is busy
     /// with other things. The real limit is on processor time and depends on the program's size.
     pub compile_time: Duration,
@@ -100,6 +103,7 @@ impl SealedConfig {
             memory: limits::TASK_MEMORY_BYTES_MAX,
             compile_time: Duration::from_secs(1200),
             compile_memory: 3 << 30,
+            files_memory: u64::MAX,
             is_builtin: |_| false,
             builtin_compile_memory: 3 << 30,
             compile_bytes_min: |_| 0,
@@ -142,7 +146,7 @@ impl Sealed {
     ) -> Result<Self, SealedError> {
         let disk = config.cache_dir.as_deref().and_then(DiskCache::open);
         let disk = disk.map(Arc::new);
-        let trees = Arc::default();
+        let trees = Arc::new(TreeFiles::new(config.files_memory));
         let cores = Arc::new(Cores::new(config.executors.get()));
         let group = |priority| {
             Group::start(

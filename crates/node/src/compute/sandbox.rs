@@ -110,6 +110,7 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
         backend: backend(plan.settings, platform),
         scarce_address_space: platform.scarce_address_space,
         memory: plan.memory,
+        files_memory: provided,
         // Compiling runs beside the tasks, and no requester pays for its memory yet.
         compile_memory: (provided / 4).min(usual.compile_memory),
         is_builtin: |id| Runtime::with_any_id(id).is_some() || Builtin::with_id(id).is_some(),

@@ -4,6 +4,7 @@ pub(super) mod cores;
 pub(super) mod group;
 pub(super) mod launch;
 pub(super) mod link;
+pub(super) mod tree_files;
 
 mod batch;
 mod compiler_thread;
@@ -14,7 +15,6 @@ mod runner_thread;
 mod task_clock;
 mod task_result;
 mod throttle;
-mod tree_files;
 mod waker;
 
 use compiler_thread::compile_programs;

@@ -2,15 +2,17 @@
 
 use crate::Claim;
 use crate::memory_vectors::{OTHER, data, program, task, vectors};
-use crate::watch::{computing, honest, start};
+use crate::watch::{computing, honest, start, wait_until};
 use pocketmesh_sandbox::Priority;
 use std::fs;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::PathBuf;
+use std::time::Duration;
 
 pub const CLAIMS: &[Claim] = claims![
     the_vectors_hold_under_the_seals,
     runners_map_one_immutable_file,
+    idle_runners_make_room_for_the_files_of_the_next_job,
 ];
 
 fn the_vectors_hold_under_the_seals() {
@@ -69,4 +71,25 @@ fn runners_map_one_immutable_file() {
     }
     drop((file, sealed));
     assert!(tree_files().is_empty());
+}
+
+fn idle_runners_make_room_for_the_files_of_the_next_job() {
+    let first = data();
+    let second = [&first[..], b"more"].concat();
+    let wasm = program("(func $f (result i64) (i64.const 0))");
+    for (files_memory, held) in [(3 << 20, 2), (2 << 20, 1)] {
+        let mut config = honest(2);
+        config.files_memory = files_memory;
+        config.idle_time = Duration::from_secs(3600);
+        let sealed = start(config, &[&wasm, OTHER, &first, &second]);
+        for (data, tasks) in [(&first, 4), (&second, 1)] {
+            for _ in 0..tasks {
+                sealed.queue(task(&wasm, data));
+            }
+            for _ in 0..tasks {
+                sealed.next_end().expect("an outcome");
+            }
+        }
+        wait_until(|| tree_files().len() == held);
+    }
 }

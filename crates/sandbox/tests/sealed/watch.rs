@@ -244,8 +244,13 @@ pub fn computing(sealed: &Watched) -> Process {
 
 /// Waits until the executor has noticed that its processes are gone.
 pub fn wait_until_childless() {
+    wait_until(|| children().is_empty());
+}
+
+/// Waits for something that the executor's threads do by themselves.
+pub fn wait_until(holds: impl Fn() -> bool) {
     let deadline = std::time::Instant::now() + TIMEOUT;
-    while !children().is_empty() {
+    while !holds() {
         assert!(std::time::Instant::now() < deadline, "{:?}", children());
         std::thread::yield_now();
     }

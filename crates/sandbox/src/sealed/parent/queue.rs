@@ -19,7 +19,7 @@ use crate::executor::{Loader, OnDone, OnPrepared, OutputStore, QueueFull, Submis
 use crate::task::{Executed, Failure, OutputData, Task};
 use pocketmesh_types::BlobId;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -163,6 +163,8 @@ pub(in crate::sealed) struct Shared {
     queue_max: usize,
     queue: Mutex<Queue>,
     closed: AtomicBool,
+    /// How often idle runners were told to end, to free their files.
+    evictions: AtomicU64,
     /// Set when a task was stopped, suspended or resumed. The next thread that wakes up handles it.
     flags_changed: AtomicBool,
 }
@@ -216,6 +218,7 @@ impl Shared {
             queue_max,
             queue: Mutex::default(),
             closed: AtomicBool::new(false),
+            evictions: AtomicU64::new(0),
             flags_changed: AtomicBool::new(false),
         }
     }
@@ -451,6 +454,16 @@ impl Shared {
     pub(in crate::sealed) fn on_flag(&self) {
         self.flags_changed.store(true, Ordering::Release);
         self.wakers.iter().for_each(Waker::wake);
+    }
+
+    /// Has each thread end its runner, unless it starts a further task first.
+    pub(super) fn evict_idle_runners(&self) {
+        self.evictions.fetch_add(1, Ordering::AcqRel);
+        self.wakers.iter().for_each(Waker::wake);
+    }
+
+    pub(super) fn evictions(&self) -> u64 {
+        self.evictions.load(Ordering::Acquire)
     }
 
     /// Ends stopped tasks in the queue. Called by every thread that wakes up.

@@ -19,6 +19,7 @@ use crate::sealed::frame::Head;
 use crate::sealed::request;
 use crate::task::{Failure, Stdin, Task};
 use crate::{LoadError, ProgramError, input_bytes};
+use pocketmesh_types::Tree;
 use rustix::process::Signal;
 use std::io;
 use std::sync::Arc;
@@ -55,6 +56,7 @@ pub(in crate::sealed) fn drive_runner(
         spare: None,
         failed_starts: 0,
         sequence: 0,
+        evictions: 0,
     };
     // The thread also wakes up for the tasks of other threads. That must not keep its runner alive.
     let mut keep_until = Instant::now();
@@ -93,6 +95,8 @@ struct RunnerThread<'a> {
     failed_starts: u32,
     /// The sequence number of the next task.
     sequence: u64,
+    /// [`Shared::evictions`] when its last task started.
+    evictions: u64,
 }
 
 /// A runner process, and what it holds.
@@ -143,17 +147,34 @@ impl<'a> RunnerThread<'a> {
     /// Waits until there is work. Notices if the runner ends in the meantime, and ends it if there
     /// is no work by `keep_until`.
     fn wait_for_work(&mut self, keep_until: Instant) {
+        if self.evictions != self.shared.evictions() {
+            self.drop_runners();
+        }
         let fd = self.runner.as_ref().map(|runner| runner.link.end_event());
         let has_runners = self.runner.is_some() || self.spare.is_some();
         let deadline = has_runners.then_some(keep_until);
         match wait_for(fd, Some(&self.shared.wakers[self.number]), deadline) {
             Ok(WaitEnd::Ready) => self.end_runner("it ended while idle"),
-            Ok(WaitEnd::TimedOut) => {
-                self.runner = None;
-                self.spare = None;
-            }
+            Ok(WaitEnd::TimedOut) => self.drop_runners(),
             Ok(WaitEnd::Woken) | Err(_) => {}
         }
+    }
+
+    fn drop_runners(&mut self) {
+        self.runner = None;
+        self.spare = None;
+    }
+
+    /// The protocol counts only the files of running tasks. So the models of earlier jobs must go
+    /// before the next one is loaded.
+    fn make_room_for(&mut self, files: &Arc<Tree>) {
+        let runner = self.runner.as_mut();
+        let has_them = runner.is_some_and(|it| it.holdings.has_tree(files));
+        if !has_them && self.shared.trees.lack_room_for(files) {
+            self.drop_runners();
+            self.shared.evict_idle_runners();
+        }
+        self.evictions = self.shared.evictions();
     }
 
     fn end_runner(&mut self, why: &str) {
@@ -171,6 +192,7 @@ impl<'a> RunnerThread<'a> {
             let why = "its arguments, environment or input are too large for an executor";
             return entry.finish(Err(Failure::Host(why.into())));
         }
+        self.make_room_for(&entry.task.files);
         match self.prepare_runner(&entry) {
             Ok(handles) => self.run_batch(entry, handles),
             Err(error) => self.on_send_error(error, entry),

@@ -7,31 +7,67 @@ use pocketmesh_types::{BlobId, Tree};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// How many files the daemon keeps open. Of further trees, each runner gets a copy of its own.
 const SHARED_MAX: usize = 64;
 
 /// The files that runners of both priorities hold now.
-#[derive(Default)]
-pub(in crate::sealed) struct TreeFiles(Mutex<BTreeMap<BlobId, Weak<TreeFile>>>);
+pub(in crate::sealed) struct TreeFiles {
+    held: Mutex<BTreeMap<BlobId, Held>>,
+    /// Beyond so many bytes in all, idle runners must make room.
+    bytes_max: u64,
+}
+
+struct Held {
+    file: Weak<TreeFile>,
+    bytes: u64,
+}
 
 /// The file of one tree. It is closed when the last runner has forgotten the tree, or has ended.
 #[derive(Default)]
 pub(super) struct TreeFile(Mutex<Option<File>>);
 
 impl TreeFiles {
+    pub(in crate::sealed) fn new(bytes_max: u64) -> Self {
+        Self {
+            held: Mutex::default(),
+            bytes_max,
+        }
+    }
+
     /// `None` if runners do not share this tree.
     pub(super) fn share(&self, tree: &Tree) -> Option<Arc<TreeFile>> {
-        let id = (tree.bytes() >= LARGE_BYTES).then(|| contents::id(tree))?;
-        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        files.retain(|_, file| file.strong_count() > 0);
-        files.get(&id).and_then(Weak::upgrade).or_else(|| {
-            let file = (files.len() < SHARED_MAX).then(Arc::default)?;
-            files.insert(id, Arc::downgrade(&file));
-            Some(file)
+        let id = shared_id(tree)?;
+        let mut held = self.held();
+        held.get(&id).and_then(|it| it.file.upgrade()).or_else(|| {
+            let shared = (held.len() < SHARED_MAX).then(Arc::default)?;
+            let file = Arc::downgrade(&shared);
+            let bytes = tree.bytes();
+            held.insert(id, Held { file, bytes });
+            Some(shared)
         })
     }
+
+    /// Whether this tree is new, and too large to be held beside the others.
+    pub(super) fn lack_room_for(&self, tree: &Tree) -> bool {
+        let Some(id) = shared_id(tree) else {
+            return false;
+        };
+        let held = self.held();
+        let others: u64 = held.values().map(|it| it.bytes).sum();
+        !held.contains_key(&id) && others > self.bytes_max.saturating_sub(tree.bytes())
+    }
+
+    fn held(&self) -> MutexGuard<'_, BTreeMap<BlobId, Held>> {
+        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        held.retain(|_, it| it.file.strong_count() > 0);
+        held
+    }
+}
+
+fn shared_id(tree: &Tree) -> Option<BlobId> {
+    (tree.bytes() >= LARGE_BYTES).then(|| contents::id(tree))
 }
 
 impl TreeFile {

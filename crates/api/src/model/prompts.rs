@@ -101,7 +101,10 @@ impl Prompts {
         let mut counts = counts.into_iter();
         for line in lines {
             self.count += 1;
-            let answer = self.max_tokens(line);
+            let answer = self.max_tokens(line, true);
+            // A larger context asks for more time than strangers give. So thoughts that nobody has
+            // asked room for share the default one with a short line.
+            let needed = self.max_tokens(line, is_long(line));
             let mut prompt = line.len() as u64 + TEMPLATE_TOKENS;
             if is_long(line) {
                 // Such a task spends its time on reading, which no other answer can share.
@@ -114,7 +117,7 @@ impl Prompts {
                 }
                 prompt = counted.prompt_tokens.unwrap_or(prompt);
             }
-            self.most_tokens = self.most_tokens.max(prompt.saturating_add(answer));
+            self.most_tokens = self.most_tokens.max(prompt.saturating_add(needed));
             self.likely_tokens = self
                 .likely_tokens
                 .max(answer.saturating_add(likely_tokens(line)));
@@ -154,14 +157,12 @@ impl Prompts {
         }
     }
 
-    fn max_tokens(&self, line: &str) -> u64 {
+    fn max_tokens(&self, line: &str, with_thoughts: bool) -> u64 {
         let own: Wishes = serde_json::from_str(line).unwrap_or_default();
         let all = Wishes::deserialize(&self.defaults).unwrap_or_default();
-        let thinks = self
-            .model
-            .description
-            .generation
-            .is_some_and(|it| it.thinks);
+        // An earlier release has not recorded whether a model thinks.
+        let generation = self.model.description.generation;
+        let thinks = with_thoughts && generation.is_none_or(|it| it.thinks);
         let usual = if thinks && own.think.or(all.think) != Some(false) {
             DEFAULT_MAX_TOKENS_THINKING
         } else {

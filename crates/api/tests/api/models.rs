@@ -88,6 +88,27 @@ fn a_job_gets_the_context_that_its_prompts_need() {
 }
 
 #[test]
+fn short_prompts_of_a_model_that_may_think_run_alone_and_in_the_default_context() {
+    let thinking = Generation {
+        thinks: true,
+        ..Generation::default()
+    };
+    for generation in [Some(thinking), None] {
+        let mut model = model("thinker", ModelKind::Generate);
+        model.len = 1100 << 20;
+        model.description.context = 30_000;
+        model.description.generation = generation;
+        let mut prompts = Prompts::new(&model, None);
+        prompts.add(&"{}\n".repeat(100), b"");
+        let plan = prompts.plan(None);
+        assert_eq!(
+            (plan.context, plan.split, plan.time_ms()),
+            (2048, Split::Lines(1), None)
+        );
+    }
+}
+
+#[test]
 fn a_list_that_names_an_earlier_program_for_models_holds_for_this_one() {
     for guest in [Builtin::Embed, Builtin::Generate, Builtin::Classify] {
         let ids = builtin::versions_of(guest.id());

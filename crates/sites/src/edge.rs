@@ -133,9 +133,9 @@ impl Edge {
         accepted.retain(|name| settings.listen.is_some() && !settings.denied_sites.contains(name));
 
         let opened = self.listen(&mut running.ports, &settings, &accepted).await;
-        let can_prove = opened.main.is_ok() && opened.web.is_ok();
+        // The certificates that it has stay in use while another port is taken.
         self.certificates
-            .set_authority(settings.acme.as_ref().filter(|_| can_prove));
+            .set_authority(settings.acme.as_ref().filter(|_| opened.has_https));
         let before = std::mem::replace(&mut *self.opened.write(), opened);
         let is_news = has_new_settings || before.main != self.port();
 
@@ -464,9 +464,10 @@ impl Catalogue for Edge {
     fn admit(&self, name: SiteName, file: BlobId) -> Result<(), HttpError> {
         let site = self.site(name);
         let settings = self.settings.read();
-        if site
-            .as_ref()
-            .is_some_and(|site| site.has_denied_publisher(&settings))
+        let is_denied = |site: &Arc<Site>| {
+            site.has_denied_publisher(&settings) || site.withheld(&settings).contains(&file)
+        };
+        if site.as_ref().is_some_and(is_denied)
             || settings.denied_sites.contains(&name)
             || settings.denied_files.contains(&file)
         {

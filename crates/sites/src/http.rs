@@ -88,6 +88,8 @@ pub enum HttpError {
     NotOpened,
     #[error("The site has no such file.")]
     NoFile,
+    #[error("The site's _headers gives this file too many headers. Tell its publisher.")]
+    LongHeaders,
     #[error("The owner of this edge does not serve this.")]
     Denied,
     #[error("The publisher has removed this site.")]
@@ -109,6 +111,7 @@ impl HttpError {
             Self::Body => begin(StatusCode::PAYLOAD_TOO_LARGE),
             Self::Misdirected => begin(StatusCode::MISDIRECTED_REQUEST),
             Self::NoSite | Self::NotOpened | Self::NoFile => begin(StatusCode::NOT_FOUND),
+            Self::LongHeaders => begin(StatusCode::INTERNAL_SERVER_ERROR),
             Self::Denied | Self::Removed => begin(StatusCode::GONE),
             Self::Paused | Self::Unavailable => {
                 begin(StatusCode::SERVICE_UNAVAILABLE).header(header::RETRY_AFTER, 60)

@@ -88,7 +88,13 @@ impl Sandboxed {
                 .filter_map(|word| word.strip_prefix('/'))
                 .filter(|path| version.files.contains_key(*path)),
         );
-        if from_root.iter().any(|path| is_script(path)) {
+        // A page shows its content without its service worker.
+        let is_worker = |path: &str| {
+            let calls = ['"', '\''].map(|quote| format!("register({quote}/{path}"));
+            calls.iter().any(|call| page.contains(call))
+        };
+        let is_needed = |path: &&str| is_script(path) && !is_worker(path);
+        if from_root.iter().any(is_needed) {
             return Self::Fails;
         }
         let scripts = || version.own_files().filter(|(path, _)| is_script(path));

@@ -233,9 +233,10 @@ async fn admit(context: &Context, what: &str, is_allowed: bool, domains: Vec<Dom
         && !edge.denied_sites.contains(&name)
         && !is_hosted(context, name).await
     {
-        return Err(Error::usage(
-            "this edge has not accepted a site of that name: compare it with `pocketmesh edge list`",
-        ));
+        return Err(Error::usage(format!(
+            "this edge has not accepted a site of that name: compare it with `{} edge list`",
+            context.program
+        )));
     }
     set_domains(context, &mut edge, name, domains);
     let done = if is_allowed {

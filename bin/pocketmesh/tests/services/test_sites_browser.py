@@ -205,6 +205,15 @@ def test_no_reader_is_sent_to_an_edge_at_which_the_site_cannot_work(lab, browser
     page.goto(link)
     page.get_by_text("needs a port or a domain").wait_for()
 
+    worker = "<script>navigator.serviceWorker.register('/app.js')</script>"
+    assert site.publish({"index.html": worker})["edges"][0]["state"] == "serving"
+    site.publish({"index.html": "<h1>menu</h1><script src=/app.js></script>"}, code=3)
+    page.goto(site.at(walled))
+    page.get_by_text("needs a port or a domain").wait_for()
+    page.get_by_role("link").click()
+    page.get_by_text("menu").wait_for()
+    site.publish({"index.html": "plain"})
+
     far.cli("edge", "allow", site.name)
     site.wait_for([walled, far])
     site.publish({"index.html": "<script src=/app.js></script>"}, code=3)

@@ -141,6 +141,26 @@ def test_headers_are_sent_but_cannot_weaken_the_isolation(site):
     assert private.get_all("cross-origin-resource-policy") == ["same-origin"]
 
 
+def test_headers_neither_break_the_sandbox_nor_fill_the_memory_of_an_edge(site):
+    many = "".join(f"  X-{it}: value\n" for it in range(3000))
+    rules = f"/*\n  Cross-Origin-Opener-Policy: same-origin\n/many.txt\n{many}"
+    update(site, {"_headers": rules, "many.txt": "text"})
+    own, shared = site.own(site.owner), site.at(site.owner)
+    assert get(own).headers["cross-origin-opener-policy"] == "same-origin"
+    assert get(shared).headers["cross-origin-opener-policy"] is None
+    assert get(own + "many.txt").status == 500
+
+
+def test_a_denied_file_is_withheld_in_its_compressed_form_too(site):
+    update(site, {"bad.txt": "bad " * 1000})
+    top = site.at(site.owner)
+    plain = get(top + "bad.txt").headers["etag"].strip('"')
+    packed = f"{top}.pocketmesh/gzip/{plain}"
+    assert get(packed, Range="bytes=0-").status == 206
+    site.owner.cli("edge", "deny", plain)
+    assert get(packed, Range="bytes=0-").status == 410
+
+
 def test_an_update_from_the_wrong_folder_asks_on_a_terminal(lab, site):
     wrong = write(lab.folder / "office", {"customers.csv": "ana"})
     command = site.owner.command("site", "publish", wrong, "--as", site.label)

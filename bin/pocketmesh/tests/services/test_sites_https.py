@@ -123,6 +123,9 @@ def test_a_fleet_needs_no_allow_and_hears_why_a_domain_fails(lab, monkeypatch):
 
     for it in (authority.process, laptop, server):
         it.kill()
+    # Another program takes port 80 meanwhile, which must not end HTTPS.
+    with host.inside():
+        lab.enter_context(socket.create_server(("", 80)))
     server.start().cli("edge", "list")
     assert authority.curl("https://shop.test/") == "1"
     server.cli("edge", "deny", site["name"])

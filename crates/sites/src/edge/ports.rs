@@ -22,6 +22,7 @@ pub struct Opened {
     pub main: Result<SocketAddr, String>,
     /// Those of HTTP and HTTPS, as far as the settings ask for them.
     pub web: Result<(), String>,
+    pub has_https: bool,
     pub own: BTreeMap<SiteName, Result<u16, String>>,
 }
 
@@ -30,6 +31,7 @@ impl Opened {
         Self {
             main: Err(why.into()),
             web: Ok(()),
+            has_https: false,
             own: BTreeMap::new(),
         }
     }
@@ -70,16 +72,12 @@ impl Ports {
             )
         };
         let main = shared(listen.port(), has_tls);
-        let mut web = Vec::from_iter(settings.http_port.map(|port| shared(port, false)));
-        web.extend(
-            settings
-                .acme
-                .as_ref()
-                .map(|_| shared(settings.https_port, true)),
-        );
+        let http = settings.http_port.map(|port| shared(port, false));
+        let https = settings.acme.as_ref();
+        let https = https.map(|_| shared(settings.https_port, true));
 
         let is_wanted = |key @ (address, entrance): &(SocketAddr, Entrance)| match entrance.site {
-            None => *key == main || web.contains(key),
+            None => [Some(main), http, https].contains(&Some(*key)),
             Some(name) => {
                 sites.contains(&name)
                     && settings.site_ports.contains(&address.port())
@@ -90,9 +88,13 @@ impl Ports {
         for (_, port) in Vec::from_iter(self.open.extract_if(.., |key, _| !is_wanted(key))) {
             port.close().await;
         }
+        let main = self.ensure(main);
+        let http = http.map(|it| self.ensure(it)).transpose();
+        let https = https.map(|it| self.ensure(it)).transpose();
         let mut opened = Opened {
-            main: self.ensure(main),
-            web: web.into_iter().try_for_each(|it| self.ensure(it).map(drop)),
+            main,
+            has_https: matches!(https, Ok(Some(_))),
+            web: http.and(https).map(drop),
             own: BTreeMap::new(),
         };
         for &name in sites {

@@ -19,7 +19,7 @@ use pocketmesh_types::{
     size::Size,
 };
 use serde::{Deserialize, Serialize};
-use std::{io, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, watch},
     time::{sleep, timeout},
@@ -143,16 +143,27 @@ impl Site {
                 .is_some_and(|next| next.names(blob))
     }
 
+    /// The denied files, with the forms into which a publisher has compressed them.
+    pub(super) fn withheld(&self, settings: &Settings) -> BTreeSet<BlobId> {
+        let mut withheld = settings.denied_files.clone();
+        if !withheld.is_empty() {
+            let next = self.next.lock().clone();
+            for version in self.stage.versions().chain(next) {
+                let denied = settings.denied_files.iter();
+                let packed = denied.filter_map(|it| version.additions.gzipped.get(it));
+                withheld.extend(packed.map(|it| it.id));
+            }
+        }
+        withheld
+    }
+
     /// Unpins denied files, and the former version once it has expired.
     pub(super) fn review(&self, edge: &Edge, has_new_settings: bool) {
         self.stage.tidy();
         let next = self.next.lock().clone();
+        let withheld = self.withheld(&edge.settings.read());
         for version in self.stage.versions().chain(next) {
-            edge.settings
-                .read()
-                .denied_files
-                .iter()
-                .for_each(|&file| version.pin.remove(file));
+            withheld.iter().for_each(|&file| version.pin.remove(file));
         }
         if has_new_settings {
             // This ends a fetch, which may be forbidden now.
@@ -301,7 +312,8 @@ impl Site {
         };
         *self.next.lock() = Some(Arc::clone(&version));
         let mut lacking = version.lacking(&edge.shelf);
-        lacking.retain(|file| !edge.settings.read().denied_files.contains(&file.id));
+        let withheld = self.withheld(&edge.settings.read());
+        lacking.retain(|file| !withheld.contains(&file.id));
         version.fill(&edge.shelf, &links, lacking, &from).await?;
         Ok(Some(version))
     }

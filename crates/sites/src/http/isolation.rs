@@ -15,6 +15,7 @@ const NO_SNIFFING: HeaderValue = HeaderValue::from_static("nosniff");
 /// It stops neighbours from joining their origins with `document.domain`.
 const OWN_CLUSTER: HeaderName = HeaderName::from_static("origin-agent-cluster");
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
+const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
 const WORKER_SCOPE: HeaderName = HeaderName::from_static("service-worker-allowed");
 
 pub fn impose(headers: &mut HeaderMap, has_own_origin: bool, is_public: bool) {
@@ -26,6 +27,8 @@ pub fn impose(headers: &mut HeaderMap, has_own_origin: bool, is_public: bool) {
         headers.append(header::CONTENT_SECURITY_POLICY, SANDBOX);
         headers.remove(WORKER_SCOPE);
         headers.remove(header::STRICT_TRANSPORT_SECURITY);
+        // Browsers refuse a page that has both this and a sandbox.
+        headers.remove(OPENER_POLICY);
         // To a page in the sandbox, even its own files are foreign.
         headers.remove(RESOURCE_POLICY);
         headers.remove(header::ACCESS_CONTROL_ALLOW_ORIGIN);

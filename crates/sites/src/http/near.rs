@@ -7,6 +7,8 @@ use pocketmesh_types::site::{Edge, SiteName};
 
 pub const PAGE: &str = "/_near/";
 pub const PING: &str = "/_ping/";
+/// Ends the query of the links that the page offers when nothing better has answered.
+const ANYWAY: &str = "in-sandbox";
 
 /// Renders the page. It inserts only numbers, names and domains, none of which can be markup.
 pub async fn page(catalogue: &impl Catalogue, name: SiteName) -> Result<Response, HttpError> {
@@ -22,12 +24,14 @@ pub async fn page(catalogue: &impl Catalogue, name: SiteName) -> Result<Response
     };
     let works_in_sandbox = match stage.version() {
         Some(version) => version.sandboxed().await == Sandboxed::Works,
-        None => false,
+        // A former edge cannot judge, and must still send readers on. An own port wins the race.
+        None => true,
     };
     let page = include_str!("near.html")
         .replace("{ping}", &format!("{PING}{name}/{}", head.serial))
         .replace("{origins}", &format!("{}{name}", origin::PATH))
         .replace("{works_in_sandbox}", &works_in_sandbox.to_string())
+        .replace("{anyway}", ANYWAY)
         .replace("{edges}", &String::from_iter(head.roster.iter().map(link)));
     Ok(finish(
         begin(StatusCode::OK).header(CONTENT_TYPE, "text/html; charset=utf-8"),
@@ -39,6 +43,11 @@ pub async fn page(catalogue: &impl Catalogue, name: SiteName) -> Result<Response
 pub fn detour(request: &Request, name: SiteName, wanted: &str) -> Response {
     let target = format!("{PAGE}{name}/{}", path::encode(wanted));
     redirect(request, StatusCode::FOUND, target)
+}
+
+/// Whether the reader has come from the page, to which a [`detour`] would lead back.
+pub fn is_insisting(request: &Request) -> bool {
+    request.uri.query().is_some_and(|it| it.ends_with(ANYWAY))
 }
 
 /// Tells the page and the publisher where else the site is.

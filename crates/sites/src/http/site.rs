@@ -85,7 +85,7 @@ impl<C: Catalogue> SiteRequest<'_, C> {
             return Ok(near::detour(self.request, self.name, wanted));
         }
         let mut response = self.file(entry, status).await?;
-        let mut custom = rules.headers.find(place);
+        let mut custom = rules.headers.find(place).ok_or(HttpError::LongHeaders)?;
         if is_fallback || response.status().is_client_error() {
             // These were meant for the missing file.
             for name in [header::CACHE_CONTROL, header::EXPIRES, header::CONTENT_TYPE] {
@@ -162,6 +162,7 @@ impl<C: Catalogue> SiteRequest<'_, C> {
     async fn would_be_blank(&self, entry: Entry<'_>) -> bool {
         self.is_sandboxed
             && self.wants_html
+            && !near::is_insisting(self.request)
             && entry.path == path::INDEX
             && self.version.sandboxed().await == Sandboxed::Fails
     }

@@ -34,6 +34,11 @@ const ALLOWED: [&str; 19] = [
 /// These give orders to a proxy in front of the edge.
 const FOR_PROXIES: [&str; 4] = ["x-accel-", "x-lighttpd-", "x-reproxy-", "x-sendfile"];
 
+/// The most that the rules may add to one response. Each reader that waits holds a copy of it.
+const RESPONSE_BYTES_MAX: usize = 32 << 10;
+/// What a header takes in memory, beside its name and value. *Guess*.
+const OVERHEAD_BYTES: usize = 128;
+
 #[derive(Default)]
 pub struct Headers(Vec<Block>);
 
@@ -86,8 +91,8 @@ impl Headers {
     }
 
     /// The headers of all blocks that match. A later block replaces the value of an earlier one,
-    /// unless the header is a list.
-    pub fn find(&self, place: Place<'_>) -> HeaderMap {
+    /// unless the header is a list. `None` if they are too many: without some, a page might be unsafe.
+    pub fn find(&self, place: Place<'_>) -> Option<HeaderMap> {
         let mut found = HeaderMap::new();
         for Block { pattern, headers } in &self.0 {
             if pattern.as_ref().and_then(|it| it.matches(place)).is_none() {
@@ -103,7 +108,9 @@ impl Headers {
                 found.extend(value.clone().map(|value| (name.clone(), value)));
             }
         }
-        found
+        let sizes = found.iter();
+        let sizes = sizes.map(|(name, value)| OVERHEAD_BYTES + name.as_str().len() + value.len());
+        (sizes.sum::<usize>() <= RESPONSE_BYTES_MAX).then_some(found)
     }
 }
 

@@ -12,6 +12,9 @@ use std::{
     time::Duration,
 };
 
+/// What an owner is told unless [`can_hide_folder`].
+pub const UNHIDDEN: &str =
+    "native tasks can open the data folder, because this kernel lacks version 2 of landlock";
 /// How often to try a program that was just written. A process that another thread is starting may
 /// still have it open.
 const BUSY_ATTEMPTS: usize = 100;
@@ -60,19 +63,32 @@ fn spawn(mut command: Command) -> io::Result<Child> {
     command.spawn()
 }
 
+/// Whether this kernel can keep native tasks from opening the data folder.
+#[cfg(target_os = "linux")]
+pub fn can_hide_folder() -> bool {
+    use landlock::{AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr};
+
+    // Version 1 cannot grant this right, and forbids every move between folders. uv needs those.
+    Ruleset::default()
+        .set_compatibility(CompatLevel::HardRequirement)
+        .handle_access(AccessFs::Refer)
+        .is_ok()
+}
+
+/// Whether this kernel can keep native tasks from opening the data folder.
+#[cfg(not(target_os = "linux"))]
+pub fn can_hide_folder() -> bool {
+    false
+}
+
 /// Landlock can only grant. So this grants everything beside the way to `dir`.
 #[cfg(target_os = "linux")]
 fn hide(dir: &Path) -> io::Result<()> {
     use landlock::{
-        ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
-        path_beneath_rules,
+        ABI, Access, AccessFs, Ruleset, RulesetAttr, RulesetCreatedAttr, path_beneath_rules,
     };
 
-    // Version 1 cannot grant this right, and forbids every move between folders. uv needs those.
-    let moves = Ruleset::default()
-        .set_compatibility(CompatLevel::HardRequirement)
-        .handle_access(AccessFs::Refer);
-    if moves.is_err() {
+    if !can_hide_folder() {
         warn_unhidden();
         return Ok(());
     }
@@ -103,7 +119,5 @@ fn hide(_: &Path) -> io::Result<()> {
 
 fn warn_unhidden() {
     static ONCE: std::sync::Once = std::sync::Once::new();
-    ONCE.call_once(|| {
-        tracing::warn!("without landlock 2 of Linux 5.19, native tasks can open the data folder")
-    });
+    ONCE.call_once(|| tracing::warn!("{UNHIDDEN}"));
 }

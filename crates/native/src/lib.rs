@@ -23,6 +23,7 @@ mod runner;
 mod task;
 mod workplace;
 
+pub use launcher::{UNHIDDEN, can_hide_folder};
 pub use runner::{Lane, Runner};
 pub use task::{Blobs, Ended, Setup, Tap, Task};
 

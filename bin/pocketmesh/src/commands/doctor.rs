@@ -21,7 +21,7 @@ use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
 };
-use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, reasons};
+use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, native, reasons};
 use serde::Serialize;
 
 /// The subject of findings about the contents of the data folder.
@@ -49,6 +49,7 @@ pub async fn run(context: &Context) -> Outcome {
     ];
     findings.extend(machine::sharing(&provide));
     findings.extend(sandbox::check(sandbox, &provide).await);
+    findings.extend(native_tasks(context));
     findings.extend(rules::check(context, home.as_ref().ok()).await);
     findings.extend(damaged_files(context));
     findings.extend(daemon(context).await);
@@ -120,6 +121,12 @@ fn folder(context: &Context, home: &Result<Home, OpenError>) -> Finding {
         .remedy(format!("`{} init` creates one", context.program)),
         Err(error) => Finding::fails("data folder", error.to_string()),
     }
+}
+
+fn native_tasks(context: &Context) -> Option<Finding> {
+    let are_allowed = !native::consent::read(&context.dir).is_empty();
+    (are_allowed && !native::can_hide_folder())
+        .then(|| Finding::lacks("native tasks", native::UNHIDDEN).remedy("use Linux 5.19 or later"))
 }
 
 async fn daemon(context: &Context) -> Vec<Finding> {

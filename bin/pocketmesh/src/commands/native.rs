@@ -57,6 +57,9 @@ async fn allow(context: &Context, device: &str, yes: bool) -> Result<(), Error> 
         "Whoever {who} can run any program on this device as you.\n\
          Results are not checked, and a task may run twice."
     ));
+    if !native::can_hide_folder() {
+        output::note(format!("warning: {}", native::UNHIDDEN));
+    }
     confirm("allow it?", yes)?;
     consent::give(&context.dir, &peer).map_err(unusable)?;
     apply(context, device, peer, true).await

@@ -3,17 +3,22 @@
 use crate::lone::{Detached, LoneDaemon};
 use crate::program::{Place, assert_contains, typed};
 use crate::rig::assert_succeeded;
-use pocketmesh_node::Home;
+use pocketmesh_node::{Home, native};
 use std::{fs, process::Command};
 
 const RISK: &str = "cannot seal the sandbox";
 
-/// Runs a command as on a kernel without seccomp. Returns all that it has printed.
+/// Runs a command as on a kernel without seccomp.
 fn unsealed(place: &Place, line: &str) -> String {
-    let library = place.path("unsealed.so").display().to_string();
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/unsealed.c");
+    imitating("unsealed", place, line)
+}
+
+/// Runs a command under the C file of this name. Returns all that it has printed.
+fn imitating(kernel: &str, place: &Place, line: &str) -> String {
+    let library = place.path(&format!("{kernel}.so")).display().to_string();
+    let source = format!("{}/tests/cli/{kernel}.c", env!("CARGO_MANIFEST_DIR"));
     let built = Command::new("cc")
-        .args(["-shared", "-fPIC", source, "-o", &library])
+        .args(["-shared", "-fPIC", &source, "-o", &library, "-ldl"])
         .output();
     assert_succeeded(&built.expect("a C compiler"));
     let ended = place.run_with(("LD_PRELOAD", &library), &typed(line, &[]));
@@ -72,4 +77,15 @@ fn an_existing_peer_stays_as_it_is_and_status_warns() {
     assert_contains(&unsealed(&place, "status"), RISK);
     place.ok(&["config", "set", "provide.private", "true"]);
     assert!(!unsealed(&place, "status").contains(RISK));
+}
+
+#[test]
+fn on_version_1_of_landlock_doctor_warns_an_owner_who_allows_native_tasks() {
+    let place = Place::new();
+    place.ok(&["init"]);
+    let doctor = || imitating("landlock-1", &place, "doctor --json");
+    assert!(!doctor().contains(native::UNHIDDEN));
+    let peer = place.ok(&["id"]).trim().parse().expect("an id");
+    native::consent::give(&place.home(), &peer).expect("given");
+    assert_contains(&doctor(), native::UNHIDDEN);
 }

@@ -21,6 +21,16 @@ const SYNONYMS: [(&str, &str); 9] = [
     ("resume", "job resume"),
 ];
 
+/// What only a binary with the feature `chain` has, with the command that it follows.
+const ON_CHAIN: [(&str, &str); 3] = [
+    ("pocketmesh", "chain economy invest positions price refer"),
+    (
+        "pocketmesh wallet",
+        "address cash deposit faucet funds release reserve send withdraw",
+    ),
+    ("pocketmesh wallet history", "--chain"),
+];
+
 /// Prints help and versions as clap formats them, and everything else as one line.
 pub fn show(error: &clap::Error) -> ExitCode {
     match error.kind() {
@@ -61,9 +71,11 @@ fn line(error: &clap::Error, command: &str) -> String {
     };
     let arg = part(ContextKind::InvalidArg);
     let other = part(ContextKind::PriorArg);
+    let name = part(ContextKind::InvalidSubcommand);
     match error.kind() {
+        ErrorKind::InvalidSubcommand if is_on_chain(command, &name) => lacks_chain(&name),
+        ErrorKind::UnknownArgument if is_on_chain(command, &arg) => lacks_chain(&arg),
         ErrorKind::InvalidSubcommand => {
-            let name = part(ContextKind::InvalidSubcommand);
             let advice = match SYNONYMS.iter().find(|(theirs, _)| *theirs == name) {
                 Some((_, ours)) => format!("use `pocketmesh {ours}`"),
                 None => suggest(ContextKind::SuggestedSubcommand),
@@ -108,6 +120,18 @@ fn line(error: &clap::Error, command: &str) -> String {
             format!("{}: {help}", message.trim_start_matches("error: "))
         }
     }
+}
+
+fn is_on_chain(command: &str, word: &str) -> bool {
+    let mut rows = ON_CHAIN.iter();
+    rows.any(|(before, words)| *before == command && words.split(' ').any(|it| it == word))
+}
+
+fn lacks_chain(word: &str) -> String {
+    format!(
+        "`{word}` is about tokens, and this binary lacks the feature `chain`: install a package of \
+         a release, or build with `--features chain`"
+    )
 }
 
 /// Says what to write in the place of a value that the parser has refused.

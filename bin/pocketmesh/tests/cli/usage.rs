@@ -205,6 +205,23 @@ fn the_version_is_shown() {
 }
 
 #[test]
+fn the_python_package_has_the_version_of_the_binary() {
+    let manifest = include_str!("../../../../crates/python/pyproject.toml");
+    let line = concat!("version = \"", env!("CARGO_PKG_VERSION"), "\"");
+    assert!(manifest.lines().any(|it| it == line), "it needs {line}");
+}
+
+#[test]
+#[cfg(not(feature = "chain"))]
+fn a_binary_without_tokens_names_the_feature() {
+    let place = Place::new();
+    for line in ["chain devnet", "wallet deposit 5", "wallet history --chain"] {
+        place.refuses(line, &["--features chain"]);
+    }
+    place.refuses("job deposit", &["there is no command"]);
+}
+
+#[test]
 fn every_shell_has_completions() {
     let place = Place::new();
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {

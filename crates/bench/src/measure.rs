@@ -5,7 +5,7 @@ use crate::meter::{self, Meter, Usage};
 use crate::timeline::{Span, Timeline};
 use crate::{Policy, Sizes, Work, idle, median};
 use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
+use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -77,9 +77,7 @@ impl Bench<'_> {
     /// Returns the figures of `work` as a JSON object. Wrong outputs are no error: they make its
     /// field `right` false.
     pub async fn measure(mut self, work: Work, sizes: Sizes) -> Result<Value> {
-        // The executors of a killed worker must stay our descendants, or their processor time
-        // would count as that of others.
-        set_child_subreaper(Some(getpid()))?;
+        meter::keep_descendants()?;
         let (program, tasks) = match work {
             Work::Noop | Work::Growth => (Program::Noop, sizes.noop),
             Work::Idle => return self.idle(sizes.idle).await,

@@ -82,6 +82,21 @@ pub fn cpu_s(pid: u32) -> Result<f64> {
     Ok(process.cpu_s)
 }
 
+/// The executors of a killed worker must stay our descendants, or their processor time would count
+/// as that of others.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+pub fn keep_descendants() -> Result<()> {
+    use rustix::process::{getpid, set_child_subreaper};
+
+    Ok(set_child_subreaper(Some(getpid()))?)
+}
+
+/// Other systems have no `/proc` either, from which the figures come.
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+pub fn keep_descendants() -> Result<()> {
+    anyhow::bail!("the benchmarks need Linux")
+}
+
 fn tree_cpu_s() -> Result<f64> {
     let all: Vec<_> = fs::read_dir("/proc")?
         .filter_map(|entry| Process::read(entry.ok()?.file_name().to_str()?.parse().ok()?))

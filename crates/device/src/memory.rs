@@ -2,7 +2,7 @@
 //!
 //! Source: proc_meminfo(5), cgroups(7). For cores, the standard library reads the same groups.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, process::Command};
 
 /// In bytes. `root` is the folder that holds `proc` and `sys`.
 pub fn total_memory(root: &Path) -> Option<u64> {
@@ -12,6 +12,11 @@ pub fn total_memory(root: &Path) -> Option<u64> {
 }
 
 fn installed(root: &Path) -> Option<u64> {
+    if cfg!(target_os = "macos") {
+        let mut sysctl = Command::new("/usr/sbin/sysctl");
+        let answer = sysctl.args(["-n", "hw.memsize"]).output().ok()?.stdout;
+        return str::from_utf8(&answer).ok()?.trim().parse().ok();
+    }
     let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
     let (_, rest) = text.split_once("MemTotal:")?;
     let kibibytes: u64 = rest.split_whitespace().next()?.parse().ok()?;

@@ -66,7 +66,10 @@ async fn battery(root: PathBuf) -> Option<Battery> {
     }
     // Android hides the battery in sysfs. So "no battery" is credible only outside Termux.
     match commands::battery().await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => from_sysfs,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => match from_sysfs {
+            None => commands::mac_battery().await,
+            found => found,
+        },
         from_termux => from_termux.ok(),
     }
 }

@@ -27,6 +27,11 @@ battery_hot | battery_max_temperature = 40 | bin/termux-battery-status \
     | {"temperature": "29,5"} | {"temperature": "47,5"}
 power_unknown | run_on_batteries = false | bin/termux-battery-status \
     | {"plugged": "PLUGGED_USB"} | no permission
+on_battery | run_on_batteries = false | bin/pmset \
+    | Now drawing from 'AC Power' | Now drawing from 'Battery Power'
+battery_low | battery_charge_min_pct = 90 | bin/pmset \
+    | Now drawing from 'AC Power'\n -InternalBattery-0 (id=7)\t90%; charging; present: true \
+    | Now drawing from 'AC Power'\n -InternalBattery-0 (id=7)\t89%; charging; present: true
 cpu_hot | cpu_max_temperature = 90 | sys/class/thermal/thermal_zone0/temp | 60000 | 95000
 cpu_busy | suspend_cpu_usage = 25 | proc/stat | cpu 0 0 0 1000 0 | cpu 300 0 0 1700 0
 memory_pressure | suspend_memory_pressure = 10 | proc/pressure/memory \
@@ -82,7 +87,8 @@ impl Pair {
 
     fn set_sensor(&self, name: &str, value: &str) {
         if name.starts_with("bin/") {
-            let cases = format!("IdleSinceHint) echo t 1;; *) echo '{value}';;");
+            let value = value.replace('\'', r"'\''");
+            let cases = format!("IdleSinceHint) echo t 1;; *) printf '%b\\n' '{value}';;");
             self.write(name, &format!("#!/bin/sh\ncase $5 in {cases} esac"));
         } else if name.starts_with("BAT0/") {
             self.write("sys/class/power_supply/BAT0/type", "Battery");

@@ -1,4 +1,5 @@
-//! Sensors behind other programs: Termux:API on Android, and D-Bus through systemd's `busctl`.
+//! Sensors behind other programs: Termux:API on Android, D-Bus through systemd's `busctl`, and
+//! `pmset` on macOS.
 
 use super::{celsius, percent};
 use crate::{Battery, Idle};
@@ -43,6 +44,22 @@ pub async fn battery() -> io::Result<Battery> {
             .map(|plugged| plugged != "UNPLUGGED"),
         charge: number("percentage").and_then(percent),
         temperature: number("temperature").and_then(celsius),
+    })
+}
+
+/// Asks macOS for the battery. Source: `show_power_sources` in Apple's `pmset.c`.
+pub async fn mac_battery() -> Option<Battery> {
+    let report = output(Command::new("pmset").args(["-g", "batt"])).await;
+    let report = report.ok()?;
+    let (_, source) = report.split_once("drawing from '")?;
+    // A Mac without a battery prints no further line.
+    let charge = source
+        .split_whitespace()
+        .find_map(|word| word.strip_suffix("%;")?.parse().ok());
+    Some(Battery {
+        is_plugged: Some(source.starts_with("AC Power")),
+        charge: charge.and_then(percent),
+        temperature: None,
     })
 }
 

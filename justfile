@@ -29,7 +29,7 @@ s3 *args:
 
 # The lab: routers, the small village, and services with real clients. Needs root and nftables.
 services *args:
-    cargo build --locked --bin pocketmesh
+    cargo build --locked --bin pocketmesh --example made
     bin/pocketmesh/tests/services/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
 
 # Architecture and style alone.
@@ -67,10 +67,10 @@ site dir="target/site":
 deny:
     cargo deny check
 
-# Rebuild the WebAssembly programs that we ship; their hashes are checked by a test.
-guests:
+# Rebuild the WebAssembly programs that we ship. `--check` only compares them, as CI does.
+guests *args:
     rustup target add wasm32-wasip1
-    sh crates/guests/build.sh
+    sh crates/guests/build.sh "$@"
 
 # Build the Python runtimes in the folder WORK, and compare them with those that we ship.
 runtimes *args:
@@ -183,7 +183,7 @@ attacks:
     cargo test --release --locked --test mesh -- --ignored --nocapture no_stranger
 
 _long *args:
-    cargo build --release --locked --bin pocketmesh
+    cargo build --release --locked --bin pocketmesh --example made
     bin/pocketmesh/tests/services/check "${CARGO_TARGET_DIR:-target}/release/pocketmesh" --long "$@"
 
 # Jobs among homes and phones, a public peer that leaves, and a room of forty. Needs root and nftables.
@@ -199,6 +199,10 @@ nat: (_long "test_nat.py" "bench_nat.py")
 # This tree beside the last release, which is built once unless BINARY names it. Needs the same.
 mixed *binary:
     bin/pocketmesh/tests/mixed-mesh "$@"
+
+# A village of the last release is upgraded, and then uses every service amid kills and outages.
+upgrade minutes="120" *binary:
+    LAB_MINUTES="$1" bin/pocketmesh/tests/mixed-mesh "${2:-}" upgrade.py --capture no --numprocesses 0
 
 # Memory, processor time, wake-ups and traffic of idle phones and homes: 35 minutes. Needs the same.
 idle: (_long "bench_idle.py")
@@ -249,13 +253,26 @@ settlement:
     crates/chain/contracts/check
     crates/chain/check
 
-# Static binaries, tar files and Debian packages: bin/pocketmesh/dist/README.md says what it needs.
+# A release: tar files, Debian packages, wheels, the source and images. See bin/pocketmesh/dist/README.md.
 dist *args:
     bin/pocketmesh/dist/build "$@"
 
-# Installs from a `wheel`, a `git` URL or with `cargo`, and runs README's Python example.
+# Checks those packages as their users get them.
+check-dist *dir:
+    bin/pocketmesh/dist/check "$@"
+
+# From the line of `invite --install` to a first task, in a bare Debian and in Termux. Needs root and debootstrap.
+first-task packages="target/packages":
+    test -d target/bare || debootstrap --variant=minbase bookworm target/bare
+    POCKETMESH_PACKAGES="$(realpath "$1")" POCKETMESH_BARE="$PWD/target/bare" just _long test_install.py -k 'bare or phone'
+
+# Installs from a `wheel`, a `git` URL, with `cargo` or from a package, and runs README's Python example.
 check-install *ways:
     bin/pocketmesh/dist/check-install "$@"
+
+# Whether the code compiles for macOS. Nothing is linked.
+check-macos:
+    bin/pocketmesh/dist/check-macos
 
 # Whether the code compiles for Android's own target. Needs `pip install ziglang`, but no NDK.
 check-android *args:

@@ -18,6 +18,10 @@ pub struct Invite {
     /// How long it can be used, e.g. 2h or 30d [default: 7d; in an open mesh, for ever]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration)]
     pub expires: Option<Duration>,
+    /// Print a line for Linux or Termux that first installs pocketmesh, from the packages that you
+    /// have published as a site
+    #[arg(long)]
+    pub install: bool,
 }
 
 /// `join`

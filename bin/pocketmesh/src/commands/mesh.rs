@@ -2,6 +2,7 @@
 
 mod entering;
 mod founding;
+mod install_line;
 mod invite;
 mod join;
 mod members;

@@ -4,11 +4,11 @@ import json
 import shutil
 
 import pytest
+from jail import BOOT, ENTER
 from lab import REPOSITORY
 from lab.peers import BINARY
 
 TERMUX = REPOSITORY / "bin/pocketmesh/termux"
-BOOT = "for script in ~/.termux/boot/*; do $script; done"
 CONNECTED = "until pocketmesh --json peers list | grep -q address; do sleep 0.2; done"
 STATE = "pocketmesh --json service status"
 
@@ -20,7 +20,7 @@ def phone(lab):
     shutil.copy(BINARY, folder / "home/pocketmesh")
 
     def boots_and_types(*lines, **options):
-        return host.run(TERMUX / "jail/enter", folder, "sh", "-ec", "\n".join(lines), **options)
+        return host.run(ENTER, folder, "sh", "-ec", "\n".join(lines), **options)
 
     boots_and_types("sh termux/install", "rm pocketmesh")
     return boots_and_types

@@ -1,5 +1,6 @@
 //! `invite`: one string with which a device joins this mesh.
 
+use super::install_line::Installer;
 use crate::cli::Invite;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
@@ -8,8 +9,19 @@ use crate::{output, qr};
 use pocketmesh_api::mesh::{self as api, INVITE, MeshInvitation, Scope};
 use pocketmesh_node::home::owner_name;
 use pocketmesh_types::text::count;
+use serde::Serialize;
 use serde_json::json;
 use std::io::IsTerminal;
+
+/// What one owner is sent.
+#[derive(Serialize)]
+struct Handout {
+    #[serde(flatten)]
+    invitation: MeshInvitation,
+    /// With `--install`: the command that installs and joins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<String>,
+}
 
 pub async fn invite(context: &Context, args: Invite) -> Outcome {
     // A mistake in the last name must not leave invitations for the others that nobody has seen.
@@ -21,6 +33,10 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
     if owners.is_empty() {
         owners.push(None);
     }
+    let installer = match args.install {
+        true => Some(Installer::find(context).await?),
+        false => None,
+    };
     let mut invitations = Vec::new();
     for owner in owners {
         let request = api::Invite {
@@ -28,27 +44,34 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
             devices: args.devices,
             valid_for_s: args.expires.map(|span| span.as_secs()),
         };
-        invitations.push(context.client().call(INVITE, &request).await?);
+        let invitation = context.client().call(INVITE, &request).await?;
+        invitations.push(Handout {
+            line: installer.as_ref().map(|it| it.line(&invitation.code)),
+            invitation,
+        });
     }
     if context.json {
         output::json(&json!({ "invitations": invitations }))?;
     } else {
-        for invitation in &invitations {
-            show(context, invitation)?;
+        for handout in &invitations {
+            show(context, handout)?;
         }
     }
-    if let Some(warning) = invitations.first().and_then(|it| warning(it.scope)) {
+    let scope = invitations.first().map(|it| it.invitation.scope);
+    if let Some(warning) = scope.and_then(warning) {
         context.note(warning);
     }
     Ok(Exit::Complete)
 }
 
 /// A script gets the string alone, on one line.
-fn show(context: &Context, invitation: &MeshInvitation) -> Result<(), Error> {
+fn show(context: &Context, handout: &Handout) -> Result<(), Error> {
+    let Handout { invitation, line } = handout;
     let code = &invitation.code;
-    if context.quiet || !std::io::stdout().is_terminal() {
+    // The line is too long for a QR code that fits a terminal.
+    if line.is_some() || context.quiet || !std::io::stdout().is_terminal() {
         context.note(terms(invitation));
-        return output::text(code);
+        return output::text(line.as_ref().unwrap_or(code));
     }
     output::text(format!(
         "{}\n\n{}\n\n  pocketmesh join {code}\n ",

@@ -51,14 +51,8 @@ impl Script {
     }
 
     /// Follows the script's imports. `given` are the job's other files, which may be modules too.
-    ///
-    /// Warns of a function that may give a wrong result, even under `--quiet`.
     pub fn read(path: &Path, given: &InputFiles) -> Result<Self, Error> {
-        let Modules {
-            files,
-            needs,
-            doubtful,
-        } = Modules::of(path, given)?;
+        let Modules { files, needs } = Modules::of(path, given)?;
         let (met, unmet): (Vec<_>, Vec<_>) = needs.iter().partition(|need| is_built_in(&need.name));
         let is_missing = |need: &&Need| need.is_certain && !may_hold(given, &need.name);
         if let Some(Need { name, place, .. }) = unmet.into_iter().find(is_missing) {
@@ -70,18 +64,12 @@ impl Script {
         }
         let lacks = |runtime: &&Runtime| met.iter().filter(|it| !runtime.has(&it.name)).count();
         let runtime = Runtime::all().iter().min_by_key(lacks);
-        let runtime = runtime.expect("the binary has a runtime");
-        for (function, warning) in runtime.caveats() {
-            if doubtful.contains(&function) {
-                crate::output::note(format!("warning: {warning}"));
-            }
-        }
         let certain = met.iter().filter(|need| need.is_certain);
         let mut warm = Vec::from_iter(certain.map(|need| need.name.clone()));
         warm.sort_unstable();
         warm.dedup();
         Ok(Self {
-            runtime,
+            runtime: runtime.expect("the binary has a runtime"),
             files,
             warm,
         })

@@ -39,9 +39,6 @@ pub struct PythonRuntime {
     pub packages: BTreeMap<String, String>,
     /// The top-level modules that a task can import.
     pub modules: BTreeSet<String>,
-    /// Functions that can give a wrong result here without an error, each with a warning.
-    #[serde(default)]
-    pub caveats: BTreeMap<String, String>,
 }
 
 /// An entry of `runtimes.json`.
@@ -65,17 +62,6 @@ const FORMER_IDS: [(&str, &str); 2] = [
     (
         "python-science",
         "1d86b29226056c8e55a3b1a6272668cb39689136487aad7d763967b2aa41baa7",
-    ),
-];
-
-/// Compiled functions that count pairs in 32 bits: the package, the name, and a way around it.
-const PAIR_COUNTERS: [(&str, &str, &str); 3] = [
-    ("scipy", "count_neighbors", "give it `weights` of one"),
-    ("scipy", "discrepancy", "run it natively"),
-    (
-        "scikit-learn",
-        "two_point_correlation",
-        "add up `query_radius(X, r, count_only=True)`",
     ),
 ];
 
@@ -110,21 +96,6 @@ impl Runtime {
     /// Whether a task can import this top-level module.
     pub fn has(&self, module: &str) -> bool {
         self.modules.contains(module)
-    }
-
-    /// See [`PythonRuntime::caveats`].
-    pub fn caveats(&self) -> BTreeMap<String, String> {
-        let mut caveats = BTreeMap::new();
-        for (package, function, remedy) in PAIR_COUNTERS {
-            if self.packages.contains_key(package) {
-                let warning = format!(
-                    "in the sandbox, {package}'s `{function}` is wrong from 2**31 pairs on, which \
-                     46,341 points can have: for so many, {remedy}"
-                );
-                caveats.insert(function.into(), warning);
-            }
-        }
-        caveats
     }
 
     /// With fewer bytes of memory, its compiler would work for minutes and then fail. *Measured*:
@@ -332,7 +303,6 @@ impl Builtin {
                 version: runtime.python.clone(),
                 packages: runtime.packages.clone(),
                 modules: runtime.modules.clone(),
-                caveats: runtime.caveats(),
             }),
         }
     }

@@ -142,6 +142,8 @@ standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 # The runtimes
 
 python-numpy_PACKAGES := numpy
+python-numpy_OPTIONS := operator.o
+python-numpy.wasm: operator.o
 # scipy precedes pandas. Otherwise the type of its catch blocks gets an index from 64 to 127, which
 # --compress-relocations writes without its sign, and the module is invalid.
 python-science_PACKAGES := numpy scipy sklearn pandas $(PURE)

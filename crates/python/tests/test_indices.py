@@ -88,6 +88,7 @@ def test_every_public_function_gives_the_native_types_and_values(ex, name):
         lambda: np.array([(7, [1, 2])], [("a", np.intp), ("b", np.intp, 2)]),
         lambda: np.array([5, -5], "m8[s]").astype(np.intp),
         lambda: np.arange(0, 2**31, 2**29, dtype=np.intp),
+        lambda: np.random.default_rng(0).choice(2**40, 5, replace=False),
     ],
 )
 def test_arithmetic_gives_the_native_result(ex, work):

@@ -38,20 +38,29 @@ def ex(alone):
         yield ex
 
 
-def test_counts_of_pairs_are_warned_of_and_the_advice_holds(ex, caplog):
-    points = np.random.default_rng(0).random((50_000, 1))
+POINTS = np.random.default_rng(0).random((50_000, 1))
 
-    def with_scipy():
-        tree = spatial.KDTree(points)
-        return tree.count_neighbors(tree, 2, weights=np.ones(len(points)))
 
-    def with_sklearn():
-        return neighbors.KDTree(points).query_radius(points, 2, count_only=True).sum()
+@pytest.mark.parametrize(
+    "work",
+    [
+        lambda: spatial.KDTree(POINTS).count_neighbors(spatial.KDTree(POINTS), 2),
+        lambda: spatial.KDTree(POINTS).count_neighbors(spatial.KDTree(POINTS), [0.1, 0.9, 2]),
+        lambda: neighbors.KDTree(POINTS).two_point_correlation(POINTS, [0.9, 2]),
+        lambda: neighbors.BallTree(POINTS).two_point_correlation(POINTS, [0.9, 2], dualtree=True),
+        lambda: sparse.random_array((70_000, 70_000), density=1e-8, rng=0).coords,
+        lambda: sparse.random_array((9, 8, 7), density=0.1, rng=0).coords,
+    ],
+)
+def test_more_pairs_than_32_bits_hold_give_the_native_result(ex, work):
+    np.testing.assert_array_equal(ex.submit(work).result(), work(), strict=True)
 
-    assert ex.submit(with_scipy).result() == ex.submit(with_sklearn).result() == len(points) ** 2
-    ex.submit(stats.qmc.discrepancy, points[:9]).result()
-    assert "`count_neighbors` is wrong" in caplog.text
-    assert "`discrepancy` is wrong" in caplog.text
+
+def test_the_discrepancy_of_so_many_pairs_is_the_native_one(ex):
+    def work():
+        return stats.qmc.discrepancy(POINTS[:46_400] / 2, method="WD")
+
+    assert ex.submit(work).result() == pytest.approx(work())
 
 
 def test_frames_go_there_and_back(ex):

@@ -5,7 +5,6 @@ use super::is_built_in;
 use crate::exit::Error;
 use crate::input_files::{InputFile, InputFiles};
 use crate::whole_file;
-use pocketmesh_api::builtin::Runtime;
 use pocketmesh_text::Limit;
 use pocketmesh_types::limits::TREE_FILES_MAX;
 use std::collections::{BTreeSet, VecDeque};
@@ -23,8 +22,6 @@ pub struct Modules {
     /// The script itself comes first.
     pub files: Vec<InputFile>,
     pub needs: Vec<Need>,
-    /// The functions that these files name, of those that have a caveat in some runtime.
-    pub doubtful: BTreeSet<String>,
 }
 
 /// The import of a top-level module that is none of the script's files.
@@ -92,11 +89,6 @@ impl Search<'_> {
         for import in imports::of(&text) {
             self.follow(&module, &import)?;
         }
-        let doubtful = Runtime::all()
-            .iter()
-            .flat_map(|it| it.caveats().into_keys());
-        let named = doubtful.filter(|name| text.contains(name));
-        self.found.doubtful.extend(named);
         self.found.files.push(InputFile {
             place: module.place,
             path: module.path,

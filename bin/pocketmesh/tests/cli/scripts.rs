@@ -119,20 +119,6 @@ fn imports_that_cannot_work_are_named_without_a_daemon() {
 }
 
 #[test]
-fn a_function_that_can_overflow_in_the_sandbox_is_warned_of() {
-    let place = Place::new();
-    place.file("part.py", "def f(tree): tree.count_neighbors(tree, 1)");
-    for (text, warnings) in [
-        ("import scipy", 0),
-        ("import part", 0),
-        ("import part, scipy", 1),
-    ] {
-        let ran = place.run(&["run", "--dry-run", &place.file("task.py", text)]);
-        assert_eq!(ran.stderr.matches("46,341").count(), warnings, "{text}");
-    }
-}
-
-#[test]
 fn a_runtime_that_does_not_fit_the_memory_is_refused_before_it_is_compiled() {
     let place = Place::cold();
     place.ok(&typed("init --profile phone", &[]));

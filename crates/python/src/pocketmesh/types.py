@@ -514,7 +514,6 @@ class PythonEnvironment(TypedDict):
 
 
 class PythonRuntime(TypedDict):
-    caveats: dict[str, str]
     modules: list[str]
     packages: dict[str, str]
     version: str

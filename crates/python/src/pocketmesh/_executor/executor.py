@@ -253,7 +253,7 @@ class Executor(concurrent.futures.Executor):
             "paths": {self._folders.cwd, *self._folders.named} if self._folders.named else (),
         }
         disclose(self._audience, leaving)
-        for warning in pitfalls(uses, self._needs, self._road.caveats):
+        for warning in pitfalls(uses, self._needs):
             say_once(warning)
         return self._setup
 

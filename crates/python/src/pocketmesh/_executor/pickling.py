@@ -63,8 +63,8 @@ class Uses:
             # Other values are pickled with their class, which passes here.
             home = getattr(value, "__module__", None) or type(value).__module__
             self.imports.add(modules.Import(home))
-            if isinstance(value, type) or inspect.isroutine(value):
-                self.words.add(getattr(value, "__name__", ""))
+            if isinstance(value, type | types.BuiltinFunctionType):
+                self.words.add(value.__name__)
         elif file := _file_written_by(value):
             self.memmaps.add(file)
 

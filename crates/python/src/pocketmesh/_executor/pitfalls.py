@@ -16,7 +16,7 @@ from .pickling import Uses, short_texts, words_in
 _DATES_OF_NUMPY = ("datetime64", "M8", "busday_", "is_busday")
 
 
-def pitfalls(uses: Uses, needs: Needs, caveats: dict[str, str]) -> Iterator[str]:
+def pitfalls(uses: Uses, needs: Needs) -> Iterator[str]:
     """Yields a warning for each."""
     for name, value in uses.variables.items():
         is_numpy = type(value).__module__.startswith("numpy.random")
@@ -32,9 +32,7 @@ def pitfalls(uses: Uses, needs: Needs, caveats: dict[str, str]) -> Iterator[str]
         )
     # Only the sandbox lists its libraries.
     if ZONE in needs.files and "numpy" in map(top, needs.libraries):
-        yield from _local_time_in_numpy(_words(uses, needs))
-    if caveats:
-        yield from (caveats[name] for name in sorted(caveats.keys() & _words(uses, needs)))
+        yield from _local_time_in_numpy(uses, needs)
     for module in needs.own.keys() & sys.modules.keys():
         for name, written in _settings_in(_source_of(module, needs)).items():
             if _differs(vars(sys.modules[module]).get(name, written), written):
@@ -44,13 +42,10 @@ def pitfalls(uses: Uses, needs: Needs, caveats: dict[str, str]) -> Iterator[str]
                 )
 
 
-def _words(uses: Uses, needs: Needs) -> set[str]:
-    words = uses.words | short_texts(uses.variables.values())
-    return words.union(*(_words_in_module(_source_of(module, needs)) for module in needs.own))
-
-
-def _local_time_in_numpy(words: set[str]) -> Iterator[str]:
+def _local_time_in_numpy(uses: Uses, needs: Needs) -> Iterator[str]:
     """numpy asks the C library, which no task can intercept. So only the code's words tell."""
+    words = uses.words | short_texts(uses.variables.values())
+    words.update(*(_words_in_module(_source_of(module, needs)) for module in needs.own))
     if "today" in words and any(word.startswith(_DATES_OF_NUMPY) for word in words):
         yield 'in the sandbox, numpy takes `"today"` in UTC: give it `datetime.date.today()`'
     if {"local", "datetime_as_string"} <= words:

@@ -56,8 +56,6 @@ class Road(abc.ABC):
     def __init__(self, daemon: Daemon) -> None:
         self._daemon = daemon
         self.classes = forms.Classes()
-        self.caveats: dict[str, str] = {}
-        """A warning for each function that the chosen runtime can get wrong."""
 
     @abc.abstractmethod
     def slots(self) -> int:
@@ -126,7 +124,6 @@ class Sandbox(Road):
         self.classes.libraries |= set(map(top, needs.libraries))
         built_in = set(map(top, needs.libraries)) & self._modules
         runtime = next(row for row in self._runtimes if built_in <= set(row["python"]["modules"]))
-        self.caveats = runtime["python"].get("caveats", {})
         if "scipy" in runtime["python"]["packages"]:
             # Its warm-up takes up to 14 gigafuel.
             self.chunk_seconds = 60

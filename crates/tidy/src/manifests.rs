@@ -13,15 +13,20 @@ pub struct Manifest {
     pub table: Table,
 }
 
+const VERSION: &str = "package.version.workspace";
+
 /// The keys that every crate must inherit from the workspace.
 const INHERITED: [&str; 6] = [
-    "package.version.workspace",
+    VERSION,
     "package.edition.workspace",
     "package.rust-version.workspace",
     "package.license.workspace",
     "package.publish.workspace",
     "lints.workspace",
 ];
+
+/// These keep their own versions, or the bytes of the guests would change with each release.
+const IN_GUESTS: [&str; 4] = ["kernels", "models", "nn", "text"];
 
 /// Folders with programs that are built only on request.
 const EXCLUDED: [&str; 1] = ["crates/guests"];
@@ -35,8 +40,12 @@ pub fn check_crates(manifests: &[Manifest]) -> Vec<Finding> {
 }
 
 fn not_inherited(manifest: &Manifest) -> impl Iterator<Item = Finding> + '_ {
+    let is_in_guests = IN_GUESTS
+        .iter()
+        .any(|name| manifest.path == format!("crates/{name}/Cargo.toml"));
     let missing = INHERITED
         .iter()
+        .filter(move |key| !(is_in_guests && **key == VERSION))
         .filter(|key| value_at(&manifest.table, key) != Some(&Value::Boolean(true)));
     missing.map(|key| {
         Finding::of_file(
@@ -156,6 +165,14 @@ mod tests {
             check_crates(&[manifest("crates/x/Cargo.toml", &own)]).len(),
             1
         );
+    }
+
+    #[test]
+    fn only_a_part_of_the_guests_has_its_own_version() {
+        let own = CRATE.replace("\nversion.workspace = true", "\nversion = \"0.1.0\"");
+        assert!(check_crates(&[manifest("crates/nn/Cargo.toml", &own)]).is_empty());
+        let found = check_crates(&[manifest("crates/x/Cargo.toml", &own)]);
+        assert_eq!(found.len(), 1);
     }
 
     #[test]

@@ -238,7 +238,8 @@ def test_a_proxy_takes_many_connections_and_may_ask_for_a_password(scene):
     plain = scene.open()
     with ExitStack() as held:
         connections = [held.enter_context(tunnel(scene, "www.example.org:80")) for _ in range(200)]
-        assert all(b" 200 " in it.recv(99) for it in connections)
+        answers = [it.recv(999) for it in connections]
+        assert [it for it in answers if b" 200 " not in it] == []
         with tunnel(scene, "www.example.org:80") as further:
             assert b"limit on connections" in further.recv(999)
     plain.kill()

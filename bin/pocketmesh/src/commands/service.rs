@@ -31,7 +31,10 @@ struct State {
 }
 
 pub async fn dispatch(context: &Context, command: Service) -> Outcome {
-    let supervisor = supervisor(context)?;
+    let supervisor = match command {
+        Service::Remove => supervisor::find(&context.dir)?,
+        _ => supervisor(context)?,
+    };
     match command {
         Service::Install => install(context, &*supervisor).await?,
         Service::Remove => remove(context, &*supervisor)?,

@@ -25,6 +25,7 @@ from sites import Site
 
 # What the line and the installer may expect of any Linux.
 ESSENTIAL = "cp grep gzip mkdir mktemp mv rm sh sha256sum tar timeout uname"
+INSTALLER = f"install-{'0' * 64}.sh"
 
 # One process makes the packages, and runs all these tests.
 pytestmark = pytest.mark.xdist_group("install")
@@ -93,8 +94,17 @@ def with_links(line, change):
 
 
 def test_without_packages_invite_says_how_to_publish_them(founder):
-    Site(founder, [founder], {"index.html": "hello", "install-1.sh": ""})
+    Site(founder, [founder], {"index.html": "hello", INSTALLER: ""})
     assert "site publish" in founder.cli("invite", "--install", code=1).stderr
+
+
+def test_a_founder_behind_a_router_names_its_address_there(lab):
+    router = lab.router()
+    founder = lab.peer(router.plug())
+    founder.cli("edge", "enable", "--yes")
+    files = {INSTALLER: "echo", "pocketmesh-1-x86_64-unknown-linux-musl.tar.gz": ""}
+    *_, link, _ = shlex.split(publish(founder, write(lab.folder / "packages", files)))
+    assert router.plug().run("curl", "-fsS", link + INSTALLER).stdout == "echo"
 
 
 def test_one_line_makes_a_member_of_a_linux_without_curl(lab, founder, packages):

@@ -6,7 +6,11 @@
 use crate::context::Context;
 use crate::exit::Error;
 use pocketmesh_api::site::{EdgeState, GET_SITES, LIST_SITE_FILES, Site};
+use pocketmesh_api::{mesh::Scope, status::GET_STATUS};
+use pocketmesh_node::home::address;
 use pocketmesh_types::text::quoted;
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
 
 /// Its arguments are the hash, the links, the invitation, and further flags of `join`. A bare Debian
 /// has neither curl nor wget, but apt's helper. Interactive shells differ, so all is left to `sh`.
@@ -15,49 +19,57 @@ const FETCH: &str = concat!(
     r#"for g in "curl $s -fgo" "wget $s -O" "/usr/lib/apt/apt-helper download-file $s"; "#,
     r#"do :>"$f"; timeout 20 $g "$f" && break; done >/dev/null 2>&1; "#,
     r#"case $(sha256sum <"$f") in $1*) shift; sh "$f" "$@"; exit; esac; done; "#,
-    r#"echo "error: no download matches this line: ask for a new one" >&2; exit 1"#,
+    r#"echo "error: no download matches this line: check the network, or ask for a new line" >&2; exit 1"#,
 );
 
 /// One edge may be off. More would only lengthen the line.
 const LINKS_MAX: usize = 3;
 
+/// How the link to this device's own edge begins, while that knows no public address.
+const OWN_HOST: &str = "//127.0.0.1:";
+
 /// The installer of a release, and where it is served.
 pub struct Installer {
     sha256: String,
+    /// Those that work from furthest away come first.
     links: Vec<String>,
 }
 
 impl Installer {
-    /// That of the newest own site which has one.
+    /// That of the newest own site which has one, beside a tar file.
     pub async fn find(context: &Context) -> Result<Self, Error> {
         let mut sites = context.client().call(GET_SITES, ()).await?.own;
         sites.retain(|site| !site.is_removed && site.files > 0);
         sites.sort_by_key(|site| site.published);
         for site in sites.iter().rev() {
             let files = context.client().call(LIST_SITE_FILES, &site.name).await?;
-            if let Some(sha256) = files.paths.iter().find_map(|path| hash_in(path)) {
-                return Self::at(context, site, sha256);
+            if let Some(sha256) = files.paths.iter().find_map(|path| hash_in(path))
+                && files.paths.iter().any(|path| is_package(path))
+            {
+                let (sha256, links) = (sha256.into(), links_to(context, site).await?);
+                return Ok(Self { sha256, links });
             }
         }
         Err(Error::failed(format!(
-            "no site of this device has the packages: publish the folder of a release with \
-             `{} site publish FOLDER --as software`",
+            "no site of this device has `install-*.sh` and a tar file for Linux at its top: publish \
+             the folder of a release with `{} site publish FOLDER --as software`",
             context.program
         )))
     }
 
-    fn at(context: &Context, site: &Site, sha256: &str) -> Result<Self, Error> {
-        let edges = site.edges.iter();
-        let serving = edges.filter(|edge| edge.state == EdgeState::Serving && is_plain(&edge.url));
-        let links = Vec::from_iter(serving.take(LINKS_MAX).map(|edge| edge.url.clone()));
-        if links.is_empty() {
-            return Err(Error::failed(format!(
-                "no edge serves the packages yet: `{} site status {}` says why",
-                context.program, site.label
-            )));
-        }
-        let sha256 = sha256.into();
-        Ok(Self { sha256, links })
+    /// The warning for a download that cannot be reached from wherever the mesh can.
+    pub fn warning(&self, of_mesh: Scope) -> Option<String> {
+        let scope = self.links.iter().map(|link| scope_of(link)).min()?;
+        let place = match scope {
+            Scope::Machine => "on this machine",
+            _ => "on your local network",
+        };
+        (scope > of_mesh).then(|| {
+            format!(
+                "warning: the download works only {place}. For others, forward the ports of an \
+                 edge, and name its outer side with `edge enable --public`"
+            )
+        })
     }
 
     /// The line for one invitation.
@@ -66,6 +78,61 @@ impl Installer {
         let words = ["sh", "-c", FETCH, "sh", &self.sha256, &links, invitation];
         words.map(quoted).join(" ")
     }
+}
+
+async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> {
+    let status = context.client().call(GET_STATUS, ()).await?;
+    let listen = context.home()?.config().edge.listen;
+    let is_on_all_addresses = listen.is_some_and(|socket| socket.ip().is_unspecified());
+    let mut links = Vec::new();
+    for edge in &site.edges {
+        if edge.state != EdgeState::Serving || !is_plain(&edge.url) {
+            continue;
+        }
+        let is_own = edge.peer == status.peer && is_on_all_addresses;
+        let own_ips = outer_ips(&status.addresses).filter(|_| is_own);
+        let mut of_edge =
+            BTreeSet::from_iter(own_ips.map(|ip| edge.url.replace(OWN_HOST, &format!("//{ip}:"))));
+        if of_edge.is_empty() {
+            of_edge.insert(edge.url.clone());
+        }
+        links.extend(of_edge);
+    }
+    if links.is_empty() {
+        let program = &context.program;
+        return Err(Error::failed(format!(
+            "no edge serves the packages yet: `{program} edge enable` makes this device one, and \
+             `{program} site status {}` asks the edges",
+            site.label
+        )));
+    }
+    links.sort_by_key(|link| scope_of(link));
+    links.truncate(LINKS_MAX);
+    Ok(links)
+}
+
+/// The IPv4 addresses of this device's own interfaces, among those on which its daemon listens.
+fn outer_ips(addresses: &[String]) -> impl Iterator<Item = Ipv4Addr> {
+    addresses
+        .iter()
+        .filter(|address| !address.contains("/p2p-circuit"))
+        .filter_map(|address| address.split('/').nth(2)?.parse().ok())
+        .filter(|ip: &Ipv4Addr| !ip.is_loopback())
+}
+
+fn scope_of(link: &str) -> Scope {
+    let authority = link.split('/').nth(2).unwrap_or_default();
+    let ip = authority.parse().map(|socket: SocketAddr| socket.ip());
+    let host = ip.map_or(authority.trim_matches(['[', ']']).into(), |ip| {
+        ip.to_string()
+    });
+    address::scope(&format!("/ip/{host}"))
+}
+
+/// The source package is a tar file too, but has no system in its name.
+fn is_package(path: &str) -> bool {
+    let name = path.strip_prefix("pocketmesh-").unwrap_or_default();
+    name.contains("-linux-") && name.ends_with(".tar.gz") && !name.contains('/')
 }
 
 /// `dist/pack` names the installer after its SHA-256.
@@ -92,6 +159,20 @@ mod tests {
         assert_eq!(hash_in(&format!("old/install-{hash}.sh")), None);
         assert_eq!(hash_in("install-0a.sh"), None);
         assert_eq!(hash_in(&format!("install-{}.sh", "*".repeat(64))), None);
+    }
+
+    #[test]
+    fn a_download_with_less_reach_than_the_mesh_is_warned_of() {
+        let warning = |link: &str, of_mesh| {
+            let (sha256, links) = (String::new(), vec![link.into()]);
+            Installer { sha256, links }
+                .warning(of_mesh)
+                .unwrap_or_default()
+        };
+        assert!(warning("http://127.0.0.1:18100/", Scope::LocalNetwork).contains("this machine"));
+        assert!(warning("http://[fd00::1]/a/", Scope::Internet).contains("local network"));
+        assert_eq!(warning("http://10.0.0.1:18100/", Scope::LocalNetwork), "");
+        assert_eq!(warning("https://example.org/", Scope::Internet), "");
     }
 
     #[test]

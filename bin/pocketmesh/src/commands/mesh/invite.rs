@@ -61,6 +61,9 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
     if let Some(warning) = scope.and_then(warning) {
         context.note(warning);
     }
+    if let Some(warning) = installer.and_then(|installer| installer.warning(scope?)) {
+        context.note(warning);
+    }
     Ok(Exit::Complete)
 }
 

@@ -21,6 +21,14 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
     let is_there = |home: &Home| home.config().network == invitation.network;
     let changes_settings = args.device.private || args.device.profile.is_some();
     let may_run_on = mesh.is_none() && home.as_ref().is_some_and(is_there) && !changes_settings;
+    let earlier_pass = home::mesh::pass_in(&context.dir).map_err(Error::failed)?;
+    if earlier_pass.is_some() && Home::is_in_use(&context.dir) {
+        return Err(Error::usage(format!(
+            "this device has joined that mesh before, and its daemon runs: to join again, or to \
+             start a new binary, end it with `{} stop` first",
+            context.program
+        )));
+    }
     if !may_run_on {
         entering::require_no_daemon(context)?;
     }
@@ -38,7 +46,6 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         (false, true) => None,
     };
 
-    let earlier_pass = home::mesh::pass_in(&context.dir).map_err(Error::failed)?;
     if Home::is_in_use(&context.dir) {
         for address in &invitation.addresses {
             let request = Connect::to(address);

@@ -1,7 +1,7 @@
 """`invite --install`: from one line to a member, on machines that have no pocketmesh.
 
 `--long` needs the packages of a release in `POCKETMESH_PACKAGES`, and an unpacked Debian without
-further packages in `POCKETMESH_BARE`. `just first-task` makes that, and runs it. The phone then has
+further packages in `POCKETMESH_BARE`. `just first-task` makes that, and runs it. The phone prefers
 the package for ARM64, which on another processor needs `qemu-aarch64-static`.
 """
 
@@ -19,7 +19,7 @@ import pytest
 from exits import Names, Web, enable, proxy
 from jail import Phone
 from jobs import Job, primes
-from lab import BINARY, CABLE, IS_LONG, MIB, REPOSITORY, run, sized, until, write
+from lab import BINARY, CABLE, IS_LONG, MIB, REPOSITORY, run, until, write
 from models import start_hub
 from sites import Site
 
@@ -120,7 +120,7 @@ def test_one_line_makes_a_member_of_a_linux_without_curl(lab, founder, packages)
 
 def test_one_line_makes_a_member_of_a_phone_that_uses_the_services(lab, founder, packages):
     line = publish(founder, packages)
-    processor = sized(platform.machine(), "aarch64")
+    processor = "aarch64" if any(packages.glob("*-aarch64-*")) else platform.machine()
     phone = Phone(lab, processor)
     assert "joined `test`" in phone.types(f"{line} --yes --service").stdout
     if processor != platform.machine():

@@ -90,7 +90,7 @@ async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> 
             continue;
         }
         let is_own = edge.peer == status.peer && is_on_all_addresses;
-        let own_ips = outer_ips(&status.addresses).filter(|_| is_own);
+        let own_ips = interface_ips(&status.addresses).filter(|_| is_own);
         let mut of_edge =
             BTreeSet::from_iter(own_ips.map(|ip| edge.url.replace(OWN_HOST, &format!("//{ip}:"))));
         if of_edge.is_empty() {
@@ -112,7 +112,7 @@ async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> 
 }
 
 /// The IPv4 addresses of this device's own interfaces, among those on which its daemon listens.
-fn outer_ips(addresses: &[String]) -> impl Iterator<Item = Ipv4Addr> {
+fn interface_ips(addresses: &[String]) -> impl Iterator<Item = Ipv4Addr> {
     addresses
         .iter()
         .filter(|address| !address.contains("/p2p-circuit"))

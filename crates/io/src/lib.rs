@@ -11,6 +11,7 @@
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
 //! | look up a name, also on Android | [`dns`] |
+//! | learn this device's address on a route | [`source_ip`] |
 
 #![warn(missing_docs)]
 
@@ -23,6 +24,7 @@ mod framed;
 mod in_flight;
 mod listener;
 mod pool;
+pub mod source_ip;
 mod state_file;
 mod watched;
 

@@ -10,8 +10,9 @@ pub(crate) use ledbat::{Ledbat, PACKET_BYTES};
 
 use lag::Lag;
 use parking_lot::Mutex;
+use pocketmesh_io::source_ip;
 use std::{
-    net::{IpAddr, Ipv6Addr, UdpSocket},
+    net::{IpAddr, Ipv6Addr},
     sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
@@ -46,13 +47,10 @@ impl Distance {
     }
 }
 
-/// Whether we would send to `ip` from the same /64. Connecting a UDP socket sends nothing.
+/// Whether we would send to `ip` from the same /64.
 fn shares_our_subnet(ip: Ipv6Addr) -> bool {
-    let source = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).and_then(|socket| {
-        socket.connect((ip, 9))?;
-        Ok(socket.local_addr()?.ip())
-    });
-    matches!(source, Ok(IpAddr::V6(ours)) if ours.segments()[..4] == ip.segments()[..4])
+    let source = source_ip::towards(ip.into());
+    matches!(source, Some(IpAddr::V6(ours)) if ours.segments()[..4] == ip.segments()[..4])
 }
 
 /// What the controllers of all connections know of each other.

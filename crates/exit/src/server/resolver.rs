@@ -7,12 +7,8 @@ use crate::{
     request::STEP_TIMEOUT,
 };
 use ipnet::IpNet;
-use std::{
-    collections::VecDeque,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket},
-    sync::Arc,
-    time::Duration,
-};
+use pocketmesh_io::source_ip;
+use std::{collections::VecDeque, net::IpAddr, sync::Arc, time::Duration};
 use tokio::{
     sync::Mutex,
     time::{Instant, timeout},
@@ -78,7 +74,7 @@ impl Resolver {
             })?;
         let needs_no_translator = found
             .iter()
-            .all(|&ip| ip.is_ipv4() && source_for(ip).is_some());
+            .all(|&ip| ip.is_ipv4() && source_ip::towards(ip).is_some());
         let prefixes = if needs_no_translator {
             Prefixes::default()
         } else {
@@ -88,7 +84,7 @@ impl Resolver {
             own: self.host.own_ips(),
             on_link,
             prefixes,
-            source_for,
+            source_for: source_ip::towards,
         };
         surroundings.select(found)
     }
@@ -163,18 +159,6 @@ impl Surroundings {
         // The mesh may listen on only some of this device's addresses.
         destination::check(ip, (self.source_for)(ip).as_slice())
     }
-}
-
-/// The address from which this device would dial `ip`. Asking sends nothing.
-fn source_for(ip: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if ip.is_ipv4() {
-        Ipv4Addr::UNSPECIFIED.into()
-    } else {
-        Ipv6Addr::UNSPECIFIED.into()
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((ip, 9)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
 }
 
 /// Lets the families take turns, so that a broken one costs only one attempt. RFC 8305 §4.

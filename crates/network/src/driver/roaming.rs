@@ -9,10 +9,11 @@ use crate::{
     redials::Redials,
 };
 use libp2p::core::transport::ListenerId;
+use pocketmesh_io::source_ip;
 use pocketmesh_types::{Nat, PeerId};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    net::{IpAddr, Ipv4Addr, UdpSocket},
+    net::{IpAddr, Ipv4Addr},
     time::{Duration, Instant, SystemTime},
 };
 
@@ -40,7 +41,7 @@ pub(super) struct Roaming {
 impl Roaming {
     pub(super) fn new(wildcards: Vec<Socket>) -> Self {
         Self {
-            routes: routes(),
+            routes: source_ip::on_default_routes(),
             last_tick: SystemTime::now(),
             wildcards,
             listeners: BTreeMap::new(),
@@ -64,25 +65,11 @@ impl Roaming {
     }
 }
 
-/// Asks the kernel which address it would send from. Connecting a UDP socket sends nothing.
-fn routes() -> Vec<IpAddr> {
-    let source = |(any, elsewhere)| {
-        let socket = UdpSocket::bind(any).ok()?;
-        socket.connect(elsewhere).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    };
-    let families = [
-        ("0.0.0.0:0", "198.51.100.1:9"),
-        ("[::]:0", "[2001:db8::1]:9"),
-    ];
-    families.into_iter().filter_map(source).collect()
-}
-
 impl Driver {
     /// Notices a new network, or the end of a sleep.
     pub(super) fn watch_network(&mut self) {
         let last_tick = std::mem::replace(&mut self.roaming.last_tick, SystemTime::now());
-        let before = std::mem::replace(&mut self.roaming.routes, routes());
+        let before = std::mem::replace(&mut self.roaming.routes, source_ip::on_default_routes());
         if before != self.roaming.routes {
             tracing::info!(addresses = ?self.roaming.routes, "the network has changed");
             self.reach = Reach::default();

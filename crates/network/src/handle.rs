@@ -443,6 +443,14 @@ impl Handle {
     /// Opens a bulk stream to a connected peer. The peer must list `protocol` in
     /// [`Config::streams`](crate::Config::streams).
     pub async fn open(&self, peer: PeerId, protocol: &'static str) -> Result<Stream, OpenError> {
+        match self.open_once(peer, protocol).await {
+            // A direct connection may just have replaced the circuit on which it was being opened.
+            Err(OpenError::NotConnected) => self.open_once(peer, protocol).await,
+            outcome => outcome,
+        }
+    }
+
+    async fn open_once(&self, peer: PeerId, protocol: &'static str) -> Result<Stream, OpenError> {
         let (reply, outcome) = oneshot::channel();
         self.command(Command::Open {
             peer,

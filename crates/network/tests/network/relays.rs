@@ -2,13 +2,13 @@
 
 use crate::{
     bare,
-    node::{Node, POLL, config, in_time, pair},
+    node::{Node, POLL, config, in_time, pair, quiet},
 };
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt, future::join_all};
 use libp2p::{relay::HOP_PROTOCOL_NAME, swarm::SwarmEvent};
 use pocketmesh_network::{
     DialError, DisconnectReason, Event, Hindrance, Multiaddr, Participation, RelayLimits, Rules,
-    Stream,
+    Stream, direct_ip,
 };
 use pocketmesh_types::PeerId;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -280,6 +280,28 @@ async fn a_relay_that_is_paused_breaks_its_circuits() {
     assert!(drain(&mut stream, 64 * MIB).await < 64 * MIB);
     let found = relay.handle.reachability();
     assert!(!found.is_relay && !found.serves_dht);
+}
+
+#[tokio::test]
+async fn streams_open_while_a_direct_connection_replaces_the_circuit() {
+    let relay = relay(u64::MAX).await;
+    let (mut b, address) = hidden(2, &relay).await;
+    let a = Node::start(quiet(3)).await;
+    let (far, near) = (b.id(), b.handle.clone());
+    assert_eq!(a.handle.dial(address).await, Ok(far));
+    b.until_connected(a.id()).await;
+    tokio::spawn(async move { while b.events.recv().await.is_some() {} });
+
+    let keep_opening = async |_| {
+        let mut after_the_change = 0;
+        while after_the_change < 10 {
+            a.handle.open(far, "blobs").await.expect("a stream");
+            after_the_change += u8::from(direct_ip(&a.info(far).await.address).is_some());
+        }
+    };
+    let opening = in_time("the change", join_all((0..16).map(keep_opening)));
+    let (_, dialled) = tokio::join!(opening, near.dial(a.bare_address()));
+    assert_eq!(dialled, Ok(a.id()));
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 use super::{
     config::apply,
     run::consent::confirm,
+    site,
     storage::{report, status::findings},
 };
 use crate::{
@@ -140,6 +141,9 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
                 "{}, so nothing was changed: {remedy}",
                 closed.text
             )));
+        }
+        if before.listen.is_none() {
+            site::fill_places(context).await?;
         }
     }
     change(context, settings, &format!("the edge is on at {listen}")).await

@@ -31,11 +31,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
         cli::Site::List => list(context).await,
         cli::Site::Status { site } => {
             let name = named(context, &site).await?;
-            client.call(api::CHECK_SITE, &name).await?;
-            let is_done = |site: &Site| {
-                !site.is_searching && (!site.is_visiting || has(site, EdgeState::Fetching))
-            };
-            let site = follow::until(context, name, is_done).await?;
+            let site = ask_edges(context, name, has_all_answers).await?;
             show(context, name, site).map(|_| Exit::Complete)
         }
         cli::Site::Rollback { site } => {
@@ -88,6 +84,44 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             words::print(context, &saved).map(|()| Exit::Complete)
         }
     }
+}
+
+/// Has the daemon visit the edges of a site, and look for further ones, without its usual pauses.
+async fn ask_edges(
+    context: &Context,
+    name: SiteName,
+    is_done: fn(&Site) -> bool,
+) -> Result<Option<Site>, Error> {
+    context.client().call(api::CHECK_SITE, &name).await?;
+    follow::until(context, name, is_done).await
+}
+
+/// Returns a site when an edge serves it, or when none will.
+pub async fn await_edge(context: &Context, name: SiteName) -> Result<Option<Site>, Error> {
+    let is_done = |site: &Site| match serving(site) {
+        0 => !site.is_searching && is_settled(site),
+        _ => have_edges_answered(site),
+    };
+    ask_edges(context, name, is_done).await
+}
+
+/// Lets the own sites that lack edges hire those that they find now.
+pub async fn fill_places(context: &Context) -> Result<(), Error> {
+    for site in context.client().call(api::GET_SITES, ()).await?.own {
+        if !site.is_removed && site.edges.len() < site.wanted as usize {
+            ask_edges(context, site.name, has_all_answers).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The visits to an edge that is fetching follow each other without a pause.
+fn have_edges_answered(site: &Site) -> bool {
+    !site.is_visiting || has(site, EdgeState::Fetching)
+}
+
+fn has_all_answers(site: &Site) -> bool {
+    !site.is_searching && have_edges_answered(site)
 }
 
 async fn show_restore(context: &Context, activity: &Activity) -> ! {

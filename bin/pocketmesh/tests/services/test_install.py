@@ -98,13 +98,20 @@ def test_without_packages_invite_says_how_to_publish_them(founder):
     assert "site publish" in founder.cli("invite", "--install", code=1).stderr
 
 
-def test_a_founder_behind_a_router_names_its_address_there(lab):
+def test_a_founder_behind_a_router_publishes_first_and_names_its_address_there(lab):
     router = lab.router()
-    founder = lab.peer(router.plug())
-    founder.cli("edge", "enable", "--yes")
+    host = router.plug()
+    host.sh("ip link add docker0 up type bridge; ip address add 10.0.0.1/24 dev docker0")
+    founder = lab.peer(host)
     files = {INSTALLER: "echo", "pocketmesh-1-x86_64-unknown-linux-musl.tar.gz": ""}
-    *_, link, _ = shlex.split(publish(founder, write(lab.folder / "packages", files)))
+    folder = write(lab.folder / "packages", files)
+    founder.cli("site", "publish", folder, "--as", "software", "--yes", code=3)
+    assert "no site" not in founder.cli("edge", "enable", "--yes").stdout
+
+    *_, link, _ = shlex.split(founder.cli("invite", "--install").stdout)
     assert router.plug().run("curl", "-fsS", link + INSTALLER).stdout == "echo"
+    assert f"//{host.ip}:" in link
+    assert [it["url"] for it in founder.json("site", "status", "software")["edges"]] == [link]
 
 
 def test_one_line_makes_a_member_of_a_linux_without_curl(lab, founder, packages):

@@ -3,14 +3,14 @@
 //! The line carries the hash of an installer, and that has the hashes of the packages. So nobody
 //! trusts an edge or the network. specs/guides/install.md.
 
+use crate::commands::site::await_edge;
 use crate::context::Context;
 use crate::exit::Error;
+use pocketmesh_api::mesh::Scope;
 use pocketmesh_api::site::{EdgeState, GET_SITES, LIST_SITE_FILES, Site};
-use pocketmesh_api::{mesh::Scope, status::GET_STATUS};
 use pocketmesh_node::home::address;
 use pocketmesh_types::text::quoted;
-use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 
 /// Its arguments are the hash, the links, the invitation, and further flags of `join`. A bare Debian
 /// has neither curl nor wget, but apt's helper. Interactive shells differ, so all is left to `sh`.
@@ -24,9 +24,6 @@ const FETCH: &str = concat!(
 
 /// One edge may be off. More would only lengthen the line.
 const LINKS_MAX: usize = 3;
-
-/// How the link to this device's own edge begins, while that knows no public address.
-const OWN_HOST: &str = "//127.0.0.1:";
 
 /// The installer of a release, and where it is served.
 pub struct Installer {
@@ -81,43 +78,21 @@ impl Installer {
 }
 
 async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> {
-    let status = context.client().call(GET_STATUS, ()).await?;
-    let listen = context.home()?.config().edge.listen;
-    let is_on_all_addresses = listen.is_some_and(|socket| socket.ip().is_unspecified());
-    let mut links = Vec::new();
-    for edge in &site.edges {
-        if edge.state != EdgeState::Serving || !is_plain(&edge.url) {
-            continue;
-        }
-        let is_own = edge.peer == status.peer && is_on_all_addresses;
-        let own_ips = interface_ips(&status.addresses).filter(|_| is_own);
-        let mut of_edge =
-            BTreeSet::from_iter(own_ips.map(|ip| edge.url.replace(OWN_HOST, &format!("//{ip}:"))));
-        if of_edge.is_empty() {
-            of_edge.insert(edge.url.clone());
-        }
-        links.extend(of_edge);
-    }
+    let site_now = await_edge(context, site.name).await?;
+    let edges = site_now.into_iter().flat_map(|site| site.edges);
+    let serving = edges.filter(|edge| edge.state == EdgeState::Serving);
+    let mut links = Vec::from_iter(serving.map(|edge| edge.url).filter(|url| is_plain(url)));
     if links.is_empty() {
         let program = &context.program;
         return Err(Error::failed(format!(
             "no edge serves the packages yet: `{program} edge enable` makes this device one, and \
-             `{program} site status {}` asks the edges",
+             `{program} site status {}` says more",
             site.label
         )));
     }
     links.sort_by_key(|link| scope_of(link));
     links.truncate(LINKS_MAX);
     Ok(links)
-}
-
-/// The IPv4 addresses of this device's own interfaces, among those on which its daemon listens.
-fn interface_ips(addresses: &[String]) -> impl Iterator<Item = Ipv4Addr> {
-    addresses
-        .iter()
-        .filter(|address| !address.contains("/p2p-circuit"))
-        .filter_map(|address| address.split('/').nth(2)?.parse().ok())
-        .filter(|ip: &Ipv4Addr| !ip.is_loopback())
 }
 
 fn scope_of(link: &str) -> Scope {

@@ -2,7 +2,7 @@
 
 use super::entries;
 use crate::services::{Context, directory::LOOPBACK_BYTES};
-use pocketmesh_io::BoxStream;
+use pocketmesh_io::{BoxStream, source_ip};
 use pocketmesh_network::{direct_ip, is_public};
 use pocketmesh_protocol::services::sites::{Holding, Input};
 use pocketmesh_sites::{Event, Settings, Sites};
@@ -135,6 +135,22 @@ impl Host {
         let input = pocketmesh_protocol::Input::Sites(input);
         self.context.event_loop.tell(input).await;
     }
+
+    /// The addresses that this device names to other peers.
+    fn own_ips(&self) -> Vec<IpAddr> {
+        let addresses = self.context.network.reachability().addresses;
+        addresses.iter().filter_map(direct_ip).collect()
+    }
+
+    /// Where the local network reaches a port that is open on all addresses. Bridges of containers
+    /// have addresses too, but no default route.
+    fn local_ip(&self) -> IpAddr {
+        let routed = source_ip::on_default_routes();
+        let ips = self.own_ips().into_iter();
+        ips.filter(|ip| ip.is_ipv4() && !ip.is_loopback())
+            .min_by_key(|ip| !routed.contains(ip))
+            .unwrap_or(Ipv4Addr::LOCALHOST.into())
+    }
 }
 
 #[async_trait::async_trait]
@@ -161,7 +177,7 @@ impl pocketmesh_sites::Host for Host {
     async fn locate(&self, peer: PeerId, claimed: IpAddr) -> Option<IpAddr> {
         if is_public(claimed) || peer == self.me() {
             return Some(if claimed.is_unspecified() {
-                Ipv4Addr::LOCALHOST.into()
+                self.local_ip()
             } else {
                 claimed
             });
@@ -184,12 +200,8 @@ impl pocketmesh_sites::Host for Host {
     }
 
     fn public_ips(&self) -> Vec<IpAddr> {
-        let addresses = self.context.network.reachability().addresses;
-        addresses
-            .iter()
-            .filter_map(direct_ip)
-            .filter(|&ip| is_public(ip))
-            .collect()
+        let ips = self.own_ips().into_iter();
+        ips.filter(|&ip| is_public(ip)).collect()
     }
 
     async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices {

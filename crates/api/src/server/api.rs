@@ -10,6 +10,7 @@ use axum::{
     Router,
     extract::{Request, State},
     http::Method,
+    response::Response,
     routing::{MethodFilter, on},
 };
 use futures::{FutureExt, future, future::BoxFuture};
@@ -55,17 +56,27 @@ impl Api {
         handler: impl Fn(I::Read) -> F + Send + Sync + 'static,
     ) {
         let handler: Boxed<I, O> = Arc::new(move |input| handler(input).boxed());
-        let key = (endpoint.method.clone(), endpoint.path);
-        Arc::make_mut(&mut self.handlers.0).insert(key, Arc::new(Arc::clone(&handler)));
         self.declarations.push(Declaration::of(&endpoint));
-        let serve = move |State(daemon): State<Local>, request: Request| async move {
-            let mut request = Incoming::new(request, daemon);
-            let input = I::read(&mut request).await?;
-            let (served, ()) = future::join(handler(input), request.feed()).await;
-            Answer::Ok(O::respond(served?, request.headers()))
+        let local = Arc::new(Arc::clone(&handler));
+        let serve: Serve = Arc::new(move |mut request| {
+            let handler = Arc::clone(&handler);
+            Box::pin(async move {
+                let input = I::read(&mut request).await?;
+                let (served, ()) = future::join(handler(input), request.feed()).await;
+                Ok(O::respond(served?, request.headers()))
+            })
+        });
+        self.mount(endpoint.method, endpoint.path, local, serve);
+    }
+
+    /// Not generic, so that axum's code is compiled once and not for each request.
+    fn mount(&mut self, method: Method, path: &'static str, local: AnyHandler, serve: Serve) {
+        Arc::make_mut(&mut self.handlers.0).insert((method.clone(), path), local);
+        let serve = move |State(daemon): State<Local>, request: Request| {
+            serve(Incoming::new(request, daemon))
         };
-        let method = MethodFilter::try_from(endpoint.method).expect("GET, POST or DELETE");
-        self.router = std::mem::take(&mut self.router).route(endpoint.path, on(method, serve));
+        let method = MethodFilter::try_from(method).expect("GET, POST or DELETE");
+        self.router = std::mem::take(&mut self.router).route(path, on(method, serve));
     }
 
     /// Passes on the requests of the socket that name a custodian.
@@ -108,6 +119,7 @@ where
 
 type Boxed<I, O> = Arc<dyn Fn(<I as Input>::Read) -> Answering<O> + Send + Sync>;
 type Answering<O> = BoxFuture<'static, Answer<<O as Output>::Served>>;
+type Serve = Arc<dyn Fn(Incoming) -> BoxFuture<'static, Answer<Response>> + Send + Sync>;
 
 /// Calls handlers within the daemon, without HTTP and without JSON.
 #[derive(Clone, Default)]

@@ -16,10 +16,10 @@ use pocketmesh_api::{
     TaskStream,
 };
 use pocketmesh_api::{blob::GET_BLOB, task::GET_TASK_STREAM};
+use pocketmesh_io::{Spawned, spawn};
 use std::io;
 use std::path::Path;
 use stdout::Stdout;
-use tokio::task::JoinHandle;
 
 /// The standard output of all tasks, joined in task order.
 const STDOUT: &str = "stdout";
@@ -36,7 +36,7 @@ const TASKS: &str = "tasks";
 pub struct ResultFolder {
     fresh: FreshFolder,
     /// Receives the standard output while the job runs.
-    live: Option<JoinHandle<Stdout>>,
+    live: Option<Spawned<Stdout>>,
 }
 
 impl ResultFolder {
@@ -57,7 +57,7 @@ impl ResultFolder {
     /// waits for the job's end, so call this only if the final result is wanted.
     pub fn follow(&mut self, client: Client, id: String) -> Result<(), Error> {
         let stdout = Stdout::new(self.fresh.create("", STDOUT)?);
-        self.live = Some(tokio::spawn(stdout.follow(client, id)));
+        self.live = Some(spawn(stdout.follow(client, id)));
         Ok(())
     }
 

@@ -1,12 +1,11 @@
 //! Runs blocking work outside the async threads.
 
+use pocketmesh_io::spawn_blocking;
 use std::io;
 
 /// Runs `work` on the blocking thread pool.
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)
+    spawn_blocking(work).await.map_err(io::Error::other)
 }

@@ -8,6 +8,7 @@
 //! | exchange messages on a [`Stream`] | [`Framed`] |
 //! | measure a transfer, and notice when it stalls | [`Activity`] |
 //! | run as many requests at once as the line needs | [`InFlight`] |
+//! | run a future, or work that blocks, beside the caller | [`spawn`], [`spawn_blocking`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
 //! | look up a name, also on Android | [`dns`] |
@@ -25,6 +26,7 @@ mod in_flight;
 mod listener;
 mod pool;
 pub mod source_ip;
+mod spawned;
 mod state_file;
 mod watched;
 
@@ -33,5 +35,6 @@ pub use framed::{BoxStream, Framed, Framing, Stream, Width};
 pub use in_flight::{InFlight, Permit};
 pub use listener::{Accept, Listener};
 pub use pool::Pool;
+pub use spawned::{Spawned, spawn, spawn_blocking};
 pub use state_file::{Damage, OnDamage, StateFile};
 pub use watched::Watched;

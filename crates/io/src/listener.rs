@@ -1,5 +1,6 @@
 //! The accept loop of every server: a bounded number of connections, each in a task of its own.
 
+use futures::FutureExt;
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -73,9 +74,7 @@ impl<A: Accept> Listener<A> {
 
     /// Serves a connection, which counts until `task` ends. The task's output is dropped.
     pub fn spawn(&mut self, task: impl Future + Send + 'static) -> AbortHandle {
-        self.tasks.spawn(async move {
-            task.await;
-        })
+        self.tasks.spawn(task.map(drop).boxed())
     }
 
     /// The number of connections that count against the bound.

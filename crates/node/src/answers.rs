@@ -3,6 +3,7 @@
 use futures::{FutureExt, StreamExt, stream};
 use pocketmesh_api::{Answer, Blob, Chunk, Chunks, Code, Failure};
 use pocketmesh_blobs::{Durability, Store, store::PutError};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::limits;
 
 /// The size of the pieces in which a blob crosses the socket. With shorter ones, a busy daemon
@@ -36,7 +37,7 @@ pub fn in_pieces(bytes: Vec<u8>) -> Chunks {
 
 /// Does work that blocks on another thread.
 pub async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Answer<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = spawn_blocking(work).await;
     done.map_err(Failure::internal)
 }
 
@@ -50,7 +51,7 @@ pub async fn put_into(store: &Store, mut bytes: Chunks) -> Answer<Blob> {
         let chunk = chunk.map_err(|error| {
             Failure::new(Code::Invalid, format!("the upload ended early: {error}"))
         })?;
-        let writing = tokio::task::spawn_blocking(move || {
+        let writing = spawn_blocking(move || {
             writer.write(&chunk)?;
             writer.sync_ahead()?;
             Ok(writer)
@@ -64,7 +65,7 @@ pub async fn put_into(store: &Store, mut bytes: Chunks) -> Answer<Blob> {
             bytes.next().map(Ok),
         )?;
     }
-    let finished = tokio::task::spawn_blocking(move || {
+    let finished = spawn_blocking(move || {
         let len = writer.len();
         writer
             .finish(Durability::Durable)

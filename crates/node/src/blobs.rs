@@ -36,7 +36,7 @@ use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
     own_order, serve, store::PutError,
 };
-use pocketmesh_io::STALL_TIMEOUT;
+use pocketmesh_io::{STALL_TIMEOUT, spawn, spawn_blocking};
 use pocketmesh_network::{Event, Handle, Window};
 use pocketmesh_protocol::{Input, Item, measures};
 use pocketmesh_types::{BlobId, Outcome, Output, PeerId, Prefix, Tree, limits};
@@ -153,7 +153,7 @@ impl Exchange {
             return;
         };
         let this = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let admits = |blob| this.admits(peer, blob);
             let serving = serve(
                 &mut stream,
@@ -197,7 +197,7 @@ impl Exchange {
         if let Some(found) = refused {
             tracing::debug!(?cause, "refused a fetch: too many are queued for its cause");
             let fetched = self.fetched.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 fetched
                     .send(FetchEnded {
                         item,
@@ -241,7 +241,7 @@ impl Exchange {
             let item = request.item;
             // The task cannot end before `started` has noted it, because its end takes the same
             // lock.
-            let task = tokio::spawn(self.clone().run(cause, request));
+            let task = spawn(self.clone().run(cause, request));
             queue.started(cause, item, task.abort_handle());
         }
     }
@@ -388,7 +388,7 @@ impl Exchange {
     /// Reads the tree of a stored list, and checks that its files fit into `files_max` bytes.
     async fn read_tree(&self, list: Output, files_max: u64) -> Result<Tree, ItemFault> {
         let store = self.store.clone();
-        let tree = tokio::task::spawn_blocking(move || trees::read(&store, list)).await;
+        let tree = spawn_blocking(move || trees::read(&store, list)).await;
         let tree = tree.map_err(|_| ItemFault::Missing)??;
         let bytes = tree.bytes();
         if bytes > files_max {
@@ -473,7 +473,7 @@ impl Exchange {
             .for_each(|output| access.lock().restrict(output, requester));
         if files.len > 0 {
             let store = self.store.clone();
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 // If the list cannot be read, nobody can be served its files.
                 let tree = trees::read(&store, files).unwrap_or_default();
                 tree.files()

@@ -30,6 +30,7 @@ use crate::{
 use outputs::Outputs;
 use parts::{InputReader, InputsRead};
 use pocketmesh_blobs::{Store, store::Usage};
+use pocketmesh_io::{spawn, spawn_blocking};
 use pocketmesh_protocol::{
     Peer,
     compute::{
@@ -160,9 +161,7 @@ impl Compute {
         let reader = self.input_reader.clone();
         let done = self.prepared.clone();
         // Sending fails only when the daemon stops.
-        tokio::task::spawn_blocking(move || {
-            done.blocking_send(Prepared::Parts(job, read(&reader))).ok()
-        });
+        spawn_blocking(move || done.blocking_send(Prepared::Parts(job, read(&reader))).ok());
     }
 
     /// Gathers the outputs of the job `from` for the reduction of `job`.
@@ -173,7 +172,7 @@ impl Compute {
         let results = self.results().filtered(ResultFilter::finals(finals));
         let store = self.store.clone();
         let done = self.prepared.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let result = reduce::gather(store, results, job, from, fan_in).await;
             // The receiver is gone only when the daemon stops. The next run then repeats this step.
             let _ = done.send(Prepared::Gathered(job, result)).await;
@@ -268,7 +267,7 @@ impl Compute {
         };
         let proof_store = self.proof_store.clone();
         let store = self.store.clone();
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             if let Err(error) = proof_store.write(&place, &store, parts) {
                 tracing::warn!(%error, "failed to write a fraud proof");
             }

@@ -44,6 +44,7 @@ pub use submit::DEFAULT_CEILING;
 use crate::{answers::PIECE_BYTES, services::Services};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Api, Chunk, Chunks};
+use pocketmesh_io::spawn_blocking;
 use std::io::{self, Read};
 use std::sync::Arc;
 
@@ -81,7 +82,7 @@ type Open = Box<dyn FnOnce() -> io::Result<Box<dyn Read + Send>> + Send>;
 fn pieces(open: Open) -> Chunks {
     let pieces = stream::try_unfold(Some(open), |open| async move {
         let Some(open) = open else { return Ok(None) };
-        let read = tokio::task::spawn_blocking(move || {
+        let read = spawn_blocking(move || {
             let mut from = open()?;
             let mut piece = Vec::with_capacity(PIECE_BYTES);
             from.by_ref()

@@ -13,11 +13,10 @@ use crate::{
 };
 use pocketmesh_api::{self as api, SetMode};
 use pocketmesh_device::{Readings, Reason, Rules, Saved, State, Verdict, sensors};
-use pocketmesh_io::{OnDamage, StateFile};
+use pocketmesh_io::{OnDamage, Spawned, StateFile, spawn};
 use pocketmesh_network::{self as network, Participation, Traffic};
 use pocketmesh_types::{Instant, mode::Mode};
 use std::{io, time::Duration};
-use tokio::task::JoinHandle;
 
 /// How old readings may be while the device works for others, and while it does not. A reading may
 /// start several programs. *Guess*.
@@ -39,7 +38,7 @@ pub struct Device {
     clock: Clock,
     file: StateFile<Saved>,
     /// The reading that is under way, with its rules. A stuck sensor must not block the loop.
-    reading: Option<JoinHandle<(Rules, Readings)>>,
+    reading: Option<Spawned<(Rules, Readings)>>,
     /// The network's total when it was last counted.
     counted: u64,
     online_until: Instant,
@@ -76,7 +75,7 @@ impl Device {
     pub fn read(&mut self, rules: &Rules) {
         let rules = rules.clone();
         let reading = sensors::read(rules.clone(), self.state.readings().clone());
-        let task = tokio::spawn(async move { (rules, reading.await) });
+        let task = spawn(async move { (rules, reading.await) });
         if let Some(older) = self.reading.replace(task) {
             older.abort();
         }

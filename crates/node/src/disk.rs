@@ -17,6 +17,7 @@ use crate::{
 };
 use housekeeping::Housekeeper;
 use pocketmesh_blobs::Store;
+use pocketmesh_io::{spawn, spawn_blocking};
 use pocketmesh_ledger::record::Content;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Peer, Record, RecordId, settlement::StoreId};
@@ -152,7 +153,7 @@ impl Disk {
     /// Saves the known peers and the journal's position. They can wait while the disk is full.
     pub fn save_hints(&self, network: &Handle) {
         if !self.space.is_full() {
-            tokio::spawn(peers::save(network.clone(), Arc::clone(&self.index)));
+            spawn(peers::save(network.clone(), Arc::clone(&self.index)));
             self.save_mark();
         }
     }
@@ -209,7 +210,7 @@ impl Disk {
         if quota != usage.quota_bytes || usage.used_bytes > quota.max(usage.pinned_bytes) {
             let store = self.store.clone();
             // Evicting blobs may take a while.
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 if let Err(error) = store.set_quota(quota) {
                     tracing::warn!(%error, "failed to evict blobs from a full disk");
                 }
@@ -240,7 +241,7 @@ impl Disk {
     /// ones, so the index may need a restart.
     async fn check_index(&mut self) {
         let index = Arc::clone(&self.index);
-        let is_sound = tokio::task::spawn_blocking(move || index.flush().is_ok()).await;
+        let is_sound = spawn_blocking(move || index.flush().is_ok()).await;
         if !is_sound.unwrap_or(false) {
             self.space.require_restart();
         }

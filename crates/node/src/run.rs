@@ -22,6 +22,7 @@ use crate::{
 use futures::FutureExt;
 use pocketmesh_api::Listener;
 use pocketmesh_blobs::{Durability, Store};
+use pocketmesh_io::spawn;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{Config, settlement::SettlementConfig};
 use pocketmesh_sandbox::{Blob, Executor, Loader, OutputStore};
@@ -153,7 +154,7 @@ pub async fn run(
     });
     let server = ControlServer::new(&driver, handles, models);
     let (end_serving, serving_ends) = tokio::sync::oneshot::channel::<()>();
-    let served = tokio::spawn(pocketmesh_api::serve(
+    let served = spawn(pocketmesh_api::serve(
         listener,
         port,
         crate::control::api(server, driver.services()),

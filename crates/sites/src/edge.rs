@@ -22,6 +22,7 @@ use bytes::Bytes;
 use certificates::Certificates;
 use fleet::FleetSites;
 use parking_lot::{Mutex, RwLock};
+use pocketmesh_io::spawn;
 use pocketmesh_storage::{Folder, Signed};
 use pocketmesh_types::{
     BlobId, Output, PeerId, limits,
@@ -224,7 +225,7 @@ impl Edge {
         }
         let this = Arc::clone(self);
         // The stream may end at any time, and must not leave a site half accepted.
-        let accepting = tokio::spawn(async move {
+        let accepting = spawn(async move {
             let running = &mut *this.running.lock().await;
             let sites = this.sites.read().clone();
             let is_hired = |name| sites.get(&name).is_some_and(|it| it.is_hired(&this));

@@ -14,6 +14,7 @@ use crate::{
 };
 use futures::StreamExt;
 use parking_lot::Mutex;
+use pocketmesh_io::spawn;
 use pocketmesh_storage::{Folder, Signed, Words, blocking, now};
 use pocketmesh_types::{
     Hash, Output, PeerId,
@@ -271,7 +272,7 @@ impl Publisher {
     /// Saves a site before any peer sees its head. It completes even if the caller is dropped.
     async fn save(self: &Arc<Self>, turn: Turn, own: Own) -> Result<()> {
         let this = Arc::clone(self);
-        let saving = tokio::spawn(async move {
+        let saving = spawn(async move {
             let _turn = turn;
             let Own {
                 label,

@@ -36,6 +36,7 @@ use history::{HISTORY, History};
 use links::{Fault, KeeperStatus, Links};
 use merge::Merged;
 use parking_lot::{Mutex, MutexGuard};
+use pocketmesh_io::spawn;
 use pocketmesh_types::{
     Hash, LockerId, PeerId,
     rental::{Head, Outline, Quote, Set, Visit, Visited},
@@ -166,7 +167,7 @@ impl Tenancy {
         let is_announced = self.is_announced.load(Relaxed);
         let host = Arc::clone(&self.links.host);
         let id = self.id();
-        let adopted = tokio::spawn(async move {
+        let adopted = spawn(async move {
             let _turn = turn;
             if let Some(outline) = blocking(move || adoption.run(&shown)).await?
                 && is_announced

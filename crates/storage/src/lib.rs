@@ -50,7 +50,7 @@ pub use locker::{
 };
 pub use service::{Access, Storage, saved_words};
 
-use pocketmesh_io::BoxStream;
+use pocketmesh_io::{BoxStream, spawn, spawn_blocking};
 use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{Holding, Outline, Quote, Refusal},
@@ -158,9 +158,9 @@ pub fn simulate_on_this_thread() {
 /// Runs `work` on the blocking thread pool. The work continues if the caller is dropped.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let task = if BLOCKS_IN_TASKS.get() {
-        tokio::spawn(async { work() })
+        spawn(async { work() })
     } else {
-        tokio::task::spawn_blocking(work)
+        spawn_blocking(work)
     };
     match task.await {
         Ok(done) => done,

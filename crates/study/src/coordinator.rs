@@ -18,7 +18,7 @@ use crate::{
     terms::{self, Terms, TermsError},
 };
 use parking_lot::Mutex;
-use pocketmesh_io::{BoxStream, atomic_file};
+use pocketmesh_io::{BoxStream, atomic_file, spawn_blocking};
 use pocketmesh_types::{Hash, PeerId, StudyId, limits, study::StudyReport};
 use round::Round;
 use seat::Seats;
@@ -32,7 +32,6 @@ use std::{
 };
 use tokio::{
     sync::Notify,
-    task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 

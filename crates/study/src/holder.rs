@@ -14,7 +14,7 @@ use crate::{
     table::{self, Mapping, ReadError, Table},
     terms::{self, Terms},
 };
-use pocketmesh_io::{Activity, STALL_TIMEOUT};
+use pocketmesh_io::{Activity, STALL_TIMEOUT, spawn_blocking};
 use pocketmesh_types::{
     DataId, Hash,
     study::{Denial, Rho, Spending},
@@ -24,7 +24,6 @@ use session::Session;
 use std::{fmt, io, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
-    task::spawn_blocking,
     time::{sleep, timeout},
 };
 

@@ -6,6 +6,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::fresh_folder::FreshFolder;
 use crate::{output, quantity, terminal, wait};
 use futures::FutureExt;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::text::quoted;
@@ -88,7 +89,7 @@ pub(super) async fn copy_with_progress<T: Send + 'static>(
             None => ControlFlow::Continue(()),
         }
     });
-    let copying = tokio::task::spawn_blocking(move || copy(progress));
+    let copying = spawn_blocking(move || copy(progress));
     activity.wait_for(copying).await.map_err(Error::failed)
 }
 

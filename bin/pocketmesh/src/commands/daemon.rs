@@ -15,6 +15,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::terminal::EscapedFields;
 use crate::{output, wait};
 use pocketmesh_api::status::STOP_DAEMON;
+use pocketmesh_io::spawn;
 use pocketmesh_node::home::address;
 use pocketmesh_node::sabotage::{Sabotage, Saboteur};
 use pocketmesh_node::{Home, LogFile, LoopError, Options, Ready, RunError, WrapExecutor};
@@ -95,10 +96,10 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     let (tell_ready, ready) = tokio::sync::oneshot::channel();
     let on_ready = |ready: &Ready| drop(tell_ready.send(ready.clone()));
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    tokio::spawn(crate::allocator::return_free_memory());
+    spawn(crate::allocator::return_free_memory());
     // As a task, the event loop runs on the thread that has woken it. That saves a small job some
     // ten changes of threads, or a tenth of its time.
-    let daemon = tokio::spawn(pocketmesh_node::run(options, on_ready, stop));
+    let daemon = spawn(pocketmesh_node::run(options, on_ready, stop));
     let started = ready
         .await
         .inspect(|ready| announce(context, &folder.home, ready))

@@ -22,6 +22,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, submit::SUBMIT_JOB};
 use pocketmesh_bench::mandelbrot::{self, HEIGHT, TILES, WIDTH};
+use pocketmesh_io::{Spawned, spawn_blocking};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, ProofStore, Verdict};
@@ -29,7 +30,6 @@ use pocketmesh_types::{PeerId, Policy};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use timeline::Timeline;
-use tokio::task::JoinHandle;
 
 /// The files that the demo writes.
 const PICTURE: &str = "mandelbrot.png";
@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: Demo) -> Outcome {
             "cannot write to the folder {shown}: {error}"
         )));
     }
-    let native = tokio::task::spawn_blocking(|| {
+    let native = spawn_blocking(|| {
         let start = Instant::now();
         (mandelbrot::pixels(), start.elapsed())
     });
@@ -90,7 +90,7 @@ pub struct Replay {
     pub holds: bool,
 }
 
-type Native = JoinHandle<(Vec<u16>, Duration)>;
+type Native = Spawned<(Vec<u16>, Duration)>;
 
 async fn demonstrate(context: &Context, mesh: &Mesh, native: Native, out: &Path) -> Outcome {
     let wanted = NEIGHBOURS_ENOUGH.min(mesh.peers().len() - 1);
@@ -228,9 +228,7 @@ async fn proofs(requester: &Child, rounds: &[Round]) -> Result<Vec<Replay>, Erro
         });
         replayed.collect()
     };
-    tokio::task::spawn_blocking(replay)
-        .await
-        .map_err(Error::failed)?
+    spawn_blocking(replay).await.map_err(Error::failed)?
 }
 
 /// Fetches the tiles, which are 16-bit little-endian numbers, and joins them.

@@ -14,6 +14,7 @@ use crate::sources::{Program, Source, checks::TASK_INPUT};
 use crate::{output, whole_file};
 use account::Account;
 use futures::StreamExt;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{
@@ -52,7 +53,7 @@ pub async fn run(context: &Context, args: Exec) -> Outcome {
     let limits = task.limits();
     let is_python = matches!(task.preparing(), Preparing::Runtime(_));
     let shown = Arc::clone(&activity);
-    let running = tokio::task::spawn_blocking(move || execute(task, sandbox, cores, &shown));
+    let running = spawn_blocking(move || execute(task, sandbox, cores, &shown));
     // Standard error belongs to the task, so only the minutes that a runtime takes are logged.
     let ran = if is_python {
         activity.wait_for(running).await

@@ -4,6 +4,7 @@ use crate::cli::Ledger;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, quantity};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::audit::{self, AuditError, Report};
@@ -20,9 +21,7 @@ pub async fn dispatch(context: &Context, command: Ledger) -> Outcome {
             folder: Some(folder),
         } => audit(&context, &Home::open(folder)?),
     };
-    tokio::task::spawn_blocking(run)
-        .await
-        .map_err(Error::failed)?
+    spawn_blocking(run).await.map_err(Error::failed)?
 }
 
 fn show(home: &Home) -> Outcome {

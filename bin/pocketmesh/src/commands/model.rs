@@ -17,6 +17,7 @@ use pocketmesh_api::model::{
     ADD_MODEL, LIST_MODELS, PREFER_MODEL, Plan, PreferModel, REMOVE_MODEL,
 };
 use pocketmesh_api::{self as api, Model, ModelKind, RemoveModel, blob::PUT_BLOB};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::home::Size;
 use std::io::Cursor;
 use std::path::Path;
@@ -79,7 +80,7 @@ async fn add(context: &Context, args: AddModel) -> Result<Model, Error> {
     };
     let path = fetched.as_ref().map_or(path, |folder| folder.path().into());
     activity.show("checking the model");
-    let loading = tokio::task::spawn_blocking(move || file::load(&path, &shown));
+    let loading = spawn_blocking(move || file::load(&path, &shown));
     let loaded = activity.wait_for(loading).await.map_err(Error::failed)?;
     // After a full disk, the download is still good.
     if loaded

@@ -7,6 +7,7 @@ use crate::output;
 use crate::sources::{BUILTIN, builtin_named};
 use crate::table::Table;
 use pocketmesh_api::{Builtin, builtin::Runtime};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::local::{self, Module, Options};
 use std::sync::Arc;
@@ -46,7 +47,7 @@ pub async fn compile(context: &Context, names: &[String]) -> Outcome {
         let shown = Arc::clone(&activity);
         let cache_dir = Some(cache.clone());
         let program = Preparing::of(&Module::Builtin(builtin));
-        let compiling = tokio::task::spawn_blocking(move || {
+        let compiling = spawn_blocking(move || {
             let options = Options {
                 cache_dir,
                 on_step: &|step| shown.show_local(program, step),

@@ -9,6 +9,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::table::{self, Table};
 use crate::whole_file;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Sandbox, SandboxExecutor};
 use pocketmesh_node::proofs::{self, Evidence, PROOF_BYTES_MAX, ProofStore, Verdict};
@@ -49,9 +50,7 @@ pub async fn dispatch(context: &Context, command: Receipts) -> Outcome {
         Receipts::VerifyFraud(args) => verify_fraud(&context, &args),
         Receipts::ListFraud => list_fraud(&context),
     };
-    tokio::task::spawn_blocking(run)
-        .await
-        .map_err(Error::failed)?
+    spawn_blocking(run).await.map_err(Error::failed)?
 }
 
 /// Reads a proof and checks that it is intact.

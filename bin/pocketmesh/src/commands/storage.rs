@@ -28,6 +28,7 @@ use pocketmesh_api::{
     peer::LIST_PEERS,
     storage::{ARRANGE_STORAGE, ArrangeStorage, CANCEL_STORED, REMOVE_STORED},
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{PeerId, UnixTime, size::Size};
 use serde_json::json;
 use std::{collections::BTreeMap, io, time::Duration};
@@ -208,7 +209,7 @@ async fn require_writer(context: &Context) -> Result<(), Error> {
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await?
+    spawn_blocking(work).await?
 }
 
 /// A device that only reads would otherwise learn of changes once an hour.

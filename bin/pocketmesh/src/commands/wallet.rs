@@ -8,6 +8,7 @@ use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity, wait};
 use pocketmesh_api::{ClientError, ServiceTurnover, Wallet as Accounts, wallet::GET_WALLET};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::credit::{self, audit, history};
 use pocketmesh_node::wallet;
 use std::collections::VecDeque;
@@ -46,7 +47,7 @@ pub async fn on_disk(
     run: impl FnOnce(&Context) -> Outcome + Send + 'static,
 ) -> Outcome {
     let context = context.clone();
-    tokio::task::spawn_blocking(move || run(&context))
+    spawn_blocking(move || run(&context))
         .await
         .map_err(Error::failed)?
 }
@@ -55,7 +56,7 @@ async fn balance(context: &Context) -> Outcome {
     let accounts = match context.client().call(GET_WALLET, ()).await {
         Err(ClientError::NoDaemon(_)) => {
             let home = context.home()?;
-            let audited = tokio::task::spawn_blocking(move || audit::audit(&home))
+            let audited = spawn_blocking(move || audit::audit(&home))
                 .await
                 .map_err(Error::failed)?;
             let report = audited.map_err(Error::failed)?;

@@ -5,6 +5,7 @@ use crate::activity::Activity;
 use crate::exit::Error;
 use crate::sources::Source;
 use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;
 use pocketmesh_types::{BlobId, Hash, Output};
 use std::collections::BTreeSet;
@@ -60,9 +61,8 @@ async fn send(client: &Client, activity: &Activity, path: &Path) -> Result<Outpu
 /// Hashes a file; fails if its length is not `len` any more.
 async fn identify(path: &Path, len: u64) -> Result<Output, Error> {
     let opened = path.to_owned();
-    let hashed = tokio::task::spawn_blocking(move || {
-        hash(&opened).map_err(|error| cannot_read(&opened, &error))
-    });
+    let hashed =
+        spawn_blocking(move || hash(&opened).map_err(|error| cannot_read(&opened, &error)));
     let content = hashed.await.map_err(Error::failed)??;
     if content.len == len {
         Ok(content)

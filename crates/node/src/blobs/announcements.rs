@@ -2,6 +2,7 @@
 
 use parking_lot::Mutex;
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn;
 use pocketmesh_network::Handle;
 use pocketmesh_types::{BlobId, Hash, Output};
 use std::{
@@ -52,7 +53,7 @@ impl Announcements {
         self.announced.lock().blobs.insert(id);
         let network = self.network.clone();
         // This fails only when the network has stopped.
-        tokio::spawn(async move { network.provide(record_key(id)).await });
+        spawn(async move { network.provide(record_key(id)).await });
     }
 
     /// Announces a blob, if it is stored and large enough.
@@ -77,7 +78,7 @@ impl Announcements {
     pub fn withdraw(&self, id: BlobId) {
         self.announced.lock().blobs.remove(&id);
         let network = self.network.clone();
-        tokio::spawn(async move { network.withdraw(record_key(id)).await });
+        spawn(async move { network.withdraw(record_key(id)).await });
     }
 
     /// Withdraws the announcements of blobs that are no longer stored. Does nothing if the last

@@ -4,6 +4,7 @@ use super::fault::ItemFault;
 use parking_lot::Mutex;
 use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{Durability, Store, store::PutError};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::Output;
 
 /// The built-in program with these bytes. The length goes first, so other blobs cause no hashing.
@@ -24,6 +25,6 @@ pub fn unpack(builtin: Builtin, store: &Store) -> Result<(), PutError> {
 
 /// The same in place of a fetch.
 pub(super) async fn supply(builtin: Builtin, store: Store) -> Result<(), ItemFault> {
-    let unpacked = tokio::task::spawn_blocking(move || unpack(builtin, &store)).await;
+    let unpacked = spawn_blocking(move || unpack(builtin, &store)).await;
     Ok(unpacked.map_err(|_| ItemFault::Missing)??)
 }

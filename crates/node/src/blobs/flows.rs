@@ -3,7 +3,7 @@
 use super::{builtins, trees};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Recent, Store, Uplink};
-use pocketmesh_io::Activity;
+use pocketmesh_io::{Activity, spawn_blocking};
 use pocketmesh_protocol::compute::jobs::Jobs;
 use pocketmesh_types::{JobId, JobSpec, LeaseId, Output, TaskInput};
 use pocketmesh_wire::{Message, envelope, message::NativeLease};
@@ -107,7 +107,7 @@ impl Flows {
         if list.len > 0 {
             let store = self.store.clone();
             let uplink = self.uplink.clone();
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 // If the list cannot be read, nobody can be sent its files.
                 for file in trees::read(&store, list).unwrap_or_default().files() {
                     flows.files.watch(&uplink, file.content);

@@ -2,6 +2,7 @@
 //! finds.
 
 use super::announcements::record_key;
+use pocketmesh_io::spawn;
 use pocketmesh_network::{Handle, Multiaddr, Provider};
 use pocketmesh_types::{BlobId, Hash, PeerId};
 use tokio::sync::mpsc;
@@ -21,11 +22,11 @@ pub async fn search(network: &Handle, id: BlobId) -> Option<mpsc::Receiver<PeerI
     let mut found = network.providers(record_key(id)).await.ok()?;
     let (reachable, receiver) = mpsc::channel(FOUND_MAX);
     let network = network.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         while let Some(provider) = found.recv().await {
             let network = network.clone();
             let reachable = reachable.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 let peer = provider.peer;
                 if connect(&network, provider).await {
                     // The fetch may have ended.

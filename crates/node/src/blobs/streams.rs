@@ -8,7 +8,7 @@ use crate::admission::{Admitted, Gate};
 use futures::io::AsyncWriteExt;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Line, Recent};
-use pocketmesh_io::Pool;
+use pocketmesh_io::{Pool, spawn};
 use pocketmesh_network::Handle;
 use pocketmesh_types::PeerId;
 use std::{io, sync::Arc, time::Duration};
@@ -108,7 +108,7 @@ impl Connect for Streams {
 
     fn keep(&self, peer: PeerId, stream: Admitted) {
         if let Some(mut surplus) = self.idle.put(peer, stream) {
-            tokio::spawn(async move { surplus.close().await });
+            spawn(async move { surplus.close().await });
         }
     }
 }

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::blobs::trees;
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{FinalTask, Item};
 use pocketmesh_types::{JobId, Output};
 use std::io;
@@ -36,7 +37,7 @@ impl Outputs {
     /// stay until their space is needed. Those of a removed job go now.
     pub fn release(&self, job: JobId, is_removed: bool) {
         let this = self.clone();
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             // On disk first: a start that finds outputs missing would otherwise drop their results,
             // and their workers would not be paid.
             if let Err(error) = this.results.release_blobs(&job) {
@@ -70,7 +71,7 @@ impl Outputs {
             self.store.unpin_all(owner);
         }
         let results = self.results.clone();
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             for job in &jobs {
                 if let Err(error) = results.forget(job) {
                     tracing::warn!(%error, "failed to remove the results of an old job");
@@ -82,7 +83,7 @@ impl Outputs {
     /// Gives up the input or an output of a task that ran for another peer.
     pub fn discard(&self, item: Item, len: u64) {
         let store = self.store.clone();
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             let discarded = match item {
                 Item::Blob(id) => store.discard(id),
                 Item::Tree(id) => {

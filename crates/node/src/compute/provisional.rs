@@ -3,6 +3,7 @@
 //! Nothing here is stored, signed or paid, and nothing is decided by it.
 
 use parking_lot::Mutex;
+use pocketmesh_io::spawn;
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::compute::jobs::{Jobs, view::JobView};
 use pocketmesh_sandbox::Tap;
@@ -123,7 +124,7 @@ impl PieceSender {
     /// The tap for the task of a lease.
     pub fn tap(self: &Arc<Self>, requester: PeerId, lease: LeaseId) -> Tap {
         let transcript = Transcript::default();
-        tokio::spawn(Arc::clone(self).send_all(transcript.reader(), requester, lease));
+        spawn(Arc::clone(self).send_all(transcript.reader(), requester, lease));
         transcript.into_tap()
     }
 

@@ -6,6 +6,7 @@ mod gather;
 use crate::compute::{pins, results::FilteredResults};
 use gather::Outputs;
 use pocketmesh_blobs::{Durability, Store, store::PutError};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Executed, FanIn, Gathered, Groups, Inputs};
 use pocketmesh_sandbox::{self as sandbox, OutputData};
 use pocketmesh_types::{BlobId, Bytes, JobId, Output, TaskInput, limits};
@@ -20,7 +21,7 @@ pub async fn gather(
     from: JobId,
     fan_in: FanIn,
 ) -> Result<Gathered, String> {
-    let gathered = tokio::task::spawn_blocking(move || {
+    let gathered = spawn_blocking(move || {
         let outputs = Outputs {
             store: &store,
             results,

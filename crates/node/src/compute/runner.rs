@@ -6,6 +6,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::PutError};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_sandbox::{
     self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Tap, Task, Ticket,
@@ -82,7 +83,7 @@ impl TaskRunner {
             }
             _ => {
                 let this = self.clone();
-                tokio::task::spawn_blocking(move || this.read_and_submit(run, priority, tap));
+                spawn_blocking(move || this.read_and_submit(run, priority, tap));
             }
         }
     }

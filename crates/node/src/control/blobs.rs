@@ -19,10 +19,10 @@ use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
     store::{Blob, GetError, PutError},
 };
+use pocketmesh_io::{Spawned, spawn, spawn_blocking};
 use pocketmesh_network::Handle;
 use pocketmesh_types::{BlobId, PeerId, limits};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::task::JoinHandle;
 
 /// The time between two progress updates of a fetch.
 const UPDATE_EVERY: Duration = Duration::from_millis(100);
@@ -89,7 +89,7 @@ async fn release(server: &ControlServer, id: BlobId) -> Answer<HeldBlob> {
 async fn set_kept(server: &ControlServer, id: BlobId, keep: bool) -> Answer<HeldBlob> {
     let blob = server.store.blob(id).ok_or_else(|| missing(id))?;
     let store = server.store.clone();
-    let changed = tokio::task::spawn_blocking(move || {
+    let changed = spawn_blocking(move || {
         if keep {
             store.keep(id)
         } else {
@@ -122,7 +122,7 @@ async fn fetch(
     };
     let exchange = server.exchange.clone();
     let seen = Arc::clone(&progress);
-    let task = tokio::spawn(async move {
+    let task = spawn(async move {
         exchange
             .fetch_for_owner(wanted, request.from.into(), seen)
             .await
@@ -185,7 +185,7 @@ async fn roles(server: &ControlServer) -> Answer<BTreeMap<BlobId, String>> {
 }
 
 /// A fetch that is cancelled when its updates are dropped.
-struct Task(JoinHandle<Result<Fetched, FetchError>>);
+struct Task(Spawned<Result<Fetched, FetchError>>);
 
 impl Drop for Task {
     fn drop(&mut self) {

@@ -12,6 +12,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{Answer, Failure, InputFile, OutputFile, Refusal, TaskFiles, endpoint::Items};
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::FinalTask;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{JobId, Output, TaskIndex};
@@ -40,7 +41,7 @@ impl InputFiles {
             });
         }
         let store = store.clone();
-        let files = tokio::task::spawn_blocking(move || {
+        let files = spawn_blocking(move || {
             let tree = tree_of(&store, files)?;
             let text = tree.to_text();
             store
@@ -127,9 +128,7 @@ pub fn lists(
             let batch: Vec<_> = lists.by_ref().take(LISTS_AT_ONCE).collect();
             (!batch.is_empty()).then(|| (stream::iter(batch), lists))
         };
-        tokio::task::spawn_blocking(read)
-            .await
-            .map_err(io::Error::other)
+        spawn_blocking(read).await.map_err(io::Error::other)
     });
     batches.try_flatten().boxed()
 }
@@ -168,7 +167,7 @@ pub async fn count(
     if tasks > COUNTED_MAX {
         return Ok(None);
     }
-    let counted = tokio::task::spawn_blocking(move || {
+    let counted = spawn_blocking(move || {
         results.of_job(&id).try_fold(0, |sum, task| {
             let outcome = task?.outcome;
             let tree = outcome

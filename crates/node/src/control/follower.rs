@@ -12,9 +12,9 @@ use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use parking_lot::Mutex;
 use pocketmesh_api::Chunks;
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{JobId, RangeSet, TaskIndex};
 use std::{io, ops::Range, sync::Arc};
-use tokio::task::spawn_blocking;
 
 /// What has happened to a followed job.
 pub(super) enum Step {

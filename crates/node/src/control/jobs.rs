@@ -14,6 +14,7 @@ use pocketmesh_api::{
     Answer, Api, Failure, JobDetail, JobSummary, ResultScope,
     task::{LIST_ORIGINS, RERUN_JOB},
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::JobId;
 use std::sync::Arc;
 
@@ -53,7 +54,7 @@ pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<JobSummar
         }
         jobs
     };
-    let measured = tokio::task::spawn_blocking(measure).await;
+    let measured = spawn_blocking(measure).await;
     measured.map_err(Failure::internal)
 }
 
@@ -79,7 +80,7 @@ async fn read_detail(server: &ControlServer, id: JobId) -> Answer<JobDetail> {
     let finals = server.results.filtered(lister.finals());
     let store = server.store.clone();
     let complete = move || lister.complete_detail(detail, &finals, &store);
-    let completed = tokio::task::spawn_blocking(complete).await;
+    let completed = spawn_blocking(complete).await;
     let detail = completed.map_err(Failure::internal)?;
     let detail = detail.map_err(Failure::internal)?;
     if !detail.summary.has_result() {

@@ -4,6 +4,7 @@ use super::ControlServer;
 use crate::compute::models::Models;
 use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, PREFER_MODEL, PreferModel, REMOVE_MODEL};
 use pocketmesh_api::{AddModel, Answer, Api, Failure, Model, RemoveModel};
+use pocketmesh_io::spawn_blocking;
 use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
@@ -34,6 +35,6 @@ async fn with_models<T: Send + 'static>(
     work: impl FnOnce(&Models) -> Answer<T> + Send + 'static,
 ) -> Answer<T> {
     let models = Arc::clone(&server.models);
-    let done = tokio::task::spawn_blocking(move || work(&models)).await;
+    let done = spawn_blocking(move || work(&models)).await;
     done.map_err(Failure::internal)?
 }

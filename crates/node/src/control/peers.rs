@@ -4,6 +4,7 @@ use super::server::ControlServer;
 use crate::answers::stopping;
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{Answer, Api, Bootstrap, Code, Connect, Connected, Failure, Peer};
+use pocketmesh_io::spawn;
 use pocketmesh_network::{Multiaddr, PeerInfo};
 use pocketmesh_protocol::measures::Measures;
 use pocketmesh_types::UnixTime;
@@ -49,7 +50,7 @@ async fn bootstrap_add(server: &ControlServer, Connect { address }: Connect) -> 
         .bootstrap_add(&address)
         .map_err(|error| Failure::new(Code::Invalid, error.to_string()))?;
     let network = server.network.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         if let Err(error) = network.dial(target).await {
             tracing::warn!(%error, "failed to dial a new bootstrap address");
         }

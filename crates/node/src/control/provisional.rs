@@ -12,6 +12,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{Answer, Chunks, Code, Failure};
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::JobId;
 use std::io::{self, Read};
 
@@ -50,8 +51,7 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> 
         }
         let finals = ask(&requests, move |driver| finals_of(driver, &id)).await;
         let finals = finals.ok_or_else(stopping)??;
-        let rest =
-            tokio::task::spawn_blocking(move || rest(&finals, &store, &id, &reader.into_read()));
+        let rest = spawn_blocking(move || rest(&finals, &store, &id, &reader.into_read()));
         Answer::Ok(Some((rest.await.map_err(Failure::internal)??, None)))
     });
     Ok(parts.map_err(io::Error::other).try_flatten().boxed())

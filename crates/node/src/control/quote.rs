@@ -9,11 +9,12 @@ use crate::{
 };
 use pocketmesh_api::{Answer, Promise, Quote, SubmitJob, Trial};
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Inputs, Run, RunId};
 use pocketmesh_sandbox::{Priority, Submission};
 use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limits};
 use std::{io::Read, sync::Arc, time::Duration};
-use tokio::{sync::oneshot, task::spawn_blocking, time::timeout};
+use tokio::{sync::oneshot, time::timeout};
 
 /// How long a person waits for a trial. *Guess*.
 const TRIAL_MS_MAX: u64 = 5_000;

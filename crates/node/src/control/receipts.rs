@@ -6,6 +6,7 @@ use crate::{
     credit::receipts::{self, GatherError},
 };
 use pocketmesh_api::{Answer, Chunks, Code, Failure};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{JobId, PeerId};
 use std::time::Duration;
 
@@ -24,12 +25,12 @@ pub(super) async fn receipts(server: &ControlServer, id: JobId) -> Answer<Chunks
     let recent = server.with_driver(move |driver| driver.payments().since(id));
     if let Some(recent) = recent.await? {
         let me = server.network.peer_id();
-        let gathered = tokio::task::spawn_blocking(move || receipts::gather_recent(me, id, recent));
+        let gathered = spawn_blocking(move || receipts::gather_recent(me, id, recent));
         let gathered = gathered.await.map_err(Failure::internal)?;
         return gathered.map(in_pieces).map_err(Failure::internal);
     }
     let home = server.home().clone();
-    let gathered = tokio::task::spawn_blocking(move || receipts::gather(&home, id))
+    let gathered = spawn_blocking(move || receipts::gather(&home, id))
         .await
         .map_err(Failure::internal)?;
     let bytes = gathered.map_err(|error| match error {

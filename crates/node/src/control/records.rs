@@ -15,6 +15,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_api::{reputation::LIST_REPUTATIONS, wallet::GET_WALLET};
 use pocketmesh_exit::log::day_of;
+use pocketmesh_io::spawn_blocking;
 use std::{fmt::Display, sync::Arc};
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
@@ -73,7 +74,7 @@ async fn proof(server: &ControlServer, name: String) -> Answer<Chunks> {
 async fn from_disk<T: Send + 'static, E: Display>(
     read: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Answer<T> {
-    tokio::task::spawn_blocking(|| read().map_err(Failure::internal))
+    spawn_blocking(|| read().map_err(Failure::internal))
         .await
         .map_err(Failure::internal)?
 }

@@ -17,6 +17,7 @@ use crate::{
     driver::Driver,
 };
 use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submitted};
+use pocketmesh_io::{spawn, spawn_blocking};
 use pocketmesh_protocol::{Inputs, JobOptions, ReduceSpec, compute::jobs::reduction::Reduction};
 use pocketmesh_types::{JobId, JobSpec, job::TaskLimits};
 use std::{collections::BTreeSet, sync::Arc};
@@ -45,7 +46,7 @@ pub async fn rerun(
         return submit::hand_over(&server, prepared).await;
     };
     // As a task, this goes on if the caller disconnects, and leaves no job half prepared.
-    let task = tokio::spawn(async move { successes.hand_over(&server, prepared).await });
+    let task = spawn(async move { successes.hand_over(&server, prepared).await });
     task.await.map_err(Failure::internal)?
 }
 
@@ -181,7 +182,7 @@ async fn check_blobs(server: &ControlServer, id: &JobId, job: &JobSpec) -> Answe
     let store = server.store.clone();
     let job = job.clone();
     let has_all = move || trees::is_whole(&store, job.files) && parts::is_whole(&store, &job);
-    let is_whole = tokio::task::spawn_blocking(has_all).await;
+    let is_whole = spawn_blocking(has_all).await;
     if is_whole.map_err(Failure::internal)? {
         return Ok(());
     }

@@ -13,6 +13,7 @@ use pocketmesh_api::result::{
 };
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, Report, ResultScope, TaskFiles};
 use pocketmesh_blobs::Store;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{JobId, Output};
 use std::sync::Arc;
 
@@ -87,7 +88,7 @@ async fn read_report(server: &ControlServer, id: JobId, scope: ResultScope) -> A
     let store = server.store.clone();
     let followed = server.followed.lock().clone();
     let complete = move || lister.complete(report, &results, &store, followed);
-    let completed = tokio::task::spawn_blocking(complete).await;
+    let completed = spawn_blocking(complete).await;
     completed.map_err(Failure::internal)?.map_err(|error| {
         if is_released {
             let message = "the result was fetched before, and its space was needed since: \

@@ -18,6 +18,7 @@ use pocketmesh_api::{
     Answer, Attached, Code, Failure, Input, JobPrograms, Refusal, RunJob, Start, SubmitJob,
     Submitted,
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{
     FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission, compute::Command,
 };
@@ -225,7 +226,7 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
     let store = server.store.clone();
     let spec = job.clone();
     let reducer = reduce.as_ref().map(|reduce| reduce.program);
-    let secured = tokio::task::spawn_blocking(move || job_blobs::secure(&store, &spec, reducer));
+    let secured = spawn_blocking(move || job_blobs::secure(&store, &spec, reducer));
     let blobs = secured
         .await
         .map_err(Failure::internal)?
@@ -416,7 +417,7 @@ async fn divide(
             let sources = sources.clone();
             let how = *how;
             let header = *header;
-            let split = tokio::task::spawn_blocking(move || {
+            let split = spawn_blocking(move || {
                 if let Some(source) = attached {
                     store.put(&source.0)?;
                 }

@@ -12,6 +12,7 @@ use crate::{
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Answer, Api, Chunks, Code, Failure, JobTask, TaskStream};
 use pocketmesh_api::{job::REMOVE_JOB, result::MARK_FETCHED};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Reply, compute::Command};
 use pocketmesh_types::{JobId, JobSpec, TaskIndex};
 use std::{
@@ -37,7 +38,7 @@ async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<J
     });
     let finals = finals.await?.ok_or_else(|| Failure::no_job(&id))?;
     let results = server.results.filtered(finals);
-    let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
+    let read = spawn_blocking(move || results.get(&id, task)).await;
     let result = read.map_err(Failure::internal)?;
     let result = result.map_err(Failure::internal)?;
     Ok(JobTask {
@@ -77,7 +78,7 @@ async fn read(
         Ok(Box::new(Cursor::new(end)))
     };
     // Opened here, so that missing bytes are a failure and not the end of the stream.
-    let opened = tokio::task::spawn_blocking(open).await;
+    let opened = spawn_blocking(open).await;
     let opened = opened.map_err(Failure::internal)?.map_err(|error| {
         let message = format!(
             "the {} of task {index} is no longer here: {error}",

@@ -22,6 +22,7 @@ use pocketmesh_api::{
     Answer, Api, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping,
     Pong, TaskSeats,
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
 use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
@@ -57,7 +58,7 @@ async fn job_seats(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<
     // The stage comes first. Otherwise a result that was just replaced could pass for final.
     let stage = with_job(server, id, move |_, job| grid::stage(job, task)).await?;
     let results = server.results.filtered(ResultFilter::all());
-    let read = tokio::task::spawn_blocking(move || results.get(&id, task)).await;
+    let read = spawn_blocking(move || results.get(&id, task)).await;
     let stored = read
         .map_err(Failure::internal)?
         .map_err(Failure::internal)?;

@@ -10,6 +10,7 @@ use crate::{
     },
 };
 use futures::FutureExt;
+use pocketmesh_io::{Spawned, spawn_blocking};
 use pocketmesh_protocol::Peer;
 use pocketmesh_store::journal::BoxError;
 use pocketmesh_types::{JobId, RangeSet, limits};
@@ -19,7 +20,6 @@ use std::{
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
-use tokio::task::JoinHandle;
 
 /// Old segments of the journal get a tenth of the quota. At 830 bytes per payment, a tenth of the
 /// default holds more than a million payments.
@@ -34,7 +34,7 @@ const LARGE_JOB_PARTS: u64 = 4;
 #[derive(Debug)]
 pub struct Housekeeper {
     entries: &'static [Entry],
-    running: Option<JoinHandle<Round>>,
+    running: Option<Spawned<Round>>,
     /// Jobs whose results a round was asked to sync. If that failed, only a restart can mend them.
     tried: BTreeSet<JobId>,
 }
@@ -87,7 +87,7 @@ impl Housekeeper {
         let entries = self.entries;
         let home = home.clone();
         let results = results.clone();
-        self.running = Some(tokio::task::spawn_blocking(move || {
+        self.running = Some(spawn_blocking(move || {
             round(&home, entries, &results, ended, archive_max)
         }));
     }

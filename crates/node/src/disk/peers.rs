@@ -1,6 +1,7 @@
 //! Saves the known peers, so that a restarted daemon needs no bootstrap address. They are in sled,
 //! because the mesh can always provide them again.
 
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_network::{Handle, Multiaddr};
 use pocketmesh_store::{Index, index::Tree};
 use pocketmesh_types::PeerId;
@@ -37,7 +38,7 @@ pub async fn save(network: Handle, index: Arc<Index>) {
     if known.is_empty() {
         return;
     }
-    let saved = tokio::task::spawn_blocking(move || {
+    let saved = spawn_blocking(move || {
         let tree = index.tree(TREE)?;
         // An idle device should not write to its disk.
         if load(&tree).iter().eq(known.iter().take(SAVED_MAX)) {

@@ -9,6 +9,7 @@ use crate::{
     },
     views::members,
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{
     Effect, Input,
@@ -136,7 +137,7 @@ impl Driver {
             }
             Item::Document(name) => {
                 let path = self.home.documents().join(name);
-                tokio::task::spawn_blocking(move || {
+                spawn_blocking(move || {
                     if let Err(error) = retention::remove_file(&path, why) {
                         tracing::debug!(%error, "failed to remove an old document");
                     }

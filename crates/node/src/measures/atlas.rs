@@ -1,6 +1,7 @@
 //! Estimates the country and the kind of network of an address, from the owner's MMDB files.
 
 use maxminddb::{LookupResult, PathElement, Reader, WithinOptions};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_network::{Multiaddr, direct_ip};
 use pocketmesh_types::factors::{Country, NetworkKind, Place};
 use serde::Deserialize;
@@ -128,7 +129,7 @@ impl Atlas {
                 .flat_map(|path| open(path).inspect_err(|error| tracing::warn!("{error}")))
                 .collect()
         };
-        self.readers = tokio::task::spawn_blocking(read).await.unwrap_or_default();
+        self.readers = spawn_blocking(read).await.unwrap_or_default();
         true
     }
 

@@ -13,6 +13,7 @@ use futures::{
     future::{self, BoxFuture},
 };
 use pocketmesh_api::{Answer, Api, Finding, chain::ChainStatus};
+use pocketmesh_io::spawn;
 use pocketmesh_ledger::driver::{Backing, Dealings};
 use pocketmesh_protocol::Input;
 use pocketmesh_types::PeerId;
@@ -84,7 +85,7 @@ impl Daemon {
     /// Sends a message in the background. Nobody learns whether it arrives.
     pub fn send(&self, to: PeerId, bytes: Vec<u8>) {
         let directory = Arc::clone(&self.0.directory);
-        tokio::spawn(timeout(MESSAGE_WITHIN, async move {
+        spawn(timeout(MESSAGE_WITHIN, async move {
             let mut stream = directory.open_connected(to).await.ok()?;
             stream.write_all(&bytes).await.ok()?;
             stream.close().await.ok()

@@ -11,7 +11,7 @@ use crate::{
     terms::Aggregate,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
-use pocketmesh_io::Activity;
+use pocketmesh_io::{Activity, spawn_blocking};
 use pocketmesh_types::{Bytes, PeerId};
 use pocketmesh_wire::cbor;
 use serde::{Serialize, de::DeserializeOwned};
@@ -19,10 +19,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use tokio::{
-    task::spawn_blocking,
-    time::{Instant, timeout, timeout_at},
-};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How much longer the last round waits for a sum that it can do without, since no later round has
 /// those rows. Holders of a release that cannot resume give up after two minutes.

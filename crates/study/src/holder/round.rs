@@ -13,12 +13,10 @@ use crate::{
     table::Table,
     terms::{Aggregate, Terms, Work},
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{Bytes, study::Denial};
 use std::{pin::pin, sync::Arc};
-use tokio::{
-    task::spawn_blocking,
-    time::{Instant, sleep, sleep_until, timeout_at},
-};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// A round that this data had not answered when its session took the device's turn.
 pub struct Round<'a> {

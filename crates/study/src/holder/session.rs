@@ -7,7 +7,7 @@ use crate::{
     message::{Call, Channel, Purpose, SHORT_BYTES_MAX},
     noise::Csprng,
 };
-use pocketmesh_io::{Activity, atomic_file};
+use pocketmesh_io::{Activity, atomic_file, spawn_blocking};
 use pocketmesh_types::{Bytes, Hash};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -19,7 +19,6 @@ use std::{
 };
 use tokio::{
     sync::OwnedMutexGuard,
-    task::spawn_blocking,
     time::{Instant, sleep},
 };
 

@@ -7,6 +7,7 @@ use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::unix_seconds;
 use pocketmesh_chain::wallet::{Wallet, WalletError, history::Movement};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::chain::{Daemon, Plugin};
 use pocketmesh_types::PeerId;
 use serde::Serialize;
@@ -51,7 +52,7 @@ impl Plugin for Settlement {
         let this = self.clone();
         let runtime = Handle::current();
         // Its own thread, because an endpoint may take many seconds.
-        tokio::task::spawn_blocking(move || runtime.block_on(this.run(daemon)));
+        spawn_blocking(move || runtime.block_on(this.run(daemon)));
     }
 
     fn on_message(&self, from: PeerId, bytes: Vec<u8>) {

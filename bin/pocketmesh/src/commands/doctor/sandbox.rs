@@ -5,6 +5,7 @@ use super::{platform, seals};
 use crate::quantity::grouped;
 use crate::spending::TYPICAL_SECONDS;
 use pocketmesh_api::Builtin;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::DEFAULT_CEILING;
 use pocketmesh_node::home::{Provide, Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_node::local::{self, LocalTask, Module};
@@ -23,7 +24,7 @@ const BENCHMARK_ARGS: [&str; 3] = ["2", "1024", "16"];
 /// worth.
 pub async fn check(sandbox: Sandbox, provide: &Provide) -> Vec<Finding> {
     let price = provide.price;
-    let checked = tokio::task::spawn_blocking(move || {
+    let checked = spawn_blocking(move || {
         let found = Platform::detect();
         let mut findings = vec![programs(sandbox, found)];
         findings.extend(platform::findings(sandbox, found));

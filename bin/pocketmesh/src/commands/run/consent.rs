@@ -8,6 +8,7 @@ use crate::exit::Error;
 use crate::quantity::{count, grouped, millis, nano_roughly};
 use crate::{output, trust};
 use pocketmesh_api::{CheckedBy, Quote, SubmitJob, quote::TRY_JOB};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::Auditors;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
@@ -44,7 +45,7 @@ pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result
         output::note(row("note", COME_BACK));
     }
     output::note(row("limit", excess));
-    match tokio::task::spawn_blocking(move || ask(&terminal, "submit it?")).await {
+    match spawn_blocking(move || ask(&terminal, "submit it?")).await {
         Ok(Ok(true)) => Ok(()),
         _ => Err(Error::failed(
             "no job was submitted: limit its cost with --budget",

@@ -19,6 +19,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::site::{self as api, PublishSite};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{
     BlobId, Hash, Output, limits,
     site::{self, Domain, SiteName},
@@ -30,7 +31,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
 };
-use tokio::task::spawn_blocking;
 
 const UPLOADS_AT_ONCE: usize = 16;
 const LEFT_OUT_SHOWN: usize = 8;

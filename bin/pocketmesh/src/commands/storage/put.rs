@@ -26,6 +26,7 @@ use pocketmesh_api::{
     Client,
     storage::{SURVEY_STORAGE, StorageTransfers, StoredFile},
 };
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_types::size::Size;
 use seen::Seen;
@@ -33,7 +34,6 @@ use std::{
     collections::HashSet,
     path::{Path, PathBuf},
 };
-use tokio::task::spawn_blocking;
 use tree::Tree;
 
 /// A source, and its place in the storage.

@@ -13,10 +13,10 @@ use crate::{
     store::{PutError, partial::AcceptError, response::Selection},
 };
 use futures::FutureExt;
-use pocketmesh_io::Permit;
+use pocketmesh_io::{Permit, Spawned, spawn_blocking};
 use pocketmesh_types::PeerId;
 use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
-use tokio::{task::JoinHandle, time::Instant};
+use tokio::time::Instant;
 
 /// A taker may have a small file in a moment. The pause doubles with each question.
 const FIRST_REFRESH: Duration = Duration::from_millis(10);
@@ -65,7 +65,7 @@ impl Pending {
 /// A part that is being verified and stored.
 struct Storing {
     part: u32,
-    task: JoinHandle<Result<(), AcceptError>>,
+    task: Spawned<Result<(), AcceptError>>,
 }
 
 /// Runs until the fetch is complete or the provider has failed.
@@ -260,7 +260,7 @@ impl<C: Connect> Worker<C> {
         self.finish_storing().await?;
         let job = Arc::clone(&self.job);
         let guard = Arc::clone(&job.storing).read_owned().await;
-        let task = tokio::task::spawn_blocking(move || {
+        let task = spawn_blocking(move || {
             let accepted = job.target.accept(&groups, &encoded);
             drop(guard);
             accepted

@@ -15,7 +15,7 @@ use pocketmesh_api::{
     server::serve_tunnel,
     status, task, why,
 };
-use pocketmesh_io::{OnDamage, StateFile};
+use pocketmesh_io::{OnDamage, StateFile, spawn};
 use pocketmesh_types::{Hash, JobId, PeerId};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
@@ -134,7 +134,7 @@ impl Guest {
         let jobs = Arc::clone(&self.custodian.jobs);
         // In a task, so that a member that vanishes does not stop it halfway.
         let start: StartJob = Box::new(|request| {
-            let taken = tokio::spawn(self.take(request));
+            let taken = spawn(self.take(request));
             Box::pin(async move { taken.await.map_err(Failure::internal)? })
         });
         jobs.run_with(request, start).await

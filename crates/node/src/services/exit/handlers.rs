@@ -17,6 +17,7 @@ use pocketmesh_api::{
     },
 };
 use pocketmesh_exit::{Refusal, Terms, ask_terms};
+use pocketmesh_io::spawn;
 use pocketmesh_network::Window;
 use pocketmesh_types::{PeerId, factors::Place};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -88,7 +89,7 @@ async fn stop(proxies: Arc<Proxies>, request: StopProxy) -> Answer<()> {
 
 /// A caller that hangs up must not leave the file different from what runs.
 async fn uncancelled(change: impl Future<Output = Answer<()>> + Send + 'static) -> Answer<()> {
-    tokio::spawn(change).await.map_err(Failure::internal)?
+    spawn(change).await.map_err(Failure::internal)?
 }
 
 /// Takes the port, and chooses the exit.

@@ -2,7 +2,7 @@
 
 use super::entries;
 use crate::services::{Context, directory::LOOPBACK_BYTES};
-use pocketmesh_io::{BoxStream, source_ip};
+use pocketmesh_io::{BoxStream, source_ip, spawn};
 use pocketmesh_network::{direct_ip, is_public};
 use pocketmesh_protocol::services::sites::{Holding, Input};
 use pocketmesh_sites::{Event, Settings, Sites};
@@ -95,7 +95,7 @@ impl Host {
 
     pub(super) fn stop(&self) {
         if let Some(Ok(sites)) = self.sites.get().cloned() {
-            tokio::spawn(async move { sites.stop().await });
+            spawn(async move { sites.stop().await });
         }
     }
 
@@ -164,7 +164,7 @@ impl pocketmesh_sites::Host for Host {
         if peer == self.me() {
             let sites = self.sites().await.map_err(io::Error::other)?;
             let (ours, theirs) = tokio::io::duplex(LOOPBACK_BYTES);
-            tokio::spawn(async move { sites.serve(peer, Box::new(theirs)).await });
+            spawn(async move { sites.serve(peer, Box::new(theirs)).await });
             return Ok(Box::new(ours));
         }
         Ok(Box::new(self.context.directory.open(peer).await?.compat()))

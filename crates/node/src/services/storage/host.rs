@@ -4,7 +4,7 @@ use super::{disk, entries, s3};
 use crate::services::{Context, View, directory::LOOPBACK_BYTES};
 use futures::future::join_all;
 use parking_lot::Mutex;
-use pocketmesh_io::BoxStream;
+use pocketmesh_io::{BoxStream, spawn};
 use pocketmesh_protocol::services::storage::Input;
 use pocketmesh_storage::{Contacts, Event, Offer, Result, Storage};
 use pocketmesh_types::{LockerId, PeerId, rental::Refusal};
@@ -155,7 +155,7 @@ impl pocketmesh_storage::Host for Host {
         if peer == self.context.me() {
             let storage = self.storage().await.map_err(io::Error::other)?;
             let (ours, theirs) = tokio::io::duplex(LOOPBACK_BYTES);
-            tokio::spawn(async move { storage.serve(peer, Box::new(theirs)).await });
+            spawn(async move { storage.serve(peer, Box::new(theirs)).await });
             return Ok(Box::new(ours));
         }
         Ok(Box::new(self.context.directory.open(peer).await?.compat()))

@@ -1,16 +1,14 @@
 //! The studies in which this device holds data: one running participant for each consent.
 
 use super::Host;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_study::{
     folder::{Consent, StudyFolder},
     holder::{Data, Participant, Stage, Status},
 };
 use pocketmesh_types::{DataId, StudyId};
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::{
-    sync::watch,
-    task::{JoinSet, spawn_blocking},
-};
+use tokio::{sync::watch, task::JoinSet};
 
 /// Dropping it ends all participants.
 #[derive(Default)]

@@ -2,6 +2,7 @@
 
 use super::Host;
 use parking_lot::Mutex;
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_study::coordinator::{self, Study};
 use pocketmesh_types::StudyId;
 use std::{
@@ -10,7 +11,7 @@ use std::{
     path::PathBuf,
     sync::Arc,
 };
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 pub struct Own {
     host: Arc<Host>,

@@ -19,7 +19,7 @@ const FETCH: &str = concat!(
     r#"for g in "curl $s -fgo" "wget $s -O" "/usr/lib/apt/apt-helper download-file $s"; "#,
     r#"do :>"$f"; timeout 20 $g "$f" && break; done >/dev/null 2>&1; "#,
     r#"case $(sha256sum <"$f") in $1*) shift; sh "$f" "$@"; exit; esac; done; "#,
-    r#"echo "error: no download matches this line: check the network, or ask for a new line" >&2; exit 1"#,
+    r#"echo "error: no download matches this line at $2: check the network, or ask for a new line" >&2; exit 1"#,
 );
 
 /// One edge may be off. More would only lengthen the line.
@@ -86,7 +86,7 @@ async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> 
         let program = &context.program;
         return Err(Error::failed(format!(
             "no edge serves the packages yet: `{program} edge enable` makes this device one, and \
-             `{program} site status {}` says more",
+             `{program} site status {}` shows how the edges stand",
             site.label
         )));
     }

@@ -66,6 +66,7 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         // With a pass that counts for nothing, the folder could never connect again.
         daemon::end(context).await?;
         home::mesh::set_pass(&context.dir, earlier_pass.as_ref()).map_err(Error::failed)?;
+        context.note("this device has not joined, so its daemon is stopped again");
         return Err(Error::failed(exclusion));
     }
     if let Some(supervisor) = supervisor {

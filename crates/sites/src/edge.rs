@@ -313,7 +313,7 @@ impl Edge {
             url: self
                 .origins(name)
                 .unwrap_or_default()
-                .url(&self.address(name), name),
+                .url(&self.address_for_owner(name), name),
             domains: self.domains(name),
             port_failure: self.own_port(name).and_then(Result::err),
             serial: site
@@ -385,6 +385,15 @@ impl Edge {
             host: settings.hosts_of(name).next(),
             has_tls: settings.certificate.is_some(),
         }
+    }
+
+    /// Without a public address, other peers find one through their connection. A link must have one.
+    fn address_for_owner(&self, name: SiteName) -> Address {
+        let mut address = self.address(name);
+        if address.socket.ip().is_unspecified() {
+            address.socket.set_ip(self.host.local_ip());
+        }
+        address
     }
 
     fn room(&self, reserved: &BTreeMap<SiteName, u64>, name: SiteName) -> u64 {

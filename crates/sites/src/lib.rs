@@ -79,6 +79,8 @@ pub trait Host: Send + Sync + 'static {
     async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>>;
     /// This device's public addresses, as far as it knows them.
     fn public_ips(&self) -> Vec<IpAddr>;
+    /// Where the local network reaches a port of this device that is open on all addresses.
+    fn local_ip(&self) -> IpAddr;
     /// This edge's prices for serving a site of `publisher`.
     async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices;
     /// Puts a socket under the owner's limits on traffic.

@@ -87,6 +87,9 @@ impl Host for Device {
     fn public_ips(&self) -> Vec<IpAddr> {
         Vec::new()
     }
+    fn local_ip(&self) -> IpAddr {
+        [127, 0, 0, 1].into()
+    }
     async fn quote(&self, _: SiteName, _: PeerId) -> EdgePrices {
         EdgePrices::default()
     }

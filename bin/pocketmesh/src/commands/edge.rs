@@ -329,14 +329,16 @@ fn lines(site: &HostedSite) -> String {
             cost(site.prices.unwrap_or_default(), site.bytes)
         ),
     };
-    let paid = site.last_paid.map_or("not paid yet".into(), |at| {
-        format!("last paid {} UTC", quantity::utc(at))
-    });
+    let paid = match site.last_paid {
+        Some(at) => format!("; last paid {} UTC", quantity::utc(at)),
+        None if site.prices.unwrap_or_default() == EdgePrices::default() => String::new(),
+        None => "; not paid yet".into(),
+    };
     format!(
-        "site  {}\n      {}\n      {}, {state}; \
-         {paid}\n      {} and {} since the start, by this edge's own account\n",
+        "site  {}\n      {}\n      {}, {state}{paid}\n      \
+         {} and {} since the start, by this edge's own account\n",
         site.name,
-        site.url.replace("//0.0.0.0:", "//127.0.0.1:"),
+        site.url,
         Size(site.bytes),
         quantity::count(site.hits, "hit"),
         Size(site.sent),

@@ -105,13 +105,15 @@ def test_a_founder_behind_a_router_publishes_first_and_names_its_address_there(l
     founder = lab.peer(host)
     files = {INSTALLER: "echo", "pocketmesh-1-x86_64-unknown-linux-musl.tar.gz": ""}
     folder = write(lab.folder / "packages", files)
-    founder.cli("site", "publish", folder, "--as", "software", "--yes", code=3)
+    unserved = founder.cli("site", "publish", folder, "--as", "software", "--yes", code=3)
+    assert "edge enable" in unserved.stdout
     assert "no site" not in founder.cli("edge", "enable", "--yes").stdout
 
     *_, link, _ = shlex.split(founder.cli("invite", "--install").stdout)
     assert router.plug().run("curl", "-fsS", link + INSTALLER).stdout == "echo"
     assert f"//{host.ip}:" in link
     assert [it["url"] for it in founder.json("site", "status", "software")["edges"]] == [link]
+    assert link in founder.cli("edge", "list").stdout
 
 
 def test_one_line_makes_a_member_of_a_linux_without_curl(lab, founder, packages):

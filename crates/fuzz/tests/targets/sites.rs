@@ -46,6 +46,10 @@ impl Host for Edge {
         Vec::new()
     }
 
+    fn local_ip(&self) -> IpAddr {
+        [127, 0, 0, 1].into()
+    }
+
     async fn quote(&self, _: SiteName, _: PeerId) -> EdgePrices {
         EdgePrices::default()
     }

@@ -141,16 +141,6 @@ impl Host {
         let addresses = self.context.network.reachability().addresses;
         addresses.iter().filter_map(direct_ip).collect()
     }
-
-    /// Where the local network reaches a port that is open on all addresses. Bridges of containers
-    /// have addresses too, but no default route.
-    fn local_ip(&self) -> IpAddr {
-        let routed = source_ip::on_default_routes();
-        let ips = self.own_ips().into_iter();
-        ips.filter(|ip| ip.is_ipv4() && !ip.is_loopback())
-            .min_by_key(|ip| !routed.contains(ip))
-            .unwrap_or(Ipv4Addr::LOCALHOST.into())
-    }
 }
 
 #[async_trait::async_trait]
@@ -202,6 +192,15 @@ impl pocketmesh_sites::Host for Host {
     fn public_ips(&self) -> Vec<IpAddr> {
         let ips = self.own_ips().into_iter();
         ips.filter(|&ip| is_public(ip)).collect()
+    }
+
+    /// Bridges of containers have addresses too, but no default route.
+    fn local_ip(&self) -> IpAddr {
+        let routed = source_ip::on_default_routes();
+        let ips = self.own_ips().into_iter();
+        ips.filter(|ip| ip.is_ipv4() && !ip.is_loopback())
+            .min_by_key(|ip| !routed.contains(ip))
+            .unwrap_or(Ipv4Addr::LOCALHOST.into())
     }
 
     async fn quote(&self, name: SiteName, publisher: PeerId) -> EdgePrices {

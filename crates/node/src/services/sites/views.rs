@@ -215,10 +215,15 @@ fn edge_findings(
             edges.len(),
             head.wanted
         );
+        let otherwise = match edges.len() {
+            _ if !head.chosen.is_empty() => String::new(),
+            0 => ", or serve it from here with `pocketmesh edge enable`".into(),
+            enough => format!(", or publish with `--edges {enough}`"),
+        };
         findings.push(Finding::new(
             "few_edges",
             text,
-            &format!("have {who} run `pocketmesh edge allow {name}`"),
+            &format!("have {who} run `pocketmesh edge allow {name}`{otherwise}"),
         ));
         if publisher.unfit() > 0 {
             let text =

@@ -25,6 +25,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 /// A laptop moves between a few networks.
 const OUTER_IPS_MAX: usize = 16;
+/// A direct connection replaces a circuit, and ends the streams that are being opened on that. The
+/// second attempt may come before the driver has noticed.
+const REOPENINGS_MAX: usize = 2;
 
 /// The network has been shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -443,11 +446,14 @@ impl Handle {
     /// Opens a bulk stream to a connected peer. The peer must list `protocol` in
     /// [`Config::streams`](crate::Config::streams).
     pub async fn open(&self, peer: PeerId, protocol: &'static str) -> Result<Stream, OpenError> {
-        match self.open_once(peer, protocol).await {
-            // A direct connection may just have replaced the circuit on which it was being opened.
-            Err(OpenError::NotConnected) => self.open_once(peer, protocol).await,
-            outcome => outcome,
+        for _ in 0..REOPENINGS_MAX {
+            match self.open_once(peer, protocol).await {
+                // A connection that ends in the midst of the negotiation looks like a refusal.
+                Err(OpenError::NotConnected | OpenError::Unsupported) => {}
+                outcome => return outcome,
+            }
         }
+        self.open_once(peer, protocol).await
     }
 
     async fn open_once(&self, peer: PeerId, protocol: &'static str) -> Result<Stream, OpenError> {

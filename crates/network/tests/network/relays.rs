@@ -296,7 +296,9 @@ async fn streams_open_while_a_direct_connection_replaces_the_circuit() {
         let mut after_the_change = 0;
         while after_the_change < 10 {
             a.handle.open(far, "blobs").await.expect("a stream");
-            after_the_change += u8::from(direct_ip(&a.info(far).await.address).is_some());
+            let mut peers = a.handle.peers().await.expect("it runs").into_iter();
+            let is_direct = peers.any(|it| it.peer == far && direct_ip(&it.address).is_some());
+            after_the_change += u8::from(is_direct);
         }
     };
     let opening = in_time("the change", join_all((0..16).map(keep_opening)));

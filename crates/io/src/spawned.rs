@@ -58,11 +58,6 @@ impl<T> Spawned<T> {
     pub fn abort_handle(&self) -> AbortHandle {
         self.handle.abort_handle()
     }
-
-    /// Whether awaiting it would return at once.
-    pub fn is_finished(&self) -> bool {
-        self.handle.is_finished()
-    }
 }
 
 impl<T: 'static> Future for Spawned<T> {

@@ -2,9 +2,8 @@
 
 use crate::{
     program::{Ended, shared_cache, text_of},
-    rig::{BINARY, Killed, LIMIT, poll},
+    rig::{BINARY, Killed, LIMIT, own_port, poll},
 };
-use pocketmesh_node::Home;
 use serde_json::Value;
 use std::{
     cell::{Cell, RefCell},
@@ -93,7 +92,7 @@ impl Device {
     fn new() -> Checked<Self> {
         let mut device = Self {
             id: String::new(),
-            address: String::new(),
+            address: format!("/ip4/127.0.0.1/tcp/{}", own_port()),
             daemon: Cell::default(),
             counter: Cell::default(),
             folder: tempfile::tempdir().expect("a folder"),
@@ -106,8 +105,6 @@ impl Device {
         .expect("linked");
         device.ok("init --network contract")?;
         device.id = text_of(&device.json("id")?["peer"]);
-        let home = Home::open(device.home()).expect("a data folder");
-        device.address = home.config().listen[0].replace("0.0.0.0", "127.0.0.1");
         device.ok(&format!("config set listen '[\"{}\"]'", device.address))?;
         for setting in ["mdns", "port_mapping", "provide.private"] {
             device.ok(&format!("config set {setting} false"))?;

@@ -4,10 +4,9 @@
 use crate::cli::scripts::place_with_python;
 use crate::lone::{Detached, LoneDaemon};
 use crate::program::shared_cache;
-use crate::rig::{Killed, Testnet, assert_succeeded};
+use crate::rig::{Killed, Testnet, assert_succeeded, own_port};
 use std::{
     io::{BufRead, BufReader},
-    net::TcpListener,
     path::Path,
     process::{Command, Stdio},
 };
@@ -44,16 +43,6 @@ fn shell(block: &str, work: &Path) -> Command {
         .current_dir(work)
         .stdin(Stdio::null());
     shell
-}
-
-/// A port that nobody uses now, in place of the guide's.
-fn free_port() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener
-        .local_addr()
-        .expect("an address")
-        .port()
-        .to_string()
 }
 
 #[test]
@@ -123,7 +112,7 @@ fn the_mesh_by_hand_runs_jobs_and_a_chat() {
 
     // Three peers on one machine, and no data folder of the user's is touched.
     let mesh = work.join("mesh").display().to_string();
-    let port = free_port();
+    let port = own_port().to_string();
     let blocks: Vec<String> = blocks(MESH)
         .into_iter()
         .chain([blocks(PROGRAMS)[0], blocks(MODELS)[0]])

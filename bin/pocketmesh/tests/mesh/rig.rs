@@ -7,9 +7,11 @@ use sha2::{Digest, Sha256};
 use std::{
     fs,
     io::{BufRead, BufReader},
+    net::TcpListener,
+    ops::Range,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
-    sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread,
     time::{Duration, Instant},
 };
@@ -41,6 +43,16 @@ pub fn command() -> Command {
     let mut command = Command::new(BINARY);
     command.stdin(Stdio::null());
     command
+}
+
+/// A free port for a daemon whose address must be known early, or outlast a restart. No other test
+/// gets it, whereas `init` and port 0 may pick any port while nobody listens on it.
+pub fn own_port() -> u16 {
+    // Below the ports of `init`, of the system and of the fixtures.
+    static UNUSED: Mutex<Range<u16>> = Mutex::new(19_000..19_400);
+    let mut unused = UNUSED.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_free = |&port: &u16| TcpListener::bind(("0.0.0.0", port)).is_ok();
+    unused.find(is_free).expect("a free port")
 }
 
 /// SHA-256 in hex.

@@ -87,6 +87,7 @@ fn a_deputy_invites_and_removes_while_the_founder_is_off() {
     ] {
         assert_contains(&page, part);
     }
+    assert!(page.ends_with(" founder"), "{page}");
     poll(LIMIT, "the appointment", || ana.mesh()["role"] == "deputy");
     founder.ok("stop");
 

@@ -2,7 +2,7 @@
 
 use crate::quantity::about;
 use crate::table::{self, Table};
-use pocketmesh_api::mesh::{Gives, Mesh, MeshMember};
+use pocketmesh_api::mesh::{Gives, Mesh, MeshMember, MeshRole};
 use pocketmesh_types::{UnixTime, text::count};
 use std::time::{Duration, SystemTime};
 
@@ -24,7 +24,7 @@ pub fn page(mesh: &Mesh) -> String {
             member.gives.as_ref().map_or_else(|| "-".into(), gives),
             version(member),
             seen(member),
-            if member.is_deputy { "deputy" } else { "" }.into(),
+            office(member, mesh.role).into(),
         ]);
     }
     let mut page = table.to_string().trim_end().to_owned();
@@ -40,6 +40,17 @@ pub fn page(mesh: &Mesh) -> String {
         page += &format!("\nthis list is out of date, because {exclusion}");
     }
     page
+}
+
+/// The founder's device is a deputy too, and only it knows that it has the key.
+fn office(member: &MeshMember, own_role: MeshRole) -> &'static str {
+    if member.is_here && own_role == MeshRole::Founder {
+        "founder"
+    } else if member.is_deputy {
+        "deputy"
+    } else {
+        ""
+    }
 }
 
 fn is_alone(mesh: &Mesh) -> bool {

@@ -184,6 +184,17 @@ def test_a_changed_byte_stops_it_unless_another_edge_is_honest(lab, founder, pac
     assert user.installed.exists()
 
 
+def test_a_refused_line_says_how_to_join_with_what_it_has_installed(lab, founder, packages):
+    line = publish(founder, packages)
+    user = Linux(lab, "curl")
+    refused = user.types(f"{line[:-1]} --yes", code=2)
+    assert "copy the whole word" in refused.stderr
+
+    *_, advice = refused.stderr.strip().rpartition(": ")
+    again = advice.replace("INVITATION", shlex.split(line)[-1])
+    assert "joined `test`" in user.types(f"{again} --yes").stdout
+
+
 def test_an_older_release_does_not_replace_a_newer_one(lab, founder, packages):
     user = Linux(lab, "curl")
     newer = "#!/bin/sh\n"

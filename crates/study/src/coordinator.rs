@@ -2,6 +2,7 @@
 
 mod round;
 mod seat;
+mod spent;
 
 use crate::{
     Host, Invitation,
@@ -105,7 +106,7 @@ pub struct Progress {
     pub working: BTreeSet<PeerId>,
     /// Of that round, or else of the last one.
     pub traffic: Option<Traffic>,
-    /// The holders that have reported the end of their privacy budget.
+    /// The holders that have reported the end of their privacy budget, also before that start.
     pub spent: BTreeSet<PeerId>,
     /// Why the last run has stopped.
     pub trouble: Option<String>,
@@ -154,8 +155,7 @@ pub async fn serve(
         (Some(study), _) if study.is_over() => Call::Over,
         (Some(study), Purpose::Terms) => Call::Terms(study.plan.terms.clone()),
         (Some(study), Purpose::Spent) => {
-            let spent = &mut study.progress.lock().spent;
-            spent.extend((spent.len() < limits::HOLDERS_MAX).then_some(from));
+            study.mark_spent(from).await?;
             Call::Over
         }
         (Some(study), Purpose::Attend { .. }) if study.needs_extended() => {
@@ -164,13 +164,13 @@ pub async fn serve(
         }
         (Some(study), Purpose::Attend { answered } | Purpose::AttendExtended { answered }) => {
             if study.present().len() < 2 * limits::HOLDERS_MAX {
+                study.unmark_spent(from).await?;
                 let waiting = Waiting {
                     answered,
                     is_extended,
                     channel,
                 };
                 study.waiting.lock().insert(from, waiting);
-                study.progress.lock().spent.remove(&from);
                 study.arrived.notify_one();
                 study.seats.on_waiting(from);
             }
@@ -185,6 +185,7 @@ impl Study {
     pub fn create(folder: &Path, plan: &Plan, learner: &Learner) -> io::Result<()> {
         // A removal may have been cut short.
         atomic_file::remove(&folder.join(STARTED))?;
+        spent::clear(folder)?;
         save(folder, STATE, &serde_json::to_vec(learner)?)?;
         save(folder, PLAN, &serde_json::to_vec(plan)?)
     }
@@ -207,6 +208,10 @@ impl Study {
             // Older releases have stored none.
             learner.report.warnings = report::warnings(&terms, &learner);
         }
+        let progress = Progress {
+            spent: spent::read(&folder),
+            ..Progress::default()
+        };
         Ok(Self {
             basic: terms.basic(),
             terms,
@@ -217,7 +222,7 @@ impl Study {
             waiting: Mutex::default(),
             arrived: Notify::new(),
             seats: Seats::default(),
-            progress: Mutex::default(),
+            progress: progress.into(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! A holder's part in one study. It waits for rounds, and decides whether to take part.
 //! specs/studies.md §3.
 
+mod budget;
 mod round;
 mod session;
 
@@ -17,7 +18,7 @@ use crate::{
 use pocketmesh_io::{Activity, STALL_TIMEOUT, spawn_blocking};
 use pocketmesh_types::{
     DataId, Hash,
-    study::{Denial, Rho, Spending},
+    study::{Denial, Rho},
 };
 use round::Round;
 use session::Session;
@@ -119,7 +120,7 @@ pub struct Participant {
     pub invitation: Invitation,
     pub terms: Arc<Terms>,
     pub mapping: Mapping,
-    /// A new budget holds from the next round on.
+    /// A new budget holds from the next round on. It also counts as changed when the overlaps have.
     pub data: watch::Receiver<Data>,
     pub status: watch::Sender<Status>,
 }
@@ -207,29 +208,8 @@ impl Participant {
         }
     }
 
-    /// Its budget is what data with the same people has left. Only the round that has the device's
-    /// turn spends, so that cannot change meanwhile.
-    async fn spending(&self, round: u32) -> io::Result<Spending> {
-        let Data { id, mut budget, .. } = *self.data.borrow();
-        let folder = self.folder.clone();
-        let overlaps = spawn_blocking(move || folder.people().overlaps()).await??;
-        if budget != Rho::UNLIMITED {
-            for other in overlaps.of(id) {
-                budget.0 = budget.0.saturating_sub(self.host.spent(other).await.0);
-            }
-        }
-        Ok(Spending {
-            data: id,
-            budget,
-            study: self.invitation.study,
-            researcher: self.invitation.researcher,
-            round,
-            cost: self.terms.mechanism().cost,
-        })
-    }
-
-    /// Answers rounds until the study is over or the budget is spent. Dropping the future ends that
-    /// at once, also within a round.
+    /// Answers rounds until the study is over, whenever the budget allows it. Dropping the future
+    /// ends that at once, also within a round.
     pub async fn run(self) {
         let data = self.data.borrow().id;
         let mut table = None;
@@ -240,15 +220,11 @@ impl Participant {
             if answered >= self.terms.rounds || self.terms.has_ended() {
                 return self.enter(Stage::Over);
             }
-            if let Ok(next) = self.spending(answered + 1).await
-                && self.host.may_spend(next).await == Err(Denial::Spent)
+            if self
+                .wait_for_budget(answered + 1, &mut table)
+                .await
+                .is_err()
             {
-                self.enter(Stage::Spent);
-                // That depends on no row. The researcher may be off.
-                if let Ok(mut channel) = greet(&*self.host, &self.invitation, Purpose::Spent).await
-                {
-                    let _ = timeout(STEP_TIMEOUT, channel.receive::<Call>(SHORT_BYTES_MAX)).await;
-                }
                 return;
             }
             if self.is_denied() {
@@ -267,6 +243,7 @@ impl Participant {
                     Err(_) if self.is_denied() => self.enter(Stage::Denied),
                     // The owner has been told.
                     Err(AnswerError::Work(_)) => {}
+                    Err(AnswerError::Budget(Denial::Spent)) => self.enter(Stage::Spent),
                     Err(error) => {
                         tracing::debug!(%error, "failed to attend a round");
                         self.enter(Stage::Unreached);

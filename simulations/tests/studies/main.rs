@@ -2,6 +2,7 @@
 //! specs/studies.md §7.
 
 mod bills;
+mod budgets;
 mod dropouts;
 mod hosts;
 mod kills;

@@ -3,16 +3,20 @@
 use super::Host;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_study::{
-    folder::{Consent, StudyFolder},
+    folder::{Consent, Overlaps, StudyFolder},
     holder::{Data, Participant, Stage, Status},
 };
-use pocketmesh_types::{DataId, StudyId};
+use pocketmesh_types::StudyId;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
 
 /// Dropping it ends all participants.
 #[derive(Default)]
-pub struct Joined(BTreeMap<StudyId, Running>);
+pub struct Joined {
+    running: BTreeMap<StudyId, Running>,
+    /// They only grow, so a pair that was found and dismissed since the last look is a change too.
+    overlaps: Overlaps,
+}
 
 /// How this device stands in one study.
 pub struct Participation {
@@ -24,8 +28,6 @@ struct Running {
     consent: Consent,
     status: watch::Receiver<Status>,
     data: watch::Sender<Data>,
-    /// The data sets whose spending counts against its budget.
-    overlaps: Vec<DataId>,
     _task: JoinSet<()>,
 }
 
@@ -33,34 +35,34 @@ impl Joined {
     /// Starts and ends participants as the consents on disk say. Data that the register does not
     /// have, for whatever reason, is in no study.
     pub fn follow(&mut self, folder: &StudyFolder, host: &Arc<Host>) {
-        let mut before = std::mem::take(&mut self.0);
+        let mut before = std::mem::take(&mut self.running);
         let consents = folder.consents();
         if consents.is_empty() {
             return;
         }
         let register = folder.register().unwrap_or_default();
         let overlaps = folder.people().overlaps().unwrap_or_default();
+        let has_new_overlaps = overlaps != self.overlaps;
+        self.overlaps = overlaps;
         for (study, consent) in consents {
             let Some(data) = register.data(consent.data) else {
                 continue;
             };
-            let overlaps = overlaps.of(data.id);
             let running = match before.remove(&study) {
-                Some(old) if old.consent == consent && old.goes_on_with(&data, &overlaps) => old,
+                Some(old) if old.consent == consent && old.reads(&data) => {
+                    if has_new_overlaps || *old.data.borrow() != data {
+                        old.data.send_replace(data);
+                    }
+                    old
+                }
                 _ => Running::start(folder.clone(), Arc::clone(host), consent, data),
             };
-            self.0.insert(
-                study,
-                Running {
-                    overlaps,
-                    ..running
-                },
-            );
+            self.running.insert(study, running);
         }
     }
 
     pub fn all(&self) -> Vec<Participation> {
-        let all = self.0.values().map(|running| Participation {
+        let all = self.running.values().map(|running| Participation {
             consent: running.consent.clone(),
             status: running.status.borrow().clone(),
         });
@@ -102,16 +104,13 @@ impl Running {
             consent,
             status,
             data,
-            overlaps: Vec::new(),
             _task: JoinSet::from_iter([run]),
         }
     }
 
-    /// A new start would delay the round that is under way, so a new budget alone brings none.
-    fn goes_on_with(&self, data: &Data, overlaps: &[DataId]) -> bool {
-        let old = self.data.send_replace(data.clone());
-        let is_spent = self.status.borrow().stage == Stage::Spent;
-        (&old.path, &old.person) == (&data.path, &data.person)
-            && !(is_spent && (old.budget != data.budget || self.overlaps != overlaps))
+    /// The budget may differ: a new start would delay the round that is under way.
+    fn reads(&self, data: &Data) -> bool {
+        let ours = self.data.borrow();
+        (&ours.path, &ours.person) == (&data.path, &data.person)
     }
 }

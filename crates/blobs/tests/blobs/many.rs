@@ -248,8 +248,10 @@ async fn with_dishonest_providers_alone_no_wrong_byte_becomes_readable() {
     assert!(fetcher.store.get(id, 4 * MIB).unwrap() == bytes);
 }
 
+/// Without takers, each picks its parts at random, and some pick the same. That makes 1.44 copies,
+/// with a standard deviation of 0.04.
 #[tokio::test(start_paused = true)]
-async fn eight_fetchers_take_little_more_than_one_copy_from_the_first_provider() {
+async fn eight_fetchers_take_less_than_two_copies_from_the_first_provider() {
     let swarm = Swarm::default();
     let bytes = noise(48 * MIB, 8);
     let (first, id) = slow_holder(&swarm, MIB, &bytes);
@@ -267,7 +269,7 @@ async fn eight_fetchers_take_little_more_than_one_copy_from_the_first_provider()
     }
     let sent: u64 = first.uplink.sent().values().sum();
     assert!(
-        sent <= 72 * MIB,
+        sent <= 84 * MIB,
         "the first provider sent {} KiB for a blob of 48 MiB",
         sent >> 10
     );

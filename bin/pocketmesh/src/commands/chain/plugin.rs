@@ -7,7 +7,7 @@ use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::unix_seconds;
 use pocketmesh_chain::wallet::{Wallet, WalletError, history::Movement};
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_io::{spawn, spawn_blocking};
 use pocketmesh_node::chain::{Daemon, Plugin};
 use pocketmesh_types::PeerId;
 use serde::Serialize;
@@ -104,7 +104,8 @@ impl Settlement {
         let mut driver = None;
         let mut warned = String::new();
         loop {
-            tokio::time::sleep(ROUND).await;
+            // This thread outlives the runtime, whose end cancels a task but makes a timer panic.
+            spawn(tokio::time::sleep(ROUND)).await.ok()?;
             let status = match self.driver(&mut driver) {
                 Ok(driver) => {
                     // The first round may wait long for an endpoint.

@@ -1,7 +1,11 @@
-//! Encodes and decodes CBOR. No other file uses serde_cbor.
+//! Encodes and decodes CBOR. No other module uses serde_cbor.
+
+mod decoder;
+mod tokens;
 
 use crate::scan::{ScanError, scan};
 use alloc::vec::Vec;
+use decoder::Decoder;
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Why bytes could not be decoded.
@@ -37,7 +41,7 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8], max: usize) -> Resu
         });
     }
     scan(bytes)?;
-    let value: T = serde_cbor::from_slice(bytes).map_err(|_| DecodeError::Type)?;
+    let value = T::deserialize(&mut Decoder::new(bytes)).map_err(|_| DecodeError::Type)?;
     if encode(&value) == bytes {
         Ok(value)
     } else {

@@ -28,9 +28,11 @@ pub mod membership;
 pub mod message;
 pub mod scan;
 pub mod sign;
+mod signed;
 pub mod statement;
 
 pub use envelope::{Envelope, OpenError, Unverified, Verified};
 pub use message::{Kind, Message};
 pub use sign::{Key, Signer, Strict, Verifier};
+pub use signed::{Signable, Signed};
 pub use statement::Payment;

@@ -1,7 +1,9 @@
 //! Signatures, messages and statements: their exact bytes, and those that are refused.
 
+mod cbor;
 mod ed25519;
 mod messages;
+mod scan;
 mod statement;
 
 /// Compares `text` with a file of specs/vectors. With `UPDATE_VECTORS` set, writes it there first.

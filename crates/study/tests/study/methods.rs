@@ -1,7 +1,6 @@
 //! Statistics and regressions on tables whose results are known. specs/regression.md.
 
-mod sample;
-
+use crate::sample::{NoSandbox, draft, table};
 use pocketmesh_study::{
     learner::{Learner, Sums},
     noise::Csprng,
@@ -9,7 +8,6 @@ use pocketmesh_study::{
     trial::Trial,
 };
 use pocketmesh_types::study::{Figure, StudyReport};
-use sample::{NoSandbox, draft, table};
 
 const EXACT: &str = "epsilon = 'none'\n";
 const NOISY: &str = "epsilon = 2\n";

@@ -1,7 +1,6 @@
 //! The accountant, the sampler and the clip, and an audit of them together. specs/studies.md §2.
 
-mod sample;
-
+use crate::sample;
 use pocketmesh_study::{
     accountant::{self, DELTA},
     answer::Task,

@@ -404,6 +404,12 @@ impl Handle {
         self.shared.meters.relayed.set_denied(peers);
     }
 
+    /// Sets the only peers for which this one relays, or with `None` lifts that limit. The circuits
+    /// and reservations of all others end. Never waits.
+    pub fn set_allowed(&self, peers: Option<BTreeSet<PeerId>>) {
+        self.shared.meters.relayed.set_allowed(peers);
+    }
+
     /// All traffic since the start, relaying included.
     pub fn traffic(&self) -> Traffic {
         Traffic {

@@ -125,7 +125,7 @@ async fn successes(resists_eclipse: bool) -> [usize; 2] {
 }
 
 #[test]
-#[ignore = "takes some minutes: `just eclipse`"]
+#[ignore = "takes some minutes: `just long eclipse`"]
 fn sybils_next_to_a_key_do_not_hide_its_provider() {
     let [hardened, plain] = [true, false].map(successes);
     println!("of 199 found the attacked key and another: {hardened:?}; unhardened: {plain:?}");

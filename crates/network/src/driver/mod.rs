@@ -377,7 +377,7 @@ impl Driver {
         self.watch_connections(now);
         self.review_outages(now);
         self.review_limits(now);
-        self.end_denied_reservations();
+        self.end_forbidden_reservations();
         self.update_reachability(now);
         self.measure_line();
         self.follow_routes(now);

@@ -80,17 +80,21 @@ impl Driver {
         }
     }
 
-    /// Ends the reservations of denied peers, and ours with them, so that each side looks for
-    /// another relay. Only the end of its connection ends a reservation. They may connect again.
-    pub(super) fn end_denied_reservations(&mut self) {
-        let denied: Vec<PeerId> = self
+    /// Ends the reservations that the owner's lists forbid, so that their clients look for another
+    /// relay. Only the end of its connection ends a reservation. The peers may connect again.
+    pub(super) fn end_forbidden_reservations(&mut self) {
+        let relayed = &self.shared.meters.relayed;
+        let forbidden: Vec<PeerId> = self
             .peers
             .iter()
-            .filter(|(_, entry)| entry.is_client || entry.reservation.listener().is_some())
+            .filter(|(peer, entry)| {
+                let is_our_relay = entry.reservation.listener().is_some();
+                (entry.is_client && relayed.refuses_client(peer))
+                    || (is_our_relay && relayed.is_denied(peer))
+            })
             .map(|(peer, _)| *peer)
-            .filter(|peer| self.shared.meters.relayed.is_denied(peer))
             .collect();
-        for peer in denied {
+        for peer in forbidden {
             self.disconnect(peer, Duration::ZERO);
         }
     }

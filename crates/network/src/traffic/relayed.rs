@@ -65,6 +65,8 @@ struct State {
     relays: BTreeSet<PeerId>,
     /// The peers for which we do not relay, and which do not relay for us.
     denied: BTreeSet<PeerId>,
+    /// The only peers for which we relay. `None` if the owner has no such list.
+    allowed: Option<BTreeSet<PeerId>>,
     /// Our connections through relays, by a number that is never used again.
     circuits: BTreeMap<u64, Circuit>,
     next_circuit: u64,
@@ -207,6 +209,18 @@ impl RelayMeter {
 
     pub(crate) fn is_denied(&self, peer: &PeerId) -> bool {
         self.state.lock().denied.contains(peer)
+    }
+
+    pub(crate) fn set_allowed(&self, peers: Option<BTreeSet<PeerId>>) {
+        self.state.lock().allowed = peers;
+    }
+
+    /// Whether the owner's lists keep us from relaying for a peer. One that is merely not allowed
+    /// may still relay for us.
+    pub(crate) fn refuses_client(&self, peer: &PeerId) -> bool {
+        let state = self.state.lock();
+        let allowed = state.allowed.as_ref();
+        state.denied.contains(peer) || allowed.is_some_and(|peers| !peers.contains(peer))
     }
 
     /// Our role in a new stream of `protocol`. A client opens `hop` to its relay, and the relay

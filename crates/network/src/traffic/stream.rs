@@ -199,6 +199,15 @@ impl Account {
         self.is_transfer = transfers.watches(protocol);
     }
 
+    /// Whether the owner's lists forbid this stream.
+    fn is_refused(&self) -> bool {
+        match self.role {
+            Some(Role::Relay) => self.meters.relayed.refuses_client(&self.remote.peer),
+            Some(Role::Client) => self.meters.relayed.is_denied(&self.remote.peer),
+            None => false,
+        }
+    }
+
     fn queue(&self) -> Queue {
         match (self.distance, self.role) {
             (Distance::Home, _) => Queue::Exempt,
@@ -238,7 +247,7 @@ impl Half {
                 ready!(pause.poll_unpin(cx));
                 self.pause = None;
             }
-            if account.role.is_some() && account.meters.relayed.is_denied(&account.remote.peer) {
+            if account.is_refused() {
                 return Poll::Ready(Err(io::ErrorKind::PermissionDenied.into()));
             }
             let allowance = match account.role {

@@ -164,6 +164,32 @@ async fn deny_and_take_back(is_by_relay: bool) {
     assert_eq!(client.handle.dial(others_address).await, Ok(other.id()));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_allow_list_ends_the_circuits_and_reservations_of_all_others() {
+    let relay = relay(u64::MAX).await;
+    let (mut friend, friends_address) = hidden(2, &relay).await;
+    let (mut stranger, address) = hidden(3, &relay).await;
+    // A client's own list does not limit the relays that it uses.
+    friend.handle.set_allowed(Some([].into()));
+    assert_eq!(friend.handle.dial(address).await, Ok(stranger.id()));
+    stranger.until_connected(friend.id()).await;
+    friend.until_connected(stranger.id()).await;
+    let mut stream = flood(&friend, &mut stranger).await;
+    assert_eq!(drain(&mut stream, MIB).await, MIB);
+
+    relay.handle.set_allowed(Some([friend.id()].into()));
+    assert!(drain(&mut stream, 64 * MIB).await < 64 * MIB);
+    friend.until_disconnected(stranger.id()).await;
+    stranger.until_disconnected(relay.id()).await;
+    stranger.until_connected(relay.id()).await;
+    assert!(stranger.handle.dial(friends_address.clone()).await.is_err());
+    assert!(stranger.handle.reachability().relays.is_empty());
+
+    let both = [friend.id(), stranger.id()];
+    relay.handle.set_allowed(Some(both.into()));
+    assert_eq!(stranger.handle.dial(friends_address).await, Ok(friend.id()));
+}
+
 async fn until_hindrance(node: &Node, peer: PeerId, expected: Option<Hindrance>) {
     in_time(&format!("{expected:?}"), async {
         while node.handle.hindrance(peer) != expected {

@@ -874,7 +874,7 @@ fn small_payments_are_batched_and_none_is_lost() {
 }
 
 #[test]
-#[ignore = "half a minute: just million"]
+#[ignore = "half a minute: just long million"]
 fn a_million_small_payments_are_batched_and_none_is_lost() {
     pay_each_result(2_000);
 }

@@ -124,13 +124,13 @@ impl Keeper {
         }
         let mut rental = match self.rentals.get(&locker) {
             Some(rental) => rental.clone(),
-            None => self.admit(context, self.open(context, fleet, client))?,
+            None => self.admit(context, fleet, client)?,
         };
         if self.terms.is_paused {
             return Err(Refusal::Paused);
         }
-        let is_leaving =
-            self.terms.is_leaving || rental.is_uncovered || !self.is_admitted(context, &rental);
+        let is_admitted = self.is_admitted(context, &rental);
+        let is_leaving = self.terms.is_leaving || rental.is_uncovered || !is_admitted;
         let used: u64 = self.rentals.values().map(|rental| rental.used).sum();
         let free = self.terms.space.saturating_sub(used);
         let room = self
@@ -138,7 +138,7 @@ impl Keeper {
             .saturating_sub(rental.used);
         Ok(Quote {
             price: rental.price,
-            room: if context.capacity.is_disk_full() || rental.is_denied(context) {
+            room: if context.capacity.is_disk_full() || !is_admitted {
                 0
             } else {
                 room.min(free)
@@ -169,13 +169,16 @@ impl Keeper {
         }
     }
 
-    fn admit(&self, context: &Context, rental: Rental) -> Result<Rental, Refusal> {
+    fn admit(&self, context: &Context, fleet: &Fleet, client: PeerId) -> Result<Rental, Refusal> {
         if self.terms.space == 0 || self.terms.is_leaving {
             return Err(Refusal::Off);
         }
-        if !self.is_admitted(context, &rental) {
+        // At a price of 0, a stranger's rental looks like a member's. So ask who the client is.
+        let is_known = is_own(context, fleet, client) || self.terms.friends.contains(&client);
+        if !is_known && !context.admission.admits_client(&client) {
             return Err(Refusal::NotAdmitted);
         }
+        let rental = self.open(context, fleet, client);
         let free = limits::LOCKERS_MAX.saturating_sub(self.rentals.len());
         let of_owner = self.rentals.values().filter(|it| it.has_owner_of(&rental));
         let fits = if self.is_welcome(&rental) {

@@ -4,6 +4,7 @@ use super::denying;
 use crate::execution::config;
 use pocketmesh_protocol::{
     Effect, Input, Peer,
+    admission::Admission,
     services::{sites, storage},
 };
 use pocketmesh_types::{
@@ -58,6 +59,27 @@ fn a_keeper_refuses_a_denied_friend_and_keeps_its_files_for_their_grace() {
 
     tell(&mut peer, denying(&[]));
     assert_eq!(peer.quote_rental(LOCKER, DENIED), Ok(before));
+}
+
+#[test]
+fn a_keeper_with_an_allow_list_takes_friends_but_no_strangers_at_any_price() {
+    for price in [0, 1] {
+        let mut peer = Peer::new(config(0));
+        let terms = storage::KeepTerms {
+            space: 1 << 40,
+            price,
+            friends: [OTHER].into(),
+            ..storage::KeepTerms::default()
+        };
+        let rent = storage::RentTerms::default();
+        tell(&mut peer, storage::Input::Terms(terms, rent));
+        let mut admission = Admission::default();
+        admission.allow.requesters.insert(SPARE);
+        tell(&mut peer, Input::AdmissionChanged(admission));
+        assert!(peer.quote_rental(LOCKER, SPARE).is_ok());
+        assert!(peer.quote_rental(LOCKER, OTHER).is_ok());
+        assert_eq!(peer.quote_rental(LOCKER, DENIED), Err(Refusal::NotAdmitted));
+    }
 }
 
 /// Opens a locker at these keepers, of which [`DENIED`] is denied. All peers answer, and have room.

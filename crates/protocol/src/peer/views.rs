@@ -156,6 +156,11 @@ impl Peer {
         Some(wait)
     }
 
+    /// Why no peer helps with one of our jobs, unless that will pass by itself.
+    pub fn refusal_of(&self, job: &JobId) -> Option<WaitReason> {
+        self.jobs().get(job)?.refusal(&self.context)
+    }
+
     /// What this peer has done as a bidder since it started.
     pub fn bidding(&self) -> bidding::Counters {
         self.compute.bidding().counters()

@@ -13,6 +13,9 @@ use pocketmesh_types::Instant;
 
 /// How long a window fills before it is old.
 const AGE_MAX: Duration = Duration::from_secs(180);
+/// The same for a pool that is not cheap. Each pool costs this device some hundred runs, so only a
+/// campaign is worth several. *Guess*.
+const DEAR_POOL_AGE_MAX: Duration = Duration::from_secs(6 * 3_600);
 /// A window is cheap if it has this many results for each of its audits.
 const CHEAP_RESULTS_PER_AUDIT: u32 = 5;
 /// Workers are paid for no later window while a closed one is audited. So windows that take turns
@@ -26,6 +29,9 @@ pub struct Outlook {
     pub is_behind: bool,
     /// Whether the windows are likely to close by themselves before they are twice as old.
     pub ends_soon: bool,
+    /// Whether they close as a pool, all of which was delivered since the last start. Otherwise a
+    /// device that is restarted every few hours would never find its pool old.
+    pub is_new_pool: bool,
 }
 
 /// The ages of the windows that still fill. They begin anew at a restart.
@@ -50,7 +56,7 @@ impl Ages {
     ///
     /// Old windows close if they are cheap and workers audit them. Of the others only the oldest
     /// does, and only if the audits keep up. A dear one closes only if none has
-    /// for [`AGE_MAX`].
+    /// for [`AGE_MAX`], and a dear pool only after [`DEAR_POOL_AGE_MAX`].
     pub fn review(
         &mut self,
         now: Instant,
@@ -78,6 +84,8 @@ impl Ages {
             let has_turn = now > self.next_turn && self.due.is_empty();
             let is_due = if count <= results / CHEAP_RESULTS_PER_AUDIT {
                 has_turn || !is_own
+            } else if outlook.is_new_pool {
+                has_turn && now.since(self.first_seen[&id]) >= DEAR_POOL_AGE_MAX
             } else {
                 has_turn && now.since(self.last_due) >= AGE_MAX
             };

@@ -300,6 +300,11 @@ impl Audits {
         let seen = self.seen(crew);
         let outlook = Outlook {
             is_behind: self.is_behind(),
+            is_new_pool: self.is_pooled()
+                && self
+                    .held
+                    .values()
+                    .all(|held| held.lease != LeaseId::default()),
             ends_soon: !crew.workers.is_empty() && (crew.untouched as usize) < self.held.len(),
         };
         let sample = |results| self.plan.sample(seen, crew.workers.len(), results, target);

@@ -510,6 +510,7 @@ impl Job {
         self.auditing().take_over(context);
         self.seating().fill_all(context);
         self.seating().hedge(context);
+        self.seating().break_deadlock(context.now);
         if self.budget.is_pay_day(context.now) {
             self.pay_all(context);
             // Leases end one by one after the job, which must not change its plan.

@@ -257,6 +257,11 @@ impl GrantedLease {
         (OPEN_PER_QUOTA * self.quota.tasks).max(OPEN_MIN)
     }
 
+    /// Whether so many seats are open that this bound, or the one on unpaid work, may be reached.
+    pub fn is_far_ahead(&self) -> bool {
+        self.seats.len() >= OPEN_MIN
+    }
+
     /// How long one of its tasks takes on average, from assignment to claim.
     pub fn usual(&self) -> Option<Duration> {
         self.service

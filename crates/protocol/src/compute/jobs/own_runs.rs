@@ -60,6 +60,9 @@ pub struct OwnRuns {
     queue_depth: QueueDepth,
     /// The time during which at least one run was under way, without the current period.
     busy: Duration,
+    /// The time for which slots were in use, all added up, until a run last began or ended.
+    slot_time: Duration,
+    last_change: Instant,
     /// When the current period began. `None` if nothing runs.
     since: Option<Instant>,
 }
@@ -96,9 +99,14 @@ impl OwnRuns {
         (2 * self.at_once()).saturating_sub(self.running + self.waiting.len())
     }
 
-    /// The same if no other device can take a task over later. Then only short ones may wait.
-    pub fn room_without_hedging(&self) -> usize {
+    /// The same if only the shortest tasks may wait, in the sandbox's batches.
+    pub fn room_without_queue(&self) -> usize {
         self.room().saturating_sub(self.slots.into())
+    }
+
+    /// Whether a further task would begin at once, and none has been too much for this device.
+    pub fn can_take_over(&self) -> bool {
+        !self.needs_others && self.running + self.waiting.len() < self.slots.into()
     }
 
     /// A task had no outcome here.
@@ -181,12 +189,14 @@ impl OwnRuns {
 
     /// A run starts now.
     pub fn start(&mut self, now: Instant) {
+        self.add_slot_time(now);
         self.running += 1;
         self.since.get_or_insert(now);
     }
 
     /// A run has ended, with or without an outcome.
     pub fn finish(&mut self, now: Instant) {
+        self.add_slot_time(now);
         self.running = self.running.saturating_sub(1);
         self.finished += 1;
         if self.running == 0 {
@@ -212,6 +222,12 @@ impl OwnRuns {
         self.processor.checked_div(self.timed)
     }
 
+    /// How long a run takes by the clock, which is longer on a busy device. Runs under way make
+    /// the first estimates too long. `None` before a run has ended.
+    pub fn each(&self) -> Option<Duration> {
+        self.slot_time.checked_div(self.finished)
+    }
+
     /// Estimates how long `more` runs will take, from those so far. `None` until enough were
     /// measured.
     pub fn expected(&self, now: Instant, more: u32) -> Option<Duration> {
@@ -224,6 +240,12 @@ impl OwnRuns {
     pub fn clear(&mut self) {
         self.waiting.clear();
         self.running = 0;
+    }
+
+    fn add_slot_time(&mut self, now: Instant) {
+        let used = u32::try_from(self.running - self.queued()).unwrap_or(u32::MAX);
+        self.slot_time += now.since(self.last_change) * used;
+        self.last_change = now;
     }
 
     fn spent(&self, now: Instant) -> Duration {
@@ -279,6 +301,7 @@ mod tests {
         assert_eq!(runs.expected(at(4), 10), None, "one run in 4 s says little");
         runs.finish(at(6));
         assert_eq!(runs.effort(at(100)).time, Duration::from_secs(6));
+        assert_eq!(runs.each(), Some(Duration::from_secs(4)));
         let expected = runs.expected(at(100), 10);
         assert_eq!(
             expected,

@@ -143,10 +143,12 @@ impl AuditPlan {
     }
 
     /// If one group is larger than the assumed share of saboteurs, its owner alone could break the
-    /// assumption. A pool needs none, and spares the other groups most of their audits.
+    /// assumption. A pool needs none, and spares the other groups most of their audits. An owner
+    /// who assumes no saboteurs at all has vouched for that group too.
     fn suits_pools(&self) -> bool {
         self.target().is_some_and(|target| {
-            self.census.workers >= POOLED_WORKERS_MIN
+            target.saboteurs_ppm > 0
+                && self.census.workers >= POOLED_WORKERS_MIN
                 && self.census.has_crowd_above(Ppm(target.saboteurs_ppm))
                 && (target.by != Auditors::Mesh || self.lacks_auditors())
         })

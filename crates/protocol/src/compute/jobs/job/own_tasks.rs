@@ -1,13 +1,19 @@
 //! What this device runs itself: tasks that it takes as other workers do, disputed ones, and
 //! audits. specs/jobs.md §5, specs/verification.md §1.
 
-use super::seating::Seating;
+use super::seating::{QUEUED_TASK_MAX, Seating};
 use crate::{
-    compute::{Effect, Event, Run, RunId, queue_depth::QUEUED_MAX, verification::Ballot},
+    compute::{
+        Effect, Event, Run, RunId,
+        jobs::lease::GrantedLease,
+        queue_depth::QUEUED_MAX,
+        verification::{Ballot, Seat, Stage},
+    },
     context::Context,
 };
 use alloc::vec::Vec;
-use pocketmesh_types::TaskIndex;
+use core::time::Duration;
+use pocketmesh_types::{Instant, LeaseId, TaskIndex, limits};
 
 /// The number of disputed tasks that run here at once. It is small, because refuting one claim
 /// drops the worker's other claims, and with them most disputes.
@@ -15,6 +21,8 @@ const DISPUTES_AT_ONCE: usize = 2;
 /// The same for jobs that wait for many runs here in any case: enough to keep an executor's
 /// batches full.
 const CONFIRMATIONS_AT_ONCE: usize = 16;
+/// Workers that have no task for this long wait for more than a payment or the disk. *Guess*.
+const DEADLOCK_AFTER: Duration = Duration::from_secs(5);
 
 impl Seating<'_> {
     /// This device takes tasks, as many as it has room for.
@@ -23,12 +31,13 @@ impl Seating<'_> {
             return;
         }
         self.stand_in(context);
-        let room = if !self.spec.is_native() {
+        if self.spec.is_native() && !self.may_run_here(context) {
+            return;
+        }
+        let room = if !self.spec.is_native() && self.are_short_here() {
             self.own_runs.room()
-        } else if self.may_run_here(context) {
-            self.own_runs.room_without_hedging()
         } else {
-            0
+            self.own_runs.room_without_queue()
         };
         for _ in 0..room {
             let Some(task) = self.pick_here(context) else {
@@ -49,13 +58,34 @@ impl Seating<'_> {
             return;
         }
         let is_last = self.tasks.untouched() == 0 && self.own_runs.is_idle();
-        let mut tasks = match self.slow() {
+        let tasks = match self.slow() {
             _ if census.lacks_groups(seats) => self.tally.half_done(),
             Some(slow) if is_last && census.lacks_groups(seats + 1) => {
                 self.tally.overdue(context.now, 2 * slow)
             }
             _ => return,
         };
+        self.take_some(tasks);
+    }
+
+    /// Frees workers that wait for each other, by running some of their tasks here.
+    ///
+    /// If tasks come to need a further seat, because the rule changes or a partner leaves, each
+    /// worker may have too many open seats to take one beside another.
+    pub fn break_deadlock(&mut self, now: Instant) {
+        let workers = || self.roster.employed().map(|(_, granted)| granted);
+        let waits = |granted: &GrantedLease| {
+            granted.running().is_empty() && now.since(granted.last_done()) >= DEADLOCK_AFTER
+        };
+        let is_deadlocked = workers().all(waits)
+            && workers().any(GrantedLease::is_far_ahead)
+            && workers().count() >= self.tally.seats();
+        if is_deadlocked && self.is_onward() && self.own_runs.is_idle() {
+            self.take_some(self.tally.half_done());
+        }
+    }
+
+    fn take_some(&mut self, mut tasks: Vec<TaskIndex>) {
         tasks.retain(|&task| self.tally.may_take_here(task));
         for task in tasks.into_iter().take(CONFIRMATIONS_AT_ONCE) {
             self.tally.take_here(task);
@@ -95,8 +125,15 @@ impl Seating<'_> {
         self.fill_all(context);
     }
 
+    /// Whether the runs on this device have shown that tasks may wait in a queue.
+    pub(super) fn are_short_here(&self) -> bool {
+        self.own_runs
+            .each()
+            .is_some_and(|each| each < QUEUED_TASK_MAX)
+    }
+
     /// The next task for this device: a new one, or if there is none, one that waits for another
-    /// worker, or one that takes its worker longer than most.
+    /// worker, one that takes its worker longer than most, or one that would end sooner here.
     fn pick_here(&mut self, context: &mut Context) -> Option<TaskIndex> {
         if let Some(task) = self.peek(context) {
             self.tasks.begin();
@@ -104,10 +141,51 @@ impl Seating<'_> {
         }
         let may_take = |task: &TaskIndex| self.tally.may_take_here(*task);
         let mut open = self.tally.wanting().iter().copied();
-        open.find(may_take).or_else(|| {
-            let slow = self.tally.overdue(context.now, self.slow()?);
-            slow.into_iter().find(may_take)
-        })
+        open.find(may_take)
+            .or_else(|| {
+                let slow = self.tally.overdue(context.now, self.slow()?);
+                slow.into_iter().find(may_take)
+            })
+            .or_else(|| self.sooner_here(context.now))
+    }
+
+    /// The task that workers will finish last, if an idle slot of this device would be sooner.
+    fn sooner_here(&self, now: Instant) -> Option<TaskIndex> {
+        if self.spec.is_native() || !self.own_runs.can_take_over() {
+            return None;
+        }
+        let here = self.own_runs.each()?;
+        let waits = self.tally.ballots().iter().filter_map(|(&task, ballot)| {
+            let is_open = ballot.decided().is_none() && ballot.audit().is_none();
+            let seats = ballot.seats().iter();
+            let left = seats
+                .filter(|(_, seat)| is_open && seat.stage == Stage::Running)
+                .map(|(lease, seat)| self.time_left(now, lease, seat, here))
+                .max()?;
+            self.tally.may_take_here(task).then_some((left, task))
+        });
+        let (left, task) = waits.max()?;
+        // The task may be done, and its result only waits for a batch.
+        (left > here + limits::BATCH_WAIT).then_some(task)
+    }
+
+    /// The expected time until a seat's result is final, if a task takes `here` on this device.
+    fn time_left(&self, now: Instant, lease: &LeaseId, seat: &Seat, here: Duration) -> Duration {
+        let usual = self.roster.get(lease).and_then(GrantedLease::usual);
+        if seat.is_member && usual.is_none() {
+            // It may still be fetching or compiling. If it is first after all, its claim decides.
+            return Duration::MAX;
+        }
+        let usual = usual.unwrap_or(here);
+        // A worker that is late is expected to be late by as much again.
+        let running = usual.abs_diff(now.since(seat.assigned));
+        let plan = self.audits.plan();
+        let audit = match plan.target().filter(|_| !seat.is_member) {
+            None => Duration::ZERO,
+            Some(target) if plan.is_by_others(plan.census().workers, target) => usual,
+            Some(_) => here,
+        };
+        running + audit
     }
 
     /// A task had no outcome here. If this device had taken it, others get it, because they may

@@ -31,9 +31,9 @@ use pocketmesh_wire::message::{Assign, Assigned, Reveal};
 /// The number of half-seated tasks for each lease from which on they are preferred to new ones.
 /// They are the pool for the draw.
 const POOL_PER_LEASE: usize = 4;
-/// Native tasks that take longer do not wait at a worker, because another core may be free sooner.
-/// A round trip between them costs little. *Guess*.
-const QUEUED_NATIVE_MAX: Duration = Duration::from_secs(10);
+/// Tasks that take longer wait in no device's queue, because another core may be free sooner. A
+/// round trip between them costs little. *Guess*.
+pub(super) const QUEUED_TASK_MAX: Duration = Duration::from_secs(10);
 
 /// The part of a job that gives out tasks, to workers and to this device. It is borrowed for one
 /// step.
@@ -445,10 +445,7 @@ impl Seating<'_> {
         let here = usize::from(self.spec.is_native() && self.may_run_here(context));
         let share = (self.tally.seats_left(self.tasks.untouched()) + held)
             .div_ceil(self.roster.len().max(1) + here);
-        let may_queue = !self.spec.is_native()
-            || granted
-                .usual()
-                .is_some_and(|usual| usual < QUEUED_NATIVE_MAX);
+        let may_queue = self.may_queue(granted);
         // False slots would bring a stranger more than its share of scarce tasks.
         let is_measured = || context.measures.relative_speed(&granted.worker()).is_some();
         let slots = if usize::from(granted.slots()) > share && !granted.is_member() && is_measured()
@@ -467,6 +464,19 @@ impl Seating<'_> {
         room.min(open)
             .min(self.payable_room(context, lease))
             .min(self.affordable(context, lease))
+    }
+
+    /// Whether a worker may hold more tasks than it has slots.
+    fn may_queue(&self, granted: &GrantedLease) -> bool {
+        let are_short = granted.usual().map(|usual| usual < QUEUED_TASK_MAX);
+        if self.spec.is_native() {
+            return are_short == Some(true);
+        }
+        // A worker fetches the next inputs while it computes.
+        let mean_input = self.parts.total_bytes() / u64::from(self.spec.tasks.max(1));
+        let fetches = mean_input > limits::INLINE_BYTES_MAX as u64;
+        // This device begins before its workers do, so it knows first if tasks are short.
+        fetches || are_short.unwrap_or_else(|| !self.own_runs.takes_part() || self.are_short_here())
     }
 
     /// How many more tasks a worker could begin before it has to wait for a payment. The last

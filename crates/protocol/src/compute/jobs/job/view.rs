@@ -99,6 +99,11 @@ impl<'a> JobView<'a> {
         waiting::wait_of(self.0, context)
     }
 
+    /// Why no peer helps, unless that will pass by itself. The owner's devices may be at work.
+    pub fn refusal(self, context: &Context) -> Option<WaitReason> {
+        waiting::refusal_of(self.0, context)
+    }
+
     /// What the job waited for when its deadline passed, if nobody worked on it.
     pub fn waited_for(self) -> Option<WaitReason> {
         self.0.life.waited_for()

@@ -37,6 +37,15 @@ pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
     Some(Wait { reason, lasts })
 }
 
+/// Why no peer helps with a job that has asked for help, unless that will pass by itself.
+pub fn refusal_of(job: &Job, context: &Context) -> Option<WaitReason> {
+    let is_alone = job.life.course() == Some(Course::Onward) && job.roster.strangers() == 0;
+    match is_alone.then(|| reason_of_market(job, context))? {
+        reason @ WaitReason::Refused { refused, .. } if refused.reason.is_lasting() => Some(reason),
+        _ => None,
+    }
+}
+
 /// Workers have tasks and answer, but compute nothing, and this device runs none.
 fn standstill_of(job: &Job, context: &Context) -> Option<Wait> {
     let leases = job.roster.live();

@@ -10,7 +10,7 @@ use crate::{
 use pocketmesh_protocol::{
     FanIn, FinalTask, Gathered, Groups, Inputs, Item, ReduceSpec, compute::Record,
 };
-use pocketmesh_types::{BlobId, JobId, Output, PeerId};
+use pocketmesh_types::{BlobId, JobId, Output, PeerId, TaskIndex, TaskInput};
 
 /// How many programs a peer keeps.
 const PROGRAMS_MAX: usize = 16;
@@ -48,7 +48,17 @@ impl Blobs for World {
         let rng = &mut self.rng.links;
         let trip = latency(&self.links, rng) + latency(&self.links, rng);
         let transfer = len * 1_000_000 / self.links.bytes_per_s;
-        (true, trip + transfer.max(self.upload(source, len)))
+        let upload = self.upload(source, len);
+        self.plan_upload_report(source, at, self.core.now + upload);
+        (true, trip + transfer.max(upload))
+    }
+
+    fn input_of(&self, job: JobId, _table: Output, task: TaskIndex) -> Option<TaskInput> {
+        Some(self.truth.job(&job)?.input(task))
+    }
+
+    fn read_time(&mut self) -> u64 {
+        self.rng.jobs.between(MS, 8 * MS)
     }
 
     fn join(&mut self, _from: JobId, fan_in: FanIn, tasks: &[Option<FinalTask>]) -> Gathered {

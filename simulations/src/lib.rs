@@ -37,6 +37,7 @@ pub mod sealing;
 pub mod seen;
 pub mod services;
 pub mod setup;
+pub mod speedup;
 pub mod support;
 pub mod svg;
 pub mod trace;

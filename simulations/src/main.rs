@@ -7,6 +7,7 @@ use clap::{Parser, Subcommand};
 use pocketmesh_sim::{
     Plant, Report, Scenario, World, compare, grid, plot,
     report::{RunInfo, number},
+    speedup,
 };
 use std::{
     fs,
@@ -64,6 +65,21 @@ enum Command {
         /// Draw cost against error into this file, as SVG
         #[arg(long)]
         svg: Option<PathBuf>,
+    },
+    /// Print how much sooner a mesh ends a job than a laptop of four slots does
+    Speedup {
+        /// Take the mean of this many seeds for each cell
+        #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+        seeds: u64,
+        /// How the workers are related
+        #[arg(long, value_enum, default_value_t)]
+        workers: speedup::Relation,
+    },
+    /// Run one job each on random meshes of honest devices; the exit code is 1 if a mesh delays it
+    NeverSlower {
+        /// The number of meshes
+        #[arg(long, default_value_t = 500)]
+        scenes: u64,
     },
     /// Run years of storage while keepers come and go; the exit code is 1 at a violation
     Churn {
@@ -125,6 +141,15 @@ fn main() -> anyhow::Result<ExitCode> {
                 grid::Size::FULL
             };
             run_grid(size, seed, json.as_deref(), svg.as_deref())
+        }
+        Command::Speedup { seeds, workers } => {
+            speedup::table(workers, seeds, |line| println!("{line}"))?;
+            Ok(ExitCode::SUCCESS)
+        }
+        Command::NeverSlower { scenes } => {
+            let delayed = speedup::delayed(1..=scenes, |line| println!("{line}"))?;
+            println!("{delayed} of {scenes} jobs were delayed");
+            Ok(ExitCode::from(u8::from(delayed > 0)))
         }
         Command::Churn { lockers } => {
             pocketmesh_sim::churn::tables(lockers, |line| println!("{line}"))?;

@@ -173,13 +173,13 @@ impl Meter {
                 self.bids_honest +=
                     u64::from(truth.peers[*to as usize].behaviour.is_fair_requester());
             }
-            Observation::ExecutionFinished { at, job, .. } => {
+            Observation::ExecutionFinished { at, job, task, .. } => {
                 self.executions += 1;
                 let facts = &truth.jobs[*job as usize];
                 if facts.requester == *at {
                     self.own_runs += 1;
                 } else {
-                    self.fuel_for_others += facts.fuel.0;
+                    self.fuel_for_others += facts.work(*task).fuel.0;
                 }
             }
             Observation::Notified { at, event } => {

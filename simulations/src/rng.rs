@@ -22,6 +22,11 @@ impl SimRng {
         Self(ChaCha8Rng::from_seed(*hasher.finalize().as_bytes()))
     }
 
+    /// The stream of a task, which is the same on every device.
+    pub fn of_task(seed: &[u8; 32]) -> Self {
+        Self(ChaCha8Rng::from_seed(*seed))
+    }
+
     /// 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.0.next_u64()

@@ -58,7 +58,8 @@ impl Sandbox for World {
     fn begin(&mut self, at: u32, task: &mut Task) -> Option<u64> {
         let speed = self.group(at).speed / self.group(at).load;
         let jitter = 0.95 + 0.1 * self.rng.sandbox.unit();
-        let took = self.truth.jobs[task.job as usize].task_us as f64 / speed * jitter;
+        let fuel = self.truth.jobs[task.job as usize].fuel_of(&task.seed);
+        let took = (fuel.0 * MS / truth::FUEL_PER_MS) as f64 / speed * jitter;
         Some(took as u64 + OVERHEAD)
     }
 

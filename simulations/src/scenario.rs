@@ -302,6 +302,14 @@ pub struct JobGroup {
     /// How long a task takes on a peer of speed 1.
     #[serde(default = "JobGroup::task_ms_default")]
     pub task_ms: u64,
+    /// If tasks differ: the 99th percentile of their log-normal times. `task_ms` is the median.
+    pub task_ms_p99: Option<u64>,
+    /// The input of each task, in bytes. Above 4 KiB its worker fetches it as a blob.
+    #[serde(default)]
+    pub input_bytes: u64,
+    /// What a worker fetches before its first task, in bytes. It stands for shared files too.
+    #[serde(default = "JobGroup::program_default")]
+    pub program_bytes: u64,
     /// The fuel limit of a task, as the time that it takes to burn on a peer of speed 1. Without
     /// it, the protocol's default applies.
     #[serde(default)]
@@ -516,6 +524,10 @@ impl JobGroup {
 
     fn task_ms_default() -> u64 {
         500
+    }
+
+    fn program_default() -> u64 {
+        64 << 10
     }
 
     fn wall_s_default() -> u64 {

@@ -23,6 +23,7 @@ use pocketmesh_protocol::{Inputs, JobOptions, Submission, compute::Command};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, Output, PerGib, Prefix, Price, ServiceSet, UnixTime,
     job::{JobSpec, TaskLimits},
+    parts::{HEAD_BYTES, ROW_BYTES, SOURCE_BYTES},
 };
 use std::collections::BTreeMap;
 
@@ -30,8 +31,6 @@ use std::collections::BTreeMap;
 const START_WITHIN: u64 = 2 * SECOND;
 /// If the requester is down, its owner tries to submit the job again after this time.
 const RESUBMIT_AFTER: u64 = 5 * SECOND;
-/// The size of every program.
-const PROGRAM_BYTES: u64 = 64 << 10;
 
 impl World {
     /// Builds the world of a scenario, before any event.
@@ -256,7 +255,8 @@ impl World {
             },
             policy: plan.policy,
             fuel: Fuel(plan.task_ms * FUEL_PER_MS),
-            task_us: plan.task_ms * 1_000,
+            fuel_p99: plan.task_ms_p99.map(|millis| Fuel(millis * FUEL_PER_MS)),
+            input_bytes: plan.input_bytes,
             output_bytes: plan.output_bytes,
             at: self.core.now,
         };
@@ -264,7 +264,7 @@ impl World {
         self.truth.add_job(facts);
         let command = Command::Submit(Box::new(Submission {
             job,
-            inputs: Inputs::None,
+            inputs: inputs_of(plan),
             reduce,
             options: JobOptions {
                 own_slots: plan.own_slots,
@@ -386,17 +386,34 @@ impl World {
     }
 }
 
+fn inputs_of(plan: &JobGroup) -> Inputs {
+    match plan.input_bytes {
+        0 => Inputs::None,
+        longest => Inputs::Cut {
+            bytes: longest * u64::from(plan.tasks),
+            longest,
+            names: Output::default(),
+        },
+    }
+}
+
 fn job_of(plan: &JobGroup, job_group: u16, number: usize, epoch: UnixTime) -> JobSpec {
     let mut nonce = [0; 16];
     nonce[..8].copy_from_slice(&(number as u64).to_le_bytes());
     JobSpec {
         program: BlobId::of(format!("program {job_group}").as_bytes()),
-        program_len: PROGRAM_BYTES,
+        program_len: plan.program_bytes,
         name: number.to_string(),
         args: vec!["{index}".into()],
         env: Vec::new(),
         files: Output::of(b""),
-        inputs: Output::default(),
+        inputs: match plan.input_bytes {
+            0 => Output::default(),
+            _ => Output {
+                id: BlobId::of(b"table"),
+                len: HEAD_BYTES + SOURCE_BYTES + ROW_BYTES * u64::from(plan.tasks),
+            },
+        },
         input_name: String::new(),
         tasks: plan.tasks,
         first_index: 0,

@@ -2,7 +2,10 @@
 //!
 //! Checkers compare what they observe with it. Peers never see it.
 
-use crate::scenario::{Arch, Behaviour, CheckPolicy};
+use crate::{
+    rng::SimRng,
+    scenario::{Arch, Behaviour, CheckPolicy},
+};
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
     BlobId, Bytes, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, ServiceSet,
@@ -49,10 +52,12 @@ pub struct JobFacts {
     pub requester: u32,
     pub job: JobSpec,
     pub policy: CheckPolicy,
-    /// The fuel of each task.
+    /// The median fuel of a task.
     pub fuel: Fuel,
-    /// How long a task takes on a peer of speed 1, in microseconds.
-    pub task_us: u64,
+    /// Its 99th percentile, if tasks differ.
+    pub fuel_p99: Option<Fuel>,
+    /// The input of a task, in bytes.
+    pub input_bytes: u64,
     /// The standard output of a task, in bytes.
     pub output_bytes: u64,
     /// When it was submitted, in microseconds.
@@ -60,12 +65,40 @@ pub struct JobFacts {
 }
 
 impl JobFacts {
-    /// What a task is paid for. Tasks in a simulation have no input.
-    pub fn work(&self) -> Work {
+    /// What a task is paid for.
+    pub fn work(&self, task: TaskIndex) -> Work {
+        // Checkers ask for every result, and a seed costs a hash.
+        let fuel = match self.fuel_p99 {
+            Some(_) => self.fuel_of(&self.seed(task)),
+            None => self.fuel,
+        };
         Work {
-            fuel: self.fuel,
-            bytes: output_len(self),
+            fuel,
+            bytes: self.input_bytes + output_len(self),
         }
+    }
+
+    /// The fuel of the task with this seed.
+    pub fn fuel_of(&self, seed: &[u8; 32]) -> Fuel {
+        let Some(p99) = self.fuel_p99 else {
+            return self.fuel;
+        };
+        let drawn = SimRng::of_task(seed).log_normal(self.fuel.0 as f64, p99.0 as f64);
+        Fuel(drawn as u64).clamp(Fuel(1), self.job.limits.fuel)
+    }
+
+    /// The input of a task. It has no content.
+    pub fn input(&self, task: TaskIndex) -> TaskInput {
+        match self.input_bytes {
+            len if len > limits::INLINE_BYTES_MAX as u64 => {
+                TaskInput::Blob(BlobId::of(&self.seed(task)), len)
+            }
+            len => TaskInput::Inline(Bytes(vec![0; len as usize])),
+        }
+    }
+
+    fn seed(&self, task: TaskIndex) -> [u8; 32] {
+        Run::of_task(RunId(0), &self.job, &self.id, task, TaskInput::None).seed
     }
 }
 
@@ -139,6 +172,7 @@ impl Truth {
         let facts = JobFacts {
             id,
             job: level.clone(),
+            input_bytes: 0,
             at,
             ..parent.clone()
         };
@@ -185,8 +219,7 @@ impl Truth {
 
     /// The correct outcome of a task.
     pub fn correct_outcome(&self, facts: &JobFacts, task: TaskIndex) -> Outcome {
-        let run = Run::of_task(RunId(0), &facts.job, &facts.id, task, TaskInput::None);
-        result(facts, &run.seed, 0).outcome
+        result(facts, &facts.seed(task), 0).outcome
     }
 }
 
@@ -206,7 +239,7 @@ pub fn result(facts: &JobFacts, seed: &[u8; 32], twist: u64) -> Executed {
     };
     let outcome = Outcome {
         exit: Exit::Code(0),
-        fuel: facts.fuel,
+        fuel: facts.fuel_of(seed),
         stdout,
         stderr: empty,
         files: empty,
@@ -221,7 +254,7 @@ pub fn result(facts: &JobFacts, seed: &[u8; 32], twist: u64) -> Executed {
     Executed {
         outcome,
         inline,
-        took: Duration::from_nanos(facts.fuel.0),
+        took: Duration::from_nanos(outcome.fuel.0),
     }
 }
 

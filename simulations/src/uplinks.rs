@@ -1,7 +1,14 @@
 //! The slow way out of a home: a rate, and the queue of its router.
 
-use crate::{engine::MS, world::World};
+use crate::{
+    engine::{self, MS, SECOND},
+    world::{Scheduled, World},
+};
+use pocketmesh_protocol::{Input, Transferred};
 use serde::Deserialize;
+
+/// How often a driver tells its peer that data is moving.
+const REPORT_EVERY: u64 = 5 * SECOND;
 
 /// A peer's line to the internet. The way down is taken to be fast.
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -41,5 +48,30 @@ impl World {
         let idle_at = &mut self.nodes[at as usize].uplink_idle_at;
         *idle_at = now.max(*idle_at) + 8 * bytes * MS / uplink.kbit_per_s.max(1);
         *idle_at - now
+    }
+
+    /// Schedules the next report on an upload, unless that `ends` first.
+    pub(crate) fn plan_upload_report(&mut self, from: u32, to: u32, ends: u64) {
+        if self.core.now + REPORT_EVERY < ends {
+            let report = Scheduled::Uploading { from, to, ends };
+            self.core.schedule(REPORT_EVERY, report);
+        }
+    }
+
+    /// Tells both ends of an upload that it goes on, so that neither gives the other up.
+    pub(crate) fn report_upload(&mut self, from: u32, to: u32, ends: u64) {
+        if self.core.host(from).link(to).is_none() || !self.core.host(to).is_up() {
+            return;
+        }
+        let kbit_per_s = self.group(from).uplink.map_or(0, |it| it.kbit_per_s);
+        for (at, other) in [(from, to), (to, from)] {
+            let data = Transferred {
+                peer: self.core.host(other).id,
+                bytes: kbit_per_s * REPORT_EVERY / MS / 8,
+                is_line_full: at == from,
+            };
+            engine::handle_input(self, at, Input::Transferred(data));
+        }
+        self.plan_upload_report(from, to, ends);
     }
 }

@@ -101,6 +101,12 @@ pub enum Scheduled {
         job_group: u16,
         nth: u16,
     },
+    /// A blob is on a slow line, until the time `ends`.
+    Uploading {
+        from: u32,
+        to: u32,
+        ends: u64,
+    },
     /// The owner of a fleet removes a device.
     RemoveMember {
         member: u32,
@@ -323,6 +329,7 @@ impl Model for World {
                 job_group,
                 nth,
             } => self.order(job, job_group, nth),
+            Scheduled::Uploading { from, to, ends } => self.report_upload(from, to, ends),
             Scheduled::RemoveMember { member } => self.remove_member(member),
             Scheduled::Partition { heals, phase } => self.partition(heals, phase),
             Scheduled::ClockJump { phase } => self.clock_jump(phase),

@@ -61,11 +61,15 @@ impl Exposure {
                 .filter(|&task| claimed.insert(task)),
         );
         self.most_unpaid = self.most_unpaid.max(unpaid.len());
-        let most = Terms::default().exposure_tasks(
-            truth
-                .job(&claim.job)
-                .map(|facts| tariff.in_fuel(facts.work())),
-        );
+        // The bound follows the costliest task that the worker knew of when it took its tasks,
+        // which may have been the cheapest of these.
+        let cheapest = truth.job(&claim.job).and_then(|facts| {
+            let tasks = claimed
+                .iter()
+                .take(facts.fuel_p99.map_or(1, |_| usize::MAX));
+            tasks.map(|task| tariff.in_fuel(facts.work(task))).min()
+        });
+        let most = Terms::default().exposure_tasks(cheapest);
         if unpaid.len() > most {
             let count = unpaid.len();
             violations.add(|| {

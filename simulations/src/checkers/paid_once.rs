@@ -44,12 +44,14 @@ impl PaidOnce {
         let Some(facts) = truth.job(&charge.job) else {
             return;
         };
-        if charge.fuel.0 != facts.fuel.0 * charge.count() {
+        let tasks = charge.tasks.iter().flat_map(|&(start, end)| start..end);
+        let work = tasks.map(|task| facts.work(task));
+        if charge.fuel.0 != work.clone().map(|it| it.fuel.0).sum::<u64>() {
             violations.add(|| {
                 format!("a receipt of job {number} has another fuel than its tasks burned")
             });
         }
-        if charge.bytes != facts.work().bytes * charge.count()
+        if charge.bytes != work.map(|it| it.bytes).sum::<u64>()
             || charge.per_gib != facts.job.per_gib
         {
             violations.add(|| {

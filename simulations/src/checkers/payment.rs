@@ -6,7 +6,7 @@ use crate::{
     seen::Observation,
     truth::{Truth, id_of, index_of},
 };
-use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, RangeSet};
+use pocketmesh_types::{Credits, JobId, LeaseId, PeerId, RangeSet, Tariff};
 use pocketmesh_wire::{
     Message, envelope,
     message::NativeLease,
@@ -24,9 +24,10 @@ pub struct Payment {
 
 #[derive(Debug)]
 struct Account {
-    /// What the lease pays for one task.
-    per_task: u128,
-    tasks: u128,
+    tariff: Tariff,
+    /// Every sum is a multiple of this: the pay for one task, unless tasks differ.
+    unit: u128,
+    due: Credits,
     owed: Credits,
 }
 
@@ -34,12 +35,17 @@ impl Payment {
     fn on_granted(&mut self, truth: &Truth, id: LeaseId, lease: &Lease) {
         let job = id_of(&lease.job);
         let Some(facts) = truth.job(&job) else { return };
-        let per_task = lease.tariff().cost(facts.work()).0;
+        let tariff = lease.tariff();
+        let unit = match facts.fuel_p99 {
+            Some(_) => 1,
+            None => tariff.cost(facts.work(0)).0.max(1),
+        };
         self.leases.insert(
             id,
             Account {
-                per_task,
-                tasks: 0,
+                tariff,
+                unit,
+                due: Credits::default(),
                 owed: Credits::default(),
             },
         );
@@ -71,12 +77,15 @@ impl Payment {
             }
         }
         self.accepted += verdicts.accepted.len() as u64;
-        account.tasks += verdicts.accepted.len() as u128;
-        let due = Credits(account.per_task * account.tasks);
+        if let Some(facts) = truth.job(&verdicts.job) {
+            let cost = |&task| account.tariff.cost(facts.work(task)).0;
+            account.due.0 += verdicts.accepted.iter().map(cost).sum::<u128>();
+        }
+        let due = account.due;
         // If verdicts are split over several messages, each states the whole sum.
         if verdicts.owed < account.owed
             || verdicts.owed < due
-            || !verdicts.owed.0.is_multiple_of(account.per_task.max(1))
+            || !verdicts.owed.0.is_multiple_of(account.unit)
         {
             violations.add(|| {
                 format!(

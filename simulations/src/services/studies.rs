@@ -1,7 +1,7 @@
 //! A study: its rounds, their cost in privacy, and their pay. specs/studies.md §3.
 //!
 //! A holder has served a round when its budget has allowed the answer. Answers have no content
-//! here. `tests/studies` puts the real holders and coordinator in the place of these rounds.
+//! here. `tests/sim/studies` puts the real holders and coordinator in the place of these rounds.
 
 use super::Context;
 use crate::truth::index_of;

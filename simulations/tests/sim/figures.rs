@@ -1,5 +1,5 @@
-//! The scenarios that tests run, and the figures they must reach. `just simulations` runs the long
-//! forms, which are ignored here.
+//! The scenarios that tests run, and the figures they must reach. `just long simulations` runs the
+//! long forms, which are ignored here.
 
 use crate::{passes, scenario};
 use pocketmesh_sim::{Report, World, report::RunInfo};
@@ -15,7 +15,7 @@ fn a_hundred_peer_hours_with_all_faults_and_attackers_are_safe() {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn a_thousand_peer_hours_with_all_faults_and_attackers_are_safe() {
     let report = passes("safety", 1);
     assert!(report.figure("peer_hours") >= 1_000.0);
@@ -28,7 +28,7 @@ fn traffic_per_peer_and_time_to_lease_do_not_grow_with_the_mesh() {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn traffic_per_peer_and_time_to_lease_do_not_grow_up_to_ten_thousand_peers() {
     costs_as_much_as_a_thousand_peers("scale-10000");
 }
@@ -148,7 +148,7 @@ fn a_clique_gains_nothing_by_speed_or_new_identities() {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn a_clique_gains_nothing_by_rare_lies_or_by_running_away() {
     for scenario in ["instant", "instant-names", "hit-and-run"] {
         passes(scenario, 1);
@@ -180,7 +180,7 @@ fn a_project_gets_its_shares_and_new_keys_gain_nothing() {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn a_project_gets_its_shares_for_a_month_and_of_a_thousand_volunteers() {
     passes("support-month", 1);
     passes("support-1000", 1);

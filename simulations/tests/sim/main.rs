@@ -1,13 +1,18 @@
 //! Tests of the simulator: runs repeat exactly, checkers find planted bugs, and scenarios pass.
+//! `histories`, `members` and `studies` drive real parts that the simulator leaves out.
 
 mod edges;
 mod figures;
 mod grid;
+mod histories;
+mod members;
 mod merit;
 mod planted;
 mod rentals;
 mod repeats;
 mod restores;
+mod speedup;
+mod studies;
 
 use pocketmesh_sim::{Plant, Report, Scenario, World, report::RunInfo};
 

@@ -42,7 +42,9 @@ fn is_found(plant: Plant, seed: u64) -> bool {
 #[test]
 fn every_planted_bug_is_found_by_its_checker() {
     let mut missed = Plant::ALL.to_vec();
-    missed.retain(|&plant| !(1..=3).any(|seed| is_found(plant, seed)));
+    // This bug needs a crash right after a restore, which only a third of the seeds have.
+    let seeds = |plant| if plant == Plant::ForfeitsLost { 12 } else { 3 };
+    missed.retain(|&plant| !(1..=seeds(plant)).any(|seed| is_found(plant, seed)));
     assert_eq!(missed, []);
 }
 
@@ -60,7 +62,7 @@ fn pass_with(seed: u64) {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn the_same_scenarios_pass_in_full_and_with_further_seeds() {
     for name in LONG {
         passes(name, 1);

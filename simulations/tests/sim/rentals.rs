@@ -97,7 +97,7 @@ fn months_of_churn_break_no_promise() {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn years_of_churn_break_no_promise() {
     churn_breaks_no_promise(3 * YEAR);
 }
@@ -123,7 +123,7 @@ fn an_owner_who_never_leaves_takes_a_set_unless_enough_keepers_are_chosen() {
 }
 
 #[test]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 fn an_owner_who_never_leaves_also_outlasts_home_machines() {
     only_chosen_keepers_prevent_a_capture(YEAR);
 }

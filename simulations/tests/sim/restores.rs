@@ -55,7 +55,7 @@ fn fifty_restores_break_no_rule() {
 }
 
 #[test]
-#[ignore = "a long form: `just restores`"]
+#[ignore = "a long form: `just long restores`"]
 fn a_thousand_restores_break_no_rule() {
     restore_with_jobs(1_000.0);
 }
@@ -66,7 +66,7 @@ fn fifty_restores_pay_no_rental_edge_or_study_twice() {
 }
 
 #[test]
-#[ignore = "a long form: `just restores`"]
+#[ignore = "a long form: `just long restores`"]
 fn a_thousand_restores_pay_no_rental_edge_or_study_twice() {
     restore_with_services(1_000.0);
 }

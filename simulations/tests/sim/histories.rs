@@ -19,7 +19,7 @@ use steps::Step::{
 use world::World;
 
 fn runtime() -> tokio::runtime::Runtime {
-    pocketmesh_storage::simulate_on_this_thread();
+    pocketmesh_io::simulate_on_this_thread();
     tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)

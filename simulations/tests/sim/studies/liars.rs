@@ -2,7 +2,7 @@
 //!
 //! The checker: it never gets that holder's seed together with what takes its pair masks off.
 
-use crate::hosts::key;
+use super::hosts::key;
 use pocketmesh_study::{
     masks::{self, Advert, Advertised, Breach, ByHolder, Group},
     noise::Csprng,

@@ -1,6 +1,6 @@
 //! A masked round of three, which needs all of them, and one whose stream breaks or who restarts.
 
-use crate::{
+use super::{
     dropouts::bits,
     hosts::{DATA, RESEARCHER, Rig, Streams, key},
 };

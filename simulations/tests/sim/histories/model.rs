@@ -1,6 +1,6 @@
 //! The files as their owner remembers them, and what the storage owes for each.
 
-use crate::{
+use super::{
     disks::{self, Block},
     owner::Owner,
 };

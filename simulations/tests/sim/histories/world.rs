@@ -1,6 +1,6 @@
 //! The keepers and the devices of one history. It takes steps, and has the model judge each.
 
-use crate::{
+use super::{
     daemon::{Daemon, Machine, Mesh, settle},
     disks,
     model::{Model, Numbers, Verdict},

@@ -1,6 +1,6 @@
 //! A holder whose budget has no room for a round.
 
-use crate::hosts::{RESEARCHER, Rig, Streams, key};
+use super::hosts::{RESEARCHER, Rig, Streams, key};
 use pocketmesh_study::{
     coordinator::{self, Study},
     holder::{Data, Participant, Stage},

@@ -2,7 +2,7 @@
 //!
 //! The scenarios' world has made-up ids, with which no device could sign. These peers have keys.
 
-use crate::checker::{Checker, Seen};
+use super::checker::{Checker, Seen};
 use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, Input, Peer, Record, Reply,
     membership::{self, Papers},

@@ -1,9 +1,10 @@
 //! The owner's commands, as the daemon carries them out. Only this file uses a locker.
 
-use crate::daemon::{Daemon, settle};
+use super::daemon::{Daemon, settle};
 use futures::{TryStreamExt, stream};
+use pocketmesh_io::Words;
 use pocketmesh_protocol::services::storage::Input;
-use pocketmesh_storage::{Entry, Error, File, Index, Locker, Result, Words};
+use pocketmesh_storage::{Entry, Error, File, Index, Locker, Result};
 use pocketmesh_types::{
     PeerId, UnixTime,
     rental::{self, Depth},

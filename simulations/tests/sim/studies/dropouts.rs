@@ -1,6 +1,6 @@
 //! An honest coordinator, and holders that vanish or poison.
 
-use crate::hosts::{RESEARCHER, Rig, key, model};
+use super::hosts::{RESEARCHER, Rig, key, model};
 use pocketmesh_study::{coordinator, noise::Csprng, sum::Sum};
 use pocketmesh_types::{
     Bytes, Credits,
@@ -143,7 +143,7 @@ async fn with_three_of_ten_gone_the_sum_is_exact_and_only_answers_are_paid() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 async fn the_sum_is_exact_with_three_gone_in_any_phases() {
     three_are_gone(|steps| steps.is_sorted()).await;
 }
@@ -179,7 +179,7 @@ async fn two_poisoners_of_ten_ruin_the_mean_but_not_the_robust_rule() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "a long form: `just simulations`"]
+#[ignore = "a long form: `just long simulations`"]
 async fn the_robust_rule_also_withstands_weak_and_strong_poison() {
     two_poison(&[1, 1000]).await;
 }

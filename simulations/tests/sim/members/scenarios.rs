@@ -1,6 +1,6 @@
 //! The rules of a closed mesh, one at a time.
 
-use crate::world::{FOUNDER, VALID_FOR, World, id};
+use super::world::{FOUNDER, VALID_FOR, World, id};
 use pocketmesh_protocol::{Input, Reply, membership::Command};
 use pocketmesh_types::Exclusion;
 use pocketmesh_wire::invitation::{Invitation, Right, Ticket};

@@ -1,7 +1,7 @@
 //! Random invitations, removals, dismissals, restarts and lost connections. When all is quiet again,
 //! every member has the founder's list.
 
-use crate::world::{FOUNDER, Plant, VALID_FOR, World, id};
+use super::world::{FOUNDER, Plant, VALID_FOR, World, id};
 use pocketmesh_protocol::{Reply, membership::Command};
 use pocketmesh_sim::rng::SimRng;
 use pocketmesh_wire::invitation::Ticket;

@@ -1,6 +1,6 @@
 //! A holder that is killed at each of its records, and a coordinator that asks again and again.
 
-use crate::hosts::{DATA, RESEARCHER, Rig, Streams, key, model};
+use super::hosts::{DATA, RESEARCHER, Rig, Streams, key, model};
 use pocketmesh_protocol::{Effect, Record, services::studies::Input};
 use pocketmesh_study::{
     Host,

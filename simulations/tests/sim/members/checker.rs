@@ -1,7 +1,7 @@
 //! Nobody talks to a device without a valid invitation, or to one of whose removal it has heard. And
 //! each device counts as the owner that its inviter has named. specs/membership.md.
 
-use crate::world::id;
+use super::world::id;
 use pocketmesh_types::{PeerId, Prefix};
 use pocketmesh_wire::membership::{Fact, Statement};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,183 @@
+//! One job of a laptop among honest workers, all with the daemon's default settings.
+
+use crate::{
+    Report, Scenario, World,
+    report::RunInfo,
+    rng::SimRng,
+    scenario::{CheckPolicy, Churn, Fleet},
+    truth::{FUEL_PER_MS, JobFacts},
+    uplinks::Uplink,
+};
+
+/// The scenario that each scene varies.
+const BASE: &str = include_str!("../../speedup.toml");
+/// The lab's DSL line.
+const DSL: Uplink = Uplink {
+    kbit_per_s: 1_000,
+    queue_ms: 1_000,
+    is_busy: false,
+};
+/// A task takes up to this many times its nominal time, also on the laptop alone.
+const JITTER_MAX: f64 = 1.05;
+
+/// How the workers are related to each other and to the laptop.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Relation {
+    /// Each has a public address of its own
+    #[default]
+    Strangers,
+    /// All are behind one router
+    Room,
+    /// All belong to the laptop's owner
+    Fleet,
+}
+
+/// A job and its mesh.
+#[derive(Debug, Clone, Copy)]
+pub struct Scene {
+    pub relation: Relation,
+    pub workers: u32,
+    /// How many of the workers are phones.
+    pub phones: u32,
+    pub churn: Churn,
+    /// Whether the laptop is on a DSL line.
+    pub is_on_dsl: bool,
+    pub tasks: u32,
+    /// The median time of a task, in seconds.
+    pub task_s: u64,
+    /// One task in a hundred takes this many times as long. `None` if tasks are equal.
+    pub spread: Option<u64>,
+    pub input_bytes: u64,
+    /// The size of the files that all tasks share.
+    pub shared_bytes: u64,
+    /// The share of saboteurs that the owner assumes, if that is not the default.
+    pub saboteurs: Option<f64>,
+}
+
+/// How long a job took, in seconds.
+#[derive(Debug, Clone, Copy)]
+pub struct Timing {
+    pub took: f64,
+    /// What the laptop would have needed for the same tasks, in the order of their numbers.
+    pub alone: f64,
+    pub longest_task: f64,
+}
+
+impl Scene {
+    /// Equal tasks without inputs, and workers that stay and are as fast as the laptop.
+    pub fn plain(relation: Relation, workers: u32, tasks: u32, task_s: u64) -> Self {
+        Self {
+            relation,
+            workers,
+            phones: 0,
+            churn: Churn::Server,
+            is_on_dsl: false,
+            tasks,
+            task_s,
+            spread: None,
+            input_bytes: 0,
+            shared_bytes: 0,
+            saboteurs: None,
+        }
+    }
+
+    /// A scene with any mix of what makes workers slow or unreliable.
+    pub fn random(seed: u64) -> Self {
+        let rng = &mut SimRng::new(seed, "scene");
+        let workers = one_of(rng, &[1, 2, 5, 10, 20]);
+        Self {
+            relation: one_of(rng, &[Relation::Strangers, Relation::Room, Relation::Fleet]),
+            workers,
+            phones: one_of(rng, &[0, workers / 2, workers]),
+            churn: one_of(rng, &[Churn::Server, Churn::Patchy, Churn::Phone]),
+            is_on_dsl: rng.chance(0.5),
+            tasks: one_of(rng, &[6, 20, 50, 100, 300]),
+            task_s: one_of(rng, &[1, 5, 30]),
+            spread: one_of(rng, &[None, Some(5)]),
+            input_bytes: one_of(rng, &[0, 1_000, 2_000_000]),
+            shared_bytes: one_of(rng, &[0, 30_000_000]),
+            saboteurs: None,
+        }
+    }
+
+    /// Runs the job. Fails if it does not end, or if a checker finds a violation.
+    pub fn run(&self, seed: u64) -> anyhow::Result<Timing> {
+        let mut world = World::new(self.scenario()?, seed, None);
+        world.run();
+        let report = Report::of(&world, RunInfo::default());
+        let took = report.figure("job_s_p50");
+        anyhow::ensure!(report.passed() && took > 0.0, "{self:?}{}", report.table());
+        let slots = world.plan.jobs[0].own_slots;
+        Ok(Timing::of(&world.truth.jobs[0], slots, took))
+    }
+
+    fn scenario(&self) -> anyhow::Result<Scenario> {
+        let mut plan = Scenario::parse(BASE)?;
+        plan.peers[0].uplink = self.is_on_dsl.then_some(DSL);
+        let counts = [self.workers - self.phones, self.phones];
+        for (group, count) in plan.peers[1..].iter_mut().zip(counts) {
+            group.count = count;
+            group.churn = self.churn;
+            if self.relation == Relation::Room {
+                group.per_prefix = count;
+            }
+        }
+        plan.fleet = (self.relation == Relation::Fleet).then(|| Fleet {
+            groups: plan.peers.iter().map(|group| group.name.clone()).collect(),
+            allow_native: Vec::new(),
+            removes: None,
+            at_s: 0,
+        });
+
+        let job = &mut plan.jobs[0];
+        job.tasks = self.tasks;
+        job.task_ms = self.task_s * 1_000;
+        job.task_ms_p99 = self.spread.map(|spread| spread * job.task_ms);
+        job.input_bytes = self.input_bytes;
+        job.program_bytes += self.shared_bytes;
+        if let CheckPolicy::Audited { saboteurs, .. } = &mut job.policy {
+            *saboteurs = self.saboteurs.unwrap_or(*saboteurs);
+        }
+
+        let work_s = u64::from(self.tasks) * self.task_s;
+        plan.settle_s += work_s;
+        // Churn ends with the last phase.
+        if self.churn != Churn::Server {
+            plan.phases[0].seconds += work_s / u64::from(job.own_slots);
+        }
+        Ok(plan)
+    }
+}
+
+impl Timing {
+    fn of(facts: &JobFacts, slots: u16, took: f64) -> Self {
+        let mut ends = vec![0.0; slots.into()];
+        let mut longest_task: f64 = 0.0;
+        for task in 0..facts.job.tasks {
+            let seconds = facts.work(task).fuel.0 as f64 / FUEL_PER_MS as f64 / 1e3;
+            longest_task = longest_task.max(seconds);
+            ends[0] += seconds;
+            ends.sort_by(f64::total_cmp);
+        }
+        Self {
+            took,
+            alone: ends.into_iter().fold(0.0, f64::max),
+            longest_task,
+        }
+    }
+
+    /// How many times sooner the job ended than alone.
+    pub fn speedup(self) -> f64 {
+        self.alone / self.took
+    }
+
+    /// Whether the job ended later than alone. Another order of the same tasks may cost as much as
+    /// the longest of them.
+    pub fn is_delayed(self) -> bool {
+        self.took > JITTER_MAX * self.alone + self.longest_task
+    }
+}
+
+fn one_of<T: Copy>(rng: &mut SimRng, choices: &[T]) -> T {
+    choices[rng.index(choices.len())]
+}

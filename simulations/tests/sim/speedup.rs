@@ -1,0 +1,56 @@
+//! What a job gains over its owner's laptop alone. All times are virtual.
+
+use crate::passes;
+use pocketmesh_sim::speedup::{self, Relation, Scene};
+
+#[track_caller]
+fn assert_speedup(scene: Scene, least: f64) {
+    let found = speedup::mean(&scene, 1).expect("the job ends");
+    assert!(found >= least, "{found} in {scene:?}");
+}
+
+#[test]
+fn no_mesh_of_honest_devices_delays_a_job() {
+    let delayed = speedup::delayed(1..=60, |line| println!("{line}"));
+    assert_eq!(delayed.unwrap(), 0);
+}
+
+#[test]
+fn an_idle_requester_does_not_wait_for_its_own_upload() {
+    for relation in [Relation::Strangers, Relation::Room, Relation::Fleet] {
+        let scene = Scene {
+            is_on_dsl: true,
+            shared_bytes: 30_000_000,
+            ..Scene::plain(relation, 5, 500, 1)
+        };
+        assert_speedup(scene, 0.95);
+    }
+}
+
+#[test]
+fn no_long_task_waits_in_a_queue_beside_an_idle_device() {
+    // One round instead of five.
+    assert_speedup(Scene::plain(Relation::Fleet, 20, 20, 30), 4.5);
+}
+
+#[test]
+fn a_room_pays_for_one_sample_in_a_job_of_an_hour() {
+    // The sample of one pool allows 2.0.
+    assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 30), 1.9);
+}
+
+#[test]
+fn a_room_that_is_assumed_to_be_honest_is_hardly_audited() {
+    let scene = Scene {
+        saboteurs: Some(0.0),
+        ..Scene::plain(Relation::Room, 20, 1_000, 30)
+    };
+    assert_speedup(scene, 5.0);
+}
+
+#[test]
+fn workers_that_need_each_others_second_seats_go_on() {
+    for seed in 1..=3 {
+        passes("outgrown", seed);
+    }
+}

@@ -16,7 +16,7 @@ pub fn limit_arenas(cores: usize) {
 }
 
 /// By itself glibc returns only the end of an arena, so the buffers of the index and of checkpoints
-/// leave holes. *Measured* (`just soak 30`): half of a daemon's memory, and still growing.
+/// leave holes. *Measured* (`just long soak 30`): half of a daemon's memory, and still growing.
 pub async fn return_free_memory() {
     loop {
         tokio::time::sleep(TRIM_EVERY).await;

@@ -295,8 +295,9 @@ pub enum Command {
     ///
     /// The copy is a data folder with the peer's key, settings, credit, jobs and results. It
     /// leaves out stored files, sites and consents, and names them. `restore` brings it back.
+    /// To back up your own files, use `storage put`.
     Backup {
-        /// A new or empty folder outside the data folder
+        /// The destination: a new or empty folder outside the data folder
         #[arg(value_parser = path())]
         dir: PathBuf,
     },

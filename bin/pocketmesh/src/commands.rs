@@ -1,4 +1,7 @@
 //! The commands: one file for each group.
+//!
+//! A command may build on another, as `job` does on `run`, but never in a circle. What both need
+//! goes into a module beside `main.rs`, and such a module imports no command. `tidy` checks both.
 
 mod admission;
 mod api;
@@ -29,18 +32,18 @@ mod mesh;
 mod model;
 mod native;
 mod open;
-pub mod peers;
+mod peers;
 mod programs;
 mod provide;
 mod proxy;
-pub mod receipts;
+mod receipts;
 mod reputation;
 mod restore;
 mod run;
 mod service;
 mod site;
 mod status;
-pub mod storage;
+mod storage;
 mod study;
 mod support;
 mod testnet;

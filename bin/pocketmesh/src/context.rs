@@ -1,8 +1,9 @@
 //! The global flags, resolved: which data folder a command is for, and how it prints.
 
 use crate::cli::Global;
-use crate::exit::Error;
+use crate::exit::{Error, Outcome};
 use pocketmesh_api::{Client, FleetMember};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_types::text::quoted;
 use rustix::fs::{FlockOperation, flock};
@@ -83,4 +84,15 @@ impl Context {
             crate::output::note(text);
         }
     }
+}
+
+/// Runs a command that blocks.
+pub async fn on_disk(
+    context: &Context,
+    run: impl FnOnce(&Context) -> Outcome + Send + 'static,
+) -> Outcome {
+    let context = context.clone();
+    spawn_blocking(move || run(&context))
+        .await
+        .map_err(Error::failed)?
 }

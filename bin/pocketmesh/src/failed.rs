@@ -2,12 +2,22 @@
 
 use crate::terminal::one_line;
 use pocketmesh_api::{FailedTask, InputPart};
+use pocketmesh_types::Exit;
+use std::collections::BTreeSet;
 
 /// How many of the last lines on standard error are shown: a panic's place and message, and the
 /// line that names the trap.
 const LINES_MAX: usize = 4;
 /// How much of each line is shown: enough for all functions in the line that names a trap.
 const LINE_CHARS_MAX: usize = 1000;
+/// What Rust, Python, C++ and C say when an allocation fails, in lower case. An outcome does not
+/// record that, because a program may go on without the memory.
+const LACK_OF_MEMORY: [&str; 4] = [
+    "memory allocation of",
+    "memoryerror",
+    "bad_alloc",
+    "out of memory",
+];
 
 /// Describes the first `max` of these tasks, in lines for people.
 pub fn lines(failed: &[FailedTask], max: usize) -> Vec<String> {
@@ -28,6 +38,27 @@ pub fn lines(failed: &[FailedTask], max: usize) -> Vec<String> {
         lines.push(format!("  and {more} more"));
     }
     lines
+}
+
+/// Names the flag for each limit of the sandbox that these tasks have reached.
+pub fn advice(failed: &[FailedTask]) -> BTreeSet<&'static str> {
+    failed.iter().filter_map(advice_for).collect()
+}
+
+fn advice_for(task: &FailedTask) -> Option<&'static str> {
+    let has_ended = |exit: Exit| task.exit == exit.to_string();
+    let said = task.stderr.to_lowercase();
+    if has_ended(Exit::OutOfFuel) {
+        Some("a task used all its fuel: raise the limit with `--fuel`")
+    } else if has_ended(Exit::OutputLimit) {
+        Some("a task wrote too much: raise the limit with `--output-limit`")
+    } else if LACK_OF_MEMORY.iter().any(|words| said.contains(words)) {
+        Some("a task ran out of memory: raise the limit with `--memory`")
+    } else if has_ended(Exit::Trap) && !said.contains("panicked at") {
+        Some("a trap can mean a lack of memory: `--memory` raises the limit")
+    } else {
+        None
+    }
 }
 
 fn heading(task: &FailedTask) -> String {
@@ -80,6 +111,38 @@ mod tests {
                 start,
                 end: start + 10,
             }),
+        }
+    }
+
+    #[test]
+    fn a_limit_that_ended_tasks_is_named_once_with_its_flag() {
+        for (exit, stderr, flag) in [
+            (Exit::OutOfFuel, "", Some("--fuel")),
+            (Exit::OutputLimit, "", Some("--output-limit")),
+            (
+                Exit::Trap,
+                "memory allocation of 3221225472 bytes failed",
+                Some("--memory"),
+            ),
+            (Exit::Code(1), "MemoryError", Some("--memory")),
+            (Exit::Trap, "", Some("--memory")),
+            (
+                Exit::Trap,
+                "thread 'main' panicked at src/main.rs:2:5",
+                None,
+            ),
+            (Exit::Code(7), "row 17 has no date", None),
+        ] {
+            let task = FailedTask {
+                exit: exit.to_string(),
+                ..failed(0, stderr, None, 0)
+            };
+            let lines = advice(&[task.clone(), task]);
+            let flags: Vec<_> = lines
+                .iter()
+                .filter_map(|line| line.split('`').nth(1))
+                .collect();
+            assert_eq!(flags, flag.as_slice(), "{exit}: {stderr}");
         }
     }
 

@@ -75,7 +75,7 @@ impl FreshFolder {
         }
         if !is_new && let Some(name) = first_name_in(dir).map_err(cannot)? {
             return Err(Error::usage(format!(
-                "the folder {shown} is not empty, it contains {}: empty it or name a new one",
+                "the folder {shown} is not empty, it contains {}: name a new folder",
                 name.display()
             )));
         }
@@ -333,6 +333,15 @@ mod tests {
             assert_eq!(error.exit, crate::exit::Exit::Usage, "{bad}");
         }
         assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 4);
+    }
+
+    #[test]
+    fn the_only_advice_for_a_used_folder_is_to_name_another() {
+        let root = tempfile::tempdir().expect("a folder");
+        fs::write(root.path().join("thesis"), "mine").expect("written");
+        let error = FreshFolder::begin(root.path()).expect_err("it is used");
+        let message = error.message();
+        assert!(message.ends_with("thesis: name a new folder"), "{message}");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Parses and formats quantities: durations, fuel, ranges, shares, credit, dates.
 
+use pocketmesh_api::earnings::Quantity;
 use pocketmesh_node::home::{Span, SpanError};
 use pocketmesh_types::limits::{ERROR_PPB_MAX, SABOTEURS_PPM_MAX};
 pub use pocketmesh_types::text::{count, percent, span};
@@ -266,6 +267,22 @@ pub fn millis(millis: f64) -> String {
     }
 }
 
+/// The date in UTC, without the time of day.
+pub fn day(time: UnixTime) -> String {
+    utc(time).split(' ').take(1).collect()
+}
+
+/// An amount to three significant digits, and its unit.
+pub fn with_unit(Quantity { amount, unit }: &Quantity) -> String {
+    if *amount == 1.0 {
+        let singular = unit.split(' ').map(|it| it.trim_end_matches('s'));
+        return format!("1 {}", Vec::from_iter(singular).join(" "));
+    }
+    let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
+    let places = if amount.fract() == 0.0 { 0 } else { places };
+    format!("{amount:.places$} {unit}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -470,5 +487,18 @@ mod tests {
             [0.5, 340.7, 1_234_567.0, 1e9].map(roughly),
             ["0.500", "340", "1.2M", "1,000M"]
         );
+    }
+
+    #[test]
+    fn one_unit_is_singular() {
+        let text = |number, unit: &str| {
+            with_unit(&Quantity {
+                amount: number,
+                unit: unit.into(),
+            })
+        };
+        assert_eq!(text(1.0, "site-hours"), "1 site-hour");
+        assert_eq!(text(1.0, "GiB-days kept"), "1 GiB-day kept");
+        assert_eq!(text(2.0, "rounds"), "2 rounds");
     }
 }

@@ -5,10 +5,10 @@ pub mod pattern;
 pub mod remote;
 mod segments;
 
-use crate::commands::storage::jobs::unstaged;
 use crate::exit::Error;
 use crate::inputs::InputArgs;
 use crate::script::Script;
+use crate::staged::unstaged;
 use crate::{transfer, whole_file};
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
@@ -272,8 +272,8 @@ fn linked(link: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     let target = std::fs::metadata(link).map_err(|error| cannot_read(link, &error))?;
     if target.is_dir() {
         return Err(Error::usage(format!(
-            "{} is a symbolic link to a folder: name that folder with an -i of its own, or remove \
-             the link",
+            "{} is a symbolic link to a folder: name that folder with an -i of its own, and the \
+             files beside the link with theirs",
             link.display()
         )));
     }

@@ -4,15 +4,12 @@ use pocketmesh_types::UnixTime;
 use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// How long ago `time` was by this device's clock; zero if it lies in the future.
 pub fn since(time: UnixTime) -> Duration {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    now.saturating_sub(Duration::from_millis(time.0))
+    Duration::from_millis(pocketmesh_io::now().0.saturating_sub(time.0))
 }
 
 /// Completes when this process is asked to end, by Ctrl-C or a signal. Listens from the moment of

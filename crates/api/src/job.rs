@@ -101,6 +101,9 @@ pub struct JobSummary {
     /// What the job waits for, as a code. `None` if somebody works on it, or if it has ended.
     #[serde(default)]
     pub waits_for: Option<String>,
+    /// Why peers refuse a job that only the owner's devices run, as a code. `message` explains it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_for: Option<String>,
     /// `None` until the first tasks have shown how long one takes, and when the job has ended.
     #[serde(default)]
     pub estimate: Option<Estimate>,

@@ -9,7 +9,7 @@ pub use plan::{DEFAULT_CONTEXT, Plan};
 pub use prompts::Prompts;
 
 use crate::endpoint::{Endpoint, Json, SUBMIT};
-use crate::{Answer, Builtin, Code, Failure, Finding, Split};
+use crate::{Answer, Builtin, Code, Failure, Finding, Split, reason};
 use pocketmesh_types::{BlobId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -237,7 +237,7 @@ impl Model {
         let cause = self.lost.as_ref()?;
         let text = format!("the disk has lost the model `{name}`, because {cause}");
         let remedy = format!("add it again with `pocketmesh model add FILE --name {name}`");
-        Some(Finding::new("model_lost", text, &remedy))
+        Some(Finding::new(reason::damage::MODEL_LOST, text, &remedy))
     }
 
     /// The failure for a name that no model has, or none of this kind.

@@ -4,7 +4,7 @@ use crate::endpoint::{COMPILE, Endpoint, Json, SUBMIT};
 use crate::{InputFile, Promise, Spending, verification::PolicyJson};
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
-    BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, job::TaskLimits,
+    BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, job::TaskLimits, limits,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -271,6 +271,19 @@ impl Limits {
         self.over(TaskLimits::default())
     }
 
+    /// Without a limit on fuel, a longer time than that of `others` raises their fuel as much.
+    /// Otherwise a task would run out of fuel long before its time is up.
+    pub fn with_fuel_for_time(self, others: TaskLimits) -> Self {
+        let longer = self.wall_ms.filter(|&wall_ms| wall_ms > others.wall_ms);
+        // Fuel that the owner has chosen for an earlier job stays.
+        let is_default = others.fuel.0 == default_fuel(others.wall_ms);
+        let raised = longer.filter(|_| is_default).map(default_fuel);
+        Self {
+            fuel: self.fuel.or(raised),
+            ..self
+        }
+    }
+
     /// Returns other limits with those changed that are given here.
     pub fn over(self, others: TaskLimits) -> TaskLimits {
         TaskLimits {
@@ -280,6 +293,12 @@ impl Limits {
             wall_ms: self.wall_ms.unwrap_or(others.wall_ms),
         }
     }
+}
+
+/// The fuel that goes with a time limit.
+fn default_fuel(wall_ms: u64) -> u64 {
+    let wall_ms = wall_ms.clamp(limits::DEFAULT_TASK_WALL_MS, limits::TASK_WALL_MS_MAX);
+    limits::DEFAULT_TASK_FUEL * (wall_ms / 1_000) / (limits::DEFAULT_TASK_WALL_MS / 1_000)
 }
 
 /// The answer to a submission: the job is on disk, and survives a restart.

@@ -3,7 +3,7 @@
 //! None of these requests changes a decision.
 
 use crate::endpoint::{Endpoint, Job, Json, Query};
-use crate::{Grid, GridRange, Market, TaskSeats, task::Task};
+use crate::{Grid, GridRange, Market, Reason, TaskSeats, task::Task};
 use pocketmesh_types::PeerId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -44,13 +44,23 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// The finding with this code, sentence and next step.
-    pub fn new(code: &str, text: impl Into<String>, remedy: &str) -> Self {
+    /// A finding whose sentence and next step both depend on the case.
+    pub fn new(reason: Reason, text: impl Into<String>, remedy: &str) -> Self {
         Self {
-            code: code.into(),
+            code: reason.code().into(),
             text: text.into(),
             remedy: remedy.into(),
         }
+    }
+
+    /// Whether it has the code of `reason`. A code of a later release matches no reason.
+    pub fn is(&self, reason: Reason) -> bool {
+        self.code == reason.code()
+    }
+
+    /// Whether it has the code of one of `reasons`.
+    pub fn is_any(&self, reasons: &[Reason]) -> bool {
+        reasons.iter().any(|&reason| self.is(reason))
     }
 }
 

@@ -10,7 +10,6 @@ use std::{
     net::IpAddr,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
-    time::UNIX_EPOCH,
 };
 
 /// How long an entry stays. Complaints about an address can take weeks.
@@ -28,10 +27,6 @@ pub struct Entry {
     /// The address that was dialled.
     pub address: Option<IpAddr>,
     pub refused: Option<Refusal>,
-}
-
-pub(crate) fn now() -> UnixTime {
-    UnixTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64)
 }
 
 /// The whole days since 1970, in UTC.

@@ -159,7 +159,7 @@ impl Permit {
             .entry(client.peer)
             .or_insert(Activity {
                 connections: 0,
-                since: crate::log::now(),
+                since: pocketmesh_io::now(),
             })
             .connections += 1;
         Ok(Self {

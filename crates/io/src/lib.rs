@@ -4,11 +4,15 @@
 //! | --- | --- |
 //! | write a file that is whole after any crash | [`atomic_file`] |
 //! | keep a small state, with a declared policy for damage | [`StateFile`] |
+//! | keep keys and signed values, a file for each | [`Folder`] |
+//! | derive keys that the owner can get back | [`Words`] |
 //! | record a decision of the owner that no restored copy brings back | [`consent`] |
 //! | exchange messages on a [`Stream`] | [`Framed`] |
 //! | measure a transfer, and notice when it stalls | [`Activity`] |
 //! | run as many requests at once as the line needs | [`InFlight`] |
 //! | run a future, or work that blocks, beside the caller | [`spawn`], [`spawn_blocking`] |
+//! | wait for work that blocks | [`blocking`] |
+//! | read the wall clock | [`now`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
 //! | look up a name, also on Android | [`dns`] |
@@ -18,23 +22,31 @@
 
 mod activity;
 pub mod atomic_file;
+mod clock;
 pub mod consent;
 pub mod dns;
 pub mod files;
+mod folder;
 mod framed;
 mod in_flight;
 mod listener;
+mod offload;
 mod pool;
 pub mod source_ip;
 mod spawned;
 mod state_file;
 mod watched;
+mod words;
 
 pub use activity::{Activity, STALL_TIMEOUT};
+pub use clock::now;
+pub use folder::Folder;
 pub use framed::{BoxStream, Framed, Framing, Stream, Width};
 pub use in_flight::{InFlight, Permit};
 pub use listener::{Accept, Listener};
+pub use offload::{blocking, simulate_on_this_thread};
 pub use pool::Pool;
 pub use spawned::{Spawned, spawn, spawn_blocking};
 pub use state_file::{Damage, OnDamage, StateFile};
 pub use watched::Watched;
+pub use words::{Words, WordsError};

@@ -9,7 +9,6 @@ use std::{
     fs::File,
     io::{self, BufRead, BufReader, ErrorKind, Write},
     path::{Path, PathBuf},
-    time::UNIX_EPOCH,
 };
 
 /// The size at which the log replaces the older one: some 80,000 commands.
@@ -50,7 +49,7 @@ impl Log {
     /// If this fails, the command must not start.
     pub fn add(&self, task: &Task, command: &[String]) -> io::Result<()> {
         let entry = Entry {
-            at: UnixTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64),
+            at: pocketmesh_io::now(),
             requester: task.setup.requester,
             job: task.job,
             command: command.to_vec(),

@@ -1,7 +1,6 @@
 //! The two clocks of the protocol.
 
 use pocketmesh_types::{Instant, UnixTime};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A monotonic clock that starts at zero with the daemon.
 #[derive(Debug, Clone, Copy)]
@@ -25,8 +24,5 @@ impl Clock {
 
 /// The wall clock.
 pub fn wall() -> UnixTime {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    UnixTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    pocketmesh_io::now()
 }

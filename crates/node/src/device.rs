@@ -11,7 +11,7 @@ use crate::{
     clock::{Clock, wall},
     home::{Config, Home, layout},
 };
-use pocketmesh_api::{self as api, SetMode};
+use pocketmesh_api::{self as api, SetMode, reason};
 use pocketmesh_device::{Readings, Reason, Rules, Saved, State, Verdict, sensors};
 use pocketmesh_io::{OnDamage, Spawned, StateFile, spawn};
 use pocketmesh_network::{self as network, Participation, Traffic};
@@ -142,7 +142,11 @@ impl Device {
             "{} is damaged, so this device starts paused",
             path.display()
         );
-        Some(api::Finding::new("mode_damaged", text, DAMAGE_REMEDY))
+        Some(api::Finding::new(
+            reason::damage::MODE_DAMAGED,
+            text,
+            DAMAGE_REMEDY,
+        ))
     }
 
     /// Keeps the device connected for [`LINGER`], whatever the rules say.

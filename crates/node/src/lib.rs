@@ -63,11 +63,12 @@ pub use pocketmesh_blobs::WriteBack;
 pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
-pub use pocketmesh_sites::{hashed as site_hashed, rules as site_rules, saved_words as site_words};
-pub use pocketmesh_storage::{Words, saved_words};
+pub use pocketmesh_sites::{hashed as site_hashed, rules as site_rules};
+pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
+pub use services::site_words;
 pub use services::storage::{
     backups::schedule::{Schedule, Schedules},
     entries::{HELD_REMOVALS, SEEN_FILES},

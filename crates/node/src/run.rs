@@ -19,7 +19,7 @@ use crate::{
     home::{Home, mesh},
     services::{self, chain},
 };
-use futures::FutureExt;
+use futures::{FutureExt, future::BoxFuture};
 use pocketmesh_api::Listener;
 use pocketmesh_blobs::{Durability, Store};
 use pocketmesh_io::spawn;
@@ -30,7 +30,6 @@ use pocketmesh_store::{FolderLock, Index, LockError, index, is_disk_full};
 use pocketmesh_types::{Arch, Hash, Output, PeerId, limits};
 use pocketmesh_wire::{Key, Signer};
 use std::{
-    future::Future,
     num::NonZeroUsize,
     path::{Path, PathBuf},
     sync::Arc,
@@ -91,10 +90,22 @@ impl Ready {
 
 /// Runs a daemon until `stop` completes, or until a request over its socket stops it. Calls
 /// `on_ready` once clients can connect.
-pub async fn run(
+///
+/// The code of a generic or `async` function is generated in each crate that calls it. With these
+/// boxes, the event loop is compiled once, in this crate.
+#[inline(never)]
+pub fn run<'a>(
+    options: Options,
+    on_ready: Box<dyn FnOnce(&Ready) + Send + 'a>,
+    stop: BoxFuture<'a, ()>,
+) -> BoxFuture<'a, Result<(), RunError>> {
+    start_and_serve(options, on_ready, stop).boxed()
+}
+
+async fn start_and_serve(
     options: Options,
     on_ready: impl FnOnce(&Ready),
-    stop: impl Future<Output = ()> + Send,
+    stop: BoxFuture<'_, ()>,
 ) -> Result<(), RunError> {
     let mut home = options.home.clone();
     // Held until the end, so that no other daemon finds the index still open.
@@ -161,7 +172,7 @@ pub async fn run(
         serving_ends.map(drop),
     ));
     on_ready(&ready);
-    let outcome = driver.run(&mut sources, stop.boxed()).await;
+    let outcome = driver.run(&mut sources, stop).await;
     driver.save_counts();
     loopback::withdraw(&options.home);
     drop(end_serving);

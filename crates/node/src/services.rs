@@ -10,6 +10,8 @@
 //! | `host.rs` | what the service's crate needs of the daemon |
 //! | `handlers.rs` | the owner's requests |
 //! | `views.rs` | what the owner is shown, and the service's health |
+//!
+//! Its reason codes are in [`pocketmesh_api::reason`], because clients need them too.
 
 pub mod chain;
 mod context;
@@ -26,6 +28,7 @@ pub mod storage;
 pub mod studies;
 
 pub use context::Shared;
+pub use context::site_words;
 pub use event_loop::{EventLoop, Request, View};
 pub use list::ServiceKind;
 

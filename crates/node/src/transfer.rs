@@ -1,7 +1,7 @@
 //! What the owner is shown of a transfer, in every service.
 
 use pocketmesh_api::{
-    Failure, Finding,
+    Failure, Finding, Reason,
     transfer::{Transfer, Wait},
 };
 use pocketmesh_io::Activity;
@@ -13,9 +13,9 @@ use std::time::Duration;
 const STANDSTILL: Duration = Duration::from_secs(5);
 
 /// Says that this device is cut off from its mesh.
-pub fn offline(code: &str) -> Finding {
+pub fn offline(reason: Reason) -> Finding {
     Finding::new(
-        code,
+        reason,
         "this device is offline, as no peer on the internet answers",
         "it reconnects by itself; check its line, and that a public peer of the mesh runs",
     )

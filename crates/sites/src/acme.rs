@@ -1,14 +1,17 @@
 //! Gets a certificate for each domain from one authority, and renews it. specs/sites.md §7.
 
+pub mod account;
 mod client;
 mod order;
 
 use crate::{Host, tls::Identity};
+use order::OrderError;
 use parking_lot::Mutex;
-use pocketmesh_storage::{Folder, blocking, now};
+use pocketmesh_io::{Folder, blocking, now};
 use pocketmesh_types::{Hash, site::Domain};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    io,
     sync::Arc,
     time::Duration,
 };
@@ -69,7 +72,7 @@ impl Standing {
         paused.max(fresh).unwrap_or_default()
     }
 
-    fn on_ordered(&mut self, outcome: Result<Identity, String>) {
+    fn on_ordered(&mut self, outcome: Result<Identity, OrderError>) {
         self.pause = match &outcome {
             // With a wrong clock, a new certificate may look old at once.
             Ok(identity) => (identity.lifetime / 3).max(FIRST_PAUSE),
@@ -78,7 +81,7 @@ impl Standing {
         };
         self.ordered = Some(Instant::now());
         self.is_hurried = false;
-        self.failure = outcome.as_ref().err().cloned();
+        self.failure = outcome.as_ref().err().map(OrderError::to_string);
         self.identity = outcome.ok().or(self.identity.take());
     }
 }
@@ -101,10 +104,12 @@ impl Acme {
         domains.retain(|domain, _| wanted.contains(domain));
         for domain in wanted {
             domains.entry(domain).or_insert_with_key(|domain| {
-                // A new order replaces a damaged file.
-                let pem = self.folder.load::<String>(domain).ok().flatten();
+                let identity = load_identity(&self.folder, domain).unwrap_or_else(|error| {
+                    tracing::warn!(%domain, %error, "a new order replaces the saved certificate");
+                    None
+                });
                 Standing {
-                    identity: pem.and_then(|pem| Identity::from_pem(&pem)),
+                    identity,
                     ..Standing::default()
                 }
             });
@@ -156,18 +161,20 @@ impl Acme {
         self.proof.lock().take();
         match &outcome {
             Ok(_) => tracing::info!(%domain, "got a certificate"),
-            Err(why) => tracing::warn!(%domain, ?why, "failed to get a certificate"),
+            Err(why) => {
+                tracing::warn!(%domain, why = ?why.to_string(), "failed to get a certificate")
+            }
         }
         if let Some(standing) = self.domains.lock().get_mut(&domain) {
             standing.on_ordered(outcome);
         }
     }
 
-    async fn obtain(&self, domain: &Domain) -> Result<Identity, String> {
+    async fn obtain(&self, domain: &Domain) -> Result<Identity, OrderError> {
         let pem = order::run(self, domain).await?;
         let identity = Identity::from_pem(&pem)
             .filter(|it| it.covers(domain.as_str()))
-            .ok_or("the authority has sent a certificate that does not fit")?;
+            .ok_or(OrderError::Unfit)?;
         // Even on a full disk, readers should get it.
         if let Err(error) = self.save(domain.to_string(), pem).await {
             tracing::warn!(%domain, %error, "failed to save a certificate; a restart orders another");
@@ -175,8 +182,15 @@ impl Acme {
         Ok(identity)
     }
 
-    async fn save(&self, name: String, text: String) -> std::io::Result<()> {
+    async fn save(&self, name: String, text: String) -> io::Result<()> {
         let folder = self.folder.clone();
         blocking(move || folder.create().and_then(|()| folder.save(name, &text))).await
     }
+}
+
+/// Reads the key and the certificate of a domain from the folder of an authority.
+pub fn load_identity(folder: &Folder, domain: &Domain) -> io::Result<Option<Identity>> {
+    let pem = folder.load::<String>(domain)?;
+    pem.map(|pem| Identity::from_pem(&pem).ok_or_else(|| folder.damaged(domain)))
+        .transpose()
 }

@@ -2,10 +2,11 @@
 //! nothing. A missing file passes, and so does one whose name the daemon ignores.
 
 use crate::{
+    acme::{self, account},
     edge::{self, fleet, ports},
     publisher,
 };
-use pocketmesh_storage::{Folder, Words};
+use pocketmesh_io::{Folder, Words};
 use std::{io, path::Path};
 
 /// Checks a file in `sites/own`: the words, or the key and the head of a site.
@@ -25,6 +26,17 @@ pub fn edge_file(path: &Path) -> io::Result<()> {
         Ok(site) => edge::Saved::load(&folder, site).map(drop),
         Err(_) if name == ports::FILE => folder.load::<ports::Given>(name).map(drop),
         Err(_) if name == fleet::FILE => fleet::FleetSites::load(&folder).map(drop),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Checks a file of an authority in `sites/acme`: the account, or the certificate of a domain.
+pub fn acme_file(path: &Path) -> io::Result<()> {
+    let (folder, name) = Folder::split(path);
+    match name.parse() {
+        Ok(domain) => acme::load_identity(&folder, &domain).map(drop),
+        Err(_) if name == account::FILE => account::load(&folder).map(drop),
+        Err(_) if name == account::DAMAGED_FILE && path.exists() => Err(folder.damaged(name)),
         Err(_) => Ok(()),
     }
 }

@@ -7,6 +7,7 @@ mod settings;
 mod site;
 
 pub use certificates::CertificateState;
+pub use ports::PortError;
 pub use settings::Settings;
 pub use site::Saved;
 
@@ -22,12 +23,12 @@ use bytes::Bytes;
 use certificates::Certificates;
 use fleet::FleetSites;
 use parking_lot::{Mutex, RwLock};
-use pocketmesh_io::spawn;
-use pocketmesh_storage::{Folder, Signed};
+use pocketmesh_io::{Folder, spawn};
 use pocketmesh_types::{
     BlobId, Output, PeerId, limits,
     site::{Address, Domain, Offer, SiteName},
 };
+use pocketmesh_wire::Signed;
 use ports::{Opened, Ports};
 use site::Site;
 use std::{
@@ -45,7 +46,7 @@ pub struct Hosted {
     pub url: String,
     pub domains: Vec<Domain>,
     /// Why it lacks the port that it should have.
-    pub port_failure: Option<String>,
+    pub port_failure: Option<PortError>,
     /// The serial of the version that readers get.
     pub serial: Option<u64>,
     /// Whether the site's roster names this edge.
@@ -80,8 +81,6 @@ struct Running {
     sites: BTreeMap<SiteName, JoinSet<()>>,
 }
 
-const OFF: &str = "the edge is off";
-
 impl Edge {
     pub(crate) fn new(
         host: Arc<dyn Host>,
@@ -102,7 +101,7 @@ impl Edge {
             settings: RwLock::default(),
             sites: RwLock::default(),
             reserved: Mutex::default(),
-            opened: Opened::none(OFF).into(),
+            opened: Opened::none(PortError::Off).into(),
             running: Running::default().into(),
         })
     }
@@ -138,7 +137,7 @@ impl Edge {
         self.certificates
             .set_authority(settings.acme.as_ref().filter(|_| opened.has_https));
         let before = std::mem::replace(&mut *self.opened.write(), opened);
-        let is_news = has_new_settings || before.main != self.port();
+        let is_news = has_new_settings || before.main.ok() != self.port().ok();
 
         for (name, mut task) in Vec::from_iter(
             running
@@ -181,11 +180,11 @@ impl Edge {
             if let Some(ports) = ports.take() {
                 ports.close().await;
             }
-            return Opened::none(OFF);
+            return Opened::none(PortError::Off);
         };
         match self.certificates.reload(settings.certificate.as_ref()) {
             Ok(()) => {}
-            Err(why) if ports.is_none() => return Opened::none(&why),
+            Err(why) if ports.is_none() => return Opened::none(PortError::Certificate(why.into())),
             Err(why) => tracing::warn!("the edge keeps its certificate: {why}"),
         }
         let ports = ports.get_or_insert_with(|| {
@@ -284,13 +283,13 @@ impl Edge {
         self.certificates.set_authority(None);
     }
 
-    /// Where the main port is, or a sentence on why it is not open.
-    pub fn port(&self) -> Result<SocketAddr, String> {
+    /// Where the main port is, or why it is not open.
+    pub fn port(&self) -> Result<SocketAddr, PortError> {
         self.opened.read().main.clone()
     }
 
-    /// A sentence on why the port of HTTP or that of HTTPS is not open.
-    pub fn web_failure(&self) -> Option<String> {
+    /// Why the port of HTTP or that of HTTPS is not open.
+    pub fn web_failure(&self) -> Option<PortError> {
         self.opened.read().web.clone().err()
     }
 
@@ -298,7 +297,7 @@ impl Edge {
         self.certificates.states()
     }
 
-    fn own_port(&self, name: SiteName) -> Option<Result<u16, String>> {
+    fn own_port(&self, name: SiteName) -> Option<Result<u16, PortError>> {
         self.opened.read().own.get(&name).cloned()
     }
 

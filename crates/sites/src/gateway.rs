@@ -15,8 +15,9 @@ use crate::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use pocketmesh_storage::{Folder, Signed};
+use pocketmesh_io::Folder;
 use pocketmesh_types::{BlobId, Output, PeerId, limits, site::SiteName};
+use pocketmesh_wire::Signed;
 use sources::Sources;
 use std::{
     collections::BTreeMap,

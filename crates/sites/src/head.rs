@@ -1,12 +1,12 @@
 //! The one signed statement about a site. specs/sites.md §1.
 
-use pocketmesh_storage::{Signed, Statement};
 use pocketmesh_types::{
     Output, PeerId,
     factors::Requirements,
     limits,
     site::{Edge, Outline, SiteName},
 };
+use pocketmesh_wire::{Signable, Signed};
 use serde::{Deserialize, Serialize};
 
 pub const VERSION: u8 = 1;
@@ -43,7 +43,7 @@ pub struct Content {
     pub is_spa: bool,
 }
 
-impl Statement for Head {
+impl Signable for Head {
     const CONTEXT: &str = "pocketmesh/site/1";
 }
 

@@ -37,6 +37,8 @@ mod service;
 mod shelf;
 mod stage;
 mod supply;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod upload;
 #[cfg(test)]
@@ -45,7 +47,7 @@ mod version;
 mod visit;
 
 pub use download::Download;
-pub use edge::{CertificateState, Hosted, Settings};
+pub use edge::{CertificateState, Hosted, PortError, Settings};
 pub use error::{Error, Result};
 pub use head::{Content, Head};
 pub use origin::{Https, Origins, Sandboxed};

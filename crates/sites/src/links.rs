@@ -8,11 +8,11 @@ use futures::{Stream, StreamExt, future::ready, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Connect, Line};
 use pocketmesh_io::{Activity, BoxStream, Framed, Pool, STALL_TIMEOUT};
-use pocketmesh_storage::Signed;
 use pocketmesh_types::{
     PeerId,
     site::{Offer, SiteName},
 };
+use pocketmesh_wire::Signed;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,

@@ -10,7 +10,7 @@ use crate::{
     shelf::{Pin, Shelf},
     version::Version,
 };
-use pocketmesh_storage::{blocking, now};
+use pocketmesh_io::{blocking, now};
 use pocketmesh_types::{
     BlobId, Output, limits,
     site::{self, Domain},
@@ -145,7 +145,7 @@ impl Preparation {
         self.note(
             "not sent in place of the plain file, from which it differs",
             &stale,
-            "delete or rebuild such files, because edges of older releases still send them",
+            "rebuild such files, because edges of older releases still send them",
         );
         self.additions.stale.extend(stale);
         Ok(())

@@ -14,15 +14,14 @@ use crate::{
 };
 use futures::StreamExt;
 use parking_lot::Mutex;
-use pocketmesh_io::spawn;
-use pocketmesh_storage::{Folder, Signed, Words, blocking, now};
+use pocketmesh_io::{Folder, Words, blocking, now, spawn};
 use pocketmesh_types::{
     Hash, Output, PeerId,
     factors::Requirements,
     limits,
     site::{Domain, Edge, Offer, SiteName, is_label},
 };
-use pocketmesh_wire::{Key, Signer};
+use pocketmesh_wire::{Key, Signed, Signer};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -179,16 +178,20 @@ pub struct Publisher {
 
 type Turn = tokio::sync::OwnedMutexGuard<()>;
 
+/// The seed of the key that signs for the site with this label.
+fn seed_of(words: &Words, label: &str) -> Hash {
+    words.derive("pocketmesh site 1 signing", label)
+}
+
 fn name_of(seed: Hash) -> SiteName {
     SiteName(Key::from_seed(&seed.0).peer().0)
 }
 
-/// The words of new sites in a data folder: those of its first site, or else those of its storage.
+/// The words of the sites in a data folder, if it has had a site.
 pub fn saved_words(data_folder: &Path) -> io::Result<Option<Words>> {
-    let own = Folder::new(data_folder.join(crate::FOLDER))
+    Folder::new(data_folder.join(crate::FOLDER))
         .child(FOLDER)
-        .load(WORDS)?;
-    Ok(own.or_else(|| pocketmesh_storage::saved_words(data_folder).ok()))
+        .load(WORDS)
 }
 
 impl Publisher {
@@ -334,7 +337,7 @@ impl Publisher {
             .find(|it| it.label == label)
             .cloned()
             .unwrap_or_else(|| {
-                let seed = words.site_seed(label);
+                let seed = seed_of(words, label);
                 let head = Head {
                     v: head::VERSION,
                     serial: 0,
@@ -480,7 +483,7 @@ impl Publisher {
 
     /// Fetches a site from its edges, and makes this device its publisher.
     pub async fn restore(self: &Arc<Self>, label: &str, words: Words) -> Result<SiteName> {
-        let seed = words.site_seed(label);
+        let seed = seed_of(&words, label);
         if self.labelled(label, &words)?.seed != seed
             || self
                 .folder

@@ -2,8 +2,8 @@
 
 use crate::Head;
 use pocketmesh_io::{Framing, STALL_TIMEOUT, Width};
-use pocketmesh_storage::Signed;
 use pocketmesh_types::site::{Offer, SiteName};
+use pocketmesh_wire::Signed;
 use serde::{Deserialize, Serialize};
 
 /// The framing of the request and its answer.

@@ -11,8 +11,7 @@ use crate::{
     visit,
 };
 use pocketmesh_blobs::{Store, Uplink};
-use pocketmesh_io::{BoxStream, Framed, STALL_TIMEOUT};
-use pocketmesh_storage::{Folder, blocking};
+use pocketmesh_io::{BoxStream, Folder, Framed, STALL_TIMEOUT, blocking};
 use pocketmesh_types::{
     BlobId, Hash, PeerId,
     site::{SiteName, Verdict},
@@ -83,9 +82,7 @@ impl Sites {
 
     /// Shows an edge the head of an own site, and challenges it. `seed` selects the samples.
     pub async fn visit(&self, name: SiteName, edge: PeerId, seed: Hash) -> Verdict {
-        visit::run(&self.publisher, name, edge, seed)
-            .await
-            .unwrap_or_else(Verdict::Failing)
+        visit::run(&self.publisher, name, edge, seed).await
     }
 
     /// Answers the one request of a stream.

@@ -3,7 +3,7 @@
 use crate::{Result, links::Links, supply::Supply};
 use bytes::Bytes;
 use pocketmesh_blobs::{Buffer, Durability, PART_BYTES, Progress, Store, Wanted};
-use pocketmesh_storage::blocking;
+use pocketmesh_io::blocking;
 use pocketmesh_types::{BlobId, Hash, Output, limits};
 use quick_cache::{Weighter, sync::Cache};
 use std::{

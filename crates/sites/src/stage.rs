@@ -2,8 +2,8 @@
 
 use crate::{Head, version::Version};
 use parking_lot::RwLock;
-use pocketmesh_storage::Signed;
 use pocketmesh_types::{BlobId, PeerId};
+use pocketmesh_wire::Signed;
 use quick_cache::sync::Cache;
 use std::{
     sync::{Arc, Weak, atomic::AtomicU64},

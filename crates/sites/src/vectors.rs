@@ -5,13 +5,12 @@ use crate::{
     request::{Ask, EdgeStatus, FRAMING, Request},
 };
 use pocketmesh_io::Framed;
-use pocketmesh_storage::Signed;
 use pocketmesh_types::{
     BlobId, Output, PeerId,
     factors::Requirements,
     site::{Address, Edge, EdgePrices, Offer, SiteName},
 };
-use pocketmesh_wire::{Key, Signer, cbor};
+use pocketmesh_wire::{Key, Signed, Signer, cbor};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{fs, io::Cursor};
 

@@ -11,7 +11,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Progress, Store, own_order};
-use pocketmesh_storage::blocking;
+use pocketmesh_io::blocking;
 use pocketmesh_types::{BlobId, Output, Tree, limits};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::OnceCell;

@@ -62,21 +62,19 @@ struct Challenge<'a> {
     patience: Duration,
 }
 
-/// Visits an edge. An error is the sentence for [`Verdict::Failing`].
-pub async fn run(
-    publisher: &Arc<Publisher>,
-    name: SiteName,
-    edge: PeerId,
-    seed: Hash,
-) -> Result<Verdict, String> {
-    let own = publisher.get(name).map_err(|error| error.to_string())?;
+/// Visits an edge. Every error becomes a [`Verdict::Failing`].
+pub async fn run(publisher: &Arc<Publisher>, name: SiteName, edge: PeerId, seed: Hash) -> Verdict {
+    let own = match publisher.get(name) {
+        Ok(own) => own,
+        Err(error) => return Verdict::Failing(error.to_string()),
+    };
     let links = Links::new(&publisher.host, name);
     let verdict = examine(publisher, &links, &own, edge, seed).await;
     // After an outage, a silent edge will go on.
     if !matches!(verdict, Ok(Verdict::Fetching(1..)) | Err(AskError::Silent)) {
         own.upload.on_ended(edge);
     }
-    verdict.map_err(|error| error.to_string())
+    verdict.unwrap_or_else(|error| Verdict::Failing(error.to_string()))
 }
 
 async fn examine(

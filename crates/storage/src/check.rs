@@ -2,10 +2,13 @@
 //! nothing. A missing file passes.
 
 use crate::{
-    Folder,
-    format::{keys::Secret, papers::Papers},
+    format::{
+        keys::{Keys, Secret},
+        papers::Papers,
+    },
     service::{KEY, OwnKey, load_papers},
 };
+use pocketmesh_io::Folder;
 use pocketmesh_types::LockerId;
 use std::{io, path::Path};
 
@@ -38,22 +41,21 @@ fn locker_of(file: &Path) -> Option<LockerId> {
         return Some(locker);
     }
     let key: OwnKey = Folder::new(folder.into()).load(KEY).ok()??;
-    Some(key.words.keys().locker())
+    Some(Keys::of(&key.words).locker())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Signed, Words,
-        format::papers::{Deed, PAPERS},
-    };
+    use crate::format::papers::{Deed, PAPERS};
+    use pocketmesh_io::Words;
     use pocketmesh_types::PeerId;
+    use pocketmesh_wire::Signed;
 
     #[test]
     fn altered_papers_and_an_emptied_key_are_damaged() {
         let words = Words::generate().unwrap();
-        let keys = words.keys();
+        let keys = Keys::of(&words);
         let dir = tempfile::tempdir().unwrap();
         let own = Folder::new(dir.path().into());
         own.save(

@@ -19,12 +19,12 @@ pub mod survey;
 mod visit;
 
 use crate::{
-    Error, Event, Result, blocking,
-    disk::Folder,
+    Error, Event, Result,
+    disk::Blocks,
     format::{
         keys::{Keys, Secret},
         pack::{Pack, PackId},
-        papers::{Papers, Roster, Signed},
+        papers::{Papers, Roster},
     },
     locker::index::Index,
 };
@@ -36,12 +36,12 @@ use history::{HISTORY, History};
 use links::{Fault, KeeperStatus, Links};
 use merge::Merged;
 use parking_lot::{Mutex, MutexGuard};
-use pocketmesh_io::spawn;
+use pocketmesh_io::{Folder, blocking, spawn};
 use pocketmesh_types::{
     Hash, LockerId, PeerId,
     rental::{Head, Outline, Quote, Set, Visit, Visited},
 };
-use pocketmesh_wire::Signer;
+use pocketmesh_wire::{Signed, Signer};
 use std::{
     collections::BTreeMap,
     io,

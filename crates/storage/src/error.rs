@@ -52,7 +52,7 @@ pub enum Error {
     Unconfirmed(String),
     /// The keepers have answered, so waiting does not help.
     #[error(
-        "data is lost or damaged at the keepers ({0}): send the files again with `pocketmesh storage put`, or remove them"
+        "data is lost or damaged at the keepers ({0}): send the files again with `pocketmesh storage put`, or give them up with `pocketmesh storage rm`"
     )]
     Lost(String),
     #[error(
@@ -76,22 +76,16 @@ pub enum Error {
 }
 
 impl Error {
-    /// The name that scripts rely on.
-    pub fn code(&self) -> &'static str {
+    /// Whether both have the same cause, whatever their details.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
         match self {
-            Self::NoLocker => "no_storage",
-            Self::NotFound(_) => "not_found",
-            Self::Invalid(_) => "invalid",
-            Self::ReadOnly | Self::OtherWriter(_) => "read_only",
-            Self::NoKeepers => "no_keepers",
-            Self::NoQuorum { .. } | Self::KeepersAway { .. } => "no_quorum",
-            Self::Unconfirmed(_) => "unconfirmed",
-            Self::Lost(_) => "lost",
-            Self::Unreadable(_) => "unreadable",
-            Self::NotKept => "not_kept",
-            Self::NoCustodian(_) => "custodian_silent",
-            Self::DiskFull => "disk_full",
-            Self::Disk(_) => "disk_failed",
+            Self::ReadOnly | Self::OtherWriter(_) => {
+                matches!(other, Self::ReadOnly | Self::OtherWriter(_))
+            }
+            Self::NoQuorum { .. } | Self::KeepersAway { .. } => {
+                matches!(other, Self::NoQuorum { .. } | Self::KeepersAway { .. })
+            }
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other),
         }
     }
 }

@@ -7,23 +7,23 @@ mod presence;
 mod shelf;
 
 use crate::{
-    Contacts, Event, Host, Offer, blocking,
-    disk::Folder,
+    Contacts, Event, Host, Offer,
+    disk::Blocks,
     format::{
         block::GROUP_BYTES,
-        papers::{Papers, Pass, Signed},
+        papers::{Papers, Pass},
     },
     request::{Answer, Ask, GROUPS_MAX, Heads, Merges},
 };
 use arrivals::Arrivals;
 use blocks::Drafts;
 use parking_lot::Mutex;
-use pocketmesh_io::{Framed, files::unless_absent};
+use pocketmesh_io::{Folder, Framed, blocking, files::unless_absent};
 use pocketmesh_types::{
     Hash, LockerId, PeerId,
     rental::{GRACE_MIN, Refusal},
 };
-use pocketmesh_wire::Signer;
+use pocketmesh_wire::{Signed, Signer};
 use presence::Presence;
 use shelf::{Shelf, places_in};
 use std::{

@@ -33,13 +33,8 @@ pub use client::{
     history::{History, Unheard},
 };
 pub use contacts::Contacts;
-pub use disk::Folder;
 pub use error::{Error, Result};
-pub use format::{
-    commit::{Change, Entry, Extent},
-    keys::Words,
-    papers::{Signed, Statement},
-};
+pub use format::commit::{Change, Entry, Extent};
 pub use locker::{
     Backlog, Locker, check_path,
     draft::Draft,
@@ -50,17 +45,13 @@ pub use locker::{
 };
 pub use service::{Access, Storage, saved_words};
 
-use pocketmesh_io::{BoxStream, spawn, spawn_blocking};
+use pocketmesh_io::{BoxStream, now};
 use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{Holding, Outline, Quote, Refusal},
 };
 use pocketmesh_wire::Key;
-use std::{
-    cell::Cell,
-    io,
-    time::{Duration, SystemTime},
-};
+use std::{io, time::Duration};
 
 /// The folder of this crate in a data folder.
 pub const FOLDER: &str = "storage";
@@ -137,35 +128,4 @@ pub enum Event {
     Dropped(LockerId),
     /// The state of a locker whose writer or custodian this device is.
     Outlined(LockerId, Outline),
-}
-
-/// The wall clock.
-pub fn now() -> UnixTime {
-    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    UnixTime(since.as_millis() as u64)
-}
-
-thread_local! {
-    static BLOCKS_IN_TASKS: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Makes [`blocking`] use this thread's runtime instead of the thread pool. A simulation needs that
-/// to repeat, because the system's scheduler would decide the order of its events.
-pub fn simulate_on_this_thread() {
-    BLOCKS_IN_TASKS.set(true);
-}
-
-/// Runs `work` on the blocking thread pool. The work continues if the caller is dropped.
-pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    let task = if BLOCKS_IN_TASKS.get() {
-        spawn(async { work() })
-    } else {
-        spawn_blocking(work)
-    };
-    match task.await {
-        Ok(done) => done,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The daemon is stopping.
-        Err(_) => std::future::pending().await,
-    }
 }

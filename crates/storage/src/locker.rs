@@ -16,12 +16,13 @@ mod spool;
 pub mod uploads;
 
 use crate::{
-    Error, Result, Tenancy, blocking,
+    Error, Result, Tenancy,
     format::{commit::Change, keys::Keys, pack::PackId},
 };
 use draft::Draft;
 use index::{HIDDEN, Index};
 use parking_lot::Mutex;
+use pocketmesh_io::blocking;
 use pocketmesh_types::{limits, rental::Head, size::Size};
 use spool::Spool;
 use std::{

@@ -4,7 +4,7 @@ use crate::{
     contacts::Contacts,
     format::{
         keys::Secret,
-        papers::{Papers, Pass, Signed},
+        papers::{Papers, Pass},
     },
 };
 use pocketmesh_io::{Framing, STALL_TIMEOUT, Width};
@@ -12,6 +12,7 @@ use pocketmesh_types::{
     Hash, LockerId, UnixTime,
     rental::{Head, Quote, Refusal},
 };
+use pocketmesh_wire::Signed;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 

@@ -3,21 +3,20 @@
 mod restore;
 
 use crate::{
-    Error, Host, Locker, Result, Tenancy, Words,
+    Error, Host, Locker, Result, Tenancy,
     client::{history::HISTORY, links::Links, search},
-    disk::{Folder, damaged},
     format::{
         VERSION,
         keys::{Keys, Secret},
-        papers::{Deed, PAPERS, Papers, Pass, Signed},
+        papers::{Deed, PAPERS, Papers, Pass},
     },
     keeper::Keeper,
     request::{Answer, Ask, FRAMING, Request},
 };
 use parking_lot::Mutex;
-use pocketmesh_io::{BoxStream, Framed};
+use pocketmesh_io::{BoxStream, Folder, Framed, Words};
 use pocketmesh_types::{LockerId, PeerId, UnixTime, limits, rental::Refusal};
-use pocketmesh_wire::Signer;
+use pocketmesh_wire::{Signed, Signer};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -118,7 +117,7 @@ impl Storage {
     }
 
     async fn own_tenancy(&self, words: &Words, papers: Papers) -> Result<Tenancy> {
-        let keys = words.keys();
+        let keys = Keys::of(words);
         Tenancy::open(
             self.links(&keys),
             self.folder.child(OWN),
@@ -134,7 +133,7 @@ impl Storage {
         let Some(key) = folder.load::<OwnKey>(KEY)? else {
             return Ok(());
         };
-        let keys = key.words.keys();
+        let keys = Keys::of(&key.words);
         let tenancy = self
             .own_tenancy(&key.words, load_papers(&folder, keys.locker())?)
             .await?;
@@ -143,8 +142,9 @@ impl Storage {
 
     async fn start(&self, tenancy: Tenancy, key: &OwnKey) -> Result<()> {
         let tenancy = Arc::new(tenancy);
-        let locker =
-            Arc::new(Locker::open(Arc::clone(&tenancy), key.words.keys(), key.is_frozen).await?);
+        let locker = Arc::new(
+            Locker::open(Arc::clone(&tenancy), Keys::of(&key.words), key.is_frozen).await?,
+        );
         *self.locker.lock() = Ok(Arc::clone(&locker));
         if !key.is_frozen {
             self.tenancies
@@ -198,7 +198,7 @@ impl Storage {
         if self.locker().err() != Some(Error::NoLocker) {
             return Err(taken());
         }
-        let keys = words.keys();
+        let keys = Keys::of(&words);
         let papers = Papers {
             deed: self.deed(&keys, 0, self.me(), chosen)?,
             roster: None,
@@ -241,7 +241,7 @@ impl Storage {
             }
             return Ok(());
         }
-        let keys = words.keys();
+        let keys = Keys::of(&words);
         let found = search::run(&self.links(&keys), None, at).await;
         let papers = restore::first_papers(&found, at).ok_or(Error::NotKept)?;
         if saved.is_none_or(|key| key.is_frozen) {
@@ -395,7 +395,7 @@ pub fn saved_words(data_folder: &Path) -> Result<Words> {
 /// Reads papers that must exist, and verifies their signatures.
 pub fn load_papers(folder: &Folder, id: LockerId) -> io::Result<Papers> {
     let papers = folder.load_valid(PAPERS, |papers: &Papers| papers.are_of(id))?;
-    papers.ok_or_else(|| damaged(&folder.path(PAPERS)))
+    papers.ok_or_else(|| folder.damaged(PAPERS))
 }
 
 fn taken() -> Error {

@@ -1,19 +1,19 @@
 //! Pins the bytes of every request and answer, with its framing: specs/vectors/storage.txt.
 
 use crate::{
-    Contacts, Words,
+    Contacts,
     format::{
         keys::Keys,
-        papers::{Deed, Papers, Pass, Roster, Signed},
+        papers::{Deed, Papers, Pass, Roster},
     },
     request::{Answer, Ask, FRAMING, Heads, Merges, Request},
 };
-use pocketmesh_io::Framed;
+use pocketmesh_io::{Framed, Words};
 use pocketmesh_types::{
     Hash, PeerId, UnixTime,
     rental::{Head, Place, Quote, Refusal, Set},
 };
-use pocketmesh_wire::{Key, Signer, cbor};
+use pocketmesh_wire::{Key, Signed, Signer, cbor};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{fs, io::Cursor};
 
@@ -58,7 +58,7 @@ async fn the_stream_has_its_golden_bytes() {
 
 fn keys() -> Keys {
     let words: Words = ("abandon ".repeat(11) + "about").parse().unwrap();
-    words.keys()
+    Keys::of(&words)
 }
 
 /// The key of the peer with this number: 1 is the writer, and 2 the custodian and a keeper.

@@ -265,7 +265,7 @@ pub struct Task {
     /// Memory for a task, including its files under /in and /out, e.g. 64MiB [default: 256MiB]
     #[arg(long, value_name = "M")]
     pub memory: Option<Size>,
-    /// Fuel for a task, e.g. 50G; about one unit per instruction [default: 1T]
+    /// Fuel for a task, e.g. 50G; about one unit per instruction [default: 1T, raised by --timeout]
     #[arg(long, value_name = "F", value_parser = quantity::fuel)]
     pub fuel: Option<u64>,
     /// Processor time for a task, e.g. 90s; a run that exceeds it is stopped and has no result

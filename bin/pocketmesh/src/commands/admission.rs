@@ -2,12 +2,12 @@
 
 mod consequences;
 
-use super::peers;
 use crate::cli::Admission;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::sources::Program;
+use crate::which_peer;
 use pocketmesh_api::{
     ClientError, builtin::versions_of, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET,
 };
@@ -132,7 +132,7 @@ pub async fn requester(
     let mut known = listed;
     known.extend(connected.iter().map(|peer| peer.peer));
     known.extend(market.heard.iter().map(|auction| auction.requester));
-    peers::named(name, known)
+    which_peer::among(name, known)
 }
 
 /// The first allowed name shuts out all others, and removing the last lets them in. So say it.

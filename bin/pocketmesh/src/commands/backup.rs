@@ -36,7 +36,14 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
     };
     wait::survive_file_size_limit().map_err(cannot)?;
     let interrupted = wait::interrupted().map_err(cannot)?;
-    let folder = FreshFolder::begin(dir)?;
+    // Other backup tools take the source here, so `dir` may be what the person wants to save.
+    let folder = FreshFolder::begin(dir).map_err(|error| {
+        error.advise(format!(
+            "DIR is the destination for a copy of the data folder, and `{} storage put` backs up \
+             your own files",
+            context.program
+        ))
+    })?;
     make_private(folder.partial());
     let original = home.clone();
     let to = folder.partial().to_owned();

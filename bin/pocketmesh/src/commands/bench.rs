@@ -13,6 +13,12 @@ use serde_json::{Value, json};
 
 /// Runs a benchmark or a comparison. An interruption stops the daemons and removes their folders.
 pub async fn run(context: &Context, args: cli::Bench) -> Outcome {
+    if cfg!(debug_assertions) {
+        output::note(
+            "warning: this is not a release build, so it is several times slower: \
+             measure with `cargo run --release -- bench`",
+        );
+    }
     let interrupted = wait::interrupted().map_err(Error::failed)?;
     let measuring = async {
         match &args.command {

@@ -6,10 +6,9 @@ mod price;
 mod roles;
 pub mod wallet;
 
-use super::wallet::on_disk;
 use crate::activity::Activity;
 use crate::cli::chain::{Chain, Command, Economy, Price};
-use crate::context::Context;
+use crate::context::{Context, on_disk};
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, quantity};
 use pocketmesh_chain::events::Events;

@@ -8,10 +8,8 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::terminal::one_line;
-use pocketmesh_api::rules::CHECK_RULES;
 use pocketmesh_api::{ChangeSetting, ClientError, Setting, config::CHANGE_SETTING};
 use pocketmesh_node::home::{EditError, Home};
-use serde_json::Value;
 use std::process::Command;
 
 /// Runs one of the commands.
@@ -116,23 +114,5 @@ fn line(setting: &Setting) -> String {
         (Some(value), _) => format!("{key} = {}", one_line(value)),
         (None, Some(default)) => format!("{key} = {default} (default)"),
         (None, None) => format!("{key} (not set)"),
-    }
-}
-
-/// Changes settings of a section together, and puts them in force. `null` restores a default, and
-/// other values look the same in JSON and in TOML. Returns whether a daemon runs.
-pub async fn apply(context: &Context, section: &str, settings: &Value) -> Result<bool, Error> {
-    let changes = settings.as_object().into_iter().flatten();
-    context
-        .home()?
-        .change_settings(changes.map(|(key, value)| {
-            (
-                format!("{section}.{key}"),
-                (!value.is_null()).then(|| value.to_string()),
-            )
-        }))?;
-    match context.client().call(CHECK_RULES, ()).await {
-        Err(ClientError::NoDaemon(_)) => Ok(false),
-        checked => Ok(checked.map(|_| true)?),
     }
 }

@@ -7,13 +7,12 @@ mod invitation;
 pub use background::{offer, start};
 pub use folder::Folder;
 
-use super::provide::OFFLINE;
-use super::status::reach;
 use crate::cli::Daemon;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::reach::OFFLINE;
 use crate::terminal::EscapedFields;
-use crate::{output, wait};
+use crate::{output, reach, wait};
 use pocketmesh_api::status::STOP_DAEMON;
 use pocketmesh_io::spawn;
 use pocketmesh_node::home::address;
@@ -94,12 +93,12 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
         }
     };
     let (tell_ready, ready) = tokio::sync::oneshot::channel();
-    let on_ready = |ready: &Ready| drop(tell_ready.send(ready.clone()));
+    let on_ready = Box::new(|ready: &Ready| drop(tell_ready.send(ready.clone())));
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     spawn(crate::allocator::return_free_memory());
     // As a task, the event loop runs on the thread that has woken it. That saves a small job some
     // ten changes of threads, or a tenth of its time.
-    let daemon = spawn(pocketmesh_node::run(options, on_ready, stop));
+    let daemon = spawn(pocketmesh_node::run(options, on_ready, Box::pin(stop)));
     let started = ready
         .await
         .inspect(|ready| announce(context, &folder.home, ready))

@@ -1,11 +1,11 @@
 //! `data`: what studies may ask about, and its privacy budget.
 
-use super::study::{enforce, epsilon, unwritable, work};
 use crate::{
     cli::study::{AddData, Data},
     context::Context,
     exit::{Error, Exit, Outcome},
     output,
+    private_data::{enforce, epsilon, unwritable, work},
     quantity::{self, count},
     table::{self, Table},
     terminal::one_line,

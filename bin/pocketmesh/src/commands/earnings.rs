@@ -1,16 +1,16 @@
 //! `earnings`: what this device has given, and what its credit means.
 
-use super::{storage::status::day, support::gift_tables};
+use super::support::gift_tables;
 use crate::{
     activity::Activity,
     context::Context,
     exit::{Exit, Outcome},
     output,
-    quantity::nano,
+    quantity::{self, day, nano},
     table::Table,
     terminal::one_line,
 };
-use pocketmesh_api::earnings::{Earnings, GET_EARNINGS, Quantity};
+use pocketmesh_api::earnings::{Earnings, GET_EARNINGS};
 use pocketmesh_types::Service;
 
 pub async fn show(context: &Context) -> Outcome {
@@ -32,24 +32,13 @@ fn name(service: Option<Service>) -> &'static str {
     service.map_or("computing", Service::name)
 }
 
-/// With three digits that matter.
-pub fn amount(Quantity { amount, unit }: &Quantity) -> String {
-    if *amount == 1.0 {
-        let singular = unit.split(' ').map(|it| it.trim_end_matches('s'));
-        return format!("1 {}", Vec::from_iter(singular).join(" "));
-    }
-    let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
-    let places = if amount.fract() == 0.0 { 0 } else { places };
-    format!("{amount:.places$} {unit}")
-}
-
 fn page(earnings: &Earnings) -> String {
     let mut table = Table::new(&["day (UTC)", "service", "this device gave", ">nano-credits"]);
     for row in &earnings.days {
         table.row([
             day(row.day),
             name(row.service).into(),
-            amount(&row.gave),
+            quantity::with_unit(&row.gave),
             nano(row.earned),
         ]);
     }
@@ -75,7 +64,7 @@ fn page(earnings: &Earnings) -> String {
         };
         page += &format!(
             "{label:9}{} ({}), at {price} price\n",
-            amount(&it.quantity),
+            quantity::with_unit(&it.quantity),
             name(it.service)
         );
     }
@@ -90,22 +79,4 @@ fn page(earnings: &Earnings) -> String {
         "more     {}: {}",
         earnings.advice.text, earnings.advice.remedy
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_unit_is_singular() {
-        let text = |number, unit: &str| {
-            amount(&Quantity {
-                amount: number,
-                unit: unit.into(),
-            })
-        };
-        assert_eq!(text(1.0, "site-hours"), "1 site-hour");
-        assert_eq!(text(1.0, "GiB-days kept"), "1 GiB-day kept");
-        assert_eq!(text(2.0, "rounds"), "2 rounds");
-    }
 }

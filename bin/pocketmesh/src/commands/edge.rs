@@ -1,19 +1,20 @@
 //! `edge`: this device as a public server of others' sites.
 
-use super::{
-    config::apply,
-    run::consent::confirm,
-    site,
-    storage::{report, status::findings},
-};
+use super::site;
 use crate::{
     cli::site::{Edge, Enable, name_in},
     context::Context,
     exit::{Error, Exit, Outcome},
     output, quantity,
+    question::confirm,
+    report::{findings, report},
+    settings, spending,
     terminal::one_line,
 };
-use pocketmesh_api::site::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite};
+use pocketmesh_api::{
+    reason,
+    site::{EdgeCertificate, EdgeStatus, GET_EDGE, HostedSite},
+};
 use pocketmesh_node::EdgeSettings;
 use pocketmesh_types::{
     BlobId,
@@ -60,7 +61,7 @@ pub async fn dispatch(context: &Context, command: Edge) -> Outcome {
 
 /// Returns when the settings are in force.
 async fn change(context: &Context, settings: Value, done: &str) -> Outcome {
-    if !apply(context, "edge", &settings).await? {
+    if !settings::apply(context, "edge", &settings).await? {
         return report(
             context,
             settings,
@@ -129,10 +130,14 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
         space,
         ..edge
     });
-    if apply(context, "edge", &settings).await? {
+    if settings::apply(context, "edge", &settings).await? {
         let status = context.client().call(GET_EDGE, ()).await?;
-        if let Some(closed) = status.findings.iter().find(|it| it.code == "port_closed") {
-            apply(context, "edge", &port_settings(before)).await?;
+        if let Some(closed) = status
+            .findings
+            .iter()
+            .find(|it| it.is(reason::sites::PORT_CLOSED))
+        {
+            settings::apply(context, "edge", &port_settings(before)).await?;
             let remedy = match status.listens {
                 None => "name another --listen",
                 Some(_) => "correct that, or set `edge.http_port` and `edge.https_port`",
@@ -302,18 +307,6 @@ pub fn line(edge: &EdgeStatus) -> String {
     }
 }
 
-/// What one edge gets for a site of these bytes.
-pub fn cost(prices: EdgePrices, bytes: u64) -> String {
-    let rent = (prices.rent as f64 * bytes as f64 / f64::from(1 << 30)).round() as u64;
-    match prices == EdgePrices::default() {
-        true => "free of charge".into(),
-        false => format!(
-            "for {} nano-credits an hour",
-            quantity::grouped(prices.fee.saturating_add(rent))
-        ),
-    }
-}
-
 fn lines(site: &HostedSite) -> String {
     let state = match (&site.obstacle, site.published) {
         _ if !site.is_hired => {
@@ -326,7 +319,7 @@ fn lines(site: &HostedSite) -> String {
         (None, None) => "being fetched".into(),
         (None, Some(_)) => format!(
             "served {}",
-            cost(site.prices.unwrap_or_default(), site.bytes)
+            spending::at_edge(site.prices.unwrap_or_default(), site.bytes)
         ),
     };
     let paid = match site.last_paid {

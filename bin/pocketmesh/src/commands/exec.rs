@@ -137,7 +137,11 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
     let program = args.program.as_deref();
     let program = program.ok_or_else(|| Error::usage("name the program to run"))?;
     let program = Program::read_or_script(program, "the program", &args.input)?;
-    let limits = args.task.limits().resolve();
+    let limits = args
+        .task
+        .limits()
+        .with_fuel_for_time(TaskLimits::default())
+        .resolve();
     let Inputs {
         streams,
         mut files,

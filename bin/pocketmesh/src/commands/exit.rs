@@ -2,18 +2,15 @@
 //!
 //! This command writes the consent into the data folder itself. The daemon has no request for that.
 
-use super::{
-    run::consent::{confirm, terminal},
-    storage,
-};
 use crate::{
     cli::exit::ExitCommand,
     context::Context,
     exit::{Error, Exit, Outcome},
     output, quantity,
+    question::{confirm, terminal},
     table::{self, Table},
     terminal::one_line,
-    wait,
+    wait, which_peer,
 };
 use pocketmesh_api::{exit::ExitStatus, rules::CHECK_RULES};
 use pocketmesh_node::{
@@ -156,7 +153,7 @@ async fn change(
 fn allow(context: &Context, consent: &mut Consent, what: &str) -> Result<(), Error> {
     match (what.parse(), Destination::parse(what, 443)) {
         (Ok(peer), _) => {
-            storage::refuse_self(context, peer).map(|()| consent.friends.insert(peer))?
+            which_peer::refuse_self(context, peer).map(|()| consent.friends.insert(peer))?
         }
         (_, Ok(Destination::Name(domain))) => consent.domains.insert(domain),
         _ => {
@@ -170,7 +167,7 @@ fn allow(context: &Context, consent: &mut Consent, what: &str) -> Result<(), Err
 }
 
 fn deny(consent: &mut Consent, what: &str) -> Result<(), Error> {
-    let friend = super::peers::named(what, consent.friends.clone());
+    let friend = which_peer::among(what, consent.friends.clone());
     if friend.is_ok_and(|friend| consent.friends.remove(&friend))
         || what
             .parse()

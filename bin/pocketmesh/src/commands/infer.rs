@@ -146,7 +146,7 @@ async fn run_items(
     if let Some(array) = &array {
         if array.exists() {
             return Err(Error::usage(format!(
-                "{} exists: remove it, or choose another name",
+                "{} exists: choose another name",
                 array.display()
             )));
         }

@@ -1,12 +1,15 @@
 //! `keep`: this device as a keeper of others' files.
 
-use super::storage::{self, status};
 use crate::{
     cli::storage::Keep,
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, quantity,
+    output,
+    quantity::{self, day},
+    report::{findings, report},
+    settings,
     table::{self, Table},
+    which_peer,
 };
 use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
 use pocketmesh_types::size::Size;
@@ -27,11 +30,11 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
             return move_to(context, &folder).await;
         }
         Keep::Allow { peer, forever, rm } => {
-            let friend = match super::peers::named(&peer, keep.friends.clone()) {
+            let friend = match which_peer::among(&peer, keep.friends.clone()) {
                 Ok(friend) => friend,
-                Err(_) => storage::named(context, &[peer]).await?[0],
+                Err(_) => which_peer::named(context, &[peer]).await?[0],
             };
-            storage::refuse_self(context, friend)?;
+            which_peer::refuse_self(context, friend)?;
             keep.friends.remove(&friend);
             keep.friends.extend((!rm).then_some(friend));
             let mut settings = json!({ "friends": keep.friends });
@@ -132,11 +135,11 @@ async fn move_to(context: &Context, folder: &Path) -> Outcome {
     client.call(MOVE_KEPT, &KeepDisk { folder }).await?;
     let folder = client.call(GET_KEEPING, ()).await?.folder;
     let note = format!("the files of others are kept in {folder}");
-    storage::report(context, json!({ "folder": folder }), note)
+    report(context, json!({ "folder": folder }), note)
 }
 
 async fn set(context: &Context, settings: Value) -> Result<(), Error> {
-    super::config::apply(context, "keep", &settings).await?;
+    settings::apply(context, "keep", &settings).await?;
     if context.json {
         output::json(&settings)?;
     }
@@ -178,7 +181,7 @@ async fn list(context: &Context) -> Outcome {
             kind.into(),
             Size(rental.used).to_string(),
             rental.price.to_string(),
-            rental.kept_until.map_or("no end".into(), status::day),
+            rental.kept_until.map_or("no end".into(), day),
             if rental.is_released {
                 "replaced; you may drop it".into()
             } else {
@@ -194,7 +197,7 @@ async fn list(context: &Context) -> Outcome {
     output::page(format!(
         "{}\n{}{table}",
         line(&keeping),
-        status::findings(&keeping.findings)
+        findings(&keeping.findings)
     ))?;
     Ok(Exit::Complete)
 }

@@ -2,10 +2,10 @@
 //!
 //! This command writes the consent into the data folder itself. The daemon has no request for that.
 
-use super::run::consent::confirm;
 use crate::cli::Native;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::question::confirm;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity};

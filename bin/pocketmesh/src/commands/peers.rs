@@ -4,13 +4,14 @@ use crate::cli::Peers;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::quantity;
+use crate::report::report;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
-use crate::{output, wait};
+use crate::{output, settings, wait, which_peer};
 use pocketmesh_api::peer::{CONNECT, LIST_PEERS};
 use pocketmesh_api::{Connect, Peer, Ping, why::PING};
 use pocketmesh_node::home::address;
-use pocketmesh_types::{PeerId, Via};
+use pocketmesh_types::Via;
 use pocketmesh_types::{
     factors::{Measure, Place},
     size::Size,
@@ -50,7 +51,7 @@ async fn list(context: &Context, is_wide: bool) -> Outcome {
 async fn ping(context: &Context, name: &str, count: i64) -> Outcome {
     let client = context.client();
     let peers = client.call(LIST_PEERS, ()).await?;
-    let peer = named(name, peers.iter().map(|peer| peer.peer))?;
+    let peer = which_peer::among(name, peers.iter().map(|peer| peer.peer))?;
     for _ in 0..count {
         let pong = client.call(PING, &Ping { peer }).await?;
         if context.json {
@@ -64,19 +65,6 @@ async fn ping(context: &Context, name: &str, count: i64) -> Outcome {
         }
     }
     Ok(Exit::Complete)
-}
-
-/// The peer with this id, the only known one with this short name, or a member of a closed mesh.
-pub fn named(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
-    let short = name.trim_start_matches('…');
-    let mut matching = known.into_iter().filter(|peer| peer.short() == short);
-    match (name.parse(), matching.next(), matching.next()) {
-        (Ok(peer), ..) | (_, Some(peer), None) => Ok(peer),
-        _ => crate::names::find(name).ok_or_else(|| Error::usage(format!(
-            "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
-            one_line(name)
-        ))),
-    }
 }
 
 async fn connect(context: &Context, address: &str) -> Outcome {
@@ -145,8 +133,8 @@ async fn locate(context: &Context, files: Vec<PathBuf>) -> Outcome {
     }
     let _lock = context.lock_settings();
     let settings = serde_json::json!({ "address_files": paths });
-    super::config::apply(context, "measure", &settings).await?;
-    super::storage::report(
+    settings::apply(context, "measure", &settings).await?;
+    report(
         context,
         settings,
         "`pocketmesh peers list --wide` shows the estimates",

@@ -3,14 +3,12 @@
 use crate::cli::Provide;
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
+use crate::reach::OFFLINE;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
 use pocketmesh_api::{Cause, RuleCheck, Rules, SetMode, Status, status::GET_STATUS};
 use pocketmesh_types::mode::Mode;
-
-/// Explains a device that its rules keep offline.
-pub const OFFLINE: &str = "offline to save data; it connects only for your own jobs";
 
 /// Sets the mode, and prints what follows from it.
 pub async fn set(context: &Context, command: Provide) -> Outcome {

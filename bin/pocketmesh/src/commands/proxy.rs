@@ -1,6 +1,6 @@
 //! `proxy`: the daemon serves the port, for as long as this command runs or until `proxy stop`.
 
-use super::{peers, storage};
+use super::peers;
 use crate::{
     activity::Activity,
     cli::exit::{Proxy, ProxyCommand},
@@ -8,7 +8,7 @@ use crate::{
     exit::{Error, Exit, Outcome},
     output, progress, quantity,
     terminal::one_line,
-    wait,
+    wait, which_peer,
 };
 use futures::TryStreamExt;
 use pocketmesh_api::exit::{
@@ -45,7 +45,7 @@ pub async fn run(context: &Context, args: Proxy) -> Outcome {
             is_kept = keep;
         }
     }
-    request.via = storage::others(context, via.as_slice()).await?.pop();
+    request.via = which_peer::others(context, via.as_slice()).await?.pop();
     if is_kept {
         return keep(context, &request).await;
     }

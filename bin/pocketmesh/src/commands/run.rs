@@ -1,6 +1,6 @@
 //! `run`: submits a program and its inputs as a job, follows it, and fetches the verified result.
 
-pub mod consent;
+mod consent;
 mod ending;
 pub mod follow;
 pub mod forecast;
@@ -20,7 +20,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::layout::Outputs;
 use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
-use crate::{failed, job_files, output, quantity, wait};
+use crate::{failed, job_files, output, quantity, staged, wait};
 use clap::{ArgMatches, CommandFactory};
 pub use ending::{state_name, state_text};
 use forecast::Forecast;
@@ -376,7 +376,7 @@ pub async fn fetch(
     }
     match (&dir, context.json) {
         (_, true) => output::json(&report).map_err(way_back)?,
-        (Some(dir), false) => context.note(ending::place(done, &stored::shown(dir), report.files)),
+        (Some(dir), false) => context.note(ending::place(done, &staged::shown(dir), report.files)),
         (None, false) => print(client, id, which, layout, stdout)
             .await
             .map_err(way_back)?,
@@ -395,10 +395,10 @@ pub async fn fetch(
     }
     let exit = verdict(context, &report, which);
     if !report.failed.is_empty() && !report.provisional && context.custodian.is_none() {
-        let rerun = super::job::rerun::hint(
+        let rerun = ending::rerun_hint(
             context,
             &report,
-            dir.as_deref().filter(|dir| stored::unstaged(dir).is_none()),
+            dir.as_deref().filter(|dir| staged::unstaged(dir).is_none()),
             layout,
         )
         .await;
@@ -458,9 +458,14 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
     for line in failed::lines(&report.failed, FAILED_SHOWN) {
         context.note(line);
     }
-    // A native job has no program, and its tasks cannot be replayed.
+    // A native job has no program. Its tasks have other limits, and cannot be replayed.
+    if report.program == BlobId::default() {
+        return Exit::Partial;
+    }
+    for line in failed::advice(&report.failed) {
+        context.note(line);
+    }
     if let Some(task) = report.failed.first()
-        && report.program != BlobId::default()
         && context.custodian.is_none()
     {
         let exec = command(context, "exec --job", &report.job.to_string());
@@ -489,7 +494,7 @@ fn so_far(report: &Report) -> String {
 fn interrupted_error(context: &Context, id: &str, wanted: &Wanted) -> Error {
     let mut watch = command(context, "job watch", id) + &wanted.layout.flags();
     if let Some(folder) = wanted.folder.as_ref().map(ResultFolder::dir) {
-        watch += &format!(" -o {}", quoted(&stored::shown(folder).to_string_lossy()));
+        watch += &format!(" -o {}", quoted(&staged::shown(folder).to_string_lossy()));
     }
     let stop = command(context, "job stop", id);
     let place = context

@@ -1,11 +1,12 @@
 //! `service`: hands the daemon to the system's supervisor, and takes it back.
 
-use super::{daemon, run::consent};
+use super::daemon;
 use crate::activity::Activity;
 use crate::cli::{Daemon, Service};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
+use crate::question;
 use crate::supervisor::{self, Launch, Supervisor};
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_node::Home;
@@ -62,9 +63,9 @@ pub fn offer(context: &Context) -> Option<Box<dyn Supervisor>> {
     if context.json || context.quiet || !io::stdout().is_terminal() {
         return None;
     }
-    let terminal = consent::terminal()?;
+    let terminal = question::terminal()?;
     let supervisor = supervisor::find(&context.dir).ok()?;
-    let agrees = consent::ask(&terminal, "start it after each reboot too?").ok()?;
+    let agrees = question::ask(&terminal, "start it after each reboot too?").ok()?;
     agrees.then_some(supervisor)
 }
 

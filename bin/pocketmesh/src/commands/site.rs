@@ -5,21 +5,24 @@ mod folder;
 mod follow;
 mod publish;
 
-use super::{
-    open,
-    storage::{report, status::findings, words},
-};
+use super::open;
 use crate::{
     activity::Activity,
     cli::site::{self as cli, name_in},
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, progress, quantity,
+    output, progress, quantity, question,
+    report::{findings, report},
+    spending,
     table::{self, Table},
     terminal::one_line,
+    twelve_words,
 };
 use follow::{POLL_LAST, is_settled};
-use pocketmesh_api::site::{self as api, EdgeState, RestoreSite, Site};
+use pocketmesh_api::{
+    Reason, reason,
+    site::{self as api, EdgeState, RestoreSite, Site},
+};
 use pocketmesh_types::{site::SiteName, size::Size};
 use serde_json::json;
 
@@ -41,7 +44,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
         }
         cli::Site::Rm { site, yes } => {
             let name = named(context, &site).await?;
-            super::run::consent::confirm(
+            question::confirm(
                 "delete the site at its edges, and all its versions here?",
                 yes,
             )?;
@@ -65,7 +68,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             client.call(api::GET_SITES, ()).await?;
             let request = RestoreSite {
                 label,
-                words: words::read()?,
+                words: twelve_words::read()?,
             };
             let activity = Activity::new(context, &[]);
             activity.show("fetching the site from its edges");
@@ -77,11 +80,11 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             follow::change(context, name, is_settled).await
         }
         cli::Site::Words => {
-            let saved = saved_words(context)?;
+            let saved = twelve_words::of_sites(context)?;
             let saved = saved.ok_or_else(|| {
                 Error::usage("there are no words yet: the first `site publish` makes them")
             })?;
-            words::print(context, &saved).map(|()| Exit::Complete)
+            twelve_words::print(context, &saved).map(|()| Exit::Complete)
         }
     }
 }
@@ -135,12 +138,6 @@ async fn show_restore(context: &Context, activity: &Activity) -> ! {
     }
 }
 
-pub fn saved_words(context: &Context) -> Result<Option<String>, Error> {
-    Ok(pocketmesh_node::site_words(&context.dir)
-        .map_err(Error::failed)?
-        .map(String::from))
-}
-
 async fn named(context: &Context, text: &str) -> Result<SiteName, Error> {
     let own = context.client().call(api::GET_SITES, ()).await?.own;
     let name = own
@@ -160,8 +157,8 @@ fn has(site: &Site, state: EdgeState) -> bool {
     site.edges.iter().any(|edge| edge.state == state)
 }
 
-fn finds(site: &Site, code: &str) -> bool {
-    site.findings.iter().any(|it| it.code == code)
+fn finds(site: &Site, reason: Reason) -> bool {
+    site.findings.iter().any(|it| it.is(reason))
 }
 
 fn serving(site: &Site) -> usize {
@@ -189,7 +186,8 @@ fn show(context: &Context, name: SiteName, site: Option<Site>) -> Outcome {
     } else {
         output::text(page(&site))?
     }
-    let lacks_https = finds(&site, "no_https") || finds(&site, "https_ordered");
+    let lacks_https =
+        finds(&site, reason::sites::NO_HTTPS) || finds(&site, reason::sites::HTTPS_ORDERED);
     Ok(if is_served(&site) && !lacks_https {
         Exit::Complete
     } else {
@@ -228,7 +226,7 @@ fn page(site: &Site) -> String {
                 one_line(edge.reason.as_deref().unwrap_or_default())
             ),
             (EdgeState::Serving, prices) => {
-                format!("serves it, {}", super::edge::cost(prices, site.bytes))
+                format!("serves it, {}", spending::at_edge(prices, site.bytes))
             }
         };
         page += &format!(

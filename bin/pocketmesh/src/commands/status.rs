@@ -1,14 +1,13 @@
 //! `status`: what the daemon is doing.
 
 mod chain;
-pub mod reach;
 pub mod services;
 
 use super::provide::ignored_settings;
 use crate::context::Context;
 use crate::exit::{Exit, Outcome};
 use crate::terminal::one_line;
-use crate::{output, quantity};
+use crate::{output, quantity, reach};
 use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};
 use pocketmesh_node::{home::Size, reasons};
 use std::time::Duration;

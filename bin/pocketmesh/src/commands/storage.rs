@@ -14,22 +14,22 @@ pub mod status;
 mod sync;
 pub mod words;
 
-use super::peers;
 use crate::{
     cli::storage::{Patience, Storage},
     context::Context,
     exit::{Error, Exit, Outcome},
     output, quantity,
+    report::report,
     table::Table,
     terminal::one_line,
+    which_peer,
 };
 use pocketmesh_api::{
-    fleet::GET_FLEET,
-    peer::LIST_PEERS,
+    reason,
     storage::{ARRANGE_STORAGE, ArrangeStorage, CANCEL_STORED, REMOVE_STORED},
 };
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_types::{PeerId, UnixTime, size::Size};
+use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
 use std::{collections::BTreeMap, io, time::Duration};
 
@@ -48,7 +48,7 @@ const FILES_AT_ONCE: usize = 16;
 pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
     match command {
         Storage::Init { with, require } => {
-            words::init(context, others(context, &with).await?, require).await
+            words::init(context, which_peer::others(context, &with).await?, require).await
         }
         Storage::Put(args) => jobs::interruptible(put::run(context, &args), PUT_CONTINUES).await,
         Storage::Cancel => cancel(context).await,
@@ -102,49 +102,8 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
     }
 }
 
-/// Says what a command has done.
-pub fn report(context: &Context, value: serde_json::Value, note: impl AsRef<str>) -> Outcome {
-    if context.json {
-        output::json(&value)?;
-    } else {
-        context.note(note);
-    }
-    Ok(Exit::Complete)
-}
-
-/// The peers that a person means by ids, short names, or names in the fleet.
-pub async fn named(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
-    let members = context.client().call(GET_FLEET, ()).await?.members;
-    let connected = context.client().call(LIST_PEERS, ()).await?;
-    let find = |name: &String| match members.iter().find(|member| member.name == *name) {
-        _ if name == "self" => Ok(context.home()?.seed().map_err(Error::failed)?.peer()),
-        Some(member) => Ok(member.peer),
-        None => peers::named(name, connected.iter().map(|it| it.peer))
-            .map_err(|error| error.advise("`pocketmesh fleet list` shows the names of members")),
-    };
-    names.iter().map(find).collect()
-}
-
-/// The same where this device makes no sense.
-pub async fn others(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
-    let peers = named(context, names).await?;
-    peers
-        .iter()
-        .try_for_each(|&peer| refuse_self(context, peer))?;
-    Ok(peers)
-}
-
-pub fn refuse_self(context: &Context, peer: PeerId) -> Result<(), Error> {
-    if context.home()?.seed().is_ok_and(|seed| seed.peer() == peer) {
-        return Err(Error::usage(
-            "that is this device: run `pocketmesh id` on the other one",
-        ));
-    }
-    Ok(())
-}
-
 async fn choose(context: &Context, names: &[String]) -> Outcome {
-    let chosen = others(context, names).await?;
+    let chosen = which_peer::others(context, names).await?;
     let mut note = format!("{} chosen", quantity::count(chosen.len() as u64, "keeper"));
     for former in status::own(context)
         .await?
@@ -170,7 +129,9 @@ async fn choose(context: &Context, names: &[String]) -> Outcome {
 }
 
 async fn appoint(context: &Context, member: String) -> Outcome {
-    let custodian = named(context, std::slice::from_ref(&member)).await?.pop();
+    let custodian = which_peer::named(context, std::slice::from_ref(&member))
+        .await?
+        .pop();
     let request = ArrangeStorage {
         custodian,
         chosen: None,
@@ -200,7 +161,7 @@ async fn cancel(context: &Context) -> Outcome {
 /// For commands that would otherwise find out much later.
 async fn require_writer(context: &Context) -> Result<(), Error> {
     let findings = status::own(context).await?.findings;
-    match findings.iter().find(|it| it.code == "read_only") {
+    match findings.iter().find(|it| it.is(reason::storage::READ_ONLY)) {
         Some(it) => Err(Error::usage(format!("{}: {}", it.text, it.remedy))),
         None => Ok(()),
     }
@@ -223,7 +184,7 @@ async fn before_reading(context: &Context, at: Option<UnixTime>) -> Result<(), E
         .await?
         .findings
         .iter()
-        .any(|it| it.code == "read_only")
+        .any(|it| it.is(reason::storage::READ_ONLY))
     {
         status::refresh(context).await?;
     }

@@ -7,7 +7,6 @@ mod result;
 mod trial;
 
 use crate::{
-    activity::Activity,
     cli::study::Study,
     context::Context,
     exit::{Error, Exit, Outcome},
@@ -15,9 +14,7 @@ use crate::{
     table::Table,
     terminal::one_line,
 };
-use pocketmesh_api::{rules::CHECK_RULES, study::GET_STUDIES, transfer::Transfer};
-use pocketmesh_node::Home;
-use std::{fmt::Display, io};
+use pocketmesh_api::{study::GET_STUDIES, transfer::Transfer};
 
 pub async fn dispatch(context: &Context, command: Study) -> Outcome {
     match command {
@@ -39,37 +36,6 @@ pub async fn dispatch(context: &Context, command: Study) -> Outcome {
         Study::Leave { name } => holder::leave(context, &name).await?,
     }
     Ok(Exit::Complete)
-}
-
-/// Returns when what the folder says is in force.
-pub async fn enforce(context: &Context) -> Result<(), Error> {
-    if Home::is_in_use(&context.dir) {
-        context.client().call(CHECK_RULES, ()).await?;
-    }
-    Ok(())
-}
-
-/// Shows a step while it blocks. Its error may quote a user's file.
-pub fn work<T, E: Display>(
-    context: &Context,
-    step: &'static str,
-    work: impl FnOnce() -> Result<T, E>,
-) -> Result<T, Error> {
-    let activity = Activity::new(context, &[]);
-    activity.show_unlogged(step);
-    work().map_err(|error| Error::usage(one_line(&error.to_string())))
-}
-
-pub fn unwritable(error: io::Error) -> Error {
-    Error::failed(format!(
-        "cannot write to the data folder ({error}): check its free space"
-    ))
-}
-
-pub fn epsilon(value: Option<f64>) -> String {
-    value.map_or("unlimited".into(), |epsilon| {
-        format!("ε = {}", (epsilon * 100.0).round() / 100.0)
-    })
 }
 
 fn with_transfer(text: &str, transfer: Option<Transfer>) -> String {

@@ -1,12 +1,12 @@
 //! `support`: gives projects shares of this device, and shows who gave what.
 
-use super::{admission::requester, earnings::amount};
+use super::admission::requester;
 use crate::{
     cli,
     context::Context,
     exit::{Error, Exit, Outcome},
     output,
-    quantity::nano,
+    quantity::{self, nano},
     table::{self, Table},
 };
 use pocketmesh_api::{
@@ -97,7 +97,11 @@ fn gift_table(heading: &'static str, gifts: &[Gift]) -> String {
             amount: gift.core_hours,
             unit: "core-hours".into(),
         };
-        table.row([table::peer(&gift.peer), amount(&time), nano(gift.amount)]);
+        table.row([
+            table::peer(&gift.peer),
+            quantity::with_unit(&time),
+            nano(gift.amount),
+        ]);
     }
     format!("{table}\n")
 }

@@ -1,7 +1,7 @@
 //! `wallet`: who owes whom. All amounts are credit between peers.
 
 use crate::cli::Wallet;
-use crate::context::Context;
+use crate::context::{Context, on_disk};
 use crate::exit::{Error, Exit, Outcome};
 use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
@@ -39,17 +39,6 @@ pub async fn dispatch(context: &Context, command: Wallet) -> Outcome {
         }
         Wallet::Export => on_disk(context, export).await,
     }
-}
-
-/// Runs a command that blocks.
-pub async fn on_disk(
-    context: &Context,
-    run: impl FnOnce(&Context) -> Outcome + Send + 'static,
-) -> Outcome {
-    let context = context.clone();
-    spawn_blocking(move || run(&context))
-        .await
-        .map_err(Error::failed)?
 }
 
 async fn balance(context: &Context) -> Outcome {

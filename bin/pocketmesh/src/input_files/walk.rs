@@ -189,7 +189,8 @@ impl Walk<'_> {
         }
         if self.ancestors.iter().any(|ancestor| ancestor == target) {
             return Err(Error::usage(format!(
-                "{shown} is a symbolic link to a folder that contains it: remove the link"
+                "{shown} is a symbolic link to a folder that contains it: name the files that \
+                 you need instead"
             )));
         }
         Ok(())

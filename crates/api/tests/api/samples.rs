@@ -42,6 +42,7 @@ pub fn summary(n: u8) -> JobSummary {
         message: "running on 3 peers".into(),
         disk: None,
         waits_for: None,
+        refused_for: None,
         paused: false,
         ending: false,
         transfer: None,

@@ -277,7 +277,7 @@ impl<'a> Connection<'a> {
 
     fn log(&self, address: Option<IpAddr>, refused: Option<Refusal>) -> io::Result<()> {
         let entry = log::Entry {
-            at: log::now(),
+            at: pocketmesh_io::now(),
             client: self.client.peer,
             to: self.target.to_string(),
             address,

@@ -17,7 +17,7 @@ use crate::{
     driver::{Driver, Request},
     views::reasons,
 };
-use pocketmesh_api::{Answer, Failure, Finding, Model};
+use pocketmesh_api::{Answer, Failure, Finding, Model, reason};
 use pocketmesh_blobs::Store;
 use pocketmesh_types::{BlobId, JobId, UnixTime};
 use std::sync::Arc;
@@ -142,7 +142,11 @@ pub(super) async fn findings(server: &ControlServer, unknown: &[JobId]) -> Answe
         Ok(models) => findings.extend(models.iter().filter_map(Model::loss)),
         Err(failure) => {
             let remedy = "restart the daemon after that; until then it may evict no older blob";
-            findings.push(Finding::new("models_damaged", failure.message, remedy));
+            findings.push(Finding::new(
+                reason::damage::MODELS_DAMAGED,
+                failure.message,
+                remedy,
+            ));
         }
     }
     let store = server.store.clone();
@@ -156,9 +160,7 @@ fn of_journal(driver: &Driver) -> Option<Finding> {
     let reason = driver.credit_stopped();
     let reason = reason.filter(|_| driver.disk().is_journal_broken() && knows_no_job)?;
     let text = format!("no job is known, because the journal cannot be used: {reason}");
-    let remedy = "without a backup, stop the daemon and move `journal` and `index` out of the data \
-                  folder: results stay, and balances are lost";
-    Some(Finding::new("journal_damaged", text, remedy))
+    Some(reason::damage::JOURNAL_DAMAGED.saying(text))
 }
 
 fn of_kept(store: &Store, blob: BlobId) -> Finding {
@@ -168,5 +170,5 @@ fn of_kept(store: &Store, blob: BlobId) -> Finding {
         "add its file again with `pocketmesh blob add`, or fetch it from other peers with \
          `pocketmesh blob get {blob}`; to give it up, remove the damaged file"
     );
-    Finding::new("blob_lost", text, &remedy)
+    Finding::new(reason::damage::BLOB_LOST, text, &remedy)
 }

@@ -68,7 +68,8 @@ async fn prepare(
     let options = options(server, id, &request, &earlier).await?;
     let files = InputFiles::over(&server.store, earlier.spec.files, request.files).await?;
     files.check_input_name(&earlier.spec.input_name)?;
-    let limits = request.limits.over(earlier.spec.limits);
+    let budget = request.budget.or(earlier.spec.budget);
+    let limits = submit::limits_of(server, request.limits, earlier.spec.limits, budget);
     // A checking program knows the outputs of one program only.
     let check = earlier.spec.check.filter(|_| request.program.is_none());
     let programs = JobPrograms {
@@ -107,7 +108,7 @@ async fn prepare(
         limits,
         files: files.list,
         profile,
-        budget: request.budget.or(earlier.spec.budget),
+        budget,
         epoch: clock::wall(),
         nonce: submit::nonce()?,
         ..earlier.spec

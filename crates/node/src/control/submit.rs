@@ -15,7 +15,7 @@ use crate::{
     views::{detail, promise},
 };
 use pocketmesh_api::{
-    Answer, Attached, Code, Failure, Input, JobPrograms, Refusal, RunJob, Start, SubmitJob,
+    Answer, Attached, Code, Failure, Input, JobPrograms, Limits, Refusal, RunJob, Start, SubmitJob,
     Submitted,
 };
 use pocketmesh_io::spawn_blocking;
@@ -23,7 +23,8 @@ use pocketmesh_protocol::{
     FanIn, FinalTask, Inputs, JobOptions, ReduceSpec, Reply, Submission, compute::Command,
 };
 use pocketmesh_types::{
-    BlobId, JobId, JobSpec, Native, Output, PerGib, Price, UnixTime, limits, placeholder::escape,
+    BlobId, Credits, JobId, JobSpec, Native, Output, PerGib, Price, UnixTime, job::TaskLimits,
+    limits, placeholder::escape,
 };
 use pocketmesh_wire::envelope;
 
@@ -87,11 +88,7 @@ async fn assemble_run(
     require_disk(server).await?;
     let mut programs = request.programs();
     let is_native = request.native.is_some();
-    let mut limits = request.limits.resolve_for(is_native);
-    if request.reduce.is_some() {
-        // It runs in the sandboxes of members, which may not provide more.
-        limits.memory = request.limits.resolve().memory;
-    }
+    let limits = limits_of_new(server, &request);
     let files = InputFiles::new(&server.store, request.files).await?;
     check_input_name(&request.input_name, &request.input, &files)?;
     let divided = divide(server, &request.input, source).await?;
@@ -165,6 +162,33 @@ async fn assemble_run(
         notes: divided.notes,
     };
     naming::name_inputs(server, &request.input, prepared).await
+}
+
+fn limits_of_new(server: &ControlServer, request: &SubmitJob) -> TaskLimits {
+    let defaults = Limits::default().resolve_for(request.native.is_some());
+    let mut limits = limits_of(server, request.limits, defaults, request.budget);
+    if request.reduce.is_some() {
+        // It runs in the sandboxes of members, which may not provide more.
+        limits.memory = request.limits.resolve().memory;
+    }
+    limits
+}
+
+/// The limits of a task: those `given`, and else the `others`.
+///
+/// More time brings more fuel, unless the owner has limited the cost. Each task reserves the price
+/// of all its fuel, so the job might no longer fit.
+pub(super) fn limits_of(
+    server: &ControlServer,
+    given: Limits,
+    others: TaskLimits,
+    budget: Option<Credits>,
+) -> TaskLimits {
+    if budget.is_some() || server.home().config().jobs.ask_above.is_some() {
+        given.over(others)
+    } else {
+        given.with_fuel_for_time(others).over(others)
+    }
 }
 
 /// A job whose programs, files and inputs are checked, and in the store.

@@ -9,10 +9,7 @@ use crate::{
     transfer,
     views::{
         detail,
-        reasons::{
-            Fate,
-            requester::{self, Neighbour},
-        },
+        reasons::{Fate, requester},
         why::grid,
     },
 };
@@ -20,7 +17,7 @@ use futures::future::try_join_all;
 use pocketmesh_api::why::{EXPLAIN_JOB, GET_GRID, GET_MARKET, GET_SEATS, PING};
 use pocketmesh_api::{
     Answer, Api, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping,
-    Pong, TaskSeats,
+    Pong, TaskSeats, reason,
 };
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::compute::jobs::view::JobView;
@@ -165,7 +162,7 @@ fn finding_of(
     reply: Option<ProbeReply>,
 ) -> Finding {
     if driver.peer().denied().contains(peer) {
-        return Neighbour::Denied.finding();
+        return reason::neighbour::DENIED_HERE.finding();
     }
     if job.is_excluded(peer) || driver.peer().reputation().is_distrusted(peer) {
         return requester::of_fate(Fate::Ranked(Standing::Distrusted), needs);
@@ -179,17 +176,17 @@ fn finding_of(
         return requester::unfit(&unmet);
     }
     let Some(reply) = reply else {
-        return Neighbour::NoReply.finding();
+        return reason::neighbour::NO_REPLY.finding();
     };
     if job.is_running() && job.roster().lease_of(peer).is_some() {
         return match detail::wait_of(driver.job_facts(), job) {
-            Some(_) => Neighbour::Hired.finding(),
-            None => Neighbour::Working.finding(),
+            Some(_) => reason::neighbour::HIRED.finding(),
+            None => reason::neighbour::WORKING.finding(),
         };
     }
     let last_bid = driver.observer().auctions.last_bid(&job.id(), peer);
     match reply.refusal.map(Fate::Refused).or(last_bid) {
         Some(fate) => requester::of_fate(fate, needs),
-        None => Neighbour::Willing.finding(),
+        None => reason::neighbour::WILLING.finding(),
     }
 }

@@ -1,6 +1,6 @@
 //! The rules and their verdict, in words that the owner of a phone knows.
 
-use pocketmesh_api::{Finding, RuleCheck};
+use pocketmesh_api::{Finding, RuleCheck, reason::device};
 use pocketmesh_device::{Idle, Readings, Reason, Rules, State, TimeOfDay, Verdict};
 use pocketmesh_types::{UnixTime, size::Size, text::span};
 
@@ -20,82 +20,25 @@ pub fn pause(verdict: Verdict, mode_ends: Option<UnixTime>) -> Option<Finding> {
 
 /// Explains a rule that stops the device.
 pub fn of_rule(reason: Reason) -> Finding {
-    Finding::new(reason.name(), text(reason), remedy(reason))
-}
-
-fn text(reason: Reason) -> &'static str {
-    match reason {
-        Reason::Never => "you have switched sharing off",
-        Reason::DailyLimit => "today's data is used up",
-        Reason::Metered => "this device is on mobile data, or another metered network",
-        Reason::NetworkUnknown => "it is unknown whether this device is on Wi-Fi",
-        Reason::BatteryHot => "the battery is too warm",
-        Reason::CpuHot => "the processor is too hot",
-        Reason::OnBattery => "this device runs on its battery",
-        Reason::PowerUnknown => "it is unknown whether this device is plugged in",
-        Reason::BatteryLow => "the battery is not charged enough",
-        Reason::Hours => "it is outside the hours that you have set",
-        Reason::ExclusiveApp => "a program that you have named is running",
-        Reason::UserActive => "somebody is using this device",
-        Reason::NeverIdle => "the desktop has not reported once that this device is unused",
-        Reason::CpuBusy => "other programs need the processor",
-        Reason::MemoryPressure => "this device is short of memory",
-        Reason::Finish => "you have told this device to finish its tasks and accept no more",
-    }
-}
-
-fn remedy(reason: Reason) -> &'static str {
-    match reason {
-        Reason::Never | Reason::Finish => "`pocketmesh provide auto` switches sharing on again",
-        Reason::DailyLimit => {
-            "wait until midnight, or allow more with \
-             `pocketmesh config set rules.daily_xfer_limit SIZE`"
-        }
-        Reason::Metered => {
-            "connect to Wi-Fi, or allow mobile data with \
-             `pocketmesh config set rules.network_wifi_only false`"
-        }
-        Reason::NetworkUnknown => {
-            "on a phone, install the app Termux:API and run `pkg install termux-api`; a computer \
-             needs NetworkManager; or allow mobile data with \
-             `pocketmesh config set rules.network_wifi_only false`"
-        }
-        Reason::BatteryHot | Reason::CpuHot => "let it cool down to 3 °C below your limit",
-        Reason::OnBattery => {
-            "plug it in, or allow work on battery with \
-             `pocketmesh config set rules.run_on_batteries true`"
-        }
-        Reason::PowerUnknown => {
-            "on a phone, install the app Termux:API and run `pkg install termux-api`; or allow \
-             work on battery with `pocketmesh config set rules.run_on_batteries true`"
-        }
-        Reason::BatteryLow => {
-            "let it charge, or require less with \
-             `pocketmesh config set rules.battery_charge_min_pct PERCENT`"
-        }
-        Reason::Hours => {
-            "wait, or change `start_hour`, `end_hour` or `day_prefs` with `pocketmesh config edit`"
-        }
-        Reason::ExclusiveApp => {
-            "close it, or remove it from `exclusive_apps` with `pocketmesh config edit`"
-        }
-        Reason::UserActive => {
-            "leave it alone, or allow work while it is in use with \
-             `pocketmesh config set rules.run_if_user_active true`"
-        }
-        Reason::NeverIdle => {
-            "leave it alone; if that changes nothing, this desktop does not set logind's idle \
-             hint, as is reported of KDE and COSMIC, and sway needs `swayidle idlehint`; then \
-             set hours instead, and run `pocketmesh config set rules.run_if_user_active true`"
-        }
-        Reason::CpuBusy => {
-            "wait for them, or allow more with \
-             `pocketmesh config set rules.suspend_cpu_usage PERCENT`"
-        }
-        Reason::MemoryPressure => {
-            "close some programs, or share less with `pocketmesh config set provide.memory SIZE`"
-        }
-    }
+    let declared = match reason {
+        Reason::Never => device::NEVER,
+        Reason::DailyLimit => device::DAILY_LIMIT,
+        Reason::Metered => device::METERED,
+        Reason::NetworkUnknown => device::NETWORK_UNKNOWN,
+        Reason::BatteryHot => device::BATTERY_HOT,
+        Reason::CpuHot => device::CPU_HOT,
+        Reason::OnBattery => device::ON_BATTERY,
+        Reason::PowerUnknown => device::POWER_UNKNOWN,
+        Reason::BatteryLow => device::BATTERY_LOW,
+        Reason::Hours => device::HOURS,
+        Reason::ExclusiveApp => device::EXCLUSIVE_APP,
+        Reason::UserActive => device::USER_ACTIVE,
+        Reason::NeverIdle => device::NEVER_IDLE,
+        Reason::CpuBusy => device::CPU_BUSY,
+        Reason::MemoryPressure => device::MEMORY_PRESSURE,
+        Reason::Finish => device::FINISH,
+    };
+    declared.finding()
 }
 
 /// Each rule that is switched on, beside its current value.

@@ -7,7 +7,7 @@ use crate::{
     compute::{pins, results::Results},
     home::Home,
 };
-use pocketmesh_api::Finding;
+use pocketmesh_api::{Finding, reason};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::atomic_file;
 use pocketmesh_store::journal;
@@ -54,13 +54,12 @@ pub fn lost_journals(dir: &Path) -> Vec<Finding> {
 }
 
 fn of_lost_journal(folder: &Path) -> Finding {
-    let text = "the journal was missing at a start, so earlier jobs and balances are unknown";
     let remedy = format!(
         "stop the daemon and restore `journal` from a backup, or go on without it; then remove {}, \
          which has any older segments",
         folder.display()
     );
-    Finding::new("journal_lost", text, &remedy)
+    reason::damage::JOURNAL_LOST.advising(&remedy)
 }
 
 /// Pins the outputs of jobs that the journal does not know.
@@ -89,7 +88,11 @@ pub(crate) fn of_results(results: &Results, unknown: &[JobId]) -> Option<Finding
          and remove it with `pocketmesh job rm {id}`",
         id = first.short()
     );
-    Some(Finding::new("results_set_aside", text, &remedy))
+    Some(Finding::new(
+        reason::damage::RESULTS_SET_ASIDE,
+        text,
+        &remedy,
+    ))
 }
 
 fn warn(finding: &Finding) {

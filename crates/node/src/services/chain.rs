@@ -12,7 +12,7 @@ use futures::{
     AsyncReadExt, AsyncWriteExt, FutureExt,
     future::{self, BoxFuture},
 };
-use pocketmesh_api::{Answer, Api, Finding, chain::ChainStatus};
+use pocketmesh_api::{Answer, Api, chain::ChainStatus, reason};
 use pocketmesh_io::spawn;
 use pocketmesh_ledger::driver::{Backing, Dealings};
 use pocketmesh_protocol::Input;
@@ -118,6 +118,7 @@ impl Service for Chain {
         Declaration {
             name: "chain",
             entries: entries::ALL,
+            reasons: reason::chain::ALL,
             protocol: PROTOCOL,
             streams: RECEIVING_MAX,
         }
@@ -155,11 +156,9 @@ impl Service for Chain {
         let mut health = Health::default();
         if let Some(problem) = self.status().and_then(|status| status.problem) {
             let text = format!("settlement is held up: {problem}");
-            health.warnings.push(Finding::new(
-                "settlement_held",
-                text,
-                "keep the daemon running: it tries again",
-            ));
+            health
+                .warnings
+                .push(reason::chain::SETTLEMENT_HELD.saying(text));
         }
         future::ok(health).boxed()
     }

@@ -7,11 +7,15 @@ use crate::{
     home::{Config, Home, layout::Entry},
 };
 use parking_lot::Mutex;
+use pocketmesh_io::Words;
 use pocketmesh_network::Handle;
-use pocketmesh_storage::Words;
 use pocketmesh_types::PeerId;
 use pocketmesh_wire::Key;
-use std::{io, path::PathBuf, sync::Arc};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 /// The parts of the daemon from which the contexts of all services are made.
 #[derive(Clone)]
@@ -79,11 +83,17 @@ impl Context {
 
     /// The owner's twelve words, if there are any yet. Storage and sites share them.
     pub fn words(&self) -> io::Result<Option<Words>> {
-        pocketmesh_sites::saved_words(self.home.lock().dir())
+        site_words(self.home.lock().dir())
     }
 
     /// A sandbox whose inputs and outputs never reach the blob store.
     pub fn private_sandbox(&self) -> PrivateSandbox {
         PrivateSandbox::of(&self.home.lock())
     }
+}
+
+/// The words of new sites in a data folder: those of its first site, or else those of its storage.
+pub fn site_words(data_folder: &Path) -> io::Result<Option<Words>> {
+    let of_sites = pocketmesh_sites::saved_words(data_folder)?;
+    Ok(of_sites.or_else(|| pocketmesh_storage::saved_words(data_folder).ok()))
 }

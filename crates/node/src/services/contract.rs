@@ -7,7 +7,7 @@ use crate::{
     home::{Config, layout::Entry},
 };
 use futures::future::BoxFuture;
-use pocketmesh_api::{Answer, Api, Finding, earnings::Engagement};
+use pocketmesh_api::{Answer, Api, Finding, Reason, earnings::Engagement};
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::PeerId;
 
@@ -38,13 +38,15 @@ pub trait Service: Send + Sync {
     fn health(&self) -> BoxFuture<'static, Answer<Health>>;
 }
 
-/// The name, the files and the streams of a service.
+/// The name, the files, the reasons and the streams of a service.
 #[derive(Clone, Copy)]
 pub struct Declaration {
     /// In `status` and `doctor`.
     pub name: &'static str,
     /// All that it keeps in the data folder. Quota, backup, restore and `doctor` go by them.
     pub entries: &'static [Entry],
+    /// All that it may report to the owner. specs/reasons.md is written from them.
+    pub reasons: &'static [Reason],
     /// The name that tells other peers of the service, and that its streams have.
     pub protocol: &'static str,
     /// The most incoming streams that are served at once. Further ones are dropped.

@@ -72,6 +72,7 @@ impl Service for Custody {
         Declaration {
             name: "custody",
             entries: entries::ALL,
+            reasons: &[],
             protocol: "custody",
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
         }

@@ -11,7 +11,7 @@ use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits
 use crate::{admission::Admitted, answers::on_disk, clock::wall};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
-use pocketmesh_api::{Answer, Api, Finding, earnings::Engagement, exit::ExitStatus};
+use pocketmesh_api::{Answer, Api, earnings::Engagement, exit::ExitStatus, reason};
 use pocketmesh_exit::{Consent, Exit, Policy, log};
 use pocketmesh_protocol::{Peer, services::exit::Effect};
 use pocketmesh_types::{Service as Metered, text::count};
@@ -71,6 +71,7 @@ impl Service for Exits {
         Declaration {
             name: "exit",
             entries: entries::ALL,
+            reasons: reason::exit::ALL,
             protocol: Metered::Exit.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
         }
@@ -142,11 +143,7 @@ impl Service for Exits {
         let check = move || {
             let mut health = proxies.health();
             if Consent::check(&folder).is_err() {
-                health.warnings.push(Finding::new(
-                    "consent_void",
-                    "the exit is off, because your consent to it is damaged or a copy",
-                    "give it again with `pocketmesh exit enable`",
-                ));
+                health.warnings.push(reason::exit::CONSENT_VOID.finding());
             }
             health
         };

@@ -2,6 +2,7 @@
 
 use super::{Declaration, Service, chain, custody, exit, relay, sites, storage, studies};
 use crate::home::layout::Entry;
+use pocketmesh_api::Reason;
 
 macro_rules! services {
     ($($kind:ident => $field:ident: $service:ty,)+) => {
@@ -62,5 +63,10 @@ impl ServiceKind {
     /// All that the service keeps in the data folder.
     pub fn entries(self) -> &'static [Entry] {
         self.declaration().entries
+    }
+
+    /// All that the service may report to the owner.
+    pub fn reasons(self) -> &'static [Reason] {
+        self.declaration().reasons
     }
 }

@@ -10,22 +10,21 @@ use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
-use pocketmesh_api::{Answer, Api, Finding};
+use pocketmesh_api::{Answer, Api, Finding, reason};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file};
 use pocketmesh_network::{Event, Handle, ReachedLimit, RelayDay, RelayLimits};
 use pocketmesh_protocol::{
-    Input,
+    Input, Peer,
     services::relay::{self, Effect},
 };
 use pocketmesh_types::{PeerId, Service as Metered, rental::DAY, text::count};
-use std::time::Instant;
+use std::{collections::BTreeSet, time::Instant};
 
 /// What a relay carries for a peer in a day without payment: enough to keep a transfer going while
 /// payments are under way.
 const FREE_BYTES: u64 = 16 << 20;
 /// The counts are saved after this many bytes, so a kill forgets no more of them. Guess.
 const SAVE_BYTES: u64 = 32 << 20;
-const DAMAGE_REMEDY: &str = "wait a day, or remove it, so that today's limits begin again";
 
 /// The limits of this device as a relay. `None` if it is none.
 pub fn limits(config: &Config) -> Option<RelayLimits> {
@@ -34,6 +33,20 @@ pub fn limits(config: &Config) -> Option<RelayLimits> {
         per_peer: config.provide.relay_per_peer.0,
         total: config.provide.relay_per_day.0,
     })
+}
+
+/// The allow list, and the fleet, which needs no entry. `None` if the list admits everybody.
+fn allowed_clients(peer: &Peer) -> Option<BTreeSet<PeerId>> {
+    let mut allowed = peer.admission().allow.requesters.clone();
+    if allowed.is_empty() {
+        return None;
+    }
+    if let Some(fleet) = peer.fleet().list() {
+        let listed = fleet.members.iter().map(|member| member.peer);
+        // The fleet's list may have expired.
+        allowed.extend(listed.filter(|member| peer.is_member(member)));
+    }
+    Some(allowed)
 }
 
 /// What the owner of the device `me` reads about a limit of another relay.
@@ -49,9 +62,7 @@ fn finding_of(limit: &ReachedLimit, me: PeerId) -> Finding {
         limit.relay,
         count(left.as_secs() / 3600 + 1, "hour"),
     );
-    let next = "wait, add another public peer with `pocketmesh bootstrap add`, or ask the relay's \
-                owner to raise `provide.relay_per_peer` and `provide.relay_per_day`";
-    Finding::new("relay_limit", text, next)
+    reason::relay::RELAY_LIMIT.saying(text)
 }
 
 /// This device as a relay, and as the client of relays.
@@ -68,7 +79,7 @@ impl Relay {
     /// Goes on with the counts of the day.
     pub fn new(context: Context) -> Self {
         let on_damage = OnDamage::Refuse {
-            remedy: DAMAGE_REMEDY,
+            remedy: reason::relay::RELAY_DAMAGED.remedy(),
         };
         let file = StateFile::new(context.path(entries::COUNTS), on_damage);
         let mut damaged_since = None;
@@ -150,6 +161,7 @@ impl Service for Relay {
         Declaration {
             name: "relay",
             entries: entries::ALL,
+            reasons: reason::relay::ALL,
             protocol: Metered::Relay.name(),
             streams: StreamLimits::per_peer(0),
         }
@@ -162,6 +174,7 @@ impl Service for Relay {
     fn enforce(&mut self, rules: Rules<'_>) -> Option<Input> {
         // The network pauses relaying by its own rules.
         self.network.set_denied(rules.peer.denied().clone());
+        self.network.set_allowed(allowed_clients(rules.peer));
         None
     }
 
@@ -184,7 +197,7 @@ impl Service for Relay {
             );
             health
                 .failures
-                .push(Finding::new("relay_damaged", text, DAMAGE_REMEDY));
+                .push(reason::relay::RELAY_DAMAGED.saying(text));
         }
         let me = self.network.peer_id();
         let limits = self.network.reached_limits();

@@ -13,7 +13,7 @@ use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits
 use crate::{admission::Admitted, clock::wall};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
-use pocketmesh_api::{Answer, Api};
+use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_protocol::services::sites::{Effect, Input, Terms};
 use pocketmesh_types::{Service as Metered, site::Verdict};
 use std::sync::{Arc, atomic::Ordering::Relaxed};
@@ -54,6 +54,7 @@ impl Service for Sites {
         Declaration {
             name: "sites",
             entries: entries::ALL,
+            reasons: reason::sites::ALL,
             protocol: Metered::Edge.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
         }

@@ -19,7 +19,7 @@ use crate::admission::Admitted;
 use backups::Backups;
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
-use pocketmesh_api::{Answer, Api};
+use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_protocol::{
     Peer,
     services::storage::{Effect, Input, KeepTerms, RentTerms},
@@ -76,6 +76,7 @@ impl Service for Storage {
         Declaration {
             name: "storage",
             entries: entries::ALL,
+            reasons: reason::storage::ALL,
             protocol: Metered::Storage.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
         }

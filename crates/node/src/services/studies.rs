@@ -14,7 +14,7 @@ use host::Host;
 use joined::Joined;
 use own::Own;
 use parking_lot::Mutex;
-use pocketmesh_api::{Answer, Api};
+use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_protocol::{Input, services::studies::Effect};
 use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
 use pocketmesh_types::Service as Metered;
@@ -88,6 +88,7 @@ impl Service for Studies {
         Declaration {
             name: "studies",
             entries: entries::ALL,
+            reasons: reason::studies::ALL,
             protocol: Metered::Study.name(),
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
         }

@@ -10,7 +10,7 @@ use crate::{
 };
 use pocketmesh_api::{
     Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
-    WorkerRow, WorkerState,
+    WorkerRow, WorkerState, reason,
 };
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_network::{DialError, Handle};
@@ -71,6 +71,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     };
     let current = current(jobs, view);
     let wait = wait_of(facts, current);
+    let refusal = refusal_of(facts, view).filter(|_| wait.is_none() && loss.is_none());
     let flows = facts.flows.of(&current.id());
     Some(JobSummary {
         id: *id,
@@ -89,12 +90,14 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         regime: promise::regime_of(view),
         created: view.submitted_at(),
         finished: view.closed_at().filter(|_| state.is_final()),
-        message: match loss {
-            Some(loss) => reasons::line(&loss),
-            None => message_of(facts, view, reduction, state, wait.as_ref()),
+        message: match (loss, &refusal) {
+            (Some(loss), _) => reasons::line(&loss),
+            (None, Some(why)) => format!("{}; {}", standing(view), reasons::line(why)),
+            (None, None) => message_of(facts, view, reduction, state, wait.as_ref()),
         },
         disk: None,
         waits_for: wait.map(|wait| wait.code),
+        refused_for: refusal.map(|why| why.code),
         estimate: estimate(view, facts.now, facts.cores, facts.flows),
         transfer: flows
             .as_ref()
@@ -144,6 +147,13 @@ pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
     let wait = facts.peer.wait_of(&view.id())?;
     let has_nobody = view.progress().workers == 0 && !view.takes_part();
     (has_nobody || wait.lasts >= PAUSE).then(|| explain(facts, view, &wait.reason))
+}
+
+/// Why no peer helps with a job that the owner's devices run.
+fn refusal_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
+    let is_at_work = view.takes_part() || view.members() > 0;
+    let reason = facts.peer.refusal_of(&view.id()).filter(|_| is_at_work)?;
+    Some(explain(facts, view, &reason))
 }
 
 /// Why nobody works on a job whose deadline has just passed. `None` for any other job.
@@ -229,7 +239,7 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
     }
     let mut finding = reasons::of_job(reason, &view.needs(wall()));
     if *reason == WaitReason::NoPeers && facts.network.is_offline() {
-        finding = transfer::offline(&finding.code);
+        finding = transfer::offline(reason::job::NO_PEERS);
     }
     if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");

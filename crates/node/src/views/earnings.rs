@@ -18,6 +18,7 @@ use crate::{
 use pocketmesh_api::{
     Finding,
     earnings::{Earned, Earnings, Engagement, Purchase, Quantity},
+    reason,
 };
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
@@ -140,27 +141,14 @@ fn advice(facts: Facts<'_>) -> Finding {
     );
     let has_more_cores = std::thread::available_parallelism()
         .is_ok_and(|all| all.get() > config.provide.cores() as usize);
-    let more_cores = || {
-        Finding::new(
-            "more_cores",
-            "there is work, and this device shares only some of its cores",
-            "share more with `pocketmesh config set provide.cores N`",
-        )
-    };
-    let remedy = causes
-        .into_iter()
-        .map(|it| it.finding)
-        .find_map(|it| match &*it.code {
-            "busy" | "won" if has_more_cores => Some(more_cores()),
-            _ => Some(it).filter(|it| it.remedy != NOTHING),
-        });
-    remedy.unwrap_or_else(|| {
-        Finding::new(
-            "stay_online",
-            "no setting has cost this device an offer lately",
-            "keep it online, because clients prefer a steady one",
-        )
-    })
+    let remedy = causes.into_iter().map(|it| it.finding).find_map(|it| {
+        if has_more_cores && it.is_any(&[reason::offer::BUSY, reason::offer::WON]) {
+            Some(reason::earnings::MORE_CORES.finding())
+        } else {
+            Some(it).filter(|it| it.remedy != NOTHING)
+        }
+    });
+    remedy.unwrap_or_else(|| reason::earnings::STAY_ONLINE.finding())
 }
 
 /// For whom this device computes just now.

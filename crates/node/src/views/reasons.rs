@@ -1,25 +1,20 @@
-//! Every reason as a [`Finding`]: a code for scripts, a sentence, and the next step.
+//! Turns the states of computing into [`Finding`]s, with the codes of [`pocketmesh_api::reason`].
 //!
 //! This file says why a job waits. The two sides of an auction have a file each, and so have the
-//! limits of debt. A test writes all of them into specs/reasons.md.
+//! limits of debt.
 
 pub(crate) mod debt;
 pub(crate) mod requester;
 pub mod worker;
 
 use crate::{compute::job_notes::of_end, home::Size};
-use pocketmesh_api::Finding;
+use pocketmesh_api::{Finding, reason::job};
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_protocol::compute::status::{Refused, WaitReason};
 use pocketmesh_types::text::{count, span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
 
-/// The next step if all is well, or if the reason passes by itself.
-pub const NOTHING: &str = "nothing to do";
-const ASK_WORKERS: &str = "run `pocketmesh status --why` on them, or connect to more peers";
-const CONNECT: &str = "`pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`";
-/// The next step if only the neighbours know more.
-pub const EXPLAIN: &str = "`pocketmesh job explain` asks each neighbour";
+pub use pocketmesh_api::reason::{EXPLAIN, NOTHING};
 
 /// What became of one offer at one worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,29 +35,6 @@ pub enum Fate {
     Unpaid,
 }
 
-impl Fate {
-    /// The name that scripts rely on, the same on both sides.
-    fn code(self) -> &'static str {
-        match self {
-            Self::Open => "open",
-            Self::Refused(refusal) => refusal.reason.name(),
-            Self::Ranked(Standing::Won) => "won",
-            Self::Ranked(Standing::TooDear) => "outbid",
-            Self::Ranked(Standing::NotDrawn) => "lost_draw",
-            Self::Ranked(Standing::AboveCeiling) => "above_ceiling",
-            Self::Ranked(Standing::Late) => "late",
-            Self::Ranked(Standing::SamePrefix) => "same_prefix",
-            Self::Ranked(Standing::SecondBid) => "second_bid",
-            Self::Ranked(Standing::Distrusted) => "distrusted",
-            Self::Unanswered => "unanswered",
-            Self::Rigged => "rigged",
-            Self::NoRoom => "no_room",
-            Self::NoProgram => "no_program",
-            Self::Unpaid => "unpaid",
-        }
-    }
-}
-
 /// A finding on one line: its sentence, and the next step if there is anything to do.
 pub fn line(Finding { text, remedy, .. }: &Finding) -> String {
     if remedy == NOTHING {
@@ -72,38 +44,9 @@ pub fn line(Finding { text, remedy, .. }: &Finding) -> String {
     }
 }
 
-/// The code of a reason why a job waits. Scripts may rely on these names.
-fn code(reason: &WaitReason) -> &'static str {
-    match reason {
-        WaitReason::Paused => "job_paused",
-        WaitReason::DiskFull => "disk_full_here",
-        WaitReason::IdentityElsewhere => "identity_elsewhere",
-        WaitReason::NoPeers => "no_peers",
-        WaitReason::NoMember => "no_member",
-        WaitReason::NoConsent => "no_consent",
-        WaitReason::Turn { .. } => "turn",
-        WaitReason::NextOffer => "next_offer",
-        WaitReason::Bids { .. } => "bids",
-        WaitReason::Refused { refused, .. } => refused.reason.name(),
-        WaitReason::NoAnswer { .. } => "no_answer",
-        WaitReason::Distrusted { .. } => "distrusted",
-        WaitReason::Denied { .. } => "denied_here",
-        WaitReason::Unfit { .. } => "requirement",
-        WaitReason::FewWorkers { .. } => "few_workers",
-        WaitReason::Silent { .. } => "workers_silent",
-        WaitReason::Stalled { .. } => "stalled",
-        WaitReason::Left(_) => "workers_left",
-        WaitReason::Resting { .. } => "workers_fail",
-        WaitReason::Payments { .. } => "payments",
-        WaitReason::PaymentsStopped => "payments_stopped",
-        WaitReason::Audits { .. } => "audits",
-        WaitReason::Results { .. } => "results",
-    }
-}
-
 /// What a job waits for.
 pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {
-    let finding = Finding::new(code(reason), text_of(reason), remedy_of(reason));
+    let finding = of_wait(reason);
     match *reason {
         WaitReason::Refused { refused, .. }
         | WaitReason::Denied {
@@ -117,133 +60,97 @@ pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {
             let Refused { reason, limit, .. } = refused;
             let why = requester::of_refusal(Refusal { reason, limit }, job);
             Finding {
-                code: finding.code,
                 text: format!("{}: {}", finding.text, why.text),
                 remedy: why.remedy,
+                ..finding
             }
         }
         _ => finding,
     }
 }
 
-fn text_of(reason: &WaitReason) -> String {
+fn of_wait(reason: &WaitReason) -> Finding {
     match *reason {
-        WaitReason::Paused => "the job is paused".into(),
-        WaitReason::DiskFull => "this device's disk is full".into(),
-        WaitReason::IdentityElsewhere => {
-            "another device uses the identity of this one, and gets its messages".into()
-        }
-        WaitReason::NoPeers => "no peer is connected".into(),
-        WaitReason::NoConsent => {
-            "no device that is connected and may work allows your native tasks".into()
-        }
-        WaitReason::NoMember => "the job may not leave your fleet, and no member takes it".into(),
-        WaitReason::Turn { left } => format!(
+        WaitReason::Paused => job::JOB_PAUSED.finding(),
+        WaitReason::DiskFull => job::DISK_FULL_HERE.finding(),
+        WaitReason::IdentityElsewhere => job::IDENTITY_ELSEWHERE.finding(),
+        WaitReason::NoPeers => job::NO_PEERS.finding(),
+        WaitReason::NoConsent => job::NO_CONSENT.finding(),
+        WaitReason::NoMember => job::NO_MEMBER.finding(),
+        WaitReason::Turn { left } => job::TURN.saying(format!(
             "other jobs of this device were offered first, and peers accept a limited number \
              of offers a minute: this one is offered in {}",
             span(left)
-        ),
-        WaitReason::NextOffer => "about to be offered".into(),
-        WaitReason::Bids { peers } => format!(
+        )),
+        WaitReason::NextOffer => job::NEXT_OFFER.finding(),
+        WaitReason::Bids { peers } => job::BIDS.saying(format!(
             "waiting for bids: {} heard the offer",
             count(peers as u64, "neighbour")
-        ),
-        WaitReason::Refused { refused, peers } if refused.peers >= peers => "no peer bids".into(),
-        WaitReason::Refused { refused, peers } => {
-            format!("{} of {peers} peers do not bid", refused.peers)
+        )),
+        WaitReason::Refused { refused, peers } if refused.peers >= peers => {
+            requester::reason_of(refused.reason).saying("no peer bids")
         }
-        WaitReason::NoAnswer { offers } => format!(
+        WaitReason::Refused { refused, peers } => requester::reason_of(refused.reason)
+            .saying(format!("{} of {peers} peers do not bid", refused.peers)),
+        WaitReason::NoAnswer { offers } => job::NO_ANSWER.saying(format!(
             "no peer has answered any of {}",
             count(offers as u64, "offer")
-        ),
-        WaitReason::Distrusted { peers } => format!(
+        )),
+        WaitReason::Distrusted { peers } => job::DISTRUSTED.saying(format!(
             "{} connected, and none may work for this job: each has returned a wrong result, \
              or withheld one",
             count(peers as u64, "peer")
-        ),
-        WaitReason::Denied { peers, refused } => format!(
+        )),
+        WaitReason::Denied { peers, refused } => job::DENIED_HERE.saying(format!(
             "you have denied {}, and {}",
             count(peers as u64, "connected peer"),
             refused.map_or(
                 "no other can work for this job",
                 |_| "the others do not bid"
             )
-        ),
-        WaitReason::Unfit { peers } => format!(
+        )),
+        WaitReason::Unfit { peers } => job::REQUIREMENT.saying(format!(
             "{} connected, and none meets `--require`",
             count(peers as u64, "peer")
-        ),
+        )),
         WaitReason::FewWorkers {
             workers,
             seats,
             refused,
-        } => format!(
+        } => job::FEW_WORKERS.saying(format!(
             "{workers} of the {seats} workers that each task needs; {}",
             refused.map_or("waiting for more", |_| "others do not bid")
-        ),
-        WaitReason::Silent { workers } => format!(
+        )),
+        WaitReason::Silent { workers } => job::WORKERS_SILENT.saying(format!(
             "{} stopped answering: if that lasts, the tasks go to others",
             count(workers as u64, "worker")
-        ),
-        WaitReason::Stalled { workers } => format!(
+        )),
+        WaitReason::Stalled { workers } => job::STALLED.saying(format!(
             "{} hired, but nothing is computed: files may still be on their way, or other jobs go \
              first there",
             count(workers as u64, "worker")
-        ),
-        WaitReason::Left(reason) => format!(
+        )),
+        WaitReason::Left(reason) => job::WORKERS_LEFT.saying(format!(
             "all workers have left, and the job will be offered again; the last one {}",
             of_end(reason)
-        ),
-        WaitReason::Resting { workers } => format!(
+        )),
+        WaitReason::Resting { workers } => job::WORKERS_FAIL.saying(format!(
             "{} could not finish most tasks, and may try again after a minute",
             count(workers as u64, "worker")
-        ),
-        WaitReason::Payments { workers } => format!(
+        )),
+        WaitReason::Payments { workers } => job::PAYMENTS.saying(format!(
             "{} will continue when earlier results are paid",
             count(workers as u64, "worker")
-        ),
-        WaitReason::PaymentsStopped => {
-            "the workers wait to be paid, but this device makes no payments".into()
-        }
-        WaitReason::Audits { results } => format!(
+        )),
+        WaitReason::PaymentsStopped => job::PAYMENTS_STOPPED.finding(),
+        WaitReason::Audits { results } => job::AUDITS.saying(format!(
             "{} here, and held until their audits agree",
             count(results as u64, "result")
-        ),
-        WaitReason::Results { workers } => format!(
+        )),
+        WaitReason::Results { workers } => job::RESULTS.saying(format!(
             "{} finished all tasks that can be given out: the last results are on their way",
             count(workers as u64, "worker")
-        ),
-    }
-}
-
-fn remedy_of(reason: &WaitReason) -> &'static str {
-    match reason {
-        WaitReason::Paused => "`pocketmesh job resume` continues it",
-        WaitReason::Stalled { .. } => ASK_WORKERS,
-        WaitReason::Silent { .. } => "`pocketmesh doctor` checks this device's connection",
-        WaitReason::DiskFull => "free some space, and the job continues by itself",
-        WaitReason::IdentityElsewhere => {
-            "stop that device, and create a peer of its own there with `pocketmesh init`"
-        }
-        WaitReason::NoPeers | WaitReason::Distrusted { .. } => CONNECT,
-        WaitReason::NoConsent => {
-            "run `pocketmesh native allow NAME` on one; `pocketmesh native list` shows them"
-        }
-        WaitReason::Denied { .. } => "see `pocketmesh deny list`, or connect to more peers",
-        WaitReason::NoMember => "`pocketmesh fleet list` shows which members are connected",
-        WaitReason::Refused { .. }
-        | WaitReason::NoAnswer { .. }
-        | WaitReason::Unfit { .. }
-        | WaitReason::FewWorkers { .. }
-        | WaitReason::Left(_) => EXPLAIN,
-        WaitReason::Resting { .. } => "`pocketmesh job describe` shows more",
-        WaitReason::PaymentsStopped => "`pocketmesh status` says why",
-        WaitReason::Turn { .. }
-        | WaitReason::NextOffer
-        | WaitReason::Bids { .. }
-        | WaitReason::Payments { .. }
-        | WaitReason::Audits { .. }
-        | WaitReason::Results { .. } => NOTHING,
+        )),
     }
 }
 
@@ -255,9 +162,7 @@ pub fn of_quota(usage: &Usage) -> Finding {
         Size(usage.pinned_bytes),
         Size(usage.quota_bytes),
     );
-    let remedy = "fetch or remove results (`pocketmesh job list --wide`), or allow more with \
-        `pocketmesh config set storage.quota SIZE`";
-    Finding::new("quota_full", text, remedy)
+    job::QUOTA_FULL.saying(text)
 }
 
 #[cfg(test)]

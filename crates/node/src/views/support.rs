@@ -1,9 +1,8 @@
 //! Describes the supported projects, and the gifts in both directions. specs/support.md §4.
 
-use super::reasons::worker::State;
 use crate::home::Home;
 use pocketmesh_api::{
-    Finding,
+    Finding, reason,
     support::{Gift, Gifts, Project, Support},
 };
 use pocketmesh_ledger::{Accounts, record::Debtor};
@@ -32,21 +31,17 @@ fn obstacles(home: &Home) -> Vec<Finding> {
     if projects.is_empty() {
         Vec::new()
     } else if home.has_joined_chain() {
-        vec![Finding::new(
-            "support_on_chain",
-            "this device has joined a chain, so its projects are served like anybody else",
-            "give from another data folder",
-        )]
+        vec![reason::earnings::SUPPORT_ON_CHAIN.finding()]
     } else if !config.provide.enabled {
-        vec![State::Disabled.finding()]
+        vec![reason::device::DISABLED.finding()]
     } else if config.provide.private {
-        vec![State::Private.finding()]
+        vec![reason::device::PRIVATE.finding()]
     } else {
         let projects = projects.iter().map(|it| it.project);
         let denied = projects.filter(|project| config.deny.requesters.contains(project));
         let finding = |project: PeerId| {
             let text = format!("you have denied {}, so it gets nothing", project.short());
-            Finding::new("denied_here", text, "see `pocketmesh deny list`")
+            reason::earnings::DENIED_HERE.saying(text)
         };
         denied.map(finding).collect()
     }

@@ -127,7 +127,8 @@ pub async fn start(folder: TempDir, bootstrap: Vec<String>, sabotage: bool) -> D
         let (stop, stopped) = oneshot::channel();
         let (tell, ready) = oneshot::channel();
         let on_ready = move |ready: &Ready| drop(tell.send(ready.clone()));
-        let ended = tokio::spawn(run(options, on_ready, async move { drop(stopped.await) }));
+        let stopped = Box::pin(async move { drop(stopped.await) });
+        let ended = tokio::spawn(run(options, Box::new(on_ready), stopped));
         if let Ok(ready) = tokio::time::timeout(LIMIT, ready).await.expect("in time") {
             return Daemon {
                 ready,

@@ -1896,6 +1896,7 @@ class JobSummary(TypedDict):
     owed: Credits
     own_runs: int
     paused: bool
+    refused_for: NotRequired[str | None]
     regime: CheckedBy
     running: int
     state: JobState

@@ -1,6 +1,6 @@
 //! One order of a certificate, with the proof `http-01`. RFC 8555 §7.
 
-use super::{Acme, client::Client};
+use super::{Acme, account, client::Client};
 use instant_acme::{
     Account, AuthorizationStatus, ChallengeType, Error, Identifier, NewAccount, NewOrder, Order,
     OrderStatus, Problem, RetryPolicy,
@@ -9,14 +9,25 @@ use pocketmesh_types::site::Domain;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-/// The file with the account's key. No domain has this name.
-const ACCOUNT: &str = "@account";
 const NO_ACCOUNT: &str = "urn:ietf:params:acme:error:accountDoesNotExist";
 const ORDER_TIMEOUT: Duration = Duration::from_secs(180);
 const POLLS: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(ORDER_TIMEOUT);
 
-/// Returns a new key and its chain in PEM, or a sentence on the failure.
-pub async fn run(acme: &Acme, domain: &Domain) -> Result<String, String> {
+/// Why an order has given no certificate. The messages shorten what the authority has sent.
+#[derive(Debug, thiserror::Error)]
+pub enum OrderError {
+    #[error("the authority says: {detail:.300}")]
+    Refused { detail: String },
+    #[error("{directory} does not answer in ACME")]
+    NotAcme { directory: String },
+    #[error("the authority has sent a certificate that does not fit")]
+    Unfit,
+    #[error("{:.300}", .0.to_string())]
+    Other(Box<Error>),
+}
+
+/// Returns a new key and its chain in PEM.
+pub async fn run(acme: &Acme, domain: &Domain) -> Result<String, OrderError> {
     let outcome = timeout(ORDER_TIMEOUT, order(acme, domain)).await;
     outcome
         .unwrap_or(Err(Error::Timeout(None)))
@@ -24,11 +35,11 @@ pub async fn run(acme: &Acme, domain: &Domain) -> Result<String, String> {
             Error::Api(Problem {
                 detail: Some(detail),
                 ..
-            }) => {
-                format!("the authority says: {detail:.300}")
-            }
-            Error::Json(_) => format!("{} does not answer in ACME", acme.directory),
-            other => format!("{:.300}", other.to_string()),
+            }) => OrderError::Refused { detail },
+            Error::Json(_) => OrderError::NotAcme {
+                directory: acme.directory.clone(),
+            },
+            other => OrderError::Other(other.into()),
         })
 }
 
@@ -67,8 +78,9 @@ async fn refusal(order: &mut Order) -> Option<Problem> {
 }
 
 async fn account(acme: &Acme) -> Result<Account, Error> {
-    let saved = acme.folder.load::<String>(ACCOUNT).ok().flatten();
-    match saved.and_then(|it| serde_json::from_str(&it).ok()) {
+    let saved = account::load_or_set_aside(&acme.folder)
+        .map_err(|error| Error::Other(format!("cannot read the account: {error}").into()))?;
+    match saved {
         Some(credentials) => builder(acme).from_credentials(credentials).await,
         None => register(acme).await,
     }
@@ -85,7 +97,7 @@ async fn register(acme: &Acme) -> Result<Account, Error> {
         .create(&new, acme.directory.clone(), None)
         .await?;
     let saved = acme
-        .save(ACCOUNT.into(), serde_json::to_string(&credentials)?)
+        .save(account::FILE.into(), serde_json::to_string(&credentials)?)
         .await;
     saved.map_err(|error| Error::Other(format!("cannot save the account: {error}").into()))?;
     Ok(account)

@@ -1,9 +1,9 @@
 //! Which certificate a reader gets: the owner's if it covers the host, and else the authority's.
 
 use super::Settings;
-use crate::{Certificate, Host, Https, acme::Acme, tls::Identity};
+use crate::{Certificate, CertificateError, Host, Https, acme::Acme, tls::Identity};
 use parking_lot::{Mutex, RwLock};
-use pocketmesh_storage::{Folder, now};
+use pocketmesh_io::{Folder, now};
 use pocketmesh_types::{UnixTime, site::Domain};
 use rustls::{
     server::{ClientHello, ResolvesServerCert},
@@ -46,9 +46,9 @@ impl Certificates {
     }
 
     /// Reads the owner's files again. After an error, the certificate before them stays.
-    pub fn reload(&self, files: Option<&Certificate>) -> Result<(), String> {
-        let loaded = files.map(Certificate::load).transpose();
-        *self.own.write() = loaded.map_err(|error| error.to_string())?;
+    pub fn reload(&self, files: Option<&Certificate>) -> Result<(), CertificateError> {
+        let loaded = files.map(Certificate::load).transpose()?;
+        *self.own.write() = loaded;
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! Any head can name any publisher. So a site counts only once that device has shown the head
 //! itself, which this record remembers.
 
-use pocketmesh_storage::Folder;
+use pocketmesh_io::Folder;
 use pocketmesh_types::{
     PeerId,
     site::{Domain, SiteName},

@@ -1,8 +1,11 @@
 //! The ports of an edge: those for all sites, and one for each site without a host.
 
 use super::{Edge, Settings};
-use crate::http::{Entrance, Port, Server};
-use pocketmesh_storage::Folder;
+use crate::{
+    CertificateError,
+    http::{Entrance, Port, Server},
+};
+use pocketmesh_io::Folder;
 use pocketmesh_types::{Hash, site::SiteName};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,19 +20,46 @@ pub const FILE: &str = "ports";
 /// Browsers keep storage and cached scripts by port, so a port never passes to another site.
 pub type Given = BTreeMap<u16, SiteName>;
 
-/// Which ports are open, or a sentence on why not.
+/// Why a port of an edge is not open.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum PortError {
+    #[error("the edge is off")]
+    Off,
+    #[error(transparent)]
+    Certificate(Arc<CertificateError>),
+    #[error("cannot listen on {address}: {cause}{}", listen_hint(cause))]
+    Listen {
+        address: SocketAddr,
+        cause: Arc<io::Error>,
+    },
+    #[error("no port of `edge.site_ports` is free and has never had a site")]
+    NoneFree,
+    #[error(transparent)]
+    Load(Arc<io::Error>),
+    #[error("cannot save its port: {0}")]
+    Save(Arc<io::Error>),
+}
+
+fn listen_hint(cause: &io::Error) -> &'static str {
+    match cause.kind() {
+        io::ErrorKind::PermissionDenied => "; a port below 1024 needs CAP_NET_BIND_SERVICE",
+        _ => "",
+    }
+}
+
+/// Which ports are open, and why the others are not.
 pub struct Opened {
-    pub main: Result<SocketAddr, String>,
+    pub main: Result<SocketAddr, PortError>,
     /// Those of HTTP and HTTPS, as far as the settings ask for them.
-    pub web: Result<(), String>,
+    pub web: Result<(), PortError>,
     pub has_https: bool,
-    pub own: BTreeMap<SiteName, Result<u16, String>>,
+    pub own: BTreeMap<SiteName, Result<u16, PortError>>,
 }
 
 impl Opened {
-    pub fn none(why: &str) -> Self {
+    pub fn none(why: PortError) -> Self {
         Self {
-            main: Err(why.into()),
+            main: Err(why),
             web: Ok(()),
             has_https: false,
             own: BTreeMap::new(),
@@ -111,18 +141,18 @@ impl Ports {
         }
     }
 
-    fn ensure(&mut self, key: (SocketAddr, Entrance)) -> Result<SocketAddr, String> {
+    fn ensure(&mut self, key: (SocketAddr, Entrance)) -> Result<SocketAddr, PortError> {
         if let Some(port) = self.open.get(&key) {
             return Ok(port.address);
         }
         let (address, entrance) = key;
-        let port = self.server.open(address, entrance).map_err(|error| {
-            let hint = match error.kind() {
-                io::ErrorKind::PermissionDenied => "; a port below 1024 needs CAP_NET_BIND_SERVICE",
-                _ => "",
-            };
-            format!("cannot listen on {address}: {error}{hint}")
-        })?;
+        let port = self
+            .server
+            .open(address, entrance)
+            .map_err(|error| PortError::Listen {
+                address,
+                cause: error.into(),
+            })?;
         Ok(self.open.entry(key).or_insert(port).address)
     }
 
@@ -132,7 +162,7 @@ impl Ports {
         ip: IpAddr,
         name: SiteName,
         settings: &Settings,
-    ) -> Result<Option<u16>, String> {
+    ) -> Result<Option<u16>, PortError> {
         let entrance = Entrance {
             site: Some(name),
             has_tls: settings.certificate.is_some(),
@@ -140,7 +170,7 @@ impl Ports {
         let key = |port| (SocketAddr::new(ip, port), entrance);
         let given = self.folder.load::<Given>(FILE);
         let mut given = given
-            .map_err(|error| error.to_string())?
+            .map_err(|error| PortError::Load(error.into()))?
             .unwrap_or_default();
         let mut range = settings.site_ports.clone();
         if let Some(&port) = range
@@ -158,11 +188,11 @@ impl Ports {
         let port = range
             .into_iter()
             .find(|&port| !given.contains_key(&port) && self.ensure(key(port)).is_ok())
-            .ok_or("no port of `edge.site_ports` is free and has never had a site")?;
+            .ok_or(PortError::NoneFree)?;
         given.insert(port, name);
         if let Err(error) = self.folder.save(FILE, &given) {
             self.open.remove(&key(port));
-            return Err(format!("cannot save its port: {error}"));
+            return Err(PortError::Save(error.into()));
         }
         Ok(Some(port))
     }

@@ -12,12 +12,13 @@ use crate::{
 use futures::StreamExt;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Fault, FetchError};
-use pocketmesh_storage::{Folder, Signed, blocking};
+use pocketmesh_io::{Folder, blocking};
 use pocketmesh_types::{
     BlobId, PeerId,
     site::{Domain, SiteName},
     size::Size,
 };
+use pocketmesh_wire::Signed;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 use tokio::{

@@ -2,7 +2,7 @@
 
 use super::HttpError;
 use crate::{additions, rules, version::Version};
-use pocketmesh_storage::now;
+use pocketmesh_io::now;
 use pocketmesh_types::{Output, limits, tree};
 
 pub const INDEX: &str = "index.html";

@@ -10,19 +10,20 @@ use super::{
     merge::{Merge, Merged},
 };
 use crate::{
-    disk::Folder,
     format::{
         commit::Commit,
         keys::Keys,
-        papers::{PAPERS, Papers, Signed},
+        papers::{PAPERS, Papers},
     },
     locker::index::lineage::Lineage,
 };
 use parking_lot::Mutex;
+use pocketmesh_io::Folder;
 use pocketmesh_types::{
     Hash, PeerId,
     rental::{Head, Outline},
 };
+use pocketmesh_wire::Signed;
 use std::{collections::HashSet, io, sync::Arc};
 
 /// One change of the papers. Its caller holds the turn. All calls block.

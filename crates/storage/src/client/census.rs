@@ -3,11 +3,9 @@
 //! It is kept in memory alone, so after a start nothing is confirmed until the keepers answer.
 
 use super::State;
-use crate::{
-    format::pack::{Pack, PackId},
-    now,
-};
+use crate::format::pack::{Pack, PackId};
 use parking_lot::Mutex;
+use pocketmesh_io::now;
 use pocketmesh_types::{
     Hash, PeerId, UnixTime,
     rental::{Head, RETENTION, Set},

@@ -1,7 +1,6 @@
 //! Reads the commits of a head from this disk. All calls block.
 
 use crate::{
-    disk::Folder,
     format::{
         commit::{Change, Commit},
         keys::Keys,
@@ -9,6 +8,7 @@ use crate::{
     },
     locker::index::Index,
 };
+use pocketmesh_io::Folder;
 use pocketmesh_types::{Hash, rental::Head};
 use std::{collections::BTreeMap, io};
 

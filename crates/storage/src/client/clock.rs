@@ -59,7 +59,7 @@ impl Clock {
     fn own(&self) -> UnixTime {
         self.host
             .as_ref()
-            .map_or_else(crate::now, |host| host.now())
+            .map_or_else(pocketmesh_io::now, |host| host.now())
     }
 
     fn median(&self) -> Option<UnixTime> {

@@ -5,19 +5,18 @@
 
 use super::{Tenancy, links::Fault};
 use crate::{
-    Error, blocking,
+    Error,
     contacts::Contacts,
-    format::{
-        block,
-        commit::Commit,
-        papers::{Papers, Signed},
-    },
+    disk::Blocks,
+    format::{block, commit::Commit, papers::Papers},
     request::{Answer, Ask, BRANCHES_MAX, Heads, Merges},
 };
+use pocketmesh_io::blocking;
 use pocketmesh_types::{
     PeerId, UnixTime, limits,
     rental::{self, Challenge, Depth, Head},
 };
+use pocketmesh_wire::Signed;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Another exchange may adopt a new chain meanwhile, which removes all other commits.

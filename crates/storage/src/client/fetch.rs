@@ -7,7 +7,7 @@ use super::{
     links::{Fault, HEADROOM},
 };
 use crate::{
-    Error, Result, blocking,
+    Error, Result,
     format::{
         block::{self, GROUP_BYTES},
         pack::Pack,
@@ -15,7 +15,7 @@ use crate::{
     request::GROUPS_MAX,
 };
 use futures::future::try_join_all;
-use pocketmesh_io::{Activity, Permit};
+use pocketmesh_io::{Activity, Permit, blocking};
 use pocketmesh_types::PeerId;
 use race::Race;
 use std::{

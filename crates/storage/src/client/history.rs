@@ -1,10 +1,11 @@
 //! What a device remembers of other histories than its head's, and tells its owner.
 
-use crate::{disk::Folder, format::papers::Signed};
+use pocketmesh_io::Folder;
 use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{GRACE_MIN, Head, RETENTION, Set},
 };
+use pocketmesh_wire::Signed;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

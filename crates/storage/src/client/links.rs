@@ -6,7 +6,7 @@ use crate::{
     Host,
     format::{
         block::{self, GROUP_BYTES},
-        papers::{Papers, Pass, Signed},
+        papers::{Papers, Pass},
     },
     request::{
         Answer, Ask, BLOCKS_MAX, CALLS_MAX, FRAMING, GROUPS_MAX, Request, UPLOAD_STEP_BYTES,
@@ -19,6 +19,7 @@ use pocketmesh_types::{
     Hash, LockerId, PeerId, limits,
     rental::{Quote, Refusal},
 };
+use pocketmesh_wire::Signed;
 use std::{collections::HashMap, io, ops::Range, sync::Arc, time::Duration};
 
 /// A keeper may close a stream after 30 s without a request.

@@ -3,7 +3,8 @@
 //! It is only a cache: other keepers have the same data, and no failure here is an error.
 
 use super::Tenancy;
-use crate::{blocking, disk::Folder};
+use crate::disk::Blocks;
+use pocketmesh_io::{Folder, blocking};
 use pocketmesh_types::{Hash, rental::RETENTION};
 use std::{fs, io};
 

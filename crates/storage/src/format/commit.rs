@@ -5,7 +5,8 @@ use super::{
     keys::Secret,
     pack::{Pack, PackId},
 };
-use crate::disk::Folder;
+use crate::disk::Blocks;
+use pocketmesh_io::Folder;
 use pocketmesh_types::{Bytes, Hash, UnixTime, limits};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize};

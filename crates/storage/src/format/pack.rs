@@ -123,13 +123,11 @@ fn parity(runs: &[Vec<u8>]) -> Vec<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Words;
+    use pocketmesh_io::Words;
 
     fn sealed(needed: usize) -> (Keys, Pack, Vec<Vec<u8>>) {
-        let keys = ("abandon ".repeat(11) + "about")
-            .parse::<Words>()
-            .unwrap()
-            .keys();
+        let words: Words = ("abandon ".repeat(11) + "about").parse().unwrap();
+        let keys = Keys::of(&words);
         let bytes = (0..200_001_u32).map(|at| (at % 251) as u8).collect();
         let (pack, shards) = Pack::seal(&keys, 7, 0, needed, bytes);
         (keys, pack, shards)

@@ -5,47 +5,11 @@ use pocketmesh_types::{
     Bytes, LockerId, PeerId, limits,
     rental::{EXPANSION, Head, Set},
 };
-use pocketmesh_wire::{Key, Signer, Strict, Verifier, cbor};
+use pocketmesh_wire::{Signable, Signed};
 use serde::{Deserialize, Serialize};
 
 /// The name of the file that holds a locker's [`Papers`].
 pub const PAPERS: &str = "papers";
-
-/// Something that can be signed.
-pub trait Statement: Serialize {
-    /// Precedes the signed bytes, so that no statement passes for another kind.
-    const CONTEXT: &str;
-}
-
-/// A statement with its Ed25519 signature. Decoding does not verify it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Signed<T> {
-    pub body: T,
-    sig: Bytes,
-}
-
-impl<T: Statement> Signed<T> {
-    pub fn new(body: T, key: &Key) -> Self {
-        let sig = key.sign(&Self::bytes(&body)).to_vec().into();
-        Self { body, sig }
-    }
-
-    /// Decoding refuses every other encoding, so these are the bytes that were received.
-    fn bytes(body: &T) -> Vec<u8> {
-        [T::CONTEXT.as_bytes(), &cbor::encode(body)].concat()
-    }
-
-    /// Verifies the signature against the key of `signer`.
-    pub fn is_by(&self, signer: PeerId) -> bool {
-        let sig = self.sig[..].try_into();
-        sig.is_ok_and(|sig| Strict.verify(&signer, &Self::bytes(&self.body), sig))
-    }
-
-    /// Whether somebody with the words has signed it.
-    pub fn is_of(&self, locker: LockerId) -> bool {
-        self.is_by(PeerId(*locker.as_bytes()))
-    }
-}
 
 /// Who acts for a locker. Of two deeds, the greater one counts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -69,19 +33,15 @@ pub struct Roster {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pass(pub PeerId);
 
-impl Statement for Deed {
+impl Signable for Deed {
     const CONTEXT: &str = "pocketmesh/deed/1";
 }
 
-impl Statement for Roster {
+impl Signable for Roster {
     const CONTEXT: &str = "pocketmesh/roster/1";
 }
 
-impl Statement for Head {
-    const CONTEXT: &str = "pocketmesh/head/1";
-}
-
-impl Statement for Pass {
+impl Signable for Pass {
     const CONTEXT: &str = "pocketmesh/pass/1";
 }
 
@@ -142,7 +102,11 @@ impl Papers {
 
     fn roster_rank(&self) -> Option<(&Deed, u64, &Bytes)> {
         let roster = self.roster.as_ref()?;
-        Some((&roster.body.deed.body, roster.body.serial, &roster.sig))
+        Some((
+            &roster.body.deed.body,
+            roster.body.serial,
+            roster.signature(),
+        ))
     }
 
     pub fn head(&self) -> Option<Head> {

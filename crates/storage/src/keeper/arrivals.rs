@@ -2,13 +2,11 @@
 
 use super::refusal;
 use crate::{
-    blocking,
-    disk::Folder,
     format::block,
     request::{Answer, UPLOAD_STEP_BYTES},
 };
 use parking_lot::Mutex;
-use pocketmesh_io::{Framed, atomic_file::PendingFile};
+use pocketmesh_io::{Folder, Framed, atomic_file::PendingFile, blocking};
 use pocketmesh_types::{
     Hash, limits,
     rental::{DAY, Refusal},

@@ -3,10 +3,9 @@
 use super::{Keeper, Kept, shelf::Shelf};
 use crate::{
     Offer,
-    disk::Folder,
     request::{Answer, Ask},
 };
-use pocketmesh_io::Framed;
+use pocketmesh_io::{Folder, Framed};
 use pocketmesh_types::{
     Hash, limits,
     rental::{Head, Refusal},

@@ -3,8 +3,7 @@
 //! Their folder may be a link to another disk, or a mount point. Without that disk it looks as if
 //! all were lost, and clients would fill the disk below with a second copy.
 
-use crate::disk::Folder;
-use pocketmesh_io::{atomic_file, files::unless_absent};
+use pocketmesh_io::{Folder, atomic_file, files::unless_absent};
 use pocketmesh_types::{LockerId, PeerId};
 use std::{
     fs::{self, File},

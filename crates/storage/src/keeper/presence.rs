@@ -1,7 +1,8 @@
 //! Pauses a keeper while its disk is missing or its lockers move, and has it read them afterwards.
 
 use super::{Keeper, mount::Mount};
-use crate::{Error, Result, blocking, disk::Folder};
+use crate::{Error, Result};
+use pocketmesh_io::{Folder, blocking};
 use pocketmesh_types::rental::Refusal;
 use pocketmesh_wire::Signer;
 use std::{

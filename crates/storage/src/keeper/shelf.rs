@@ -5,7 +5,7 @@ mod earlier;
 
 use crate::{
     contacts::Contacts,
-    disk::Folder,
+    disk::Blocks,
     format::{
         block,
         commit::Commit,
@@ -16,6 +16,7 @@ use crate::{
 };
 use branches::Branches;
 use earlier::Earlier;
+use pocketmesh_io::Folder;
 use pocketmesh_types::{
     Hash, LockerId, PeerId, UnixTime,
     rental::{GRACE_MAX, Head, Holding, RETENTION},

@@ -7,12 +7,13 @@ use super::{
     index::{HIDDEN, Index},
 };
 use crate::{
-    Error, Result, blocking,
+    Error, Result,
     format::{
         commit::{Change, Commit, Entry, Extent},
         pack::PackId,
     },
 };
+use pocketmesh_io::blocking;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering::SeqCst},

@@ -7,7 +7,7 @@ use super::{
     uploads::Upload,
 };
 use crate::{
-    Error, Result, blocking,
+    Error, Result,
     client::{State, census::Census},
     format::{
         commit::{Change, Entry, Extent},
@@ -15,6 +15,7 @@ use crate::{
     },
 };
 use futures::TryStreamExt;
+use pocketmesh_io::blocking;
 use pocketmesh_types::{UnixTime, rental::HOUR};
 use std::{
     collections::{BTreeSet, HashMap, HashSet},
@@ -60,18 +61,17 @@ async fn expire(locker: &Arc<Locker>) -> Result<()> {
         packs.map(|pack| pack.id).collect()
     };
     let restate = move |index: &Index| {
+        let retention = Retention::of(index)?;
         let used: HashSet<_> = used_extents(index).iter().map(|it| it.0).collect();
         let has_expired = !rented.is_subset(&used);
-        Ok(Vec::from_iter(
-            has_expired.then(|| Retention::of(index).change(index)),
-        ))
+        Ok(Vec::from_iter(has_expired.then(|| retention.change(index))))
     };
     locker.change(None, restate).await.map(drop)
 }
 
 /// The versions that keep their packs from being dropped.
 fn rented_entries(index: &Index) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
-    let since = Retention::of(index).rented_since(index.clock.confirmed());
+    let since = Retention::at_least(index).rented_since(index.clock.confirmed());
     index.entries_since(since.unwrap_or(UnixTime(u64::MAX)))
 }
 

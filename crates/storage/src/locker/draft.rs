@@ -6,10 +6,11 @@ use super::{
     spool::Spool,
 };
 use crate::{
-    Result, blocking,
+    Result,
     format::commit::{Change, Entry, Extent},
 };
 use md5::{Digest, Md5};
+use pocketmesh_io::blocking;
 use pocketmesh_types::limits;
 use std::{mem, sync::Arc};
 

@@ -5,15 +5,14 @@
 
 use super::{Locker, plan::Plan, shipment::Shipment, spool::Batch};
 use crate::{
-    Error, Result, Tenancy, blocking,
+    Error, Result, Tenancy,
     client::{links::Fault, survey},
-    format::{
-        commit::Commit,
-        papers::{Papers, Signed},
-    },
+    format::{commit::Commit, papers::Papers},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
+use pocketmesh_io::blocking;
 use pocketmesh_types::{PeerId, rental::Head};
+use pocketmesh_wire::Signed;
 use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -55,7 +54,10 @@ fn set_obstacle(locker: &Locker, obstacle: Option<Error>) {
     locker.backlog.send_modify(|backlog| {
         // A new storage has no keepers for a moment.
         if let Some(error) = obstacle.as_ref().filter(|it| **it != Error::NoKeepers)
-            && backlog.obstacle.as_ref().map(Error::code) != Some(error.code())
+            && !backlog
+                .obstacle
+                .as_ref()
+                .is_some_and(|it| it.is_like(error))
         {
             tracing::warn!("stored files wait on this device: {error}");
         }

@@ -158,7 +158,7 @@ impl Index {
         prefix: &'a str,
         after: &'a str,
     ) -> impl Iterator<Item = impl Iterator<Item = (File, Option<UnixTime>)>> {
-        let horizon = Retention::of(self).horizon(self.clock.confirmed());
+        let horizon = Retention::at_least(self).horizon(self.clock.confirmed());
         let paths = self
             .paths
             .range::<str, _>((Bound::Included(prefix.max(after)), Bound::Unbounded));
@@ -340,7 +340,7 @@ impl Index {
 
     /// All that was present at any time of the retention.
     fn recent(&self, now: UnixTime) -> impl Iterator<Item = (&String, &Version)> {
-        let horizon = Retention::of(self).horizon(now);
+        let horizon = Retention::at_least(self).horizon(now);
         self.paths.iter().flat_map(move |(path, versions)| {
             let is_old = |version: &Version| version.at < horizon || path.starts_with(HIDDEN);
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();

@@ -39,13 +39,24 @@ impl Plan {
             .iter()
             .map(|&(_, len)| len.max(GROUP_BYTES))
             .sum();
-        let begins_chain =
-            is_last && cost > CHAIN_SLACK && cost > 2 * content_bytes(state) + CHAIN_SLACK;
+        // If the retention is unknown, neither a new chain nor a dropped pack may end a version.
+        let retained = retained_packs(index, now);
+        let begins_chain = is_last
+            && retained.is_ok()
+            && cost > CHAIN_SLACK
+            && cost > 2 * content_bytes(state) + CHAIN_SLACK;
         if begins_chain {
             changes = index.lasting(now);
         }
         let serial = state.head.map_or(1, |head| head.serial + 1);
-        let retained = retained_packs(index, now);
+        let retained = retained.unwrap_or_else(|error| {
+            tracing::warn!("{error}");
+            let rented = state.packs.values().filter(|pack| pack.dropped.is_none());
+            rented
+                .map(|pack| pack.id)
+                .chain(batch.packs.iter().copied())
+                .collect()
+        });
         let is_used = |pack| index.live(pack) > 0 || retained.contains(&pack);
         let revised = |pack: &Pack| match (pack.dropped, is_used(pack.id)) {
             (None, false) => Some(Pack {

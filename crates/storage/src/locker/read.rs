@@ -2,7 +2,7 @@
 
 use super::Locker;
 use crate::{
-    Error, Result, blocking,
+    Error, Result,
     client::fetch,
     format::{
         block::{self, GROUP_BYTES},
@@ -15,6 +15,7 @@ use futures::{
     StreamExt,
     stream::{self, BoxStream},
 };
+use pocketmesh_io::blocking;
 use std::{io, os::unix::fs::FileExt, sync::Arc};
 use tokio::{sync::oneshot, task::JoinSet};
 

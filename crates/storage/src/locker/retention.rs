@@ -28,17 +28,35 @@ pub struct Retention {
 }
 
 impl Retention {
-    pub fn of(index: &Index) -> Self {
-        let chosen = index.get(PATH, None).and_then(|file| {
-            let (days, floor) = file.entry.etag.split_once(' ')?;
-            Some(Self {
-                days: days.parse().ok()?,
-                floor: UnixTime(floor.parse().ok()?),
-            })
-        });
-        chosen.unwrap_or(Self {
-            days: DAYS_MIN,
-            floor: UnixTime(0),
+    const LEAST: Self = Self {
+        days: DAYS_MIN,
+        floor: UnixTime(0),
+    };
+
+    /// Fails if the owner has chosen, but this release cannot read the choice.
+    pub fn of(index: &Index) -> Result<Self> {
+        let Some(file) = index.get(PATH, None) else {
+            return Ok(Self::LEAST);
+        };
+        Self::parse(&file.entry.etag).ok_or_else(|| {
+            Error::Invalid(format!(
+                "the chosen retention cannot be read, so earlier versions stay and cost rent: \
+                 fetch any that you need and that ended over {DAYS_MIN} days ago, then choose \
+                 again with `pocketmesh storage retention`"
+            ))
+        })
+    }
+
+    /// The retention that holds even if the choice cannot be read. It must not decide what to drop.
+    pub(super) fn at_least(index: &Index) -> Self {
+        Self::of(index).unwrap_or(Self::LEAST)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (days, floor) = text.split_once(' ')?;
+        Some(Self {
+            days: days.parse().ok()?,
+            floor: UnixTime(floor.parse().ok()?),
         })
     }
 
@@ -73,14 +91,14 @@ impl Retention {
 }
 
 /// The packs that must not be dropped, even if no present file uses them.
-pub fn retained_packs(index: &Index, now: UnixTime) -> HashSet<PackId> {
-    let since = Retention::of(index).rented_since(now);
-    since
+pub fn retained_packs(index: &Index, now: UnixTime) -> Result<HashSet<PackId>> {
+    let since = Retention::of(index)?.rented_since(now);
+    let packs = since
         .into_iter()
         .flat_map(|since| index.entries_since(since))
         .flat_map(|(_, _, entry)| &entry.extents)
-        .map(|&Extent(pack, ..)| pack)
-        .collect()
+        .map(|&Extent(pack, ..)| pack);
+    Ok(packs.collect())
 }
 
 impl Locker {
@@ -93,7 +111,7 @@ impl Locker {
             )));
         }
         let choose = move |index: &Index| {
-            let chosen = Retention::of(index).with_days(days, index.clock.confirmed());
+            let chosen = Retention::at_least(index).with_days(days, index.clock.confirmed());
             Ok(vec![chosen.change(index)])
         };
         self.change(None, choose).await.map(drop)
@@ -120,15 +138,37 @@ mod tests {
                 entry: Some(entry),
             });
         }
-        assert!(retained_packs(&index, day(21)).is_empty());
+        assert!(retained_packs(&index, day(21)).unwrap().is_empty());
 
-        let chosen = Retention::of(&index).with_days(30, day(21));
+        let chosen = Retention::of(&index).unwrap().with_days(30, day(21));
         index.apply(chosen.change(&index));
-        assert_eq!(Retention::of(&index), chosen);
+        assert_eq!(Retention::of(&index).unwrap(), chosen);
         // The first version had expired on day 17.
-        assert_eq!(retained_packs(&index, day(21)), HashSet::from([2, 3]));
-        assert_eq!(retained_packs(&index, day(42)), HashSet::from([2, 3]));
-        assert_eq!(retained_packs(&index, day(43)), HashSet::from([3]));
+        assert_eq!(
+            retained_packs(&index, day(21)).unwrap(),
+            HashSet::from([2, 3])
+        );
+        assert_eq!(
+            retained_packs(&index, day(42)).unwrap(),
+            HashSet::from([2, 3])
+        );
+        assert_eq!(retained_packs(&index, day(43)).unwrap(), HashSet::from([3]));
         assert_eq!(chosen.horizon(day(50)), day(20));
+    }
+
+    #[test]
+    fn a_choice_that_cannot_be_read_is_an_error_until_the_owner_chooses_again() {
+        let mut index = Index::default();
+        let entry = Entry {
+            etag: "a year".into(),
+            ..Entry::default()
+        };
+        index.apply(index.change(PATH.into(), Some(entry)));
+        assert!(Retention::of(&index).is_err());
+        assert!(retained_packs(&index, day(21)).is_err());
+
+        let chosen = Retention::at_least(&index).with_days(30, day(21));
+        index.apply(chosen.change(&index));
+        assert_eq!(Retention::of(&index), Ok(chosen));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Locker, index::HIDDEN, plan::Plan};
 use crate::{
-    Error, Result, blocking,
+    Error, Result,
     client::{
         links::{Fault, HEADROOM, Outgoing},
         quorum::{Faults, call_all, check_quorum},
@@ -15,7 +15,7 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_io::InFlight;
+use pocketmesh_io::{InFlight, blocking};
 use pocketmesh_types::{
     PeerId,
     rental::{EXPANSION, Refusal, Set},

@@ -5,13 +5,12 @@
 
 use crate::{
     Host,
-    disk::Folder,
     format::{
         commit::{Change, Extent},
         pack::PackId,
     },
 };
-use pocketmesh_io::{atomic_file, files::unless_absent};
+use pocketmesh_io::{Folder, atomic_file, files::unless_absent};
 use pocketmesh_types::Hash;
 use pocketmesh_wire::cbor;
 use std::{
@@ -265,7 +264,7 @@ mod tests {
             spool
                 .log(&[Change {
                     path: path.into(),
-                    at: crate::now(),
+                    at: pocketmesh_io::now(),
                     entry: None,
                 }])
                 .unwrap();

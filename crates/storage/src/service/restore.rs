@@ -138,13 +138,13 @@ mod tests {
     use super::*;
     use crate::format::{
         VERSION,
-        papers::{Deed, Roster, Signed},
+        papers::{Deed, Roster},
     };
     use pocketmesh_types::{
         Hash,
         rental::{Head, Place, Set},
     };
-    use pocketmesh_wire::{Key, Signer};
+    use pocketmesh_wire::{Key, Signed, Signer};
 
     const OLD: PeerId = PeerId([1; 32]);
     const NEW: PeerId = PeerId([2; 32]);

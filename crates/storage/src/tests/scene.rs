@@ -1,12 +1,12 @@
 //! A writer behind a slow line, and its keepers. Tests decide in the place of the protocol.
 
 use crate::{
-    Entry, Error, Event, Host, Locker, Offer, Result, Storage, Words,
+    Entry, Error, Event, Host, Locker, Offer, Result, Storage,
     request::{Ask, Request},
 };
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_io::BoxStream;
+use pocketmesh_io::{BoxStream, Words};
 use pocketmesh_types::{
     Hash, LockerId, PeerId,
     rental::{Challenge, Depth, HOUR, Place, Quote, Refusal, Report, Set, Visit},

@@ -4,10 +4,10 @@
 
 use super::{EVENTS_WITHIN, act, events, open, show, utc};
 use crate::cli::chain::{Invest, Positions, Refer};
-use crate::commands::run::consent;
 use crate::context::Context;
 use crate::exit::{Error, Outcome};
 use crate::output;
+use crate::question;
 use crate::table::Table;
 use pocketmesh_chain::contracts::{PACKAGES_DISCLOSURE, POSITIONS_DISCLOSURE, hash_of};
 use pocketmesh_chain::wallet::{
@@ -96,9 +96,9 @@ fn confirm(wallet: &Wallet, disclosure: &str, is_confirmed: bool) -> Result<B256
     }
     output::note(disclosure);
     if !is_confirmed {
-        let terminal = consent::terminal();
+        let terminal = question::terminal();
         let terminal = terminal.ok_or(Error::usage("confirm the text above with --yes"))?;
-        if !consent::ask(&terminal, "continue?").unwrap_or(false) {
+        if !question::ask(&terminal, "continue?").unwrap_or(false) {
             return Err(Error::failed("nothing was paid"));
         }
     }

@@ -2,10 +2,9 @@
 
 use super::{act, events, open, show, utc};
 use crate::cli::chain::Wallet;
-use crate::commands::peers;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::{output, table};
+use crate::{output, table, which_peer};
 use pocketmesh_chain::driver::book::Book;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::wallet::Action;
@@ -42,7 +41,7 @@ pub fn dispatch(context: &Context, command: Wallet) -> Outcome {
 fn named(context: &Context, name: &str) -> Result<PeerId, Error> {
     let book = Book::load(&Folder::of(&context.dir)).map_err(Error::failed)?;
     name.parse()
-        .or_else(|_| peers::named(name, book.peers().map(|(peer, _)| peer)))
+        .or_else(|_| which_peer::among(name, book.peers().map(|(peer, _)| peer)))
 }
 
 /// Works before a chain is joined, because deploying needs gas at this address.

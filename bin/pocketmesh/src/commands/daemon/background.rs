@@ -5,9 +5,9 @@
 
 use crate::activity::Activity;
 use crate::cli::Daemon;
-use crate::commands::run::consent;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::question;
 use crate::unsealed;
 use pocketmesh_api::{ClientError, status::GET_STATUS};
 use pocketmesh_node::{Home, Ready};
@@ -41,7 +41,7 @@ pub async fn offer(context: &Context) -> Result<(), Error> {
         Some("0") => return Ok(()),
         // A script that reads the output may run in a terminal too, and must not wait for an answer.
         Some("") if context.json || context.quiet || !io::stdout().is_terminal() => return Ok(()),
-        Some("") => match consent::terminal() {
+        Some("") => match question::terminal() {
             None => return Ok(()),
             terminal => terminal,
         },
@@ -52,7 +52,7 @@ pub async fn offer(context: &Context) -> Result<(), Error> {
         }
     };
     let question = "no daemon is running: start one that works only for you?";
-    let agrees = |terminal| consent::ask(&terminal, question).unwrap_or(false);
+    let agrees = |terminal| question::ask(&terminal, question).unwrap_or(false);
     if is_running(context).await || !terminal.is_none_or(agrees) {
         return Ok(());
     }

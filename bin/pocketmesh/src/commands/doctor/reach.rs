@@ -1,7 +1,7 @@
 //! Checks whether other devices can connect to this one.
 
 use super::finding::Finding;
-use crate::commands::status::reach;
+use crate::reach;
 use pocketmesh_api::Status;
 use pocketmesh_types::Nat;
 

@@ -1,8 +1,9 @@
 //! What the owner's rules allow right now.
 
 use super::finding::Finding;
-use crate::commands::provide::{OFFLINE, ignored_settings, rule};
+use crate::commands::provide::{ignored_settings, rule};
 use crate::context::Context;
+use crate::reach::OFFLINE;
 use pocketmesh_api::{RuleCheck, rules::CHECK_RULES};
 use pocketmesh_node::{Home, inspect_rules};
 use pocketmesh_types::mode::Mode;

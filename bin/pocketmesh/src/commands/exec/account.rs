@@ -29,6 +29,7 @@ pub struct Account {
     /// The digest by which peers compare the task's outcomes.
     digest: Hash,
     fuel: u64,
+    fuel_limit: u64,
     /// How long the task took on this machine, in milliseconds. Not part of the outcome.
     wall_ms: f64,
     /// Nanoseconds per unit of fuel; `None` if no fuel was used.
@@ -80,6 +81,7 @@ impl Account {
             same_as_in_job: None,
             digest: ran.outcome.digest(),
             fuel,
+            fuel_limit: limits.fuel.0,
             wall_ms: millis(ran.ran_in),
             ns_per_fuel: (fuel > 0).then(|| ran.ran_in.as_secs_f64() * 1e9 / fuel as f64),
             prepare_ms: millis(prepared_in),

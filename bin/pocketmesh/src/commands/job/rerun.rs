@@ -3,17 +3,15 @@
 mod repair;
 
 use crate::activity::Activity;
-use crate::cli::{Layout, Rerun};
+use crate::cli::Rerun;
 use crate::commands::run::{self, Begun, Then, Wanted, forecast::Forecast};
 use crate::context::Context;
 use crate::exit::{Error, Outcome};
 use crate::script::Script;
 use crate::{output, terminal::one_line};
-use pocketmesh_api::task::{LIST_ORIGINS, RERUN_JOB};
-use pocketmesh_api::{Origin, Report};
-use pocketmesh_types::text::quoted;
+use pocketmesh_api::Origin;
+use pocketmesh_api::task::RERUN_JOB;
 use repair::{Earlier, Repair};
-use std::path::Path;
 
 /// How many changed files a line names.
 const CHANGED_SHOWN: usize = 5;
@@ -29,32 +27,6 @@ pub async fn rerun(context: &Context, args: &Rerun) -> Outcome {
         Then::Attend(wanted)
     };
     run::launch(context, submit(context, args, repair), then).await
-}
-
-/// The command that repeats the failed tasks of a job, whose result went to `dir`.
-pub async fn hint(
-    context: &Context,
-    report: &Report,
-    dir: Option<&Path>,
-    layout: Layout,
-) -> String {
-    let id = &report.job.to_string();
-    let mut line = run::command(context, "job rerun", id) + " --failed";
-    let origins = context.client().call(LIST_ORIGINS, id).await;
-    if origins.is_ok_and(|origins| !origins.is_empty()) {
-        line += " --changed";
-    }
-    if let Some(dir) = dir {
-        // That folder is no longer empty.
-        let dir = match dir.file_name() {
-            Some(name) => dir.with_file_name(name),
-            None => dir.join("result"),
-        };
-        let mut others = (2..=u16::MAX).map(|number| format!("{}-{number}", dir.display()));
-        let free = others.find(|other| !Path::new(other).exists());
-        line += &format!(" -o {}", quoted(&free.unwrap_or_default()));
-    }
-    line + &layout.flags()
 }
 
 async fn submit(context: &Context, args: &Rerun, mut repair: Repair) -> Result<Begun, Error> {

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use crate::result_folder::ResultFolder;
-use pocketmesh_api::{Client, ClientError, Code, JobDetail, ResultScope};
+use pocketmesh_api::{Client, ClientError, Code, JobDetail, ResultScope, reason};
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, status::GET_STATUS};
 use pocketmesh_node::reasons;
 use pocketmesh_types::JobId;
@@ -30,10 +30,17 @@ pub async fn find(client: &Client, job: &str) -> Result<Found, Error> {
         [] => {
             let error = Error::from(ClientError::Failed(failure));
             let mut damage = status.damage.iter();
-            Err(match damage.find(|it| it.code.starts_with("journal_")) {
-                Some(finding) => error.advise(reasons::line(finding)),
-                None => error,
-            })
+            Err(
+                match damage.find(|it| {
+                    it.is_any(&[
+                        reason::damage::JOURNAL_LOST,
+                        reason::damage::JOURNAL_DAMAGED,
+                    ])
+                }) {
+                    Some(finding) => error.advise(reasons::line(finding)),
+                    None => error,
+                },
+            )
         }
         _ => Err(Error::usage(format!(
             "more than one job starts with {digits}: give more digits"
@@ -62,7 +69,7 @@ pub async fn get(context: &Context, id: JobId, folder: Option<ResultFolder>) -> 
         None => output::bytes(client.call(GET_STDOUT, (&job, ResultScope::Final)).await?).await?,
     }
     for finding in client.call(GET_STATUS, ()).await?.damage {
-        if finding.code == "results_lost" && finding.text.contains(&id.short()) {
+        if finding.is(reason::damage::RESULTS_LOST) && finding.text.contains(&id.short()) {
             context.note(reasons::line(&finding));
         }
     }

@@ -2,11 +2,12 @@
 
 use super::entering::{self, Arrival};
 use crate::cli::Founder;
-use crate::commands::{identity, storage::words};
+use crate::commands::identity;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use pocketmesh_node::Words;
+use crate::twelve_words;
+use pocketmesh_io::Words;
 use pocketmesh_node::home::{self, address, device_name, mesh::MeshError, owner_name};
 use serde_json::json;
 
@@ -29,7 +30,7 @@ pub async fn create(context: &Context, network: &str, closed: bool, args: Founde
             "Write these twelve words on paper, and keep it away from this device.\n\
              They are shown only once. Anyone with them can invite and remove members.\n",
         );
-        words::print(context, &words.to_string())?;
+        twelve_words::print(context, &words.to_string())?;
     }
     context.note(identity::gives(folder.home.config()));
     entering::start(context, folder, &[]).await?;
@@ -53,7 +54,7 @@ pub async fn recover(
             "this device is no member yet: name the address of one with --bootstrap",
         ));
     }
-    let words: Words = words::read()?.parse().map_err(Error::usage)?;
+    let words: Words = twelve_words::read()?.parse().map_err(Error::usage)?;
     let folder = entering::open(context, network, &args.device).await?;
     match home::mesh::found(&folder.home, &words.mesh_seed().0, names) {
         Err(MeshError::OtherMesh(_)) => return Err(other_words()),

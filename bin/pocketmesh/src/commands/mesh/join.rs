@@ -2,10 +2,11 @@
 
 use super::entering::{self, Arrival};
 use crate::cli::Join;
-use crate::commands::{daemon, identity, run::consent, service};
+use crate::commands::{daemon, identity, service};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
+use crate::question;
 use pocketmesh_api::{Connect, mesh::Mesh, peer::ADD_BOOTSTRAP};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{self, Config, Invitation, device_name};
@@ -39,7 +40,7 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         &args,
         &name,
     ));
-    consent::confirm("join?", args.yes)?;
+    question::confirm("join?", args.yes)?;
     let supervisor = match (args.service, args.yes) {
         (true, _) => Some(service::supervisor(context)?),
         (false, false) => service::offer(context),

@@ -3,8 +3,9 @@
 use crate::quantity::about;
 use crate::table::{self, Table};
 use pocketmesh_api::mesh::{Gives, Mesh, MeshMember, MeshRole};
+use pocketmesh_io::now;
 use pocketmesh_types::{UnixTime, text::count};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 pub fn page(mesh: &Mesh) -> String {
     let network = &mesh.network;
@@ -79,11 +80,6 @@ fn seen(member: &MeshMember) -> String {
         Some(span) => format!("{} ago", about(span)),
         None => "not yet".into(),
     }
-}
-
-fn now() -> UnixTime {
-    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    UnixTime(since.as_millis() as u64)
 }
 
 fn between(earlier: UnixTime, later: UnixTime) -> Duration {

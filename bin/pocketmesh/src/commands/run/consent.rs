@@ -6,12 +6,11 @@ use crate::activity::Activity;
 use crate::context::Context;
 use crate::exit::Error;
 use crate::quantity::{count, grouped, millis, nano_roughly};
+use crate::question::{ask, terminal};
 use crate::{output, trust};
 use pocketmesh_api::{CheckedBy, Quote, SubmitJob, quote::TRY_JOB};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::Auditors;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 
 /// What a person has to know before they leave.
 pub fn come_back(context: &Context) -> String {
@@ -124,31 +123,4 @@ pub fn promise(quote: &Quote) -> String {
         format!("a small job has no wrong results; a longer one has {errors}")
     };
     row("errors", errors)
-}
-
-/// Where a person can answer. Standard input may be a job's input.
-pub fn terminal() -> Option<File> {
-    let terminal = File::options().read(true).write(true).open("/dev/tty");
-    terminal.ok().filter(|_| io::stderr().is_terminal())
-}
-
-/// Whether the person answers a question with yes.
-pub fn ask(mut terminal: &File, question: &str) -> io::Result<bool> {
-    write!(terminal, "{} [y/N] ", crate::terminal::escaped(question))?;
-    let mut answer = String::new();
-    BufReader::new(terminal).read_line(&mut answer)?;
-    Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
-}
-
-/// Fails unless the person agrees, now or with `--yes`.
-pub fn confirm(question: &str, yes: bool) -> Result<(), Error> {
-    if yes {
-        return Ok(());
-    }
-    let terminal =
-        terminal().ok_or_else(|| Error::usage("nobody can be asked here: agree with --yes"))?;
-    if !ask(&terminal, question).unwrap_or(false) {
-        return Err(Error::failed("nothing was changed"));
-    }
-    Ok(())
 }

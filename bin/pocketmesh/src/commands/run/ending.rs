@@ -1,9 +1,10 @@
 //! What `run` says about a job that has ended: what was done, how good the result is, what it cost,
 //! and where it is. Each takes one line.
 
-use super::row;
-use crate::{quantity, spending, terminal::one_line, trust};
-use pocketmesh_api::{JobSummary, Promise, Spending};
+use super::{command, row};
+use crate::{cli::Layout, context::Context, quantity, spending, staged, terminal::one_line, trust};
+use pocketmesh_api::{JobSummary, Promise, Report, Spending, task::LIST_ORIGINS};
+use pocketmesh_types::text::quoted;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -88,9 +89,7 @@ pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<Stri
 /// files that the tasks left.
 pub fn place(line: Option<String>, folder: &Path, files: u64) -> String {
     // `./text/` reads as a folder, and `text` as a word.
-    let is_stored = folder
-        .to_string_lossy()
-        .starts_with(crate::commands::storage::jobs::SCHEME);
+    let is_stored = folder.to_string_lossy().starts_with(staged::SCHEME);
     let folder: PathBuf = Path::new(if is_stored { "" } else { "." })
         .join(folder)
         .components()
@@ -107,4 +106,30 @@ pub fn place(line: Option<String>, folder: &Path, files: u64) -> String {
         || row("result", &place),
         |line| format!("{line}; result {place}"),
     )
+}
+
+/// The command that repeats the failed tasks of a job, whose result went to `dir`.
+pub async fn rerun_hint(
+    context: &Context,
+    report: &Report,
+    dir: Option<&Path>,
+    layout: Layout,
+) -> String {
+    let id = &report.job.to_string();
+    let mut line = command(context, "job rerun", id) + " --failed";
+    let origins = context.client().call(LIST_ORIGINS, id).await;
+    if origins.is_ok_and(|origins| !origins.is_empty()) {
+        line += " --changed";
+    }
+    if let Some(dir) = dir {
+        // That folder is no longer empty.
+        let dir = match dir.file_name() {
+            Some(name) => dir.with_file_name(name),
+            None => dir.join("result"),
+        };
+        let mut others = (2..=u16::MAX).map(|number| format!("{}-{number}", dir.display()));
+        let free = others.find(|other| !Path::new(other).exists());
+        line += &format!(" -o {}", quoted(&free.unwrap_or_default()));
+    }
+    line + &layout.flags()
 }

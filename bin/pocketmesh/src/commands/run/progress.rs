@@ -69,6 +69,11 @@ impl Progress {
             self.pace = Pace::default();
         }
         self.pace.record(now, with_result);
+        if let Some(code) = &job.refused_for
+            && self.explained.insert(code.clone())
+        {
+            self.line(&super::row("alone", &job.message));
+        }
         match &mut self.display {
             Display::Bar(bar) => {
                 // The terminal may have changed its width.
@@ -278,6 +283,7 @@ mod tests {
             message: "waiting for bids: 3 peers heard\nthe offer".into(),
             disk: None,
             waits_for: None,
+            refused_for: None,
             paused: false,
             ending: false,
             transfer: None,

@@ -48,6 +48,7 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         message: String::new(),
         disk: None,
         waits_for: None,
+        refused_for: None,
         paused: false,
         ending: false,
         transfer: None,

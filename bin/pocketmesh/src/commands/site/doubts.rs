@@ -2,10 +2,10 @@
 
 use super::folder::{Folder, INDEX, LISTING_START, Source};
 use crate::{
-    commands::run::consent::{confirm, terminal},
     context::Context,
     exit::Error,
     output,
+    question::{confirm, terminal},
     terminal::one_line,
 };
 use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};

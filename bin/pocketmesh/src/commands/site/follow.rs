@@ -9,6 +9,7 @@ use crate::{
     terminal::one_line,
 };
 use pocketmesh_api::{
+    reason,
     site::{self as api, EdgeState, Site},
     transfer::Wait,
 };
@@ -32,7 +33,7 @@ pub fn is_settled(site: &Site) -> bool {
 }
 
 fn is_cut_off(site: &Site) -> bool {
-    finds(site, "cut_off")
+    finds(site, reason::sites::CUT_OFF)
 }
 
 /// Waits until a change has reached the edges, or they have failed, and prints the site.
@@ -55,7 +56,9 @@ pub async fn change(context: &Context, name: SiteName, is_done: impl Fn(&Site) -
             let is_doubtful = is_first_try && has(site, EdgeState::Failing);
             !is_served(site) && !is_cut_off(site) && (is_reconnecting || is_doubtful)
         });
-        let is_ordered = site.as_ref().is_some_and(|it| finds(it, "https_ordered"));
+        let is_ordered = site
+            .as_ref()
+            .is_some_and(|it| finds(it, reason::sites::HTTPS_ORDERED));
         if is_ordered && ordered_at.is_none() {
             context.note("waiting for the certificates");
             ordered_at = Some(Instant::now());

@@ -4,17 +4,17 @@ use super::{
     doubts,
     folder::{self, Folder, INDEX, Source},
     follow::{self, is_settled},
-    saved_words,
 };
 use crate::{
     activity::Activity,
     cli::site::Publish,
-    commands::{run::consent::confirm, storage},
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, quantity, sources,
+    output, quantity,
+    question::confirm,
+    sources,
     terminal::one_line,
-    transfer,
+    transfer, twelve_words, which_peer,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
@@ -60,7 +60,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
     let mut chosen = match &args.with[..] {
         [] => None,
         [any] if any == "any" => Some(Vec::new()),
-        peers => Some(storage::named(context, peers).await?),
+        peers => Some(which_peer::named(context, peers).await?),
     };
     if let Some(peers) = &mut chosen {
         peers.sort();
@@ -77,7 +77,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         Some(site) => doubts::confirm_update(context, site, &folder, args.yes).await?,
     }
 
-    let had_words = saved_words(context)?.is_some();
+    let had_words = twelve_words::of_sites(context)?.is_some();
     let request = PublishSite {
         label: args.label,
         trees: upload(context, folder).await?,

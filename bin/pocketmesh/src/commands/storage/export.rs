@@ -6,6 +6,7 @@ use crate::{
     context::Context,
     exit::{Error, Exit, Outcome},
     output, progress,
+    report::report,
 };
 use futures::TryStreamExt;
 use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};
@@ -89,7 +90,7 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
         Size(bytes),
         dir.join("read_export.py").display()
     );
-    let exit = super::report(
+    let exit = report(
         context,
         json!({ "bytes": bytes, "left_out_bytes": own.waiting_bytes }),
         note,

@@ -6,6 +6,7 @@ use crate::{
     cli::storage::{Put, Retrieval},
     context::Context,
     exit::{Error, Outcome},
+    staged::{SCHEME, STAGE},
     wait,
 };
 use std::{
@@ -14,9 +15,6 @@ use std::{
     path::{Path, PathBuf},
 };
 use tempfile::TempDir;
-
-pub const SCHEME: &str = "storage:";
-const STAGE: &str = "pocketmesh-stored-";
 
 /// The stored path in a value of `-i`. `storage:DST` still places a local folder `storage`.
 pub fn input(value: &Path) -> Option<&str> {
@@ -28,20 +26,6 @@ pub fn input(value: &Path) -> Option<&str> {
 pub fn output<'a>(context: &Context, value: &'a Path) -> Option<&'a str> {
     let path = value.to_str()?.strip_prefix(SCHEME)?;
     (path.starts_with("//") || pocketmesh_node::saved_words(&context.dir).is_ok()).then_some(path)
-}
-
-/// The stored path of a file in a temporary folder.
-pub fn unstaged(path: &Path) -> Option<PathBuf> {
-    let mut names = path.iter();
-    names.find(|name| name.as_encoded_bytes().starts_with(STAGE.as_bytes()))?;
-    Some(names.as_path().into())
-}
-
-/// The folder of a result, as the person has named it.
-pub fn shown(dir: &Path) -> PathBuf {
-    unstaged(dir).map_or(dir.into(), |path| {
-        format!("{SCHEME}{}", path.display()).into()
-    })
 }
 
 /// A temporary folder, and the place of a stored path in it.

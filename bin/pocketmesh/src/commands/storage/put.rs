@@ -11,11 +11,11 @@ use super::{FILES_AT_ONCE, Tally, Trouble, paths, status, sync};
 use crate::{
     activity::Activity,
     cli::storage::{Put, Selection},
-    commands::run::consent,
     context::Context,
     exit::{Error, Outcome},
     output, progress,
     quantity::count,
+    question,
     terminal::one_line,
 };
 use futures::{StreamExt, stream};
@@ -151,7 +151,7 @@ async fn review(context: &Context, plan: &Plan, args: &Put) -> Result<(), Error>
         )));
     }
     warn(&plan.doubts);
-    if plan.doubts.is_empty() || consent::terminal().is_none() {
+    if plan.doubts.is_empty() || question::terminal().is_none() {
         return Ok(());
     }
     let replaced = plan.items.values().filter(|it| it.replaces.is_some());
@@ -161,7 +161,7 @@ async fn review(context: &Context, plan: &Plan, args: &Put) -> Result<(), Error>
         count(replaced.count() as u64, "stored file"),
         removed.count()
     );
-    consent::confirm(&question, args.selection.yes)
+    question::confirm(&question, args.selection.yes)
 }
 
 fn warn(warnings: &[String]) {
@@ -325,7 +325,7 @@ async fn destination(client: &Client, args: &Put, root: &Path) -> Result<Destina
     for (end, _) in top.match_indices('/') {
         if let Some(file) = paths::file(client, &top[..end], None).await? {
             return Err(Error::usage(format!(
-                "{} is a stored file: remove it, or name another path",
+                "{} is a stored file: name another path",
                 file.path
             )));
         }

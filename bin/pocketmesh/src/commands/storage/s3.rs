@@ -4,6 +4,7 @@ use crate::{
     context::Context,
     exit::{Exit, Outcome},
     output,
+    report::report,
 };
 use pocketmesh_api::storage::{CLOSE_S3, OPEN_S3, OpenS3, S3Settings};
 use serde_json::json;
@@ -11,7 +12,7 @@ use serde_json::json;
 pub async fn run(context: &Context, port: Option<u16>, off: bool) -> Outcome {
     if off {
         context.client().call(CLOSE_S3, ()).await?;
-        return super::report(context, json!({}), "S3 is off, and its keys are void");
+        return report(context, json!({}), "S3 is off, and its keys are void");
     }
     let settings = context.client().call(OPEN_S3, &OpenS3 { port }).await?;
     if context.json {

@@ -1,12 +1,13 @@
 //! `storage schedule` and `storage unschedule`: backups that the daemon runs. specs/backups.md §4.
 
-use super::{paths, put, report, status};
+use super::{paths, put};
 use crate::{
     cli::storage::{Put, ScheduleArgs, Selection},
     context::Context,
     exit::{Error, Exit, Outcome},
     output,
     quantity::{count, span},
+    report::{findings, report},
     terminal::one_line,
     wait,
 };
@@ -167,7 +168,7 @@ impl Listed {
     fn section(&self) -> String {
         let mut lines = vec![line(&self.backup)];
         lines.extend(self.options.iter().map(|it| format!("  {}", one_line(it))));
-        lines.push(status::findings(&self.backup.findings));
+        lines.push(findings(&self.backup.findings));
         lines.join("\n")
     }
 }
@@ -194,7 +195,7 @@ pub async fn page(context: &Context) -> String {
     let backups = context.client().call(LIST_BACKUPS, ()).await;
     let backups = backups.iter().flatten();
     backups
-        .map(|it| format!("\nbackup  {}\n{}", line(it), status::findings(&it.findings)))
+        .map(|it| format!("\nbackup  {}\n{}", line(it), findings(&it.findings)))
         .collect()
 }
 

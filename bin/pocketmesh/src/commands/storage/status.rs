@@ -4,17 +4,16 @@ use crate::{
     activity::Activity,
     context::Context,
     exit::{Error, Exit, Outcome},
-    output, progress, quantity,
+    output, progress,
+    quantity::{self, day},
+    report::findings,
     table::{self, Table},
     terminal::one_line,
     wait,
 };
-use pocketmesh_api::{
-    Finding,
-    storage::{
-        CHECK_STORAGE, CheckStorage, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState, Locker,
-        LockerHealth, Lockers,
-    },
+use pocketmesh_api::storage::{
+    CHECK_STORAGE, CheckStorage, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState, Locker,
+    LockerHealth, Lockers,
 };
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
@@ -175,10 +174,6 @@ pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcom
     })
 }
 
-pub fn day(time: UnixTime) -> String {
-    quantity::utc(time).split(' ').take(1).collect()
-}
-
 /// The age of the keepers' word.
 fn age(confirmed: UnixTime) -> String {
     match wait::since(confirmed) {
@@ -218,13 +213,6 @@ pub fn line(locker: &Locker) -> String {
         Some(0) => format!("{count}; survives no further loss; {kept}"),
         Some(spare) => format!("{count}; survives the loss of {spare}; {kept}"),
     }
-}
-
-pub fn findings(findings: &[Finding]) -> String {
-    findings
-        .iter()
-        .map(|it| one_line(&format!("note  {}: {}", it.text, it.remedy)) + "\n")
-        .collect()
 }
 
 pub fn summary(locker: &Locker) -> String {

@@ -10,7 +10,7 @@ use crate::{
 };
 use futures::TryStreamExt;
 use pocketmesh_api::{
-    Client, Finding,
+    Client, Finding, reason,
     storage::{GET_STORAGE_TRANSFERS, SYNC_STORAGE, StorageTransfers, SyncUpdate},
     transfer::Transfer,
 };
@@ -51,7 +51,12 @@ pub async fn until_sent(context: &Context, patience: Patience) -> Result<SyncUpd
         let mut updates = context.client().call(SYNC_STORAGE, ()).await?;
         let mut moved = Instant::now();
         while let Some(update) = updates.try_next().await? {
-            if update.is_safe || update.obstacle.as_ref().is_some_and(|it| it.code == "lost") {
+            if update.is_safe
+                || update
+                    .obstacle
+                    .as_ref()
+                    .is_some_and(|it| it.is(reason::storage::LOST))
+            {
                 return Ok(update);
             }
             let line = progress::line(&update.transfer);

@@ -3,51 +3,29 @@
 use super::status;
 use crate::{
     activity::Activity,
-    commands::run::consent::terminal,
     context::Context,
     exit::{Error, Exit, Outcome},
     output,
+    question::terminal,
+    settings, twelve_words,
 };
 use pocketmesh_api::{
-    Connect,
+    Connect, Finding,
     peer::CONNECT,
+    reason,
     storage::{INIT_STORAGE, InitStorage, RESTORE_STORAGE, RestoreStorage},
 };
 use pocketmesh_node::home::address;
-use pocketmesh_text::Limit;
 use pocketmesh_types::{PeerId, UnixTime, factors::Requirements};
 use serde_json::json;
 use std::{
     fs::File,
-    io::{self, BufRead, BufReader, IsTerminal, Read, Write},
+    io::{self, BufRead, BufReader, IsTerminal, Write},
 };
-
-const WORDS: usize = 12;
-const NOTE: Limit = Limit {
-    bytes: 4096,
-    of: "the words",
-    remedy: "give only the twelve words",
-};
-
-pub fn print(context: &Context, words: &str) -> Result<(), Error> {
-    if context.json {
-        return output::json(&json!({ "words": words }));
-    }
-    if !io::stdout().is_terminal() {
-        return output::text(words);
-    }
-    let cells: Vec<_> = (1..)
-        .zip(words.split(' '))
-        .map(|(at, word)| format!("{at:>4} {word:<9}"))
-        .collect();
-    output::text(String::from_iter(
-        cells.chunks(3).map(|row| row.concat() + "\n"),
-    ))
-}
 
 pub fn show(context: &Context) -> Outcome {
     let words = pocketmesh_node::saved_words(&context.dir).map_err(Error::usage)?;
-    print(context, &words.to_string()).map(|()| Exit::Complete)
+    twelve_words::print(context, &words.to_string()).map(|()| Exit::Complete)
 }
 
 pub async fn init(
@@ -58,7 +36,7 @@ pub async fn init(
     // It has to hold before the first keeper is hired.
     if require.is_some() && pocketmesh_node::saved_words(&context.dir).is_err() {
         let _lock = context.lock_settings();
-        crate::commands::config::apply(context, "rent", &json!({ "require": require })).await?;
+        settings::apply(context, "rent", &json!({ "require": require })).await?;
     }
     let words = context
         .client()
@@ -69,9 +47,8 @@ pub async fn init(
         "Write these twelve words on paper, and keep it away from this device.\n\
          You need them to restore your files. Anyone with them can read and delete those.\n",
     );
-    print(context, &words)?;
-    if crate::commands::site::saved_words(context).is_ok_and(|it| it.is_some_and(|it| it != words))
-    {
+    twelve_words::print(context, &words)?;
+    if twelve_words::of_sites(context).is_ok_and(|it| it.is_some_and(|it| it != words)) {
         context.note("\nYour sites have other words: keep their note too.");
     }
     if context.json || context.quiet {
@@ -112,37 +89,6 @@ fn quiz(mut terminal: &File, words: &str) -> io::Result<()> {
     Ok(())
 }
 
-pub fn read() -> Result<String, Error> {
-    let mut words = String::new();
-    if io::stdin().is_terminal() {
-        output::note("Type the twelve words:");
-        for line in io::stdin()
-            .lines()
-            .map_while(Result::ok)
-            .take_while(|line| !line.is_empty())
-        {
-            words += &(line + " ");
-            if words
-                .split(|it: char| !it.is_alphabetic())
-                .filter(|it| !it.is_empty())
-                .count()
-                >= WORDS
-            {
-                break;
-            }
-        }
-        return Ok(words);
-    }
-    let mut bytes = Vec::new();
-    io::stdin()
-        .take(NOTE.bytes + 1)
-        .read_to_end(&mut bytes)
-        .map_err(Error::usage)?;
-    crate::whole_file::check("the text on", "standard input", bytes.len() as u64, NOTE)?;
-    pocketmesh_text::clean(&bytes)
-        .map_err(|fault| Error::usage(format!("cannot read the words: {fault}")))
-}
-
 pub async fn restore(
     context: &Context,
     from: Option<String>,
@@ -159,7 +105,7 @@ pub async fn restore(
         None => drop(client.call(pocketmesh_api::peer::LIST_PEERS, ()).await?),
     }
     let request = RestoreStorage {
-        words: read()?,
+        words: twelve_words::read()?,
         at,
         read_only,
     };
@@ -172,7 +118,7 @@ pub async fn restore(
     let exit = status::show(context).await;
     let findings = status::own(context).await?.findings;
     // Also with `--quiet`, and for a script that discards the status.
-    for warning in findings.iter().filter_map(|it| warning_of(&it.code, at)) {
+    for warning in findings.iter().filter_map(|it| warning_of(it, at)) {
         output::note(format!("warning: {warning}"));
     }
     if at.is_some() {
@@ -187,16 +133,16 @@ pub async fn restore(
 }
 
 /// What a finding means for a restore of the state `at` that time, or of the latest.
-fn warning_of(code: &str, at: Option<UnixTime>) -> Option<&'static str> {
-    match code {
-        "restore_no_quorum" => {
-            Some("no quorum of keepers has answered, so newer files may be missing")
-        }
+fn warning_of(finding: &Finding, at: Option<UnixTime>) -> Option<&'static str> {
+    if finding.is(reason::storage::RESTORE_NO_QUORUM) {
+        Some("no quorum of keepers has answered, so newer files may be missing")
+    } else if finding.is(reason::storage::HISTORIES_UNMERGED) && at.is_some() {
         // Both are signed with the same words, so only the owner can tell them apart.
-        "histories_unmerged" if at.is_some() => Some(
+        Some(
             "the keepers show two histories for that time, and you see the files of both. If a \
              thief has the words, one may be theirs: compare with `storage ls --versions`",
-        ),
-        _ => None,
+        )
+    } else {
+        None
     }
 }

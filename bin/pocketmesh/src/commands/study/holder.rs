@@ -1,13 +1,15 @@
 //! `study join` and `leave`. They write the consent themselves: the daemon has no request for that.
 
-use super::{enforce, epsilon, missing, unwritable, work};
+use super::missing;
 use crate::{
     activity::Activity,
-    commands::{data, run::consent::confirm},
+    commands::data,
     context::Context,
     exit::Error,
     output,
+    private_data::{enforce, epsilon, unwritable, work},
     quantity::{self, count},
+    question::confirm,
     terminal::one_line,
 };
 use futures::TryStreamExt;

@@ -1,12 +1,14 @@
 //! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
 
-use super::{file, missing, result, unwritable, with_transfer, work};
+use super::{file, missing, result, with_transfer};
 use crate::{
     activity::Activity,
-    commands::run::consent::confirm,
     context::Context,
     exit::{Error, Outcome},
-    output, quantity,
+    output,
+    private_data::{unwritable, work},
+    quantity,
+    question::confirm,
     terminal::one_line,
     wait,
 };

@@ -1,11 +1,12 @@
 //! Shows what a study has found, and writes its files.
 
-use super::epsilon;
 use crate::{
     context::Context,
     exit::{Error, Exit, Outcome},
     fresh_folder::FreshFolder,
-    output, quantity,
+    output,
+    private_data::epsilon,
+    quantity,
     table::Table,
     terminal::one_line,
 };

@@ -1,10 +1,11 @@
 //! `study try`: the work of all holders and of the researcher, in this process.
 
-use super::{file, holder::misfits, result, work};
+use super::{file, holder::misfits, result};
 use crate::{
     cli::study::TryStudy,
     context::Context,
     exit::{Error, Outcome},
+    private_data::work,
     quantity,
     terminal::one_line,
 };

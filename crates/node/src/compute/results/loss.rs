@@ -3,7 +3,7 @@
 
 use super::{ResultFilter, Results, output_blobs};
 use parking_lot::{Mutex, MutexGuard};
-use pocketmesh_api::Finding;
+use pocketmesh_api::{Finding, reason};
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_protocol::compute::{
     Input,
@@ -41,14 +41,14 @@ impl Loss {
         let cause = &self.cause;
         if self.is_restorable() {
             let text = format!("the results of job {id} cannot be read, because {cause}");
-            return Finding::new("results_lost", text, RESTART);
+            return Finding::new(reason::damage::RESULTS_LOST, text, RESTART);
         }
         if self.is_unknown {
             let text = format!("the disk has lost results of job {id}, because {cause}");
             let remedy = format!(
                 "submit it again with `pocketmesh run`, and remove it with `pocketmesh job rm {id}`"
             );
-            return Finding::new("results_lost", text, &remedy);
+            return Finding::new(reason::damage::RESULTS_LOST, text, &remedy);
         }
         let (what, flag) = if self.is_merged_lost {
             ("the merged output".into(), "")
@@ -60,7 +60,7 @@ impl Loss {
             "`pocketmesh job rerun {id}{flag}` makes up for it in a new job, and \
              `pocketmesh job rm {id}` then removes this one"
         );
-        Finding::new("results_lost", text, &remedy)
+        Finding::new(reason::damage::RESULTS_LOST, text, &remedy)
     }
 
     /// What to tell the protocol.
@@ -96,7 +96,7 @@ impl Losses {
         if all.len() > NAMED_MAX {
             let text = format!("the disk has lost results of {} jobs in all", all.len());
             let remedy = "`pocketmesh job list` names each";
-            findings.push(Finding::new("results_lost", text, remedy));
+            findings.push(Finding::new(reason::damage::RESULTS_LOST, text, remedy));
         }
         findings
     }

@@ -208,7 +208,7 @@ impl<'a> Divider<'a> {
         {
             self.layout.notes.push(format!(
                 "the header has one cell, but line {line} seems to have more: if the first line \
-                 is a title, remove it"
+                 is a title, use a copy without it"
             ));
         }
     }

@@ -5,8 +5,7 @@ use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 
 pub const ALL: &[Entry] = &[FOLDER];
 
-pub const PROXIES_REMEDY: &str =
-    "remove exit/proxies.json, and run `pocketmesh proxy --keep` again";
+pub const PROXIES_REMEDY: &str = pocketmesh_api::reason::exit::PROXIES_DAMAGED.remedy();
 
 /// The owner may withdraw the consent after a backup.
 pub const FOLDER: Entry = Entry {

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use pocketmesh_api::{
     Answer, Code, Failure, Finding,
     exit::{ProxyPort, ProxyStatus},
+    reason,
 };
 use pocketmesh_exit::{Mode, Proxy, Refusal};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file};
@@ -144,18 +145,15 @@ impl Proxies {
     pub fn health(&self) -> Health {
         let mut health = Health::default();
         if self.file.check().is_err() {
-            let text = "the list of kept proxies is damaged";
-            health.failures.push(Finding::new(
-                "proxies_damaged",
-                text,
-                entries::PROXIES_REMEDY,
-            ));
+            health
+                .failures
+                .push(reason::exit::PROXIES_DAMAGED.finding());
         }
         for status in self.list() {
             if let Some(error) = status.bind_error {
                 let port = status.listening.port;
                 health.failures.push(Finding::new(
-                    "proxy_port_taken",
+                    reason::exit::PROXY_PORT_TAKEN,
                     format!("the kept proxy cannot listen on port {port}: {error}"),
                     &format!("free that port, or run `pocketmesh proxy stop {port}`"),
                 ));

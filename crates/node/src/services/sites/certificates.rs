@@ -2,12 +2,8 @@
 
 use super::settings::Edge;
 use crate::clock::wall;
-use pocketmesh_api::{Finding, site::EdgeCertificate};
+use pocketmesh_api::{Finding, reason, site::EdgeCertificate};
 use pocketmesh_sites::CertificateState;
-
-pub const EXPIRED: &str = "certificate_expired";
-pub const EXPIRING: &str = "certificate_expiring";
-pub const MISSING: &str = "certificate_missing";
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
@@ -31,14 +27,23 @@ pub fn finding(state: &CertificateState, settings: &Edge) -> Option<Finding> {
     if !state.is_overdue && state.failure.is_none() {
         return None;
     }
-    let (code, what) = match state
+    let (reason, what) = match state
         .expires
         .map(|at| at.0.saturating_sub(wall().0).div_ceil(DAY_MS))
     {
-        None => (MISSING, "was not issued".into()),
-        Some(0) => (EXPIRED, "has expired, so browsers refuse it".into()),
-        Some(1) => (EXPIRING, "expires within a day".into()),
-        Some(days) => (EXPIRING, format!("expires within {days} days")),
+        None => (reason::sites::CERTIFICATE_MISSING, "was not issued".into()),
+        Some(0) => (
+            reason::sites::CERTIFICATE_EXPIRED,
+            "has expired, so browsers refuse it".into(),
+        ),
+        Some(1) => (
+            reason::sites::CERTIFICATE_EXPIRING,
+            "expires within a day".into(),
+        ),
+        Some(days) => (
+            reason::sites::CERTIFICATE_EXPIRING,
+            format!("expires within {days} days"),
+        ),
     };
     let why = String::from_iter(state.failure.iter().map(|why| format!(" ({why})")));
     let remedy = match state.domain {
@@ -47,7 +52,7 @@ pub fn finding(state: &CertificateState, settings: &Edge) -> Option<Finding> {
     };
     let name = view(state, settings).name;
     Some(Finding::new(
-        code,
+        reason,
         format!("the certificate {name} {what}{why}"),
         remedy,
     ))

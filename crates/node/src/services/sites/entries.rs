@@ -3,7 +3,7 @@
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
 use pocketmesh_sites::check;
 
-pub const ALL: &[Entry] = &[FOLDER];
+pub const ALL: &[Entry] = &[FOLDER, ACME];
 
 /// An old copy would bring an old head back.
 pub const FOLDER: Entry = Entry {
@@ -29,4 +29,19 @@ pub const FOLDER: Entry = Entry {
             remedy: "remove it, and restart the daemon; the publisher sends the site again",
         },
     ],
+};
+
+/// An edge without these keys opens a new account, and orders its certificates again.
+pub const ACME: Entry = Entry {
+    name: "sites/acme/",
+    contents: "the accounts of your edge at certificate authorities, and its certificates",
+    bound: "",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Kept,
+    checks: &[Check {
+        files: "sites/acme/*/*",
+        read: check::acme_file,
+        remedy: "remove it; the edge gets a new account or certificate when it needs one",
+    }],
 };

@@ -9,9 +9,9 @@ use pocketmesh_api::{
     Answer, Api, Blob, Chunks, Code, Failure,
     site::{self as api, EdgeStatus, OpenedSite, PublishSite, RestoreSite},
 };
+use pocketmesh_io::Words;
 use pocketmesh_protocol::services::sites::Input;
 use pocketmesh_sites::{Draft, Error, Sites};
-use pocketmesh_storage::Words;
 use pocketmesh_types::{Output, site::SiteName};
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 

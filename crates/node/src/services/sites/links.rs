@@ -1,7 +1,7 @@
 //! Which links of an own site work, and why the others do not. specs/sites.md §6 and §7.
 
 use pocketmesh_api::{
-    Finding,
+    Finding, reason,
     site::{EdgeState, SiteEdge},
 };
 use pocketmesh_sites::{Https, Origins, Own};
@@ -83,8 +83,7 @@ impl<'a> Serving<'a> {
                 "{} serves the site only in a sandbox, where storage, workers and links from / fail",
                 edge.view.peer.short()
             );
-            let remedy = "have its owner update it, and open `edge.site_ports` in the firewall";
-            Finding::new("edge_sandboxed", text, remedy)
+            reason::sites::EDGE_SANDBOXED.saying(text)
         });
         let domains = self.own.domains().iter();
         let insecure = domains.filter(|it| !self.edges.is_empty() && self.link_at(it).is_none());
@@ -100,20 +99,17 @@ impl<'a> Serving<'a> {
             .filter_map(|it| Some((it.view.peer, it.https(domain)?)));
         match states.max_by_key(|(_, https)| **https == Https::Ordered) {
             Some((edge, Https::Missing { why })) => Finding::new(
-                "no_https",
+                reason::sites::NO_HTTPS,
                 format!(
                     "{domain} has no certificate at {} ({why:.400})",
                     edge.short()
                 ),
                 "the domain must lead to that edge's ports 80 and 443; `site status` tries again",
             ),
-            Some(_) => Finding::new(
-                "https_ordered",
-                format!("the certificate for {domain} is ordered"),
-                "ask again with `pocketmesh site status`",
-            ),
+            Some(_) => reason::sites::HTTPS_ORDERED
+                .saying(format!("the certificate for {domain} is ordered")),
             None => Finding::new(
-                "no_https",
+                reason::sites::NO_HTTPS,
                 format!("no edge serves {domain}"),
                 "run `pocketmesh edge enable --https` in your fleet, \
                  or have an edge's owner add the domain with `edge allow --domain`",

@@ -7,21 +7,18 @@ use crate::{
     transfer,
 };
 use pocketmesh_api::{
-    Answer, Finding,
+    Answer, Finding, Reason, reason,
     site::{self as api, EdgeState, EdgeStatus, HostedSite, OpenedSite, Site, SiteEdge},
     transfer::Transfer,
 };
 use pocketmesh_network::{Handle, Hindrance};
 use pocketmesh_protocol::services::sites::Publisher;
-use pocketmesh_sites::{Download, Hosted, Own, Sites};
+use pocketmesh_sites::{Download, Hosted, Own, PortError, Sites};
 use pocketmesh_types::{
     UnixTime,
     site::{Edge, SiteName, Verdict},
 };
 use std::sync::Arc;
-
-/// The code of the finding that an outage keeps this device from the edges.
-const CUT_OFF: &str = "cut_off";
 
 /// The sites that this device publishes, and those that it has opened.
 pub fn sites(view: View<'_>, network: &Handle, sites: &Sites, is_enrolling: bool) -> api::Sites {
@@ -149,33 +146,16 @@ fn findings(
     edges: &[SiteEdge],
 ) -> Vec<Finding> {
     let head = &own.head.body;
-    let only = |code, text, remedy| vec![Finding::new(code, text, remedy)];
     if head.publisher != view.peer.me() {
-        return only(
-            "moved",
-            "another device with your words publishes and pays now",
-            "publish here to take the site back",
-        );
+        return vec![reason::sites::MOVED.finding()];
     } else if !own.is_tended_by(head.publisher) {
-        return only(
-            "files_missing",
-            "this device lacks the newest version, so no edge is paid",
-            "publish the folder again",
-        );
+        return vec![reason::sites::FILES_MISSING.finding()];
     } else if view.is_offline {
-        return only(
-            "offline",
-            "your rules keep this device offline, so nothing is sent or paid",
-            "see `pocketmesh status --why`",
-        );
+        return vec![reason::sites::OFFLINE.finding()];
     } else if is_cut_off(view, network, edges) {
-        return vec![transfer::offline(CUT_OFF)];
+        return vec![transfer::offline(reason::sites::CUT_OFF)];
     } else if head.content.is_none() {
-        return only(
-            "removing",
-            "these edges have not confirmed the removal, and may still serve the site",
-            "keep the daemon running",
-        );
+        return vec![reason::sites::REMOVING.finding()];
     }
     edge_findings(name, own, publisher, edges)
 }
@@ -192,16 +172,10 @@ fn edge_findings(
             "{} has altered a file, so it was dropped without pay",
             edge.short()
         );
-        Finding::new(
-            "edge_altered",
-            text,
-            "stop using its links, and name the edges that you trust with --with",
-        )
+        reason::sites::EDGE_ALTERED.saying(text)
     }));
     if edges.iter().any(|edge| edge.state == EdgeState::Failing) {
-        let text = "a failing edge earns nothing, \
-         and is replaced after `site.patience` if another has accepted the site";
-        findings.push(Finding::new("edge_failing", text, "tell its owner"));
+        findings.push(reason::sites::EDGE_FAILING.finding());
     }
     findings.extend(Serving::new(own, edges).findings());
     if edges.len() < head.wanted {
@@ -221,19 +195,12 @@ fn edge_findings(
             enough => format!(", or publish with `--edges {enough}`"),
         };
         findings.push(Finding::new(
-            "few_edges",
+            reason::sites::FEW_EDGES,
             text,
             &format!("have {who} run `pocketmesh edge allow {name}`{otherwise}"),
         ));
         if publisher.unfit() > 0 {
-            let text =
-                "a peer has accepted the site, but lacks space, asks too much or fails --require";
-            findings.push(Finding::new(
-                "edge_unfit",
-                text,
-                "see its `edge.space`, your `site.max_rent` and `site.max_fee`, \
-                 and `peers list --wide`",
-            ));
+            findings.push(reason::sites::EDGE_UNFIT.finding());
         }
     }
     findings
@@ -304,43 +271,36 @@ pub fn edge(view: View<'_>, sites: Option<&Sites>, is_paused: bool) -> EdgeStatu
 
 /// `ports` is `None` while the edge is off.
 fn why_idle(
-    ports: Option<Result<(), String>>,
+    ports: Option<Result<(), PortError>>,
     is_paused: bool,
     hosted: &[Hosted],
 ) -> Option<Finding> {
     match ports {
-        None => Some(Finding::new(
-            "edge_off",
-            "this device serves no sites",
-            "`pocketmesh edge enable` says what that would mean",
-        )),
-        Some(Err(why)) => Some(Finding::new(
-            "port_closed",
-            why,
-            "correct that with `pocketmesh edge enable`",
-        )),
-        _ if is_paused => Some(Finding::new(
-            "paused",
-            "your rules pause this device, so readers get error 503",
-            "see `pocketmesh status --why`",
-        )),
-        _ if hosted.is_empty() => Some(Finding::new(
-            "no_sites",
-            "you have accepted no site",
-            "publish one in your fleet, or run `pocketmesh edge allow NAME`",
-        )),
+        None => Some(reason::sites::EDGE_OFF.finding()),
+        Some(Err(why)) => Some(reason::sites::PORT_CLOSED.saying(why.to_string())),
+        _ if is_paused => Some(reason::sites::PAUSED.finding()),
+        _ if hosted.is_empty() => Some(reason::sites::NO_SITES.finding()),
         _ => None,
     }
 }
 
 fn why_sandboxed(site: &Hosted) -> Option<Finding> {
     let why = site.port_failure.as_ref()?;
-    Some(Finding::new(
-        "no_site_port",
-        format!("the site {} has no port of its own ({why})", site.name),
-        "free the port, or change `edge.site_ports`",
-    ))
+    Some(reason::sites::NO_SITE_PORT.saying(format!(
+        "the site {} has no port of its own ({why})",
+        site.name
+    )))
 }
+
+const EDGE_FAILURES: [Reason; 2] = [
+    reason::sites::PORT_CLOSED,
+    reason::sites::CERTIFICATE_EXPIRED,
+];
+const EDGE_WARNINGS: [Reason; 3] = [
+    reason::sites::NO_SITE_PORT,
+    reason::sites::CERTIFICATE_EXPIRING,
+    reason::sites::CERTIFICATE_MISSING,
+];
 
 /// The findings of `site status` and `edge list` that are no choice of the owner.
 pub async fn health(host: Arc<Host>) -> Answer<Health> {
@@ -350,9 +310,11 @@ pub async fn health(host: Arc<Host>) -> Answer<Health> {
         Some(Ok(opened)) => opened,
         Some(Err(error)) => {
             let text = "no site is published or served";
-            health
-                .failures
-                .push(Finding::new("sites_damaged", text, &error.to_string()));
+            health.failures.push(Finding::new(
+                reason::sites::SITES_DAMAGED,
+                text,
+                &error.to_string(),
+            ));
             return Ok(health);
         }
     };
@@ -362,12 +324,10 @@ pub async fn health(host: Arc<Host>) -> Answer<Health> {
             add_site(&mut health, site, view.is_offline);
         }
         for finding in edge(view, Some(&opened), false).findings {
-            match finding.code.as_str() {
-                "port_closed" | certificates::EXPIRED => health.failures.push(finding),
-                "no_site_port" | certificates::EXPIRING | certificates::MISSING => {
-                    health.warnings.push(finding);
-                }
-                _ => {}
+            if finding.is_any(&EDGE_FAILURES) {
+                health.failures.push(finding);
+            } else if finding.is_any(&EDGE_WARNINGS) {
+                health.warnings.push(finding);
             }
         }
         health
@@ -384,7 +344,7 @@ fn add_site(health: &mut Health, site: Site, is_offline: bool) {
     // A device that its rules keep offline cannot know how its edges are.
     if all_fail && !site.edges.is_empty() && !site.is_removed && !is_offline {
         // If the edges are its only peers on the internet, their end looks like an outage here.
-        let text = if site.findings.iter().any(|it| it.code == CUT_OFF) {
+        let text = if site.findings.iter().any(|it| it.is(reason::sites::CUT_OFF)) {
             format!("this device is offline, or no edge serves the site {label}")
         } else {
             format!("no edge serves the site {label}")
@@ -392,12 +352,12 @@ fn add_site(health: &mut Health, site: Site, is_offline: bool) {
         let remedy = format!("see `pocketmesh site status {label}`");
         return health
             .failures
-            .push(Finding::new("site_down", text, &remedy));
+            .push(Finding::new(reason::sites::SITE_DOWN, text, &remedy));
     }
     for finding in site
         .findings
         .into_iter()
-        .filter(|finding| finding.code != "moved")
+        .filter(|finding| !finding.is(reason::sites::MOVED))
     {
         let text = format!("{label}: {}", finding.text);
         health.warnings.push(Finding { text, ..finding });

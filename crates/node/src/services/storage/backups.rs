@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use pocketmesh_api::{
     Answer, Api, Finding,
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
+    reason,
 };
 use pocketmesh_device::Reason;
 use pocketmesh_io::{OnDamage, StateFile};
@@ -90,7 +91,7 @@ impl Backups {
         }
         health.failures.extend(void.iter().map(|file| {
             let text = format!("{} is a copy or damaged, and does not run", file.display());
-            Finding::new("backup_void", text, entries::SCHEDULE_AGAIN)
+            Finding::new(reason::storage::BACKUP_VOID, text, entries::SCHEDULE_AGAIN)
         }));
         Ok(health)
     }
@@ -196,8 +197,12 @@ fn tick(schedule: &Schedule) -> Duration {
 
 /// The exceptions are the owner's own rules, a repair under way, and other uses of the storage.
 fn is_risk(finding: &Finding) -> bool {
-    let code = finding.code.as_str();
-    !matches!(code, "offline" | "keeper_behind" | "space_used") && !code.starts_with("s3")
+    !finding.is_any(&[
+        reason::storage::OFFLINE,
+        reason::storage::KEEPER_BEHIND,
+        reason::storage::SPACE_USED,
+        reason::storage::S3_DOWN,
+    ])
 }
 
 async fn list(backups: &Backups, (): ()) -> Answer<Vec<Backup>> {

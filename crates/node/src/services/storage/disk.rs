@@ -3,10 +3,11 @@
 use super::{Host, entries, handlers::failure};
 use crate::disk::space::DiskSpace;
 use pocketmesh_api::{
-    Answer, Api, Failure, Finding,
+    Answer, Api, Failure,
     keeping::{KeepDisk, Keeping, MOVE_KEPT},
+    reason,
 };
-use pocketmesh_storage::blocking;
+use pocketmesh_io::blocking;
 use std::{path::PathBuf, sync::Arc};
 
 pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
@@ -49,14 +50,10 @@ pub(super) async fn describe(host: &Host, mut keeping: Keeping) -> Keeping {
     let keeper = storage.keeper();
     keeping.folder = keeper.disk().display().to_string();
     if keeper.use_disk().await.is_err() && keeper.is_disk_missing() {
-        keeping.findings = vec![Finding::new(
-            "disk_missing",
-            format!(
-                "the kept files are not in {}, so clients get no answer",
-                keeping.folder
-            ),
-            "mount their disk, or begin on another with `pocketmesh keep disk FOLDER`",
-        )];
+        keeping.findings = vec![reason::storage::DISK_MISSING.saying(format!(
+            "the kept files are not in {}, so clients get no answer",
+            keeping.folder
+        ))];
     }
     keeping
 }

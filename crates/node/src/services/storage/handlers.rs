@@ -10,8 +10,9 @@ use pocketmesh_api::{
         S3Settings,
     },
 };
+use pocketmesh_io::Words;
 use pocketmesh_protocol::services::storage::{Client, Input};
-use pocketmesh_storage::{Access, Error, Locker, Storage, Words};
+use pocketmesh_storage::{Access, Error, Locker, Storage};
 use pocketmesh_types::{LockerId, PeerId, rental::Depth};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -64,7 +65,10 @@ async fn init(host: &Host, request: InitStorage) -> Answer<NewStorage> {
 }
 
 async fn restore(host: &Host, request: RestoreStorage) -> Answer<()> {
-    let words = request.words.parse().map_err(failure)?;
+    let words = request
+        .words
+        .parse::<Words>()
+        .map_err(|error| failure(Error::Invalid(error.to_string())))?;
     let access = match request.at {
         Some(at) => Access::ReadAt(at),
         None if request.read_only => Access::Read,

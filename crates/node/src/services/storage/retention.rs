@@ -17,7 +17,8 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
 }
 
 async fn get(host: &Host, (): ()) -> Answer<StorageRetention> {
-    let Retention { days, .. } = locker(host).await?.view(Retention::of).map_err(failure)?;
+    let retention = locker(host).await?.view(Retention::of).flatten();
+    let Retention { days, .. } = retention.map_err(failure)?;
     Ok(StorageRetention { days })
 }
 

@@ -1,7 +1,7 @@
 //! The port and the keys of S3, which stay the same across restarts. specs/s3.md.
 
 use parking_lot::Mutex;
-use pocketmesh_api::{Finding, storage::S3Settings};
+use pocketmesh_api::{Finding, reason, storage::S3Settings};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file, files::unless_absent};
 use pocketmesh_storage::Storage;
 use serde::{Deserialize, Serialize};
@@ -76,8 +76,7 @@ impl Server {
         let note = |error: &io::Error| {
             tracing::warn!("no S3: {error}; see `pocketmesh storage s3`");
             let text = format!("S3 is not served: {error}");
-            *self.failure.lock() =
-                Some(Finding::new("s3_down", text, "run `pocketmesh storage s3`"));
+            *self.failure.lock() = Some(reason::storage::S3_DOWN.saying(text));
         };
         saved.and_then(Port::bind).inspect_err(note).ok()
     }

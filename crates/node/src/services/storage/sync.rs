@@ -10,12 +10,14 @@ use futures::{StreamExt, stream};
 use pocketmesh_api::{
     Answer, Api, Finding,
     endpoint::Items,
+    reason,
     storage::{self as api, StorageTransfers, SyncUpdate},
     transfer::{Transfer, Wait},
 };
+use pocketmesh_io::blocking;
 use pocketmesh_network::Hindrance;
 use pocketmesh_protocol::services::storage::Input;
-use pocketmesh_storage::{Error, Locker, Result, blocking};
+use pocketmesh_storage::{Error, Locker, Result};
 use pocketmesh_types::rental;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -158,7 +160,7 @@ async fn settle(
     }
     loop {
         let confirmed = locker.confirm().await;
-        let code = |error: Option<&Error>| error.map(Error::code);
+        let code = |error: Option<&Error>| error.map(|it| views::finding(it).code);
         let is_news = code(doubts.borrow().as_ref()) != code(confirmed.as_ref().err());
         if is_news || confirmed.is_ok() {
             visit_unless_whole(&host, &locker).await;
@@ -220,15 +222,11 @@ impl Waiter {
 pub(super) fn outage(wait: Option<Wait>) -> Option<Finding> {
     match wait? {
         Wait::Offline => Some(Finding::new(
-            "no_quorum",
+            reason::storage::NO_QUORUM,
             "this device reaches neither the keepers nor any other peer",
             "check its network, and whether they run",
         )),
-        Wait::RelayLimit => Some(Finding::new(
-            "relay_limit",
-            "the relay between this device and a keeper has used up its daily allowance",
-            "wait, or ask its owner to raise `provide.relay_per_peer`",
-        )),
+        Wait::RelayLimit => Some(reason::storage::RELAY_LIMIT.finding()),
         Wait::OwnLimit | Wait::OwnLine | Wait::SilentPeer => None,
     }
 }

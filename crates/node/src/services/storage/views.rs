@@ -7,8 +7,9 @@ use crate::{
     services::{self, View},
 };
 use pocketmesh_api::{
-    Answer, Finding,
+    Answer, Finding, Reason,
     keeping::{Keeping, Rental},
+    reason,
     storage::{Keeper, KeeperState, Locker, LockerHealth, Lockers},
     transfer::Wait,
 };
@@ -25,11 +26,47 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 /// than `storage status` waits.
 const DOUBT_AFTER: Duration = Duration::from_secs(3);
 
+/// Advice, and the owner's own choices. They do not count against the service's health.
+const HARMLESS: [Reason; 8] = [
+    reason::storage::KEEPING_OFF,
+    reason::storage::LEAVING,
+    reason::storage::PAUSED,
+    reason::storage::NO_CUSTODIAN,
+    reason::storage::ONE_PLACE,
+    reason::storage::STRANGERS_ONLY,
+    reason::storage::KEEPER_REFILLED,
+    reason::storage::RESTORE_NO_QUORUM,
+];
+/// A device that its rules keep offline cannot know how its keepers are.
+const UNKNOWN_OFFLINE: [Reason; 3] = [
+    reason::storage::UNREADABLE,
+    reason::storage::KEEPER_SILENT,
+    reason::storage::KEEPER_LATE,
+];
+
 /// The message of an error ends with its remedy, after the last colon.
 pub fn finding(error: &Error) -> Finding {
     let message = error.to_string();
     let (text, remedy) = message.rsplit_once(": ").unwrap_or((&message, ""));
-    Finding::new(error.code(), text, remedy)
+    Finding::new(reason_of(error), text, remedy)
+}
+
+fn reason_of(error: &Error) -> Reason {
+    match error {
+        Error::NoLocker => reason::storage::NO_STORAGE,
+        Error::NotFound(_) => reason::storage::NOT_FOUND,
+        Error::Invalid(_) => reason::storage::INVALID,
+        Error::ReadOnly | Error::OtherWriter(_) => reason::storage::READ_ONLY,
+        Error::NoKeepers => reason::storage::NO_KEEPERS,
+        Error::NoQuorum { .. } | Error::KeepersAway { .. } => reason::storage::NO_QUORUM,
+        Error::Unconfirmed(_) => reason::storage::UNCONFIRMED,
+        Error::Lost(_) => reason::storage::LOST,
+        Error::Unreadable(_) => reason::storage::UNREADABLE,
+        Error::NotKept => reason::storage::NOT_KEPT,
+        Error::NoCustodian(_) => reason::storage::CUSTODIAN_SILENT,
+        Error::DiskFull => reason::storage::DISK_FULL,
+        Error::Disk(_) => reason::storage::DISK_FAILED,
+    }
 }
 
 fn after(seconds: Option<u64>) -> Option<UnixTime> {
@@ -153,13 +190,13 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
         .flat_map(|locker| locker.findings)
         .chain(keeping.findings)
     {
-        match finding.code.as_str() {
-            // A device that its rules keep offline cannot know how its keepers are.
-            "unreadable" | "keeper_silent" | "keeper_late" if is_offline => {}
-            "unreadable" | "lost" => health.failures.push(finding),
-            "keeping_off" | "leaving" | "paused" | "no_custodian" | "one_place"
-            | "strangers_only" | "keeper_refilled" | "restore_no_quorum" => {}
-            _ => health.warnings.push(finding),
+        if finding.is_any(&HARMLESS) || (is_offline && finding.is_any(&UNKNOWN_OFFLINE)) {
+            continue;
+        }
+        if finding.is_any(&[reason::storage::UNREADABLE, reason::storage::LOST]) {
+            health.failures.push(finding);
+        } else {
+            health.warnings.push(finding);
         }
     }
     health.failures.extend(host.s3.failure());
@@ -190,11 +227,9 @@ fn lockers(view: View<'_>, storage: Option<&Storage>, mut own: Option<Locker>) -
 
 fn add_health(view: View<'_>, client: &Client, locker: &mut Locker) {
     if view.is_offline {
-        let text = "your rules keep this device offline, so nothing is sent, read or paid";
-        locker.findings.insert(
-            0,
-            Finding::new("offline", text, "see `pocketmesh status --why`"),
-        );
+        locker
+            .findings
+            .insert(0, reason::storage::OFFLINE.finding());
     }
     let counts = |it: &&Keeper| matches!(it.state, KeeperState::Whole | KeeperState::Leaving);
     let (counted, doubted): (Vec<&Keeper>, Vec<&Keeper>) = locker.keepers.iter().partition(counts);
@@ -280,19 +315,18 @@ fn has_twins(view: View<'_>, set: &Set) -> bool {
             .any(|prefix| !seen.insert(prefix))
 }
 
-/// Whether it applies, its code, its text, and its remedy.
-type Risk = (bool, &'static str, &'static str, &'static str);
-
-fn present(risks: &[Risk]) -> Vec<Finding> {
-    let present = risks.iter().filter(|(applies, ..)| *applies);
-    present
-        .map(|&(_, code, text, remedy)| Finding::new(code, text, remedy))
-        .collect()
+/// The findings of the risks that apply.
+fn present(risks: &[(bool, Reason)]) -> Vec<Finding> {
+    let present = risks.iter().filter(|(applies, _)| *applies);
+    present.map(|(_, risk)| risk.finding()).collect()
 }
 
 fn keeper_risks(client: &Client, health: Health, locker: &Locker) -> Vec<Finding> {
     let keepers = &locker.keepers;
-    let is_limited = locker.findings.iter().any(|it| it.code == "relay_limit");
+    let is_limited = locker
+        .findings
+        .iter()
+        .any(|it| it.is(reason::storage::RELAY_LIMIT));
     let is_refilled = |it: &Keeper| {
         it.state == KeeperState::Whole && client.tab(&it.peer).is_some_and(Tab::is_struck_off)
     };
@@ -308,53 +342,31 @@ fn keeper_risks(client: &Client, health: Health, locker: &Locker) -> Vec<Finding
                 && !any(KeeperState::Silent)
                 && !any(KeeperState::Unasked)
                 && locker.lost_files == 0,
-            "unconfirmed",
-            "the keepers answer, but too few of them have all their shards",
-            "run `pocketmesh storage sync` on the writing device, which names lost files",
+            reason::storage::UNCONFIRMED,
         ),
         (
             !is_readable && any(KeeperState::Silent) && !any(KeeperState::Unasked),
-            "unreadable",
-            "too few keepers answer, so some files cannot be read now",
-            "get one of the silent keepers back online",
+            reason::storage::UNREADABLE,
         ),
-        (
-            is_readable && is_late,
-            "grace_ending",
-            "the keepers have not been paid for a long time, or are leaving",
-            "keep the custodian online, and see `pocketmesh wallet balance` there",
-        ),
+        (is_readable && is_late, reason::storage::GRACE_ENDING),
         (
             any(KeeperState::Damaged) || any(KeeperState::Leaving),
-            "keeper_goes",
-            "a keeper has lost data or is leaving, and is replaced as soon as another peer has room",
-            "if this stays, have one more peer run `pocketmesh keep space SIZE`",
+            reason::storage::KEEPER_GOES,
         ),
         (
             keepers.iter().any(is_refilled),
-            "keeper_refilled",
-            "a keeper is whole again after a loss, and is replaced as soon as another peer has room",
-            "to keep it, name your keepers again with `pocketmesh storage with`",
+            reason::storage::KEEPER_REFILLED,
         ),
-        (
-            any(KeeperState::Unasked),
-            "keeper_late",
-            "a keeper has not answered yet, so its copy is not counted",
-            "run `pocketmesh storage check`, which waits for it",
-        ),
+        (any(KeeperState::Unasked), reason::storage::KEEPER_LATE),
         (
             any(KeeperState::Silent) && !is_limited,
-            "keeper_silent",
-            "a keeper does not answer, and is replaced if that lasts for `rent.patience`",
-            "if it is gone, run `pocketmesh storage check --replace`",
+            reason::storage::KEEPER_SILENT,
         ),
         (
             keepers
                 .iter()
                 .any(|keeper| keeper.state == KeeperState::Behind && keeper.lacking <= keeper.room),
-            "keeper_behind",
-            "a keeper lacks shards, which the custodian sends",
-            "keep the custodian online",
+            reason::storage::KEEPER_BEHIND,
         ),
     ])
 }
@@ -370,29 +382,15 @@ fn placement_risks(view: View<'_>, client: &Client) -> Vec<Finding> {
         .iter()
         .all(|set| set.keepers().filter(is_known).count() >= set.needed);
     present(&[
-        (
-            client.is_full(),
-            "keeper_full",
-            "a keeper has no more room for you",
-            "ask its owner for more `keep space` or for `keep allow`, or add keepers",
-        ),
+        (client.is_full(), reason::storage::KEEPER_FULL),
         (
             outline.sets.iter().any(|set| has_twins(view, set)),
-            "one_place",
-            "several keepers share a network or an owner, and may be lost together",
-            "add keepers elsewhere",
+            reason::storage::ONE_PLACE,
         ),
-        (
-            !is_anchored,
-            "strangers_only",
-            "the data depends on strangers, who may all be one person",
-            "name keepers that you know with `pocketmesh storage with`",
-        ),
+        (!is_anchored, reason::storage::STRANGERS_ONLY),
         (
             outline.custodian == outline.writer,
-            "no_custodian",
-            "keepers are paid and replaced only while the writing device is online",
-            "if it is often off, run `pocketmesh storage custodian MEMBER`",
+            reason::storage::NO_CUSTODIAN,
         ),
     ])
 }
@@ -411,30 +409,16 @@ pub fn keeping(view: View<'_>) -> Keeping {
         kept_until: after(keeper.keeps_for(rental)),
     }));
     let used = rentals.iter().map(|rental| rental.used).sum();
-    let give = "give space with `pocketmesh keep space SIZE`";
     let finding = if terms.is_leaving && !rentals.is_empty() {
-        Some(Finding::new(
-            "leaving",
-            "this device is leaving: each locker goes when another keeper has it, or after 14 days",
-            "keep the daemon running until then",
-        ))
+        Some(reason::storage::LEAVING.finding())
     } else if terms.space == 0 || terms.is_leaving {
-        Some(Finding::new(
-            "keeping_off",
-            "this device takes no data of others",
-            give,
-        ))
+        Some(reason::storage::KEEPING_OFF.finding())
     } else if terms.is_paused {
-        Some(Finding::new(
-            "paused",
-            "your rules pause this device, so its clients get no answer",
-            "see `pocketmesh status --why`",
-        ))
+        Some(reason::storage::PAUSED.finding())
     } else if view.peer.capacity().is_disk_full() {
         Some(finding(&Error::DiskFull))
     } else {
-        (used >= terms.space)
-            .then(|| Finding::new("space_used", "all space for others is used", give))
+        (used >= terms.space).then(|| reason::storage::SPACE_USED.finding())
     };
     Keeping {
         space: terms.space,

@@ -6,7 +6,7 @@ use crate::{
     transfer,
 };
 use pocketmesh_api::{
-    Finding,
+    reason,
     study::{DataSet, DataUse, JoinedStudy, OwnStudy, Studies, StudyState},
     transfer::Transfer,
 };
@@ -61,28 +61,19 @@ pub fn all(view: View<'_>, facts: &Facts) -> Studies {
 pub fn health(state: &super::State) -> Health {
     let mut health = Health::default();
     if let Err(error) = state.folder.register() {
-        let text = "no study gets an answer, because the list of your data is damaged";
         health
             .failures
-            .push(Finding::new("register_damaged", text, &error.to_string()));
+            .push(reason::studies::REGISTER_DAMAGED.advising(&error.to_string()));
     }
     let consents = consent::list(&state.host.context.path(entries::CONSENTS));
     if consents.iter().any(|path| check::consent(path).is_err()) {
-        let text = "a study gets no answer, because your consent to it is damaged or a copy";
-        health.warnings.push(Finding::new(
-            "consent_void",
-            text,
-            "see `pocketmesh doctor`",
-        ));
+        health
+            .warnings
+            .push(reason::studies::CONSENT_VOID.finding());
     }
     let mut warn = |name: &str, trouble: Option<String>| {
-        let finding = trouble.map(|why| {
-            Finding::new(
-                "study_trouble",
-                format!("{name}: {why}"),
-                "see `pocketmesh study status`",
-            )
-        });
+        let finding =
+            trouble.map(|why| reason::studies::STUDY_TROUBLE.saying(format!("{name}: {why}")));
         health.warnings.extend(finding);
     };
     for study in state.own.all().iter().filter(|study| !study.is_over()) {

@@ -1,7 +1,7 @@
 //! A limit of debt is reached: what the client reads, and what its payee does.
 //! specs/settlement.md §5.
 
-use pocketmesh_api::{Finding, status::ServiceProblem};
+use pocketmesh_api::{Finding, reason, status::ServiceProblem};
 use pocketmesh_ledger::record::Debtor;
 use pocketmesh_protocol::settlement::DebtLimits;
 use pocketmesh_types::{PeerId, Service, text::count};
@@ -39,19 +39,11 @@ pub(super) fn finding(debtor: Debtor, service: Option<Service>, peers: &str) -> 
         None => ("computing", "only a stranger's weight"),
     };
     match debtor {
-        Debtor::Us => Finding::new(
-            "debt_limit",
-            format!(
-                "this device has reached its limit of debt for {what} at {peers}, and gets {then} there"
-            ),
-            "work for them, or use other peers; `pocketmesh wallet balance` shows the debts",
-        ),
-        Debtor::Them => Finding::new(
-            "debtor_limit",
-            format!(
-                "the limit of debt for {what} is reached for {peers}, so this device gives {then}"
-            ),
-            "use their work, which repays it; `pocketmesh wallet balance` shows the debts",
-        ),
+        Debtor::Us => reason::debt::DEBT_LIMIT.saying(format!(
+            "this device has reached its limit of debt for {what} at {peers}, and gets {then} there"
+        )),
+        Debtor::Them => reason::debt::DEBTOR_LIMIT.saying(format!(
+            "the limit of debt for {what} is reached for {peers}, so this device gives {then}"
+        )),
     }
 }

@@ -1,8 +1,9 @@
 //! Keeps the tables of specs/reasons.md true. `UPDATE_SNAPSHOTS=1` writes them.
 
-use super::{requester::Neighbour, worker::State, *};
-use crate::device::words::of_rule;
-use pocketmesh_device::Reason;
+use super::*;
+use crate::{device::words::of_rule, services::ServiceKind};
+use pocketmesh_api::{Reason, reason};
+use pocketmesh_device::Reason as Rule;
 use pocketmesh_ledger::record::Debtor;
 use pocketmesh_protocol::compute::LeaseEnded;
 use pocketmesh_types::{
@@ -106,7 +107,24 @@ fn waits() -> [WaitReason; 22] {
 }
 
 /// The tables, in the order of the page.
-fn tables() -> [Vec<Finding>; 5] {
+fn tables() -> impl Iterator<Item = Vec<Finding>> {
+    let core = [
+        reason::job::ALL,
+        reason::neighbour::ALL,
+        reason::device::ALL,
+        reason::offer::ALL,
+        reason::debt::ALL,
+        reason::earnings::ALL,
+        reason::damage::ALL,
+    ];
+    core.into_iter()
+        .chain(ServiceKind::ALL.map(ServiceKind::reasons))
+        .filter(|table| !table.is_empty())
+        .map(|table| table.iter().copied().map(Reason::finding).collect())
+}
+
+/// What the daemon says in the situations of the first five tables.
+fn examples() -> [Vec<Finding>; 5] {
     let usage = Usage {
         blobs: 9,
         used_bytes: 1 << 30,
@@ -116,31 +134,13 @@ fn tables() -> [Vec<Finding>; 5] {
     let waits = waits().map(|wait| of_job(&wait, &needs()));
     let require: Requirements = "country=DE".parse().expect("valid");
     let unmet = require.unmet(&Default::default());
-    let neighbours = [
-        Neighbour::Working,
-        Neighbour::Hired,
-        Neighbour::Willing,
-        Neighbour::NoReply,
-        Neighbour::Denied,
-    ];
     let theirs = fates()
         .filter(|&fate| fate != Fate::Rigged)
         .map(|fate| requester::of_fate(fate, &needs()));
-    let states = [
-        State::Disabled,
-        State::Private,
-        State::NoPeers,
-        State::Working,
-        State::ClockWrong,
-        State::NoOffers,
-    ];
     [
         [&[of_quota(&usage)][..], &waits].concat(),
-        theirs
-            .chain(neighbours.map(Neighbour::finding))
-            .chain(unmet.as_ref().map(requester::unfit))
-            .collect(),
-        [&states.map(State::finding)[..], &Reason::ALL.map(of_rule)].concat(),
+        theirs.chain(unmet.as_ref().map(requester::unfit)).collect(),
+        Rule::ALL.map(of_rule).into(),
         fates().map(worker::of_fate).collect(),
         [Debtor::Us, Debtor::Them]
             .map(|debtor| debt::finding(debtor, Some(Service::Relay), "PEER"))
@@ -150,10 +150,30 @@ fn tables() -> [Vec<Finding>; 5] {
 
 #[test]
 fn no_sentence_and_no_code_stands_for_two_causes() {
-    for table in tables() {
+    for table in tables().chain(examples()) {
         let codes: BTreeSet<_> = table.iter().map(|finding| &finding.code).collect();
         let sentences: BTreeSet<_> = table.iter().map(|finding| &finding.text).collect();
         assert_eq!([codes.len(), sentences.len()], [table.len(); 2]);
+    }
+}
+
+#[test]
+fn the_declared_examples_are_what_people_read() {
+    for (table, examples) in tables().zip(examples()) {
+        for example in examples {
+            assert!(table.contains(&example), "{example:?}");
+        }
+    }
+}
+
+#[test]
+fn rules_and_refusals_have_their_names_as_codes() {
+    for rule in Rule::ALL {
+        assert_eq!(of_rule(rule).code, rule.name());
+    }
+    for reason in NoBidReason::ALL {
+        assert_eq!(worker::of_refusal(reason).code, reason.name());
+        assert_eq!(requester::reason_of(reason).code(), reason.name());
     }
 }
 
@@ -171,6 +191,7 @@ fn the_page_lists_every_reason_as_people_read_it() {
             *place += &format!("\n| `{code}` | {text} | {remedy} |");
         }
     }
+    assert_eq!(places.next(), None, "a table without declarations");
     let current = paragraphs.join("\n\n") + "\n";
     if env::var_os("UPDATE_SNAPSHOTS").is_some() {
         fs::write(PAGE, current).expect("written");

@@ -1,14 +1,8 @@
 //! Why this device earns what it does: its state now, and what became of the recent offers.
 
 use super::auctions::Auctions;
-use crate::{
-    clock::wall,
-    device::Device,
-    home::Provide,
-    transfer,
-    views::reasons::worker::{self, State},
-};
-use pocketmesh_api::{Cause, Finding};
+use crate::{clock::wall, device::Device, home::Provide, transfer, views::reasons::worker};
+use pocketmesh_api::{Cause, Finding, reason};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::NoBidReason;
@@ -50,25 +44,24 @@ fn state(
     let (leases, _) = peer.load();
     let obstacle = peer.capacity().obstacle();
     if !provide.enabled {
-        Some(State::Disabled.finding())
+        Some(reason::device::DISABLED.finding())
     } else if let Some(reason @ (NoBidReason::JournalFailed | NoBidReason::DiskFull)) = obstacle {
         Some(worker::of_refusal(reason))
     } else if let Some(pause) = device.report().paused {
         Some(pause)
     } else if provide.private {
-        Some(State::Private.finding())
+        Some(reason::device::PRIVATE.finding())
     } else if peer.peers().next().is_none() {
-        let alone = State::NoPeers.finding();
         Some(if network.is_offline() {
-            transfer::offline(&alone.code)
+            transfer::offline(reason::device::NO_PEERS)
         } else {
-            alone
+            reason::device::NO_PEERS.finding()
         })
     } else if leases > 0 {
-        Some(State::Working.finding())
+        Some(reason::device::WORKING.finding())
     } else if peer.clock_ahead_ms().is_some() {
-        Some(State::ClockWrong.finding())
+        Some(reason::device::CLOCK_WRONG.finding())
     } else {
-        (!has_heard).then(|| State::NoOffers.finding())
+        (!has_heard).then(|| reason::device::NO_OFFERS.finding())
     }
 }

@@ -1,11 +1,13 @@
 //! Measures how much one stranger delays an honest newcomer. The same job runs on a mesh of real
 //! processes, with and without an attack.
 //!
-//! `just attacks` prints a row for each attack. It measures times, so it is not part of the
+//! `just long attacks` prints a row for each attack. It measures times, so it is not part of the
 //! ordinary tests.
 
 #[path = "../../../../network/tests/network/bare.rs"]
 mod bare;
+#[path = "../../../../../bin/pocketmesh/tests/harness/process.rs"]
+mod process;
 
 use super::{
     hash, in_a_minute,
@@ -23,11 +25,11 @@ use pocketmesh_wire::{
     Envelope, Key, Message, Payment,
     message::{Assign, Assigned, OfferClosed},
 };
+use process::{DAEMON_READY, Killed, TESTNET_READY};
 use std::{
     fs,
-    io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
@@ -248,36 +250,9 @@ fn filled(text: &str) -> Vec<u8> {
     program
 }
 
-/// A process that ends with this one.
-struct Process(Child);
-
-impl Process {
-    /// Starts the release binary, and waits until it prints `until`.
-    fn start(dir: &Path, args: &[&str], until: &str) -> Self {
-        let mut child = binary(dir, args)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("`cargo build --release` made it");
-        let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
-        assert!(
-            lines
-                .by_ref()
-                .map_while(Result::ok)
-                .any(|line| line.contains(until)),
-            "{args:?} has ended"
-        );
-        std::thread::spawn(move || lines.for_each(drop));
-        Self(child)
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts the release binary, whose warnings about the attack would break up the table.
+fn start(dir: &Path, args: &[&str], marker: &str) -> Killed {
+    Killed::start(binary(dir, args).stderr(Stdio::null()), marker)
 }
 
 /// The test's binary is one folder below it.
@@ -297,12 +272,12 @@ fn binary(dir: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// A mesh of processes.
-struct Testnet {
+/// A testnet whose processor time and memory are measured.
+struct Measured {
     folder: TempDir,
     addresses: Vec<String>,
     pids: Vec<String>,
-    _process: Process,
+    _process: Killed,
 }
 
 /// The cost of a job: the time from the start of its requester's daemon to the job's end, and the
@@ -313,12 +288,12 @@ struct Took {
     memory: u64,
 }
 
-impl Testnet {
+impl Measured {
     fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let net = folder.path().join("net").display().to_string();
         let args = ["testnet", "--peers", &PEERS.to_string(), "--dir", &net];
-        let process = Process::start(folder.path(), &args, "to run a command on a peer");
+        let process = start(folder.path(), &args, TESTNET_READY);
         let home = |peer: usize| PathBuf::from(&net).join(format!("peer-{peer}"));
         let address = |peer: usize| {
             let status = binary(&home(peer), &["--json", "status"])
@@ -375,7 +350,7 @@ impl Testnet {
             "--bootstrap",
             &self.addresses[0],
         ];
-        let _daemon = Process::start(&home, &listen, "listens on");
+        let _daemon = start(&home, &listen, DAEMON_READY);
         let args = [
             "run", &program, "--range", "0..400", "-o", &out, "--", "{index}", "2000000", "40000",
         ];
@@ -437,7 +412,7 @@ fn peak(pid: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "measures times: `just attacks`"]
+#[ignore = "measures times: `just long attacks`"]
 fn no_stranger_delays_an_honest_job_by_much() {
     let wanted = std::env::var("POCKETMESH_ATTACK").unwrap_or_default();
     let mut delayed = Vec::new();
@@ -447,7 +422,7 @@ fn no_stranger_delays_an_honest_job_by_much() {
         .into_iter()
         .filter(|(name, _)| name.contains(&wanted))
     {
-        let mesh = Testnet::start();
+        let mesh = Measured::start();
         mesh.run("warm-up");
         let control = mesh.run("control");
         let attackers = Runtime::new().expect("a runtime");

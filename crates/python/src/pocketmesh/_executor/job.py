@@ -204,12 +204,13 @@ class Job:
 
     def _explain(self, summary: Any) -> None:
         self._last_news = time.monotonic()
+        reason = summary["waits_for"] or summary.get("refused_for")
         if summary["state"] in _ENDED and self._open:
             error = TaskFailed(f"job {self.id[:8]} is {summary['state']}: {summary['message']}")
             self.fail(error)
             self.batch.fail(error)
-        elif summary["waits_for"] and summary["waits_for"] not in self._reasons:
-            self._reasons.add(summary["waits_for"])
+        elif reason and reason not in self._reasons:
+            self._reasons.add(reason)
             say(f"{summary['message']}. See `pocketmesh job explain {self.id[:8]}`")
 
     def _end(self) -> None:

@@ -1,7 +1,10 @@
 //! The outcomes of a merge that depend on long times and on new chains.
 
 use super::*;
-use crate::{client::chain::Step, format::commit::Entry};
+use crate::{
+    client::chain::Step,
+    format::{commit::Entry, keys::Keys},
+};
 use pocketmesh_types::rental::Head;
 
 const DAY: u64 = 86_400_000;
@@ -99,7 +102,7 @@ fn an_ancestor_in_an_earlier_chain_brings_no_removed_file_back() {
 
 #[test]
 fn a_pack_stays_although_no_version_uses_it_yet() {
-    let keys = crate::Words::generate().unwrap().keys();
+    let keys = Keys::of(&pocketmesh_io::Words::generate().unwrap());
     let (pack, _) = Pack::seal(&keys, 7, 0, 1, vec![0; 100]);
     let theirs = Step {
         packs: vec![pack],

@@ -3,8 +3,10 @@
 //! A keeper cannot read whether one head has merged another. So it holds a displaced head, with its
 //! blocks, until the writer says so. All calls block.
 
-use crate::{disk::Folder, format::papers::Signed, request::BRANCHES_MAX};
+use crate::request::BRANCHES_MAX;
+use pocketmesh_io::Folder;
 use pocketmesh_types::{LockerId, rental::Head};
+use pocketmesh_wire::Signed;
 use std::io;
 
 const BRANCHES: &str = "branches";

@@ -1,17 +1,13 @@
 //! A locker's papers as a keeper had them at earlier times. They outlast whatever a thief of the
 //! words signs. All calls block.
 
-use crate::{
-    disk::Folder,
-    format::papers::{Papers, Signed},
-    request::BRANCHES_MAX,
-};
-use pocketmesh_io::files::unless_absent;
+use crate::{format::papers::Papers, request::BRANCHES_MAX};
+use pocketmesh_io::{Folder, files::unless_absent};
 use pocketmesh_types::{
     UnixTime,
     rental::{HOUR, Head, RETENTION},
 };
-use pocketmesh_wire::cbor;
+use pocketmesh_wire::{Signed, cbor};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     fs::{self, File},

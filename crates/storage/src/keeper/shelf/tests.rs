@@ -1,16 +1,14 @@
 //! Only a head has a block deleted, and only after the time of retention.
 
 use super::*;
-use crate::{
-    Words,
-    format::{
-        keys::Keys,
-        pack::Pack,
-        papers::{Deed, Roster, Signed},
-    },
+use crate::format::{
+    keys::Keys,
+    pack::Pack,
+    papers::{Deed, Roster},
 };
+use pocketmesh_io::Words;
 use pocketmesh_types::rental::{Place, Set};
-use pocketmesh_wire::{Key, Signer};
+use pocketmesh_wire::{Key, Signed, Signer};
 
 const ME: PeerId = PeerId([1; 32]);
 const OTHER: PeerId = PeerId([2; 32]);
@@ -29,7 +27,7 @@ struct Scene {
 impl Scene {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let keys = Words::generate().unwrap().keys();
+        let keys = Keys::of(&Words::generate().unwrap());
         let device = Key::from_seed(&[3; 32]);
         let folder = Folder::new(dir.path().into());
         let (pack, shards) = Pack::seal(&keys, 1, 0, 1, vec![7; 100]);

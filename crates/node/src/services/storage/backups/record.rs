@@ -1,7 +1,7 @@
 //! Decides when a backup is due, when it is overdue, and when the owner is alerted.
 
 use super::schedule::Schedule;
-use pocketmesh_api::Finding;
+use pocketmesh_api::{Finding, reason};
 use pocketmesh_device::Reason;
 use pocketmesh_types::{UnixTime, text::span};
 use serde::{Deserialize, Serialize};
@@ -82,8 +82,7 @@ impl Record {
             Ending::Failed(why) => {
                 self.failures = self.failures.saturating_add(1);
                 let text = format!("the last backup of {source} has failed ({why})");
-                let remedy = "mend that, and the daemon tries again";
-                self.trouble = Some(Finding::new("backup_failed", text, remedy));
+                self.trouble = Some(reason::storage::BACKUP_FAILED.saying(text));
             }
         }
         self.ended = Some(now);
@@ -119,7 +118,7 @@ impl Record {
             None if self.is_running => "a run is under way, see `pocketmesh storage status`",
             None => "see `pocketmesh storage status`",
         };
-        Some(Finding::new("backup_overdue", text, remedy))
+        Some(Finding::new(reason::storage::BACKUP_OVERDUE, text, remedy))
     }
 }
 
@@ -134,11 +133,9 @@ fn incomplete(source: &str, undone: &[String]) -> Option<Finding> {
         count => format!("; and {} more", count - 1),
     };
     let first = undone.first()?;
-    Some(Finding::new(
-        "backup_incomplete",
-        format!("the last backup of {source} is incomplete ({first}{more})"),
-        "run the same `pocketmesh storage put` yourself, which names all and asks",
-    ))
+    Some(reason::storage::BACKUP_INCOMPLETE.saying(format!(
+        "the last backup of {source} is incomplete ({first}{more})"
+    )))
 }
 
 /// When each lasting finding, by its code, is next worth an alert.
@@ -230,7 +227,7 @@ mod tests {
         let start = Instant::now();
         let mut alarm = Alarm::default();
         let alerts = (0..2000_u32).filter(|&at| {
-            let findings = Vec::from_iter((at != 5).then(|| Finding::new("unreadable", "", "")));
+            let findings = Vec::from_iter((at != 5).then(|| reason::storage::UNREADABLE.finding()));
             !alarm
                 .due(findings, 60 * MINUTE, start + at * MINUTE)
                 .is_empty()

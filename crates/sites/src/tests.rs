@@ -1,14 +1,14 @@
 //! Edges that lie in the mesh's own protocol, as no daemon can be made to. specs/sites.md §2, §5.
 
+use crate::{Draft, Event, Head, Host, Settings, Sites, check, request::FRAMING};
 use parking_lot::Mutex;
-use pocketmesh_io::{BoxStream, Framed};
-use pocketmesh_sites::{Draft, Event, Head, Host, Settings, Sites, check, request::FRAMING};
-use pocketmesh_storage::{Signed, Words};
+use pocketmesh_io::{BoxStream, Framed, Words};
 use pocketmesh_types::{
     Hash, Output, PeerId,
     site::{self, Edge, EdgePrices, SiteName, Verdict},
     tree::File,
 };
+use pocketmesh_wire::Signed;
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},

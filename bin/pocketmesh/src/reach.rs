@@ -1,11 +1,13 @@
 //! The words for addresses, NATs and relays.
 
-use crate::commands::provide::OFFLINE;
 use crate::context::Context;
 use crate::terminal::one_line;
 use pocketmesh_api::{Reach, Status};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::Nat;
+
+/// Explains a device that its rules keep offline.
+pub const OFFLINE: &str = "offline to save data; it connects only for your own jobs";
 
 /// What stands between this device and the internet.
 pub fn nat(status: &Status) -> &'static str {

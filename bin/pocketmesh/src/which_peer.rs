@@ -1,0 +1,50 @@
+//! Finds the peer that a person means by an argument.
+
+use crate::{context::Context, exit::Error, terminal::one_line};
+use pocketmesh_api::{fleet::GET_FLEET, peer::LIST_PEERS};
+use pocketmesh_types::PeerId;
+
+/// The peer with this id, the only known one with this short name, or a member of a closed mesh.
+pub fn among(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
+    let short = name.trim_start_matches('…');
+    let mut matching = known.into_iter().filter(|peer| peer.short() == short);
+    match (name.parse(), matching.next(), matching.next()) {
+        (Ok(peer), ..) | (_, Some(peer), None) => Ok(peer),
+        _ => crate::names::find(name).ok_or_else(|| Error::usage(format!(
+            "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
+            one_line(name)
+        ))),
+    }
+}
+
+/// The peers that a person means by ids, short names, or names in the fleet.
+pub async fn named(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
+    let members = context.client().call(GET_FLEET, ()).await?.members;
+    let connected = context.client().call(LIST_PEERS, ()).await?;
+    let find = |name: &String| match members.iter().find(|member| member.name == *name) {
+        _ if name == "self" => Ok(context.home()?.seed().map_err(Error::failed)?.peer()),
+        Some(member) => Ok(member.peer),
+        None => among(name, connected.iter().map(|it| it.peer))
+            .map_err(|error| error.advise("`pocketmesh fleet list` shows the names of members")),
+    };
+    names.iter().map(find).collect()
+}
+
+/// Like [`named`], for an argument that must not name this device.
+pub async fn others(context: &Context, names: &[String]) -> Result<Vec<PeerId>, Error> {
+    let peers = named(context, names).await?;
+    peers
+        .iter()
+        .try_for_each(|&peer| refuse_self(context, peer))?;
+    Ok(peers)
+}
+
+/// Fails if `peer` is this device.
+pub fn refuse_self(context: &Context, peer: PeerId) -> Result<(), Error> {
+    if context.home()?.seed().is_ok_and(|seed| seed.peer() == peer) {
+        return Err(Error::usage(
+            "that is this device: run `pocketmesh id` on the other one",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,81 @@
+//! The declarations of all reason codes: a file for each service, and for each part of the core.
+//!
+//! Only these files can make a [`Reason`], and a test of `node` writes specs/reasons.md from them.
+//! Scripts rely on the codes, so never rename one. A [`Finding`] carries its code as a string,
+//! because a client must accept the codes of later releases.
+
+pub mod chain;
+pub mod damage;
+pub mod debt;
+pub mod device;
+pub mod earnings;
+pub mod exit;
+pub mod job;
+pub mod neighbour;
+pub mod offer;
+pub mod relay;
+pub mod sites;
+pub mod storage;
+pub mod studies;
+
+use crate::Finding;
+
+/// The next step if all is well, or if the reason passes by itself.
+pub const NOTHING: &str = "nothing to do";
+/// The next step if only the neighbours know more.
+pub const EXPLAIN: &str = "`pocketmesh job explain` asks each neighbour";
+const ASK_WORKERS: &str = "run `pocketmesh status --why` on them, or connect to more peers";
+const CONNECT: &str = "`pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`";
+
+/// A code, with a sentence that says what it means, and the next step.
+#[derive(Debug, Clone, Copy)]
+pub struct Reason {
+    code: &'static str,
+    text: &'static str,
+    remedy: &'static str,
+}
+
+impl Reason {
+    /// The name that scripts rely on. Two services may use the same one.
+    pub const fn code(self) -> &'static str {
+        self.code
+    }
+
+    /// The next step for the owner of this device.
+    pub const fn remedy(self) -> &'static str {
+        self.remedy
+    }
+
+    /// The finding in the declared words.
+    pub fn finding(self) -> Finding {
+        self.saying(self.text)
+    }
+
+    /// The finding with a sentence that gives the details of the case.
+    pub fn saying(self, text: impl Into<String>) -> Finding {
+        Finding::new(self, text, self.remedy)
+    }
+
+    /// The finding with a next step that fits the case.
+    pub fn advising(self, remedy: &str) -> Finding {
+        Finding::new(self, self.text, remedy)
+    }
+}
+
+/// Makes a constant of each `NAME = "code": "sentence", "next step";`, and lists them in `ALL`.
+macro_rules! declare {
+    ($($name:ident = $code:literal: $text:literal, $remedy:expr;)+) => {
+        $(
+            #[doc = $text]
+            pub const $name: super::Reason = super::Reason {
+                code: $code,
+                text: $text,
+                remedy: $remedy,
+            };
+        )+
+
+        /// In the order of specs/reasons.md.
+        pub const ALL: &[super::Reason] = &[$($name),+];
+    };
+}
+use declare;

@@ -1,0 +1,67 @@
+//! Why a job waits.
+//!
+//! Numbers and names in the sentences are examples. The daemon reports the real ones.
+
+use super::{ASK_WORKERS, CONNECT, EXPLAIN, NOTHING, declare};
+
+declare! {
+    QUOTA_FULL = "quota_full":
+        "the storage quota of this device is full: 900 MiB of 1 GiB are still needed, and an \
+         output does not fit",
+        "fetch or remove results (`pocketmesh job list --wide`), or allow more with `pocketmesh \
+         config set storage.quota SIZE`";
+    JOB_PAUSED = "job_paused": "the job is paused", "`pocketmesh job resume` continues it";
+    DISK_FULL_HERE = "disk_full_here":
+        "this device's disk is full",
+        "free some space, and the job continues by itself";
+    IDENTITY_ELSEWHERE = "identity_elsewhere":
+        "another device uses the identity of this one, and gets its messages",
+        "stop that device, and create a peer of its own there with `pocketmesh init`";
+    NO_PEERS = "no_peers": "no peer is connected", CONNECT;
+    NO_MEMBER = "no_member":
+        "the job may not leave your fleet, and no member takes it",
+        "`pocketmesh fleet list` shows which members are connected";
+    NO_CONSENT = "no_consent":
+        "no device that is connected and may work allows your native tasks",
+        "run `pocketmesh native allow NAME` on one; `pocketmesh native list` shows them";
+    TURN = "turn":
+        "other jobs of this device were offered first, and peers accept a limited number of offers \
+         a minute: this one is offered in 42 s",
+        NOTHING;
+    NEXT_OFFER = "next_offer": "about to be offered", NOTHING;
+    BIDS = "bids": "waiting for bids: 3 neighbours heard the offer", NOTHING;
+    NO_ANSWER = "no_answer": "no peer has answered any of 3 offers", EXPLAIN;
+    DISTRUSTED = "distrusted":
+        "2 peers connected, and none may work for this job: each has returned a wrong result, or \
+         withheld one",
+        CONNECT;
+    DENIED_HERE = "denied_here":
+        "you have denied 2 connected peers, and no other can work for this job",
+        "see `pocketmesh deny list`, or connect to more peers";
+    REQUIREMENT = "requirement": "2 peers connected, and none meets `--require`", EXPLAIN;
+    FEW_WORKERS = "few_workers":
+        "1 of the 2 workers that each task needs; waiting for more",
+        EXPLAIN;
+    WORKERS_SILENT = "workers_silent":
+        "2 workers stopped answering: if that lasts, the tasks go to others",
+        "`pocketmesh doctor` checks this device's connection";
+    STALLED = "stalled":
+        "2 workers hired, but nothing is computed: files may still be on their way, or other jobs \
+         go first there",
+        ASK_WORKERS;
+    WORKERS_LEFT = "workers_left":
+        "all workers have left, and the job will be offered again; the last one disconnected: its \
+         tasks go to others",
+        EXPLAIN;
+    WORKERS_FAIL = "workers_fail":
+        "2 workers could not finish most tasks, and may try again after a minute",
+        "`pocketmesh job describe` shows more";
+    PAYMENTS = "payments": "2 workers will continue when earlier results are paid", NOTHING;
+    PAYMENTS_STOPPED = "payments_stopped":
+        "the workers wait to be paid, but this device makes no payments",
+        "`pocketmesh status` says why";
+    AUDITS = "audits": "50 results here, and held until their audits agree", NOTHING;
+    RESULTS = "results":
+        "2 workers finished all tasks that can be given out: the last results are on their way",
+        NOTHING;
+}

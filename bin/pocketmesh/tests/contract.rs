@@ -4,36 +4,21 @@
 //! to hold to the contract.
 
 mod duties;
-mod pair;
-mod scenes;
 
-use crate::{lone::assert_snapshot, rig::Testnet};
-use pair::{Checked, Pair, eventually, require};
+use crate::{
+    lone::assert_snapshot,
+    pair::{Checked, Pair, eventually, require},
+    rig::Testnet,
+    scenes,
+};
 use pocketmesh_node::ServiceKind;
-use scenes::Scene;
 use std::thread;
-
-/// Puts a service to use. A new service does not compile until it has a scene.
-fn scene(service: ServiceKind, pair: &Pair) -> Checked<Box<dyn Scene>> {
-    let scene: Box<dyn Scene> = match service {
-        ServiceKind::Storage => Box::new(scenes::Storage),
-        ServiceKind::Sites => Box::new(scenes::Sites),
-        ServiceKind::Exit => Box::new(scenes::Exit),
-        ServiceKind::Studies => Box::new(scenes::Studies::default()),
-        ServiceKind::Relay => Box::new(scenes::Relay),
-        ServiceKind::Custody => Box::new(scenes::Custody),
-        ServiceKind::Chain => Box::new(scenes::Chain),
-    };
-    scene.set_up(pair)?;
-    duties::until_served(pair, &*scene)?;
-    Ok(scene)
-}
 
 fn broken_duties(service: ServiceKind) -> Vec<String> {
     let check = || -> Checked<Vec<String>> {
         let pair = &Pair::new()?;
         let unused = duties::Backup::make(&pair.provider, "unused")?;
-        let scene = &*scene(service, pair)?;
+        let scene = &*scenes::start(service, pair)?;
         Ok(duties::Duties {
             service,
             pair,
@@ -70,7 +55,7 @@ fn the_status_shows_every_service_in_use() -> Checked {
     let _turn = Testnet::turn();
     let pair = Pair::new()?;
     for &service in ServiceKind::ALL.iter() {
-        scene(service, &pair)?;
+        scenes::start(service, &pair)?;
     }
     // Relayed bytes are counted only now and then.
     for device in pair.devices() {

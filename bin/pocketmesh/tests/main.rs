@@ -1,8 +1,9 @@
 //! Tests of the binary as a person uses it: its command line, whole meshes of its processes, and
-//! their settlement on a chain.
+//! their settlement on a chain. A plain `cargo test` leaves them out: run `just e2e`.
 
 mod cli;
 mod contract;
+mod harness;
 mod interface;
 #[path = "../../../crates/sandbox/tests/zoo/made.rs"]
 #[expect(dead_code, reason = "the zoo of the sandbox uses the rest of it")]
@@ -18,6 +19,4 @@ mod text;
 #[cfg(feature = "chain")]
 mod vault;
 
-// The rigs, which any test may use.
-use cli::{lone, program};
-use mesh::rig;
+use harness::{lone, pair, process, program, rig, scenes};

@@ -4,11 +4,7 @@ use crate::rig::{self, Killed, Testnet, guest};
 use pocketmesh_chain::Tokens;
 use pocketmesh_chain::rpc::{Endpoint, Http};
 use serde_json::{Value, json};
-use std::{
-    io::{BufRead, BufReader},
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::{path::Path, process::Command};
 
 const CLIENT: usize = 0;
 const LIAR: usize = 10;
@@ -16,12 +12,7 @@ const HONEST: std::ops::Range<usize> = 1..LIAR;
 
 /// Starts a chain. Returns it with the rest of the first line that contains `marker`.
 fn start(command: &mut Command, marker: &str) -> (Killed, String) {
-    let mut chain = Killed(command.stdout(Stdio::piped()).spawn().expect("a chain"));
-    let mut lines = BufReader::new(chain.0.stdout.take().expect("its output")).lines();
-    let mut read = lines.by_ref().map_while(Result::ok);
-    let rest = read.find_map(|line| Some(line.split_once(marker)?.1.to_owned()));
-    std::thread::spawn(move || lines.for_each(drop));
-    (chain, rest.expect("it is ready"))
+    Killed::try_start(command, marker).expect("it is ready")
 }
 
 fn text(value: &Value) -> &str {

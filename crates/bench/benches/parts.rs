@@ -1,4 +1,4 @@
-//! The parts of a task's cost, each by itself: `just parts`.
+//! The parts of a task's cost, each by itself: `just long parts`.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use pocketmesh_blobs::Store;

@@ -10,16 +10,17 @@ import contextlib
 import functools
 import json
 import os
-import shutil
 import statistics
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import local_ray
 import numpy as np
+from daemons import Daemon, unprivileged
 from local_ray import ray
 
 import pocketmesh
@@ -130,18 +131,6 @@ def works(scale: float) -> dict[str, Callable[[], dict[str, float]]]:
     }
 
 
-def unprivileged(folder: str) -> list[str]:
-    """The daemon's command. Root may not run native tasks, so its daemon runs as `nobody`."""
-    if os.geteuid() != 0:
-        return ["pocketmesh"]
-    for program in ("pocketmesh", "uv"):
-        shutil.copy(shutil.which(program) or program, folder)
-    os.chown(folder, 65534, 65534)
-    user = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
-    variables = [f"HOME={folder}", f"XDG_CACHE_HOME={folder}/cache", "PATH=/usr/bin:/bin"]
-    return [*user, "env", *variables, f"{folder}/pocketmesh"]
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("works", nargs="*", help=f"some of: {', '.join(works(1))}")
@@ -149,21 +138,16 @@ def main() -> None:
     args = parser.parse_args()
     known = works(args.scale)
     chosen = {name: known[name] for name in args.works or known}
-    with tempfile.TemporaryDirectory() as folder:
-        os.environ["POCKETMESH_HOME"] = f"{folder}/peer"
-        binary = unprivileged(folder)
-
-        def cli(line: str) -> None:
-            subprocess.check_output([*binary, *line.split()], cwd=folder)
-
-        cli("init --network bench")
-        cli("daemon --detach --no-mdns --listen /ip4/127.0.0.1/tcp/0")
-        try:
-            cli("native allow self --yes")
-            for name, work in chosen.items():
-                print(json.dumps({"work": name, "seconds": work()}), flush=True)
-        finally:
-            cli("stop")
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        wrapper = unprivileged("pocketmesh", folder)
+        daemon = Daemon(stack, folder / "pocketmesh", folder / "peer", wrapper).init("bench")
+        # Linux may share the cores by session, and a user's daemon has its own.
+        daemon.launch_on_loopback("-q", start_new_session=True)
+        daemon.cli("native", "allow", "self", "--yes")
+        os.environ["POCKETMESH_HOME"] = str(daemon.home)
+        for name, work in chosen.items():
+            print(json.dumps({"work": name, "seconds": work()}), flush=True)
 
 
 if __name__ == "__main__":

@@ -19,7 +19,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from math import ceil
 from pathlib import Path
+from signal import SIGKILL
 from typing import Any
+
+from daemons import Daemon, spawn, until
 
 MIB = 1 << 20
 NODES = 3
@@ -41,13 +44,6 @@ Figures = dict[str, float]
 
 def run(*args: str | Path, **options: Any) -> str:
     return str(subprocess.check_output(args, text=True, **options))
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, "the nodes never became ready"
-        time.sleep(0.1)
 
 
 @contextmanager
@@ -73,12 +69,6 @@ class System:
         self.nodes = [self.folder / str(index) for index in range(NODES)]
         self.env = {"PATH": os.environ["PATH"], "RUST_LOG": "error"}
 
-    def spawn(self, *args: str | Path) -> subprocess.Popen[bytes]:
-        process = subprocess.Popen(args, stdout=subprocess.PIPE, env=self.env)
-        self.stack.enter_context(process)
-        self.stack.callback(process.kill)
-        return process
-
     def connect(self, endpoint: str, access_key: str, secret_key: str) -> None:
         remote = {"TYPE": "s3", "PROVIDER": "Other", "ENDPOINT": endpoint}
         remote |= {"ACCESS_KEY_ID": access_key, "SECRET_ACCESS_KEY": secret_key}
@@ -96,28 +86,17 @@ class System:
 class Pocketmesh(System):
     def __init__(self, stack: ExitStack) -> None:
         super().__init__(stack)
-        self.owner = self.folder / "owner"
-        owner = self.start(self.owner)
-        for node in self.nodes:
-            self.address = self.start(node, "--bootstrap", owner["addresses"][0])["addresses"][0]
-            self.cli(node, "keep", "space", "20GiB")
-            self.cli(node, "keep", "allow", owner["peer"])
-        until(lambda: self.cli(self.owner, "status")["peers"] == NODES)
-        self.words = self.cli(self.owner, "storage", "init")["words"]
-        self.connect(**self.cli(self.owner, "storage", "s3"))
+        self.owner = self.start(self.folder / "owner")
+        self.keepers = [self.start(node, self.owner) for node in self.nodes]
+        self.words = self.owner.init_storage(self.keepers)
+        self.connect(**self.owner.json("storage", "s3"))
 
-    def cli(self, home: Path, *args: str | Path, **options: str) -> Any:
-        return json.loads(run("pocketmesh", "-q", "--json", "--data-dir", home, *args, **options))
-
-    def start(self, home: Path, *args: str) -> Any:
-        self.cli(home, "init", "--network", "bench")
-        command = "pocketmesh -q --json daemon --no-mdns --listen /ip4/127.0.0.1/tcp/0"
-        output = self.spawn(*command.split(), "--data-dir", home, *args).stdout
-        assert output
-        return json.loads(output.readline())
+    def start(self, home: Path, near: Daemon | None = None) -> Daemon:
+        daemon = Daemon(self.stack, "pocketmesh", home).init("bench")
+        return daemon.launch_on_loopback("-q", near=near, stop=SIGKILL, env=self.env)
 
     def sync(self) -> None:
-        self.cli(self.owner, "storage", "sync")
+        self.owner.cli("storage", "sync", timeout=None)
 
 
 class Garage(System):
@@ -153,7 +132,7 @@ class Garage(System):
         }
         config = Path(f"{node}.toml")
         config.write_text("".join(f"{key} = {json.dumps(it)}\n" for key, it in settings.items()))
-        self.spawn("garage", "-c", config, "server")
+        spawn(self.stack, "garage", "-c", config, "server", stop=SIGKILL, env=self.env)
         status = ["garage", "-c", str(config), "status"]
         until(lambda: subprocess.run(status, capture_output=True, env=self.env).returncode == 0)
         return f"http://{s3}"
@@ -202,13 +181,12 @@ def listing(files: int) -> Iterator[tuple[str, Figures]]:
     with random_tree(files, 64) as tree, ExitStack() as stack:
         mesh = Pocketmesh(stack)
         with timed(figures, "put_s"):
-            mesh.cli(mesh.owner, "storage", "put", tree, "tree")
-        mesh.cli(mesh.owner, "stop")
-        heir = mesh.folder / "heir"
+            mesh.owner.cli("storage", "put", tree, "tree", timeout=None)
+        mesh.owner.cli("stop")
         with timed(figures, "words_to_listing_s"):
-            mesh.start(heir, "--bootstrap", mesh.address)
-            mesh.cli(heir, "storage", "restore", input=mesh.words)
-            rows = mesh.cli(heir, "storage", "ls", "--recursive")
+            heir = mesh.start(mesh.folder / "heir", mesh.keepers[-1])
+            heir.cli("storage", "restore", input=mesh.words)
+            rows = heir.json("storage", "ls", "--recursive")
         expected = sorted(f"tree/{path.relative_to(tree)}" for path in tree.glob("*/*"))
         assert [row["path"] for row in rows if row["len"] == 64] == expected
     yield "pocketmesh", figures

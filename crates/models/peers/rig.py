@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+import daemons
 import onnxruntime
 from huggingface_hub import snapshot_download
 
@@ -82,9 +83,5 @@ def testnet(args, peers, cheats):
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         options = [f"--peers={peers}", f"--saboteurs={cheats}", f"--dir={folder / 'net'}"]
-        with subprocess.Popen([args.binary, "testnet", *options], stdout=subprocess.PIPE) as mesh:
-            try:
-                next(line for line in mesh.stdout if b"aim any command" in line)
-                yield [args.binary, "--data-dir", folder / "net/peer-0"], folder
-            finally:
-                mesh.terminate()
+        with daemons.testnet(args.binary, *options) as homes:
+            yield [args.binary, "--data-dir", homes[0]], folder

@@ -1,17 +1,16 @@
 """Real daemons for the tests. `POCKETMESH` names the binary."""
 
-import json
 import os
 import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+from daemons import Daemon, testnet
 from devices import Devices
 
 from pocketmesh import ApiError, Client, Executor
@@ -22,31 +21,18 @@ GUESTS = PROJECT / "../guests/wasm"
 
 
 @contextmanager
-def running(*args: str | Path, stop: int = signal.SIGTERM) -> Iterator[str]:
-    """Runs a command that serves until it is stopped. Yields the line that says it is ready."""
-    with subprocess.Popen([BINARY, "--json", *args], stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert process.stdout
-            yield process.stdout.readline()
-        finally:
-            process.send_signal(stop)
-
-
-@contextmanager
 def lone_daemon(folder: Path, stop: int = signal.SIGTERM) -> Iterator[Client]:
     """Runs a daemon that has no peers."""
-    if not folder.exists():
-        subprocess.run([BINARY, "--data-dir", folder, "init", "--network", "lone"], check=True)
-    listen = ["--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"]
-    with running("--data-dir", folder, "daemon", *listen, stop=stop):
+    with ExitStack() as stack:
+        Daemon(stack, BINARY, folder).init("lone").launch_on_loopback(stop=stop)
         yield Client(folder)
 
 
 @contextmanager
 def running_testnet(folder: Path, *args: str) -> Iterator[Path]:
     """Runs four peers. Yields the data folder of the first."""
-    with running("testnet", "--peers", "4", "--dir", folder, *args) as line:
-        yield Path(json.loads(line)["peers"][0]["data_dir"])
+    with testnet(BINARY, "--peers", 4, "--dir", folder, *args) as homes:
+        yield homes[0]
 
 
 def cli(folder: Path, *args: str | Path) -> str:
@@ -67,15 +53,6 @@ def examples(page, *, native):
     blocks = [block for block in blocks if ("native=True" in block) == native]
     assert blocks
     return blocks
-
-
-def until(condition):
-    """Waits until it returns something, and returns that."""
-    deadline = time.monotonic() + 300
-    while not (found := condition()):
-        assert time.monotonic() < deadline, "it never happened"
-        time.sleep(0.05)
-    return found
 
 
 def add_models(folder: Path) -> None:
@@ -122,12 +99,11 @@ def devices():
 @pytest.fixture(scope="session")
 def own(devices):
     """The data folder of a device that allows itself."""
-    devices.cli("own", "init", "--network", "lone")
-    folder = devices.start("own", "--listen", "/ip4/127.0.0.1/tcp/0")
-    with Executor(folder, native=True) as ex, pytest.raises(ApiError, match="native allow self"):
+    own = devices.add("own").init("lone").launch_on_loopback("--dedicated")
+    with Executor(own.home, native=True) as ex, pytest.raises(ApiError, match="native allow self"):
         ex.submit(abs, 1).result()
-    devices.cli("own", "native", "allow", "self", "--yes")
-    return folder
+    own.cli("native", "allow", "self", "--yes")
+    return own.home
 
 
 @pytest.fixture(params=["sandbox", "native"])

@@ -1,52 +1,30 @@
 """Daemons that may run native tasks, and a small internet with NATs between them."""
 
-import json
 import os
-import shutil
 import subprocess
 import tempfile
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from daemons import Daemon, unprivileged
+
 
 class Devices(ExitStack):
-    """Root may not run native tasks. So if the tests run as root, the daemons run as `nobody`."""
+    """Daemons of one user, who is not root."""
 
     def __init__(self, binary):
         super().__init__()
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
-        self.env = dict(os.environ)
-        self.as_user = []
-        shutil.copy(binary, self.folder / "pocketmesh")
-        shutil.copy(shutil.which("uv"), self.folder)
-        self.env["XDG_CACHE_HOME"] = str(self.folder / "cache")
-        if os.geteuid() == 0:
-            os.chown(self.folder, 65534, 65534)
-            self.as_user = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
-            self.env |= {"HOME": str(self.folder), "PATH": "/usr/bin:/usr/sbin:/bin:/sbin"}
+        self.wrapper = unprivileged(binary, self.folder)
 
-    def _command(self, name, args):
-        program = [self.folder / "pocketmesh", "--json", "--data-dir", self.folder / name]
-        return [*self.as_user, *program, *args]
-
-    def cli(self, name, *args):
-        command = self._command(name, args)
-        return json.loads(subprocess.check_output(command, env=self.env, cwd=self.folder))
-
-    def start(self, name, *args, inside=()):
-        """Starts a daemon, and returns its data folder."""
-        command = [*inside, *self._command(name, ["daemon", "--no-mdns", "--dedicated", *args])]
-        process = subprocess.Popen(command, env=self.env, cwd=self.folder, stdout=subprocess.PIPE)
-        self.enter_context(process)
-        self.callback(process.terminate)
-        assert process.stdout.readline()
-        return self.folder / name
+    def add(self, name: str) -> Daemon:
+        return Daemon(self, self.folder / "pocketmesh", self.folder / name, self.wrapper)
 
     def offer_packages(self, *requirements):
         """Lets daemons install these without a network."""
         wheels = self.folder / "wheels"
         subprocess.run(["pip", "download", "-q", "-d", wheels, *requirements], check=True)
-        self.env |= {"UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels)}
+        self.wrapper += ["UV_OFFLINE=1", f"UV_FIND_LINKS={wheels}"]
 
 
 @contextmanager

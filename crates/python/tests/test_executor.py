@@ -11,7 +11,8 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from conftest import BINARY, cli, lone_daemon, python, running_testnet, until
+from conftest import BINARY, cli, lone_daemon, python, running_testnet
+from daemons import until
 
 from pocketmesh import Client, DaemonUnavailable, Error, Executor, TaskFailed
 

@@ -10,7 +10,8 @@ import dask
 import joblib
 import numpy as np
 import pytest
-from conftest import PROJECT, examples, python, until
+from conftest import PROJECT, examples, python
+from daemons import Daemon, until
 from devices import internet
 from sklearn.datasets import load_digits
 from sklearn.model_selection import GridSearchCV
@@ -90,17 +91,18 @@ def test_a_grid_search_on_a_fleet_behind_nats_gives_the_local_result(devices):
         found = GridSearchCV(SVC(), grid, cv=2).fit(images[:400], digits[:400])
         return found.best_params_, list(found.cv_results_["mean_test_score"])
 
+    def start(name: str, *flags: str) -> Daemon:
+        return devices.add(name).launch("--no-mdns", "--dedicated", *flags, wrapper=inside[name])
+
     with internet() as inside:
         server = "/ip4/11.0.1.2/tcp/4001"
-        devices.start("server", "--listen", server, inside=inside["server"])
-        laptop, desktop = (
-            Client(devices.start(name, "--bootstrap", server, inside=inside[name]))
-            for name in ("home2", "home3")
-        )
+        start("server", "--listen", server)
+        home2, home3 = (start(name, "--bootstrap", server) for name in ("home2", "home3"))
+        laptop, desktop = Client(home2.home), Client(home3.home)
         until(lambda: laptop.status()["reach"]["relays"] and desktop.status()["reach"]["relays"])
-        devices.cli("home3", "fleet", "join", devices.cli("home2", "fleet", "invite")["code"])
-        devices.cli("home3", "native", "allow", laptop.status()["peer"], "--yes")
-        devices.cli("home2", "native", "allow", "self", "--yes")
+        home3.cli("fleet", "join", home2.json("fleet", "invite")["code"])
+        home3.cli("native", "allow", laptop.status()["peer"], "--yes")
+        home2.cli("native", "allow", "self", "--yes")
         until(lambda: laptop.get("/v1/native")["slots"] > len(os.sched_getaffinity(0)))
 
         local = search()

@@ -1,60 +1,45 @@
 """Real daemons for the tests. `POCKETMESH` names the binary."""
 
 import hashlib
-import json
 import os
 import re
-import subprocess
-import time
+import signal
 import uuid
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from unittest.mock import patch
 
 import boto3
+import daemons
 import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
+from daemons import PATIENCE_S, Daemon
 
 BINARY = os.environ["POCKETMESH"]
 MIB = 1 << 20
-# Only ends a test that would hang.
-PATIENCE_S = 600
 NAMES = ["a b", "a+b", "100%", "%2F", "a..b", "?x=1&y#", "<'\">", "größe/日本語 🦀"]
 
 
 def run(*args, code=0, **options):
-    ran = subprocess.run(args, capture_output=True, text=True, timeout=PATIENCE_S, **options)
-    assert ran.returncode == code, ran.stderr
+    ran = daemons.run(*args, code=code, **options)
     return ran.stdout if code == 0 else ran.stderr
 
 
-class Peer:
-    def __init__(self, home, bootstrap, network):
-        self.home = home
-        self.bootstrap = ["--bootstrap", bootstrap.address] if bootstrap else []
-        self.address = "/ip4/127.0.0.1/tcp/0"
-        # A test may have unpacked a fixture there.
-        self.id = self.cli(*["id"] if home.exists() else ["init", "--network", network])["peer"]
-
-    def cli(self, *args, **options):
-        return json.loads(run(BINARY, "--json", "--data-dir", self.home, *args, **options))
+class Peer(Daemon):
+    near = None
+    port = 0
 
     def start(self):
-        listen = ["--no-mdns", "--listen", self.address.split("/p2p")[0], *self.bootstrap]
-        command = [BINARY, "--json", "--data-dir", self.home, "daemon", *listen]
-        self.process = subprocess.Popen(command, stdout=subprocess.PIPE)
-        self.address = json.loads(self.process.stdout.readline())["addresses"][0]
-
-    def kill(self):
-        with self.process:
-            self.process.kill()
+        """A restart keeps the port, so that the others find this peer again."""
+        self.launch_on_loopback(near=self.near, port=self.port, stop=signal.SIGKILL)
+        self.port = int(self.ready["addresses"][0].split("/")[4])
 
     def sync(self):
         self.cli("storage", "sync", "--timeout", f"{PATIENCE_S // 2}s")
 
     def open_s3(self):
         """Clients get the printed settings, and none of the user's configuration or caches."""
-        printed = run(BINARY, "--data-dir", self.home, "storage", "s3")
+        printed = self.cli("storage", "s3").stdout
         self.env = dict(re.findall(r"^export (\w+)=(.*)$", printed, re.MULTILINE)) | {
             "AWS_EC2_METADATA_DISABLED": "true",
             "HOME": str(self.home / "user"),
@@ -68,21 +53,16 @@ class Peer:
             return boto3.Session().client("s3", config=once)
 
 
-class Mesh:
+class Mesh(ExitStack):
     def __init__(self, folder):
+        super().__init__()
         self.folder = folder
         self.network = "test"
         self.peers = []
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for peer in self.peers:
-            peer.kill()
-
     def add(self, bootstrap=None, home=None):
-        peer = Peer(home or self.folder / str(len(self.peers)), bootstrap, self.network)
+        peer = Peer(self, BINARY, home or self.folder / str(len(self.peers))).init(self.network)
+        peer.near = bootstrap
         self.peers.append(peer)
         peer.start()
         return peer
@@ -91,15 +71,7 @@ class Mesh:
         """Starts a peer with a storage, and the friends who keep it."""
         owner = self.add()
         self.keepers = [self.add(owner) for _ in range(keepers)]
-        for keeper in self.keepers:
-            keeper.cli("keep", "space", "20GiB")
-            keeper.cli("keep", "allow", owner.id)
-        # The number of candidates decides the code.
-        deadline = time.monotonic() + PATIENCE_S
-        while owner.cli("status")["peers"] < keepers:
-            assert time.monotonic() < deadline, "the keepers never connected"
-            time.sleep(0.1)
-        owner.words = owner.cli("storage", "init")["words"]
+        owner.words = owner.init_storage(self.keepers)
         owner.open_s3()
         return owner
 

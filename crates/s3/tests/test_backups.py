@@ -81,7 +81,7 @@ def test_restic_restores_after_the_loss_of_the_owner_and_four_of_six_keepers(mes
     owner.sync()
     # Two of six are only enough when all six have their shards, and `sync` waits for four.
     owner.cli("storage", "check")
-    holders = [it["peer"] for it in owner.cli("storage", "status")["own"]["keepers"]]
+    holders = [it["peer"] for it in owner.json("storage", "status")["own"]["keepers"]]
     assert len(holders) == 6
 
     owner.kill()
@@ -109,7 +109,7 @@ def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
     owner.cli("storage", "put", "--delete", tree)
     owner.boto3().create_multipart_upload(Bucket="tree", Key="unfinished")
     owner.sync()
-    assert owner.cli("storage", "status")["own"]["health"]["needed"] == needed
+    assert owner.json("storage", "status")["own"]["health"]["needed"] == needed
     export = tmp_path / "export"
     owner.cli("storage", "export", export)
     read_export(export, tmp_path / "back", owner.words)

@@ -48,7 +48,7 @@ def status_of(owner, s3, at):
     empty = at["Bucket"] + "-empty"
     s3.create_bucket(Bucket=empty)
     s3.put_object(**at, Body=b"old")
-    before = owner.cli("storage", "ls", "--versions", at["Bucket"])
+    before = owner.json("storage", "ls", "--versions", at["Bucket"])
 
     def status_of(operation, **more):
         arguments = sample(operation.input_shape)
@@ -61,7 +61,7 @@ def status_of(owner, s3, at):
         return answer["ResponseMetadata"]["HTTPStatusCode"]
 
     yield status_of
-    assert owner.cli("storage", "ls", "--versions", at["Bucket"]) == before
+    assert owner.json("storage", "ls", "--versions", at["Bucket"]) == before
     assert s3.get_object(**at)["Body"].read() == b"old"
     assert s3.list_objects_v2(Bucket=empty)["KeyCount"] == 0
 

@@ -26,7 +26,7 @@ def test_a_bucket_is_a_top_folder_and_goes_only_when_empty(owner, s3, bucket, at
     assert s3.get_bucket_location(Bucket=bucket)["LocationConstraint"] is None
     assert "Status" not in s3.get_bucket_versioning(Bucket=bucket)
     s3.put_object(**at)
-    assert [it["path"] for it in owner.cli("storage", "ls", bucket)] == [f"{bucket}/key"]
+    assert [it["path"] for it in owner.json("storage", "ls", bucket)] == [f"{bucket}/key"]
     with refused("BucketNotEmpty"):
         s3.delete_bucket(Bucket=bucket)
     s3.delete_object(**at)

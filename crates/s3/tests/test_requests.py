@@ -11,7 +11,8 @@ import pytest
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from conftest import MIB, PATIENCE_S, refused
+from conftest import MIB, refused
+from daemons import PATIENCE_S
 
 PAYLOAD = "x-amz-content-sha256"
 

@@ -8,14 +8,6 @@ use std::{fs::File, process::Command, thread};
 const AUTOSTART: &str = "POCKETMESH_AUTOSTART";
 const JOB: &str = "run builtin:primes -- 0 0 100 --text";
 
-/// Creates a peer that stays on this machine.
-fn init(place: &Place) -> Detached {
-    place.ok(&["init"]);
-    place.ok(&["config", "set", "mdns", "false"]);
-    place.ok(&["config", "set", "listen", "['/ip4/127.0.0.1/tcp/0']"]);
-    Detached(place.home())
-}
-
 #[test]
 fn a_detached_daemon_answers_at_once_and_stays_private() {
     let place = Place::new();
@@ -43,7 +35,7 @@ fn a_detached_daemon_answers_at_once_and_stays_private() {
 #[test]
 fn a_daemon_that_cannot_start_gives_its_own_error() {
     let place = Place::new();
-    let _daemon = init(&place);
+    let _daemon = Detached::init(&place);
     let direct = place.run(&["daemon", "--network", "Other!"]);
     place.refuses("daemon --network Other! --detach", &[&direct.stderr]);
 }
@@ -51,7 +43,7 @@ fn a_daemon_that_cannot_start_gives_its_own_error() {
 #[test]
 fn commands_that_may_start_a_daemon_share_one() {
     let place = Place::new();
-    let _daemon = init(&place);
+    let _daemon = Detached::init(&place);
     let run = |value| place.run_with((AUTOSTART, value), &typed(JOB, &[]));
     run("0").fails(4, &["no daemon"]);
     run("maybe").fails(2, &[AUTOSTART]);
@@ -66,7 +58,7 @@ fn commands_that_may_start_a_daemon_share_one() {
 #[test]
 fn a_person_is_asked_and_the_daemon_outlives_the_terminal() {
     let place = Place::new();
-    let _daemon = init(&place);
+    let _daemon = Detached::init(&place);
     for (answer, redirection, code) in [("n\n", "", 4), ("y\n", ">/dev/null", 4), ("y\n", "", 0)] {
         let line = format!("'{BINARY}' {JOB} {redirection}");
         let ended = Command::new("script")

@@ -71,6 +71,18 @@ fn a_backup_goes_neither_into_a_used_folder_nor_into_the_data_folder() {
 }
 
 #[test]
+fn a_source_in_place_of_the_destination_leads_to_storage_put() {
+    let place = Place::new();
+    place.ok(&["init"]);
+    fs::create_dir(place.path("docs")).expect("made");
+    place.file("docs/thesis", "mine");
+    let advice = ["DIR is the destination", "storage put`"];
+    place.refuses("backup docs", &advice);
+    place.refuses("backup docs/thesis", &advice);
+    assert_eq!(fs::read(place.path("docs/thesis")).expect("kept"), b"mine");
+}
+
+#[test]
 fn a_failed_backup_leaves_nothing() {
     let place = Place::new();
     place.ok(&["init"]);

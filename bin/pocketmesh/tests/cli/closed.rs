@@ -7,19 +7,16 @@ use serde_json::Value;
 use std::{fs, process::Stdio};
 
 /// A device that meets only those whose addresses it is given.
-struct Device {
+struct Member {
     _daemon: Detached,
     place: Place,
 }
 
-impl Device {
+impl Member {
     fn new() -> Self {
         let place = Place::new();
-        place.ok(&["init"]);
-        place.ok(&["config", "set", "mdns", "false"]);
-        place.ok(&["config", "set", "listen", r#"["/ip4/127.0.0.1/tcp/0"]"#]);
         Self {
-            _daemon: Detached(place.home()),
+            _daemon: Detached::init(&place),
             place,
         }
     }
@@ -62,8 +59,8 @@ impl Device {
     }
 }
 
-fn founded() -> (Device, String) {
-    let founder = Device::new();
+fn founded() -> (Member, String) {
+    let founder = Member::new();
     let words = founder.ok("mesh create lab --closed --name server");
     (founder, words)
 }
@@ -72,7 +69,7 @@ fn founded() -> (Device, String) {
 fn a_deputy_invites_and_removes_while_the_founder_is_off() {
     let (founder, _) = founded();
     let invitations = founder.ok("invite ana ben");
-    let [ana, ben] = [0, 1].map(|nth| Device::joined(invitations.lines().nth(nth).unwrap()));
+    let [ana, ben] = [0, 1].map(|nth| Member::joined(invitations.lines().nth(nth).unwrap()));
     ben.run("invite cleo")
         .fails(2, &["only the founder and the deputies"]);
     founder.ok("mesh appoint ana");
@@ -91,7 +88,7 @@ fn a_deputy_invites_and_removes_while_the_founder_is_off() {
     poll(LIMIT, "the appointment", || ana.mesh()["role"] == "deputy");
     founder.ok("stop");
 
-    let cleo = Device::joined(&ana.ok("invite cleo"));
+    let cleo = Member::joined(&ana.ok("invite cleo"));
     cleo.wait_for_neighbours(&["ana/pc", "ben/pc"]);
     ana.ok("mesh remove ben");
     cleo.wait_for_neighbours(&["ana/pc"]);
@@ -109,10 +106,10 @@ fn a_deputy_invites_and_removes_while_the_founder_is_off() {
 #[test]
 fn void_invitations_and_outsiders_are_refused_with_their_reasons() {
     let (founder, _) = founded();
-    let newcomer = Device::new();
+    let newcomer = Member::new();
     let brief = founder.ok("invite --expires 1s");
     let used = founder.ok("invite ana");
-    let _ana = Device::joined(&used);
+    let _ana = Member::joined(&used);
     newcomer.join(&used).fails(1, &["used up"]);
     newcomer
         .join(&used[..used.len() - 1])
@@ -148,9 +145,9 @@ fn void_invitations_and_outsiders_are_refused_with_their_reasons() {
 #[test]
 fn the_words_make_a_new_device_the_founders() {
     let (lost, words) = founded();
-    let ana = Device::joined(&lost.ok("invite ana"));
+    let ana = Member::joined(&lost.ok("invite ana"));
     lost.ok("stop");
-    let new = Device::new();
+    let new = Member::new();
     let recover = |words: &str| {
         let line = format!(
             "-q mesh recover lab --name new --bootstrap {}",
@@ -172,7 +169,7 @@ fn the_words_make_a_new_device_the_founders() {
 #[test]
 fn a_closed_mesh_stays_closed_whatever_happens_to_the_folder() {
     let (founder, _) = founded();
-    let _ana = Device::joined(&founder.ok("invite ana"));
+    let _ana = Member::joined(&founder.ok("invite ana"));
     let backup = founder.place.path("backup").display().to_string();
     founder.ok(&format!("backup {backup}"));
     founder.ok("mesh remove ana");
@@ -190,12 +187,12 @@ fn a_closed_mesh_stays_closed_whatever_happens_to_the_folder() {
 
 #[test]
 fn an_open_mesh_is_joined_with_one_string_too() {
-    let founder = Device::new();
+    let founder = Member::new();
     founder.ok("mesh create lab");
     founder.run("invite ana").fails(2, &["--closed"]);
     founder.run("mesh remove ana").fails(2, &["is open"]);
     let invitation = founder.ok("invite");
-    let [ana, _ben] = [(); 2].map(|()| Device::joined(&invitation));
+    let [ana, _ben] = [(); 2].map(|()| Member::joined(&invitation));
     ana.join(&invitation).succeeds();
     assert_eq!(list(&founder.mesh()["members"]).len(), 3);
 }

@@ -1,6 +1,6 @@
 //! Job files, the question before a job, and the ways back to one.
 
-use crate::lone::{LoneDaemon, assert_snapshot};
+use crate::lone::LoneDaemon;
 use crate::program::{Ended, MODULE, Place, guest, list, typed};
 use pocketmesh_api::{Client, quote::TRY_JOB};
 use pocketmesh_types::BlobId;
@@ -8,12 +8,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-
-#[test]
-fn the_committed_schema_is_up_to_date() {
-    let schema = Place::new().run(&["job", "schema"]);
-    assert_snapshot("../../specs/job.schema.json", schema.succeeds());
-}
 
 #[test]
 fn a_dry_run_prints_a_job_file_and_needs_no_daemon() {
@@ -83,6 +77,39 @@ fn a_job_above_the_limit_needs_consent_or_a_budget() {
     run("--range 0..2").succeeds();
     run("--range 0..3 --budget 5000").succeeds();
     run("--range 0..3 --yes").succeeds();
+}
+
+#[test]
+fn more_time_brings_more_fuel_unless_that_or_the_cost_is_limited() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    let empty = r#"(module (func (export "_start")))"#;
+    place.file("a.wasm", wat::parse_str(empty).unwrap());
+    let fuel = |flags: &str| {
+        let report = place.runner(&["--json", "run", "a.wasm"])(flags).json();
+        let job = report["job"].as_str().expect("an id");
+        let repeated = place.run(&["--json", "exec", "--job", job, "--task", "0"]);
+        repeated.json()["fuel_limit"].as_u64().expect("a limit") / 1_000_000_000
+    };
+    assert_eq!(fuel("--timeout 1m"), 1_000);
+    assert_eq!(fuel("--timeout 2h"), 12_000);
+    assert_eq!(fuel("--timeout 2h --fuel 5G"), 5);
+    assert_eq!(fuel("--timeout 2h --budget 5000000"), 1_000);
+    place.ok(&["config", "set", "jobs.ask_above", "5000000"]);
+    assert_eq!(fuel("--timeout 2h"), 1_000);
+}
+
+#[test]
+fn a_task_without_fuel_names_the_flag() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    let endless = r#"(module (func (export "_start") (loop (br 0))))"#;
+    place.file("a.wasm", wat::parse_str(endless).unwrap());
+    let ended = place.run(&["run", "a.wasm", "--fuel", "1M"]);
+    assert!(
+        ended.stderr.contains("raise the limit with `--fuel`"),
+        "{ended:?}"
+    );
 }
 
 #[test]

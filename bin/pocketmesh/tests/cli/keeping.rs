@@ -147,7 +147,7 @@ fn unfetched_results_outlive_checkpoints_and_a_wrong_clock() {
 }
 
 #[test]
-#[ignore = "a long form: `just unfetched`"]
+#[ignore = "a long form: `just long unfetched`"]
 fn two_thousand_unfetched_results_stay() {
     let took = outlive_checkpoints_and_a_wrong_clock(2_000, 1).expect("libfaketime");
     println!("`job list` took {took:.2?}");

@@ -1,10 +1,10 @@
 //! The five duties, checked in the same way for each service.
 
-use super::{
+use crate::{
     pair::{Checked, Device, Pair, TIMEOUT, eventually, require},
-    scenes::{self, Scene, Switch},
+    program::{guest, list, text_of},
+    scenes::{self, Scene, Switch, until_served},
 };
-use crate::program::{guest, list, text_of};
 use pocketmesh_node::{
     ServiceKind, folder,
     home::layout::{self, Pattern},
@@ -12,10 +12,6 @@ use pocketmesh_node::{
 use serde_json::Value;
 use std::{fs, path::PathBuf};
 use walkdir::WalkDir;
-
-pub fn until_served(pair: &Pair, scene: &dyn Scene) -> Checked {
-    eventually(|| scene.serve(pair, TIMEOUT / 3))
-}
 
 /// A backup, and what the command has said about it.
 pub struct Backup<'a> {
@@ -58,6 +54,7 @@ impl Duties<'_> {
         for &switch in self.scene.switches() {
             note(&format!("3, {switch:?}"), self.obeys(switch));
         }
+        note("3, AllowList", self.obeys_allow_list());
         note("5, outage", self.outage_is_named());
         note("5, damage is named", self.damage_is_named());
         note("5, damage widens nothing", self.damage_widens_nothing());
@@ -69,7 +66,7 @@ impl Duties<'_> {
     }
 
     fn paths_are_declared(&self) -> Checked {
-        for home in self.pair.devices().map(Device::home) {
+        for home in self.pair.devices().map(|device| device.place.home()) {
             for file in WalkDir::new(&home).into_iter().flatten() {
                 let name = file.path().strip_prefix(&home).expect("inside");
                 let is_temporary = file.file_name().to_string_lossy().starts_with('.');
@@ -95,10 +92,10 @@ impl Duties<'_> {
         };
         self.scene.fill(self.pair)?;
         // The same bytes elsewhere do stop work. Once they are gone, the folder was measured again.
-        provider.write("home/ballast", scenes::ballast());
+        provider.place.file("home/ballast", scenes::ballast());
         provider.ok("config set storage.quota 4MiB")?;
         let stopped = disk_is_full(true);
-        fs::remove_file(provider.path("home/ballast")).expect("removed");
+        fs::remove_file(provider.place.path("home/ballast")).expect("removed");
         let job = format!(
             "run '{}' --fleet-only --range 0..1 -- 0 10",
             guest("textgen")
@@ -123,6 +120,20 @@ impl Duties<'_> {
             eventually(|| require(self.scene.has_stopped(self.pair, switch), "it goes on"));
         switch.turn_on(self.pair)?;
         stopped
+    }
+
+    fn obeys_allow_list(&self) -> Checked {
+        self.scene.set_friend(self.pair, false)?;
+        let obeyed = if self.scene.serves_unlisted_client() {
+            Switch::AllowList.turn_off(self.pair).map(drop)
+        } else {
+            self.obeys(Switch::AllowList)
+        };
+        // The list is in force now, and has the client only if the service needs that.
+        let served = self.begin();
+        self.pair.provider.ok("config unset allow.requesters")?;
+        self.scene.set_friend(self.pair, true)?;
+        obeyed.and(served)
     }
 
     fn outage_is_named(&self) -> Checked {
@@ -184,7 +195,7 @@ impl Duties<'_> {
         }
         if self.scene.switches().contains(&Switch::Pause) {
             // The file may have said `never`.
-            is_off_without(&[layout::DEVICE.path(&provider.home())])?;
+            is_off_without(&[layout::DEVICE.path(&provider.place.home())])?;
         }
         Ok(())
     }
@@ -194,7 +205,7 @@ impl Duties<'_> {
             let said = Backup::make(device, "named")?.said["left_out"].to_string();
             let entries = self.service.entries().iter();
             for entry in entries.filter(|entry| entry.backup != layout::Backup::Needless) {
-                let has_files = |name| !files_in(&entry.find(&device.path(name))).is_empty();
+                let has_files = |name| !files_in(&entry.find(&device.place.path(name))).is_empty();
                 let is_left_out = has_files("home") && !has_files("named");
                 require(
                     is_left_out == said.contains(&format!("\"{}\"", entry.name)),
@@ -227,7 +238,7 @@ impl Duties<'_> {
     fn state_files(&self, device: &Device) -> Vec<PathBuf> {
         let checks = self.service.entries().iter().flat_map(|entry| entry.checks);
         checks
-            .flat_map(|check| Pattern(check.files).find(&device.home()))
+            .flat_map(|check| Pattern(check.files).find(&device.place.home()))
             .collect()
     }
 }

@@ -5,8 +5,7 @@ use crate::program::{Place, guest};
 use crate::rig::{Killed, Testnet};
 use pocketmesh_models::made;
 use serde_json::{Deserializer, Value, json};
-use std::io::{BufRead, BufReader};
-use std::{fs, os::unix::fs::symlink, process::Stdio};
+use std::{fs, os::unix::fs::symlink};
 
 const STUDY: &str = r#"
 holders = 1
@@ -74,11 +73,7 @@ fn no_exit_code_or_field_of_a_release_is_lost() {
     place.file("visits.csv", "age\n20\n70\n");
     place.file("ages.toml", STUDY);
     let mut testnet = place.command(&["testnet", "--json", "--peers", "3", "--dir", "net"]);
-    let mut testnet = Killed(testnet.stdout(Stdio::piped()).spawn().unwrap());
-    let mut ready = String::new();
-    BufReader::new(testnet.0.stdout.as_mut().unwrap())
-        .read_line(&mut ready)
-        .unwrap();
+    let (_testnet, ready) = Killed::try_start(&mut testnet, "").unwrap();
     let mut last = printed(ready.as_bytes());
     let mut all = json!({ "testnet": describe(None, &last) });
     let mut variables: Vec<(&str, String)> = Vec::new();

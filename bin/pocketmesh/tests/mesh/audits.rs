@@ -41,7 +41,7 @@ fn three_saboteurs_of_seven_are_caught_with_proofs_and_the_picture_is_right() {
 }
 
 #[test]
-#[ignore = "takes minutes: `just saboteurs`"]
+#[ignore = "takes minutes: `just long saboteurs`"]
 fn three_saboteurs_of_ten_are_caught_with_proofs_and_the_picture_is_right() {
     catch_three_saboteurs(10);
 }

@@ -138,7 +138,7 @@ fn a_job_is_paused_restarted_resumed_and_stopped() {
 }
 
 #[test]
-#[ignore = "runs all 200,000 tasks: `just campaign`"]
+#[ignore = "runs all 200,000 tasks: `just long campaign`"]
 fn a_whole_campaign_is_interrupted_and_completed() {
     let campaign = Campaign::start(10);
     campaign.interrupt(TASKS / 5, |kept| {

@@ -204,7 +204,7 @@ fn cheats_with_made_models_are_convicted() {
 }
 
 #[test]
-#[ignore = "needs real models: just model-fraud"]
+#[ignore = "needs real models: just long model-fraud"]
 fn cheats_with_real_models_are_convicted() {
     let [model, smaller, other] = ["MODEL", "SMALLER", "OTHER"]
         .map(|name| fs::read(std::env::var(name).expect(name)).expect(name));

@@ -1,11 +1,8 @@
 //! A phone hands jobs to a member of its fleet. specs/custody.md.
 
-use super::{
-    PRIMES, primes_expected,
-    rig::{Testnet, guest},
-    trap::Trap,
-};
+use super::{PRIMES, primes_expected, trap::Trap};
 use crate::program::{assert_contains, text_of, typed};
+use crate::rig::{Testnet, guest};
 
 const NAS: usize = 0;
 const PHONE: usize = 1;

@@ -4,9 +4,9 @@
 use super::{
     credit::{agree, audit, verify},
     primes_expected,
-    rig::{Killed, Testnet, guest},
 };
 use crate::program::{assert_contains, typed};
+use crate::rig::{Killed, Testnet, guest};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{

@@ -1,10 +1,13 @@
 //! What a data folder keeps, drops, and takes over from earlier releases. specs/housekeeping.md.
 
+mod released;
+
 use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, command, guest, poll};
 use pocketmesh_node::home::{LAYOUT, OLDEST_LAYOUT};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
+    fmt::Display,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -179,9 +182,11 @@ fn the_folder_of_every_release_is_restored_over_its_upgraded_copy() {
 
 #[test]
 fn the_folder_of_every_release_comes_up_as_it_was() {
-    for version in OLDEST_LAYOUT..=LAYOUT {
-        let expected = |name| said_by(version, name);
-        let scratch = folders_of(version);
+    let versions = (OLDEST_LAYOUT..=LAYOUT).map(|version| (version.to_string(), version));
+    // This release is younger than the fixture of its version.
+    for (release, version) in versions.chain([("df2e8502".into(), 9)]) {
+        let expected = |name| said_by(&release, name);
+        let scratch = folders_of(&release);
         let [neighbour, folder] =
             ["peer-0", "peer-1"].map(|name| Folder(scratch.path().join(name)));
         let known = expected("neighbour");
@@ -291,13 +296,13 @@ fn version_1_loses_nothing_to_a_full_disk_a_repeated_upgrade_or_a_checkpoint() {
 }
 
 /// The data folders that a release has left.
-fn folders_of(version: u32) -> tempfile::TempDir {
-    unpack(&format!("releases/{version}/folders.tar.gz"))
+fn folders_of(release: impl Display) -> tempfile::TempDir {
+    unpack(&format!("releases/{release}/folders.tar.gz"))
 }
 
 /// What that release said about its folder.
-fn said_by(version: u32, name: &str) -> Value {
-    let text = fs::read(format!("{FIXTURES}/releases/{version}/{name}.json"));
+fn said_by(release: impl Display, name: &str) -> Value {
+    let text = fs::read(format!("{FIXTURES}/releases/{release}/{name}.json"));
     serde_json::from_slice(&text.expect("run `make-release`")).expect("JSON")
 }
 
@@ -357,7 +362,7 @@ fn an_upgrade_says_why_it_stops_a_running_job() {
 }
 
 #[test]
-#[ignore = "runs a million tasks: `just million`"]
+#[ignore = "runs a million tasks: `just long million`"]
 fn a_start_after_a_million_tasks() {
     let net = Testnet::start(3);
     let folder = Folder(net.home(2));

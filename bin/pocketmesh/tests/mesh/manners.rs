@@ -1,56 +1,18 @@
 //! A daemon among other programs: signals, its lock, its socket, and what it leaves behind.
 
+use crate::program::{Ended, Place};
 use crate::rig::{BINARY, DAEMON, LIMIT, Testnet, Turn, command, poll};
-use serde_json::Value;
 use std::fs;
-use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::Command;
 
-/// A data folder whose path has to be quoted in a shell.
-struct Place {
-    folder: tempfile::TempDir,
-    _turn: Turn,
-}
-
-impl Place {
-    fn new() -> Self {
-        let turn = Testnet::turn();
-        let folder = tempfile::tempdir().expect("a folder");
-        fs::create_dir(folder.path().join("my data")).expect("made");
-        Self {
-            folder,
-            _turn: turn,
-        }
-    }
-
-    fn home(&self) -> PathBuf {
-        self.folder.path().join("my data/peer")
-    }
-
-    fn command(&self, args: &[&str]) -> Command {
-        let mut command = command();
-        command.arg("--data-dir").arg(self.home()).args(args);
-        command
-    }
-
-    fn run(&self, args: &[&str]) -> Output {
-        self.command(args).output().expect("it runs")
-    }
-
-    fn uptime_ms(&self) -> Option<u64> {
-        let output = self.run(&["--json", "status"]);
-        let status: Value = serde_json::from_slice(&output.stdout).ok()?;
-        status["uptime_ms"].as_u64()
-    }
-}
-
-fn error_of(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
+/// A place whose data folder has to be quoted in a shell.
+fn place() -> (Turn, Place) {
+    (Testnet::turn(), Place::new().with_home("my data"))
 }
 
 #[test]
 fn a_signal_that_was_ignored_at_the_start_stays_ignored() {
-    let place = Place::new();
+    let (_turn, place) = place();
     let mut shell = Command::new("sh");
     shell
         .args(["-c", "trap '' HUP; exec \"$@\"", "sh", BINARY, "--data-dir"])
@@ -69,21 +31,20 @@ fn a_signal_that_was_ignored_at_the_start_stays_ignored() {
 
 #[test]
 fn another_daemon_can_start_as_soon_as_stop_returns() {
-    let place = Place::new();
+    let (_turn, place) = place();
     for _ in 0..3 {
         let _daemon = Testnet::started(place.command(&DAEMON));
-        let stopped = place.run(&["stop"]);
-        assert!(stopped.status.success(), "{}", error_of(&stopped));
+        place.ok(&["stop"]);
     }
 }
 
 #[test]
 fn a_second_daemon_leaves_the_folder_of_the_first_alone() {
-    let place = Place::new();
+    let (_turn, place) = place();
     let _first = Testnet::started(place.command(&DAEMON));
     let second = place.run(&DAEMON);
-    let said = error_of(&second);
-    assert_eq!(second.status.code(), Some(1), "{said}");
+    let said = second.stderr;
+    assert_eq!(second.code, 1, "{said}");
     assert!(said.contains("another pocketmesh daemon"), "{said}");
     assert!(place.home().join("identity.key").exists());
     assert!(place.uptime_ms().is_some());
@@ -91,12 +52,12 @@ fn a_second_daemon_leaves_the_folder_of_the_first_alone() {
 
 #[test]
 fn a_peer_whose_first_daemon_fails_is_removed_and_nothing_else() {
-    let place = Place::new();
+    let (_turn, place) = place();
     let fail = || {
         // Nobody has this address: it is reserved for documentation.
         let output = place.run(&["daemon", "--no-mdns", "--listen", "/ip4/192.0.2.1/tcp/4001"]);
-        let said = error_of(&output);
-        assert_eq!(output.status.code(), Some(1), "{said}");
+        let said = output.stderr;
+        assert_eq!(output.code, 1, "{said}");
         assert!(said.contains("removed the unused peer"), "{said}");
     };
     fail();
@@ -113,7 +74,7 @@ fn a_peer_whose_first_daemon_fails_is_removed_and_nothing_else() {
 
 #[test]
 fn a_removed_socket_comes_back() {
-    let place = Place::new();
+    let (_turn, place) = place();
     let _daemon = Testnet::started(place.command(&DAEMON));
     fs::remove_file(place.home().join("api.sock")).expect("removed");
     poll(LIMIT, "the daemon can be reached again", || {
@@ -123,8 +84,13 @@ fn a_removed_socket_comes_back() {
 
 #[test]
 fn the_command_of_a_hint_can_be_copied() {
-    let place = Place::new();
-    let said = error_of(&place.run(&["status"]));
+    let (_turn, place) = place();
+    // With the variables of the place, the hint would not have to name the folder.
+    let status = command()
+        .args(["status", "--data-dir"])
+        .arg(place.home())
+        .output();
+    let said = Ended::from(status.expect("it runs")).stderr;
     let hint = said.split('`').nth(1).expect("a command");
     let hint = hint.strip_prefix("pocketmesh ").expect("ours");
     let mut shell = Command::new("sh");
@@ -136,14 +102,14 @@ fn the_command_of_a_hint_can_be_copied() {
 
 #[test]
 fn a_damaged_folder_is_named_by_every_command() {
-    let place = Place::new();
+    let (_turn, place) = place();
     drop(Testnet::started(place.command(&DAEMON)));
     fs::remove_file(place.home().join("identity.key")).expect("removed");
     let commands: [&[&str]; 3] = [&DAEMON, &["id"], &["init"]];
     for args in commands {
         let output = place.run(args);
-        let said = error_of(&output);
-        assert_eq!(output.status.code(), Some(2), "{said}");
+        let said = output.stderr;
+        assert_eq!(output.code, 2, "{said}");
         assert!(said.contains("lacks identity.key: restore"), "{said}");
     }
 }

@@ -27,7 +27,6 @@ mod readme;
 mod reasons;
 mod receipts;
 mod restarts;
-pub mod rig;
 mod rules;
 mod sharing;
 mod soak;
@@ -37,7 +36,8 @@ mod trap;
 mod why;
 mod words;
 
-use rig::{Testnet, count_executions, guest, hex_sha256};
+use crate::program::Place;
+use crate::rig::{DAEMON, LIMIT, Testnet, count_executions, guest, hex_sha256, poll};
 
 /// The guest's output: the number of primes in `tasks` × 40,000 numbers, counted here by a sieve.
 fn primes_expected(tasks: usize) -> Vec<u8> {
@@ -67,8 +67,14 @@ const PRIMES: [&str; 4] = ["--", "{index}", "2000000", "40000"];
 
 #[test]
 fn the_first_daemon_of_a_mesh_logs_no_warnings_of_libraries() {
+    let _turn = Testnet::turn();
+    let place = Place::new();
+    let _daemon = Testnet::started(place.command(&DAEMON));
     // libp2p looks for peers half a second after the start.
-    let log = rig::log_of_a_lone_daemon();
+    poll(LIMIT, "the daemon has run for two seconds", || {
+        place.uptime_ms() >= Some(2_000)
+    });
+    let log = std::fs::read_to_string(place.home().join("daemon.log")).expect("a log");
     let is_foreign = |line: &&str| line.contains(" WARN ") && !line.contains(" pocketmesh");
     assert_eq!(log.lines().find(is_foreign), None, "{log}");
 }

@@ -65,7 +65,7 @@ fn only_the_local_command_allows_native_tasks() {
         let mut methods = methods.as_object().expect("methods").keys();
         assert!(!path.contains("native") || methods.all(|method| method == "get"));
     }
-    let settings = || fs::read(server.path("data/config.toml")).expect("settings");
+    let settings = || fs::read(server.place.path("data/config.toml")).expect("settings");
     let before = settings();
     server.ok("native allow laptop --yes", &[]);
     assert_eq!(settings(), before);
@@ -78,23 +78,26 @@ fn only_the_local_command_allows_native_tasks() {
 fn no_backup_brings_a_consent_back() {
     let device = Device::allowed();
     device.ok("backup copy", &[]);
-    assert!(!device.path("copy/native").exists());
+    assert!(!device.place.path("copy/native").exists());
     let file = device
+        .place
         .path("data/native/allowed")
         .join(text_of(&device.json("id")["peer"]));
-    device.write("saved", &fs::read_to_string(&file).expect("a consent"));
+    device
+        .place
+        .file("saved", fs::read_to_string(&file).expect("a consent"));
     device.ok("native deny self", &[]);
-    fs::rename(device.path("saved"), file).expect("restored");
-    assert!(native::consent::read(&device.path("data")).is_empty());
+    fs::rename(device.place.path("saved"), file).expect("restored");
+    assert!(native::consent::read(&device.place.path("data")).is_empty());
 }
 
 #[test]
 fn a_command_gets_the_names_of_inputs_and_can_be_repaired() {
     let (laptop, _server) = pair();
-    laptop.write("task", "#!/bin/sh\necho old $1");
-    laptop.write("a", "x");
+    laptop.place.file("task", "#!/bin/sh\necho old $1");
+    laptop.place.file("a", "x");
     let job = text_of(&laptop.json("run --native -i ./a -- ./task {input.name}")["job"]);
-    laptop.write("task", "#!/bin/sh\necho new $1");
+    laptop.place.file("task", "#!/bin/sh\necho new $1");
     assert_eq!(
         laptop.ok("job rerun {} --changed --tag", &[&job]),
         "./a\tnew a\n"
@@ -106,14 +109,14 @@ fn a_member_gets_files_and_inputs_and_returns_files() {
     let (laptop, server) = pair();
     // Each task finds the folder as it was sent, whatever the one before has done to it.
     let script = "#!/bin/sh\nset -e; mkdir new; cat word - $1; seq 500000 >out/$2; echo >word";
-    laptop.write("task", script);
-    laptop.write("word", "to ");
-    laptop.write("lines", "a\nb\nc\n");
+    laptop.place.file("task", script);
+    laptop.place.file("word", "to ");
+    laptop.place.file("lines", "a\nb\nc\n");
     laptop.ok(
         "run --native -i word: -i lines --split lines=1 -o got -- ./task {input} {index}",
         &[],
     );
-    let read = |name| fs::read_to_string(laptop.path(name)).expect(name);
+    let read = |name| fs::read_to_string(laptop.place.path(name)).expect(name);
     assert_eq!(read("got/stdout"), "to a\na\nto b\nb\nto c\nc\n");
     let numbers = read("got/tasks/2/2");
     assert_eq!(numbers.lines().count(), 500_000);
@@ -124,7 +127,7 @@ fn a_member_gets_files_and_inputs_and_returns_files() {
         laptop.ok("run --native -i lines -- echo {input.name}", &[]),
         "lines\n"
     );
-    laptop.write("numbers", &numbers);
+    laptop.place.file("numbers", &numbers);
     assert!(laptop.ok("run --native -i numbers -- cat", &[]) == numbers);
     assert_eq!(laptop.ok("run --native -i numbers -- head -1", &[]), "1\n");
 }
@@ -199,12 +202,12 @@ fn a_task_gets_neither_the_variables_nor_the_folder_of_its_daemon() {
         .collect();
     assert_eq!(names, ["HOME", "LANG", "MINE", "PATH", "TMPDIR"]);
 
-    let log = fs::read_to_string(device.path("data/daemon.log")).expect("a log");
+    let log = fs::read_to_string(device.place.path("data/daemon.log")).expect("a log");
     if log.contains("without landlock") {
         return crate::skip::because("needs a kernel with landlock");
     }
-    device.write("beside", "open");
-    let path = |name| device.path(name).display().to_string();
+    device.place.file("beside", "open");
+    let path = |name| device.place.path(name).display().to_string();
     assert_eq!(
         device.ok("run --native -- cat {}", &[&path("beside")]),
         "open"
@@ -243,8 +246,8 @@ fn root_runs_no_native_task() {
 #[test]
 fn each_failure_says_what_to_do() {
     let device = Device::allowed();
-    device.write("text", "no program");
-    device.write("dies", "#!/bin/sh\nkill -9 $$");
+    device.place.file("text", "no program");
+    device.place.file("dies", "#!/bin/sh\nkill -9 $$");
     for (arguments, said) in [
         ("-- no-such-command", "install it"),
         ("-- ./text", "#!"),
@@ -288,7 +291,9 @@ fn uv_makes_each_environment_once() {
         return assert_contains(&device.fails(line, &code), "needs `uv`");
     };
     device.install(&uv);
-    device.write("wanted.txt", "# for the test\r\nno-such-package\r\n");
+    device
+        .place
+        .file("wanted.txt", "# for the test\r\nno-such-package\r\n");
     for _ in 0..2 {
         assert_contains(&device.ok(line, &code), "native/tasks/python");
     }
@@ -300,7 +305,7 @@ fn uv_makes_each_environment_once() {
 #[tokio::test]
 async fn a_resident_process_serves_several_jobs_until_it_is_denied() {
     let device = Device::allowed();
-    let dir = device.path("data");
+    let dir = device.place.path("data");
     let client = Client::new(Home::socket_of(&dir), &dir);
     let run = async |script: &str| {
         let job = json!({

@@ -7,7 +7,7 @@ use pocketmesh_node::Home;
 use std::{fs, path::Path, process::Command, time::Instant};
 
 #[test]
-#[ignore = "starts forty daemons: `just outage`"]
+#[ignore = "starts forty daemons: `just long outage`"]
 fn a_job_gossip_and_lookups_survive_the_death_of_half_the_mesh() {
     let net = Testnet::start(40);
     // Forty devices share this machine. At full speed, their tasks would starve the daemons.

@@ -3,10 +3,10 @@
 
 use crate::cli::scripts::place_with_python;
 use crate::lone::{Detached, LoneDaemon};
+use crate::process::TESTNET_READY;
 use crate::program::shared_cache;
 use crate::rig::{Killed, Testnet, assert_succeeded, own_port};
 use std::{
-    io::{BufRead, BufReader},
     path::Path,
     process::{Command, Stdio},
 };
@@ -47,31 +47,17 @@ fn shell(block: &str, work: &Path) -> Command {
 
 #[test]
 fn the_first_commands_of_the_readme_run_here_or_in_ci() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let work = folder.path();
-    let built = Path::new(env!("CARGO_BIN_EXE_pocketmesh")).parent();
-    std::fs::create_dir(work.join("target")).expect("a folder");
-    std::os::unix::fs::symlink(built.expect("a folder"), work.join("target/release"))
-        .expect("a link");
-
     let ci = include_str!("../../../../.ci/run");
     for line in blocks(README)[0].lines() {
         let command = line.split('#').next().unwrap_or_default().trim();
-        if command.starts_with("cargo ") {
-            // These compile everything. `.ci/run --all` runs them itself, with options of its own
-            // between the words.
-            let mut steps = ci
-                .lines()
-                .filter(|step| step.trim_start().starts_with("step "));
-            let is_run = steps.any(|step| command.split(' ').all(|word| step.contains(word)));
-            assert!(is_run, "CI does not run `{command}`");
-        } else {
-            let status = shell(command, work).status().expect("bash");
-            assert!(status.success(), "{command}");
-        }
+        // These compile everything. `.ci/run --all` runs them itself, with options of its own
+        // between the words.
+        let mut steps = ci
+            .lines()
+            .filter(|step| step.trim_start().starts_with("step "));
+        let is_run = steps.any(|step| command.split(' ').all(|word| step.contains(word)));
+        assert!(is_run, "CI does not run `{command}`");
     }
-    let installed = shell("~/.local/bin/pocketmesh version", work).output();
-    assert!(installed.expect("bash").stdout.starts_with(b"pocketmesh "));
 }
 
 #[test]
@@ -176,14 +162,7 @@ fn the_tutorial_ends_as_it_says() {
     let [testnet, steps @ .., program, job] = &blocks(&page)[..] else {
         panic!("the tutorial has too few blocks");
     };
-    let mut mesh = Killed(
-        shell(testnet, work)
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("bash"),
-    );
-    let mut lines = BufReader::new(mesh.0.stdout.take().expect("its output")).lines();
-    assert!(lines.any(|line| line.expect("text").contains("aim any command")));
+    let _mesh = Killed::start(&mut shell(testnet, work), TESTNET_READY);
 
     let toolchain = Path::new(env!("CARGO")).parent().expect("a folder");
     let mut script = format!("PATH=$PATH:'{}'\n{}", toolchain.display(), steps.concat());

@@ -74,6 +74,22 @@ fn shown(mesh: &Testnet, peer: usize, command: &str) -> String {
 }
 
 #[test]
+fn a_job_that_runs_here_says_why_nobody_helps() {
+    let mesh = Testnet::start(2);
+    wait_for_peers(&mesh, 1);
+    // Given to `command`, `run` would leave all tasks to others.
+    let run = "run --id-only --timeout 2h --range 0..1000000 builtin:primes -- 0 20000000 1000";
+    let submitted = mesh.command(REQUESTER, &[]).args(run.split(' ')).output();
+    assert!(submitted.unwrap().status.success());
+    mesh.wait_until("the peer has refused", || {
+        mesh.only_job(REQUESTER)["refused_for"] == "time_too_long"
+    });
+    let job = mesh.only_job(REQUESTER);
+    assert!(job["waits_for"].is_null(), "{job}");
+    assert_contains(&job["message"].to_string(), "--timeout");
+}
+
+#[test]
 fn both_owners_read_why_nobody_bids() {
     let mesh = Testnet::start(3);
     let usual = WORKERS.map(|worker| configuration(&mesh, worker));
@@ -91,7 +107,7 @@ fn both_owners_read_why_nobody_bids() {
             "64MiB"
         };
         let job = submit(&mesh, &[&guest("noop"), "--memory", memory]);
-        let [to_requester, to_worker] = &texts(code)[..] else {
+        let [to_requester, to_worker, ..] = &texts(code)[..] else {
             panic!("specs/reasons.md has no two texts for {code}");
         };
         let message = format!("no peer bids: {to_requester}");

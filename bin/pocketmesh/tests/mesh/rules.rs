@@ -45,7 +45,7 @@ metered | network_wifi_only = true | bin/termux-wifi-connectioninfo \
     | {"supplicant_state": "COMPLETED"} | {"supplicant_state": "DISCONNECTED"}"#;
 
 /// A requester, and a worker whose sensors are files of the test.
-struct Pair {
+struct Scene {
     worker: Option<Killed>,
     net: Testnet,
     /// The worker's configuration without any rules.
@@ -53,19 +53,19 @@ struct Pair {
     sysroot: PathBuf,
 }
 
-impl Pair {
+impl Scene {
     fn start() -> Self {
         let net = Testnet::start(2);
         let usual = fs::read_to_string(net.home(WORKER).join("config.toml")).expect("read");
-        let mut pair = Self {
+        let mut scene = Self {
             worker: None,
             usual: usual.replace("\n[provide]", "\n[provide]\ncores = 1\nshort_pause = '0s'"),
             sysroot: net.dir().join("sysroot"),
             net,
         };
-        pair.restart();
-        pair.wait_for("/peers", 1);
-        pair
+        scene.restart();
+        scene.wait_for("/peers", 1);
+        scene
     }
 
     /// Kills the worker, and starts it with only the fake commands.
@@ -174,40 +174,40 @@ impl Pair {
 
 #[test]
 fn each_rule_hands_work_back_and_says_why() {
-    let mut pair = Pair::start();
+    let mut scene = Scene::start();
     for (number, case) in CASES.replace("\\\n", "").trim().lines().enumerate() {
         // New rules bypass the hysteresis. The requester would ban a worker that changed its role
         // this often.
         if number % 4 == 3 {
-            drop(pair);
-            pair = Pair::start();
+            drop(scene);
+            scene = Scene::start();
         }
         let fields: Vec<&str> = case.split('|').map(str::trim).collect();
         let [reason, rule, sensor, good, bad] = fields[..] else {
             panic!("not five fields: {case}");
         };
-        pair.set_sensor(sensor, good);
-        assert_eq!(pair.set_rules(rule)["provide"]["active"], true, "{case}");
-        let job = pair.occupy();
-        pair.set_sensor(sensor, bad);
-        pair.assert_stopped(&job, reason);
-        pair.set_rules("");
-        fs::remove_dir_all(&pair.sysroot).expect("removed");
+        scene.set_sensor(sensor, good);
+        assert_eq!(scene.set_rules(rule)["provide"]["active"], true, "{case}");
+        let job = scene.occupy();
+        scene.set_sensor(sensor, bad);
+        scene.assert_stopped(&job, reason);
+        scene.set_rules("");
+        fs::remove_dir_all(&scene.sysroot).expect("removed");
     }
-    let job = pair.occupy();
-    pair.set_rules("start_hour = 24");
-    pair.assert_stopped(&job, "hours");
+    let job = scene.occupy();
+    scene.set_rules("start_hour = 24");
+    scene.assert_stopped(&job, "hours");
 }
 
 #[test]
 fn a_desktop_that_never_reports_idleness_is_named() {
-    let pair = Pair::start();
+    let scene = Scene::start();
     let answers = "IdleSinceHint) echo t 0;; *) echo b false;;";
-    pair.write(
+    scene.write(
         "bin/busctl",
         &format!("#!/bin/sh\ncase $5 in {answers} esac"),
     );
-    let paused = &pair.set_rules("run_if_user_active = false")["rules"]["paused"];
+    let paused = &scene.set_rules("run_if_user_active = false")["rules"]["paused"];
     assert_eq!(paused["code"], "never_idle");
     assert!(
         paused["remedy"].to_string().contains("idle hint"),
@@ -217,76 +217,79 @@ fn a_desktop_that_never_reports_idleness_is_named() {
 
 #[test]
 fn the_owners_mode_holds_at_once_and_after_a_crash() {
-    let mut pair = Pair::start();
-    let job = pair.occupy();
-    let finishing = pair.net.json(WORKER, &["provide", "finish"]);
+    let mut scene = Scene::start();
+    let job = scene.occupy();
+    let finishing = scene.net.json(WORKER, &["provide", "finish"]);
     assert_eq!(finishing["provide"]["active"], false);
     assert_eq!(finishing["provide"]["running"], 1);
-    pair.net.ok(WORKER, &["provide", "never", "1h"]);
-    pair.assert_stopped(&job, "never");
-    pair.restart();
-    assert_eq!(pair.status("/rules/paused/code"), "never");
-    pair.wait_for("/peers", 1);
-    let blob = pair.add_blob(WORKER, 1000);
-    assert!(!pair.fetches(REQUESTER, &blob));
-    pair.net.ok(WORKER, &["provide", "auto"]);
-    assert!(pair.fetches(REQUESTER, &blob));
+    scene.net.ok(WORKER, &["provide", "never", "1h"]);
+    scene.assert_stopped(&job, "never");
+    scene.restart();
+    assert_eq!(scene.status("/rules/paused/code"), "never");
+    scene.wait_for("/peers", 1);
+    let blob = scene.add_blob(WORKER, 1000);
+    assert!(!scene.fetches(REQUESTER, &blob));
+    scene.net.ok(WORKER, &["provide", "auto"]);
+    assert!(scene.fetches(REQUESTER, &blob));
 }
 
 #[test]
 fn a_task_outlasts_a_short_pause() {
-    let mut pair = Pair::start();
-    pair.usual = pair.usual.replace("'0s'", "'10m'");
-    pair.set_rules("");
-    let job = pair.occupy();
-    let uptime = || pair.status("/uptime_ms").as_u64().expect("a number");
+    let mut scene = Scene::start();
+    scene.usual = scene.usual.replace("'0s'", "'10m'");
+    scene.set_rules("");
+    let job = scene.occupy();
+    let uptime = || scene.status("/uptime_ms").as_u64().expect("a number");
     let begun = uptime();
-    pair.net
+    scene
+        .net
         .wait_until("the task is worth keeping", || uptime() > begun + 1_500);
-    let paused = pair.net.json(WORKER, &["provide", "never", "5m"]);
+    let paused = scene.net.json(WORKER, &["provide", "never", "5m"]);
     assert_eq!(paused["provide"]["running"], 0);
-    let resumed = pair.net.json(WORKER, &["provide", "auto"]);
+    let resumed = scene.net.json(WORKER, &["provide", "auto"]);
     assert_eq!(resumed["provide"]["running"], 1);
     assert_eq!(resumed["offers"]["won"], 1, "under its first lease");
-    pair.net.ok(WORKER, &["provide", "never", "1h"]);
-    pair.assert_stopped(&job, "never");
+    scene.net.ok(WORKER, &["provide", "never", "1h"]);
+    scene.assert_stopped(&job, "never");
 }
 
 #[test]
 fn at_the_daily_limit_only_the_owners_work_uses_the_network() {
-    let mut pair = Pair::start();
-    pair.set_rules("daily_xfer_limit = '8 MiB'");
-    let job = pair.occupy();
-    assert!(pair.fetches(WORKER, &pair.add_blob(REQUESTER, 8 << 20)));
-    pair.wait_for("/provide/running", 0);
-    pair.assert_stopped(&job, "daily_limit");
-    pair.restart();
-    assert_eq!(pair.status("/rules/paused/code"), "daily_limit");
-    assert_eq!(pair.status("/peers"), 0);
-    pair.net.ok(
+    let mut scene = Scene::start();
+    scene.set_rules("daily_xfer_limit = '8 MiB'");
+    let job = scene.occupy();
+    assert!(scene.fetches(WORKER, &scene.add_blob(REQUESTER, 8 << 20)));
+    scene.wait_for("/provide/running", 0);
+    scene.assert_stopped(&job, "daily_limit");
+    scene.restart();
+    assert_eq!(scene.status("/rules/paused/code"), "daily_limit");
+    assert_eq!(scene.status("/peers"), 0);
+    scene.net.ok(
         WORKER,
         &typed("run --replicas=1 {} -- 0 100 10", &[&guest("primes")]),
     );
-    pair.wait_for("/peers", 0);
+    scene.wait_for("/peers", 0);
 }
 
 #[test]
 fn settings_change_without_a_restart_unless_the_file_is_broken() {
-    let mut pair = Pair::start();
-    pair.usual = pair
+    let mut scene = Scene::start();
+    scene.usual = scene
         .usual
         .replace("# price = 100", "price = 5000")
         .replace("# mdns = true", "mdns = false");
     assert_eq!(
-        pair.set_rules("")["rules"]["needs_restart"],
+        scene.set_rules("")["rules"]["needs_restart"],
         json!(["mdns"])
     );
-    pair.set_rules("cpu_usage_limit = 0");
-    let shown = pair.text(WORKER, &["status"]);
+    scene.set_rules("cpu_usage_limit = 0");
+    let shown = scene.text(WORKER, &["status"]);
     assert!(shown.contains("rules.cpu_usage_limit"), "{shown}");
-    pair.net.ok(REQUESTER, &["run", "--detach", &guest("noop")]);
-    pair.net.wait_until("the new price holds", || {
-        pair.net.only_job(REQUESTER)["waits_for"] == "price_too_low"
+    scene
+        .net
+        .ok(REQUESTER, &["run", "--detach", &guest("noop")]);
+    scene.net.wait_until("the new price holds", || {
+        scene.net.only_job(REQUESTER)["waits_for"] == "price_too_low"
     });
-    assert!(pair.set_rules("")["rules"]["config_error"].is_null());
+    assert!(scene.set_rules("")["rules"]["config_error"].is_null());
 }

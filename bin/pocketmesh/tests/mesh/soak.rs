@@ -13,7 +13,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const GROWTH_BYTES_MAX: u64 = 2 << 20;
 
 #[test]
-#[ignore = "a measurement of an hour: `just soak`"]
+#[ignore = "a measurement of an hour: `just long soak`"]
 #[expect(clippy::disallowed_methods, reason = "the jobs keep a steady pace")]
 fn memory_levels_off_under_small_jobs() {
     let minutes = std::env::var("POCKETMESH_MINUTES").map_or(Ok(60), |text| text.parse());

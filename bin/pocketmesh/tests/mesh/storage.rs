@@ -10,8 +10,8 @@ mod kills;
 mod released;
 mod sharing;
 
-use super::rig::{Testnet, assert_succeeded};
 use crate::program::{list, text_of};
+use crate::rig::{Testnet, assert_succeeded};
 use pocketmesh_api::{Client, storage::PutStored};
 use pocketmesh_node::Home;
 use serde_json::Value;

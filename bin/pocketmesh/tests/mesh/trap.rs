@@ -1,6 +1,6 @@
 //! Kills a real process at a chosen record, without any hook in the product.
 
-use super::rig::{Killed, Testnet, assert_succeeded};
+use crate::rig::{Killed, Testnet, assert_succeeded};
 use std::{fs, path::PathBuf, process::Command};
 
 pub struct Trap {

@@ -1,5 +1,5 @@
-//! Float kernels as people write them, without regard to NaNs. `just floats-speed` compiles this
-//! file to WebAssembly, with and without SIMD. Each kernel returns a checksum.
+//! Float kernels as people write them, without regard to NaNs. `just long floats-speed` compiles
+//! this file to WebAssembly, with and without SIMD. Each kernel returns a checksum.
 
 mod bert;
 

@@ -133,7 +133,7 @@ fn further_seeds() -> Range<u64> {
 }
 
 #[test]
-#[ignore = "as long as you like: `just floats CASES`"]
+#[ignore = "as long as you like: `just long floats CASES`"]
 fn further_modules() {
     for count in 1..=further_count() {
         compare_alone(SEEDS_ALONE.end + count);
@@ -144,7 +144,7 @@ fn further_modules() {
 }
 
 #[test]
-#[ignore = "as long as you like: `just floats CASES`"]
+#[ignore = "as long as you like: `just long floats CASES`"]
 fn further_cases() {
     let seeds = further_seeds();
     for first in seeds.clone().step_by(100) {

@@ -361,13 +361,13 @@ fn a_hundred_modules_with_exceptions_end_alike_on_both_backends() {
 }
 
 #[test]
-#[ignore = "takes a minute: `just generated`"]
+#[ignore = "takes a minute: `just long generated`"]
 fn three_hundred_modules_with_exceptions_end_alike_on_both_backends() {
     assert_equal_with_exceptions(300);
 }
 
 #[test]
-#[ignore = "takes some minutes: `just generated`"]
+#[ignore = "takes some minutes: `just long generated`"]
 fn ten_thousand_generated_modules_end_alike_on_both_backends() {
     assert_equal(1_000..11_000);
 }

@@ -18,7 +18,7 @@ pub const CLAIMS: &[Claim] = &[
     }),
 ];
 
-/// Too slow for every run: `just cpu-share`.
+/// Too slow for every run: `just long cpu-share`.
 pub const MEASUREMENTS: &[Claim] = &[("a_share_holds_for_twenty_seconds", || {
     long_task(Duration::from_secs(20));
     short_tasks(Duration::from_secs(20));

@@ -1,33 +1,32 @@
 //! A daemon of a user other than root, which alone may run native tasks.
 
-use crate::program::{text_of, typed};
+use crate::program::{Ended, Place, text_of, typed};
 use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, poll};
 use pocketmesh_node::native::is_root;
 use serde_json::Value;
 use std::{
     fs,
     os::unix::{fs::chown, process::CommandExt},
-    path::{Path, PathBuf},
-    process::{Command, Stdio},
+    path::Path,
+    process::Command,
 };
-use tempfile::TempDir;
 
 const NOBODY: u32 = 65534;
 
 pub struct Device {
     pub daemon: Option<Killed>,
-    folder: TempDir,
+    pub place: Place,
 }
 
 impl Device {
     pub fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
+        let place = Place::cold().with_home("data");
         if is_root() {
-            chown(&folder, Some(NOBODY), Some(NOBODY)).expect("given away");
+            chown(place.dir(), Some(NOBODY), Some(NOBODY)).expect("given away");
         }
         let mut device = Self {
             daemon: None,
-            folder,
+            place,
         };
         device.install(BINARY.as_ref());
         device.ok("init", &[]);
@@ -48,7 +47,7 @@ impl Device {
         // If this process wrote the copy, the children of other tests could hold it open.
         let copied = Command::new("cp")
             .arg(program)
-            .arg(self.folder.path())
+            .arg(self.place.dir())
             .status();
         assert!(copied.expect("cp runs").success());
     }
@@ -66,58 +65,41 @@ impl Device {
         self.ok("fleet join {} --name server", &[&code]);
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    pub fn write(&self, name: &str, text: &str) {
-        fs::write(self.path(name), text).expect("written");
-    }
-
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(self.path("pocketmesh"));
-        command
-            .args(["--data-dir", "data"])
-            .args(args)
-            .current_dir(&self.folder)
-            .env_clear()
-            .env("HOME", self.folder.path())
-            .envs([
-                ("PATH", "/usr/bin:/bin"),
-                ("SECRET", "1"),
-                ("UV_OFFLINE", "1"),
-            ])
-            .stdin(Stdio::null());
+        let mut command = self.place.program(self.place.path("pocketmesh"));
+        command.args(["--data-dir", "data"]).args(args).envs([
+            ("PATH", "/usr/bin:/bin"),
+            ("SECRET", "1"),
+            ("UV_OFFLINE", "1"),
+        ]);
         if is_root() {
             command.uid(NOBODY).gid(NOBODY);
         }
         command
     }
 
-    /// The standard output of a command that must succeed. `values` replace each `{}`.
+    /// `values` replace each `{}`.
+    fn run(&self, line: &str, values: &[&str]) -> Ended {
+        let output = self.command(&typed(line, values)).output();
+        output.expect("it runs").into()
+    }
+
+    /// The standard output of a command that must succeed.
     #[track_caller]
     pub fn ok(&self, line: &str, values: &[&str]) -> String {
-        let output = self
-            .command(&typed(line, values))
-            .output()
-            .expect("it runs");
-        crate::rig::assert_succeeded(&output);
-        String::from_utf8(output.stdout).expect("text")
+        self.run(line, values).succeeds().to_owned()
     }
 
     /// The standard error of a command that must fail.
     #[track_caller]
     pub fn fails(&self, line: &str, values: &[&str]) -> String {
-        let output = self
-            .command(&typed(line, values))
-            .output()
-            .expect("it runs");
-        assert!(!output.status.success(), "{line} {values:?}");
-        String::from_utf8(output.stderr).expect("text")
+        let ended = self.run(line, values);
+        assert_ne!(ended.code, 0, "{line} {values:?}");
+        ended.stderr
     }
 
     pub fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.ok(&format!("--json {line}"), &[])).expect("JSON")
+        self.run(&format!("--json {line}"), &[]).json()
     }
 
     /// The number of processes in the folders of this device's tasks.
@@ -125,7 +107,7 @@ impl Device {
         let all = fs::read_dir("/proc").expect("processes").flatten();
         let folders = all.flat_map(|entry| fs::read_link(entry.path().join("cwd")));
         folders
-            .filter(|folder| folder.starts_with(self.path("data")))
+            .filter(|folder| folder.starts_with(self.place.home()))
             .count()
     }
 

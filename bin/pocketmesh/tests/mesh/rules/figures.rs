@@ -1,6 +1,6 @@
-//! How exactly the limits hold in real time: `just rules`. specs/device.md §8.
+//! How exactly the limits hold in real time: `just long rules`. specs/device.md §8.
 
-use super::{Pair, REQUESTER, WORKER};
+use super::{REQUESTER, Scene, WORKER};
 use crate::program::typed;
 use crate::rig::guest;
 use std::{
@@ -26,21 +26,21 @@ fn ticks(pid: u32) -> u64 {
         .sum()
 }
 
-fn traffic_mib(pair: &Pair) -> f64 {
-    pair.why()["rules"]["traffic_today"]
+fn traffic_mib(scene: &Scene) -> f64 {
+    scene.why()["rules"]["traffic_today"]
         .as_f64()
         .expect("a number")
         / MIB as f64
 }
 
 /// Submits a job with this much input, in tasks of 4 MiB that all differ.
-fn submit(pair: &Pair, peer: usize, mib: usize) {
+fn submit(scene: &Scene, peer: usize, mib: usize) {
     let mut bytes = vec![0; mib * MIB];
     blake3::Hasher::new().finalize_xof().fill(&mut bytes);
-    let path = pair.net.dir().join("input");
+    let path = scene.net.dir().join("input");
     fs::write(&path, bytes).expect("written");
     let input = format!("--input={}", path.display());
-    pair.net.ok(
+    scene.net.ok(
         peer,
         &typed(
             "run --detach --replicas=1 --split=bytes=4MiB {} {}",
@@ -52,13 +52,13 @@ fn submit(pair: &Pair, peer: usize, mib: usize) {
 #[test]
 #[ignore = "measures real time"]
 fn a_quarter_of_a_core() {
-    let pair = Pair::start();
-    pair.set_rules("cpu_usage_limit = 25");
-    pair.occupy();
-    let pid = pair.net.pid(WORKER);
+    let scene = Scene::start();
+    scene.set_rules("cpu_usage_limit = 25");
+    scene.occupy();
+    let pid = scene.net.pid(WORKER);
     let before = ticks(pid);
     let began = Instant::now();
-    pair.net.wait_until("20 s have passed", || {
+    scene.net.wait_until("20 s have passed", || {
         began.elapsed() >= Duration::from_secs(20)
     });
     let percent = (ticks(pid) - before) as f64 / began.elapsed().as_secs_f64();
@@ -73,11 +73,11 @@ fn a_mebibyte_a_second() {
         ("max_bytes_sec_down", REQUESTER),
         ("max_bytes_sec_up", WORKER),
     ] {
-        let pair = Pair::start();
-        pair.set_rules(&format!("{rule} = '1 MiB'"));
-        submit(&pair, submitter, 24);
+        let scene = Scene::start();
+        scene.set_rules(&format!("{rule} = '1 MiB'"));
+        submit(&scene, submitter, 24);
         let began = Instant::now();
-        assert_eq!(pair.net.wait_for_end(submitter)["state"], "complete");
+        assert_eq!(scene.net.wait_for_end(submitter)["state"], "complete");
         let rate = 24.0 / began.elapsed().as_secs_f64();
         println!("{rule}: {rate:.3} MiB of input a second");
         assert!((0.9..=1.1).contains(&rate));
@@ -87,34 +87,34 @@ fn a_mebibyte_a_second() {
 #[test]
 #[ignore = "measures real time"]
 fn a_hundred_mebibytes_a_day() {
-    let pair = Pair::start();
-    pair.set_rules("daily_xfer_limit = '100 MiB'");
-    submit(&pair, REQUESTER, 160);
-    pair.wait_for("/peers", 0);
-    let traffic = traffic_mib(&pair);
+    let scene = Scene::start();
+    scene.set_rules("daily_xfer_limit = '100 MiB'");
+    submit(&scene, REQUESTER, 160);
+    scene.wait_for("/peers", 0);
+    let traffic = traffic_mib(&scene);
     println!("offline after {traffic:.1} MiB");
     assert!((100.0..=105.0).contains(&traffic));
-    assert!(pair.fetches(WORKER, &pair.add_blob(REQUESTER, MIB)));
+    assert!(scene.fetches(WORKER, &scene.add_blob(REQUESTER, MIB)));
 }
 
 #[test]
 #[ignore = "measures real time"]
 fn a_stuck_sensor_stops_the_work_unasked_and_leaves_no_process() {
-    let pair = Pair::start();
+    let scene = Scene::start();
     let command = "bin/termux-battery-status";
-    pair.set_sensor(command, r#"{"plugged": "PLUGGED_AC"}"#);
-    pair.set_rules("run_on_batteries = false");
-    pair.occupy();
-    pair.write(
+    scene.set_sensor(command, r#"{"plugged": "PLUGGED_AC"}"#);
+    scene.set_rules("run_on_batteries = false");
+    scene.occupy();
+    scene.write(
         command,
         "#!/bin/sh\n/bin/sleep 600 & echo $! > $0.pid; wait",
     );
     let began = Instant::now();
-    pair.wait_for("/provide/running", 0);
+    scene.wait_for("/provide/running", 0);
     println!("handed back after {:.1?}", began.elapsed());
-    assert_eq!(pair.status("/rules/paused/code"), "power_unknown");
-    let pid = fs::read_to_string(pair.sysroot.join(format!("{command}.pid"))).expect("read");
-    pair.net.wait_until("the command's child is dead", || {
+    assert_eq!(scene.status("/rules/paused/code"), "power_unknown");
+    let pid = fs::read_to_string(scene.sysroot.join(format!("{command}.pid"))).expect("read");
+    scene.net.wait_until("the command's child is dead", || {
         fs::read_link(format!("/proc/{}/exe", pid.trim())).is_err()
     });
 }

@@ -1,4 +1,4 @@
-//! What a restore tells its user. `simulations/tests/histories` covers the merges themselves.
+//! What a restore tells its user. `simulations/tests/sim/histories` covers the merges themselves.
 
 use super::{OWNER, Scene};
 

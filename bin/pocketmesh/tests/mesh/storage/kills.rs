@@ -140,7 +140,7 @@ fn what_was_safe_stays_readable_at_some_records_of_a_compaction() {
 }
 
 #[test]
-#[ignore = "takes ten minutes: `just storage`"]
+#[ignore = "takes ten minutes: `just long storage`"]
 fn what_was_safe_stays_readable_at_every_record() {
     for work in [Work::Put, Work::Repair, Work::Compaction] {
         kill_each_side(work, EVERY_RECORD);

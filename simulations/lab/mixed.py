@@ -1,0 +1,188 @@
+"""Meshes of this release and the last one. `just mixed` runs them, and names its binary."""
+
+import os
+import random
+
+import pytest
+from exits import Scene
+from jobs import DUAL_STACK, Job, at_home, bulky, primes, start_relay
+from lab import BINARY, MIB, STRICT, Lab, get, until, write
+from sites import Site
+from studies import invite
+from test_members import Member
+
+RELEASE = os.environ["POCKETMESH_RELEASE"]
+both_ways = pytest.mark.parametrize(
+    ("client", "server"),
+    [(RELEASE, BINARY), (BINARY, RELEASE)],
+    ids=["old-new", "new-old"],
+)
+MIRRORED = [("done_for_us", "done_by_us"), ("owed_by_us", "owes_us")]
+
+
+def public(lab, binary):
+    return lab.install(lab.server(DUAL_STACK), binary=binary).start()
+
+
+def mirrors(one, other):
+    return all(
+        one.account(other, ours) == other.account(one, theirs)
+        for ours, theirs in MIRRORED
+    )
+
+
+def wallets_agree(client, payee):
+    until(lambda: client.account(payee, "done_for_us"))
+    until(lambda: mirrors(client, payee) and mirrors(payee, client))
+    for peer in (client, payee):
+        peer.cli("ledger", "audit")
+
+
+def has_paid_for_its_bytes(client, relay):
+    rows = client.json("wallet", "export")
+    paid = sum(it.get("bytes") or 0 for it in rows if it["peer"] == relay.id)
+    used = client.reach()["relayed"]["for_us"]
+    # The relay bills the last MiB late, or not at all.
+    return used > 16 * MIB and abs(paid - used) < 2 * MIB
+
+
+@pytest.mark.parametrize("place", [public, at_home])
+def test_both_releases_work_for_each_other(lab, place):
+    start_relay(lab)
+    old, new = [place(lab, binary=it) for it in (RELEASE, BINARY)]
+    for requester, worker in [(old, new), (new, old)]:
+        assert Job(requester, primes(8)).wait() == 8
+        wallets_agree(requester, worker)
+    until(lambda: old.id in new.direct_peers())
+
+
+def test_an_old_worker_runs_a_job_with_names_of_inputs_or_leaves_it_to_new_ones(lab):
+    start_relay(lab, RELEASE)
+    old, new = [public(lab, it) for it in (RELEASE, BINARY)]
+    write(lab.folder, {"7": "x"})
+    job = Job(new, ["builtin:textgen", "-i", lab.folder / "7", "--", "{input.name}"])
+    assert job.wait() == 1
+    assert old.status()["work"]["executed"]
+
+
+@pytest.mark.parametrize("binary", [RELEASE, BINARY], ids=["old", "new"])
+def test_a_relay_is_paid_by_both_releases(lab, binary):
+    relay = start_relay(lab, binary)
+    old, new = [at_home(lab, STRICT, binary=it) for it in (RELEASE, BINARY)]
+    # Together the jobs exceed the free share: the second ends only if the relay accepts payments.
+    for requester, worker, word in [(old, new, "old"), (new, old, "new")]:
+        assert Job(requester, bulky(lab, word, 12)).wait() == 12
+        wallets_agree(requester, worker)
+    assert new.id not in old.direct_peers()
+    until(lambda: all(has_paid_for_its_bytes(it, relay) for it in (old, new)))
+    for client in (old, new):
+        wallets_agree(client, relay)
+
+
+@both_ways
+def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
+    start_relay(lab)
+    owner = at_home(lab, binary=client)
+    keepers = [public(lab, server) for _ in range(3)]
+    for keeper in keepers:
+        keeper.cli("keep", "space", "1GiB")
+        keeper.cli("keep", "allow", owner.id)
+    words = owner.json("storage", "init", *(f"--with={it.id}" for it in keepers))[
+        "words"
+    ]
+    files = {"large": random.randbytes(9 * MIB), "small": b"hello"}
+    until(
+        lambda: len(owner.json("storage", "status")["own"]["keepers"]) == len(keepers)
+    )
+    owner.cli("storage", "put", write(lab.folder / "files", files))
+    owner.cli("storage", "check", "--all")
+    owner.cli("storage", "get", "files", lab.folder / "back")
+    owner.stop()
+    heir = at_home(lab)
+    heir.cli("storage", "restore", input=words)
+    heir.cli("storage", "get", "files", lab.folder / "restored")
+    for folder in ("back", "restored"):
+        assert {
+            it.name: it.read_bytes() for it in (lab.folder / folder).iterdir()
+        } == files
+
+    # The keepers lose their shards while they run.
+    heir.cli("storage", "sync")
+    for keeper in keepers:
+        for block in keeper.home.glob("storage/kept/*/*"):
+            if block.stat().st_size > MIB:
+                block.unlink()
+    assert "lost" in heir.cli("storage", "sync", code=3).stderr
+    heir.cli("storage", "put", lab.folder / "files")
+    assert heir.json("storage", "get", "files", lab.folder / "healed")["files"] == len(
+        files
+    )
+
+
+@both_ways
+def test_edges_of_both_releases_serve_a_site(lab, client, server):
+    start_relay(lab)
+    owner = at_home(lab, binary=client)
+    edges = [public(lab, it) for it in (server, server, client)]
+    for edge in edges:
+        edge.cli("edge", "enable", "--yes")
+    site = Site(owner, edges, {"index.html": "hello"})
+    film = random.randbytes(3 * MIB)
+    site.publish({"film": film})
+    for edge in edges:
+        assert get(site.at(edge) + "film").body == film
+
+
+@both_ways
+def test_an_exit_carries_a_download(lab, client, server):
+    scene = Scene(lab, lab.server(), lab.home(), binaries=(server, client))
+    scene.open()
+    assert scene.curl("https://www.example.org/") == scene.exit.host.ip
+    assert len(scene.curl("http://www.example.org/20")) == 20 * MIB
+    wallets_agree(scene.client, scene.exit)
+
+
+@both_ways
+def test_a_released_study_file_runs_with_holders_of_both_releases(lab, client, server):
+    researcher, *holders = [public(lab, it) for it in (client, client, server, server)]
+    write(lab.folder, {"rows.csv": "age,ill\n20,no\n70,yes\n"})
+    for peer in holders:
+        peer.cli("data", "add", "rows", lab.folder / "rows.csv", "--epsilon", "none")
+    terms = 'holders = 3\nepsilon = "none"\n'
+    terms += 'columns = { age = { min = 0, max = 100 }, ill = ["no", "yes"] }\n'
+    invite(researcher, holders, "ages", terms + 'statistics = [{ mean = "age" }]')
+    [mean] = researcher.json("study", "run", "ages")["table"]
+    assert mean["value"] == pytest.approx(45, abs=0.001)
+    invite(researcher, holders, "heart", terms + 'rounds = 2\nmodel.target = "ill"')
+    assert "older release" not in researcher.cli("study", "run", "heart").stdout
+    for name, work in {
+        "newton": 'model = { target = "ill", method = "newton" }',
+        "sum": 'statistics = [{ sum = "age" }]',
+    }.items():
+        invite(researcher, holders, name, terms + work)
+    [total] = researcher.json("study", "run", "sum")["table"]
+    assert total["value"] == pytest.approx(270, abs=0.01)
+
+
+@both_ways
+def test_a_closed_mesh_has_members_of_both_releases(lab: Lab, client: str, server: str) -> None:
+    def invited(officer: Member, owner: str, binary: str) -> Member:
+        member = Member(lab, lab.server(), binary)
+        member.cli("join", officer.cli("invite", owner).stdout.strip(), "--yes")
+        return member
+
+    founder = Member(lab, lab.server(), server)
+    founder.cli("mesh", "create", "lab", "--closed")
+    ana = invited(founder, "ana", client)
+    for requester, worker in [(ana, founder), (founder, ana)]:
+        assert Job(requester, primes(8)).wait() == 8
+        wallets_agree(requester, worker)
+
+    # Each release must accept the statements that an officer of the other one has signed.
+    founder.cli("mesh", "appoint", "ana")
+    until(lambda: ana.json("mesh", "members")["role"] == "deputy")
+    ben = invited(ana, "ben", server)
+    until(lambda: founder.neighbours() == {ana.id, ben.id})
+    ana.cli("mesh", "remove", "ben")
+    until(lambda: founder.neighbours() == {ana.id})
+    until(lambda: "was removed" in ben.cli("status", code=None).stdout)

@@ -1,0 +1,128 @@
+"""A village of the last release is upgraded, and lives on amid faults: `just long upgrade`."""
+
+import itertools
+import os
+import random
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+
+import uses
+from lab import BINARY, CABLE, MIB, until
+from mixed import RELEASE, mirrors
+from village import Village
+
+MINUTES = float(os.environ.get("LAB_MINUTES", "2"))
+FAULT_S_MAX = 60
+PAUSE_S_MAX = 40
+# The second half may take this much more than the first: caches fill, and journals swing.
+GROWTH_BYTES_MAX = 24 * MIB
+
+
+def books(peer):
+    accounts = peer.json("wallet", "balance")["accounts"]
+    fields = "done_for_us", "done_by_us"
+    return Counter({(it["peer"], field): int(it[field]) for it in accounts for field in fields})
+
+
+def upgrade(peer):
+    before = books(peer)
+    peer.binary = BINARY
+    peer.cli("upgrade", "check")
+    peer.stop()
+    peer.start()
+    assert not before - books(peer)
+
+
+class Faults:
+    """One at a time. The spared peer is never killed, so that its memory has time to grow."""
+
+    def __init__(self, peers, spared):
+        self.mortal = [it for it in peers if it is not spared]
+        self.routers = list({it.host.router for it in peers[1:]})
+        self.counts = Counter()
+
+    def kill(self):
+        peer = random.choice(self.mortal)
+        peer.kill()
+        time.sleep(random.uniform(0, FAULT_S_MAX))
+        peer.launch()
+
+    def outage(self):
+        with random.choice(self.routers).outage():
+            time.sleep(random.uniform(1, FAULT_S_MAX))
+
+    def new_address(self):
+        random.choice(self.routers).renumber()
+
+    def strike(self):
+        fault = random.choice([self.kill, self.outage, self.new_address])
+        self.counts[fault.__name__] += 1
+        fault()
+
+
+def repeat(use, is_calm):
+    """Returns how many attempts have worked. After the faults, one must."""
+    outcomes = []
+    while not is_calm.wait(random.uniform(0, PAUSE_S_MAX)):
+        outcomes.append(use.attempt())
+    until(use.attempt)
+    return f"{sum(outcomes)} of {len(outcomes)}"
+
+
+def endure(peers, spared, services):
+    faults, is_calm, memory = Faults(peers, spared), Event(), []
+    end = time.monotonic() + MINUTES * 60
+    with ThreadPoolExecutor(len(services)) as pool:
+        loops = {name: pool.submit(repeat, use, is_calm) for name, use in services.items()}
+        try:
+            while time.monotonic() < end and not any(it.done() for it in loops.values()):
+                time.sleep(random.uniform(0, PAUSE_S_MAX))
+                faults.strike()
+                memory.append([it.memory() for it in peers])
+        finally:
+            is_calm.set()
+    print(dict(faults.counts), {name: it.result() for name, it in loops.items()})
+    for peer, samples in zip(peers, zip(*memory, strict=True), strict=True):
+        half = (len(samples) + 1) // 2
+        early, late = max(samples[:half]), max(samples[-half:])
+        print(f"{peer.home.name}: at most {early >> 20} MiB, then {late >> 20} MiB")
+        assert late <= early + GROWTH_BYTES_MAX
+
+
+def test_a_village_is_upgraded_one_device_at_a_time_and_endures_faults(lab):
+    village = Village(lab, RELEASE)
+    peers = list(lab.peers)
+    public, (owner, spared, publisher), [phone] = village.public, village.homes, village.phones
+    files = uses.Files(owner, [public, spared, village.room[0]])
+    blog = uses.Blog(publisher, public, phone)
+    until(files.attempt)
+    long_job = uses.integers([public], tasks=3000)
+    job = long_job.submit(publisher)
+
+    until(lambda: publisher.json("job", "list")[0]["running"])
+    for peer in [publisher, *(it for it in peers if it is not publisher)]:
+        upgrade(peer)
+        until(blog.read)
+        until(files.attempt)
+    long_job.check(publisher, job)
+
+    requesters = [spared, owner, phone, village.room[1]]
+    services = {
+        "jobs": uses.integers(requesters),
+        "Python": uses.python(requesters),
+        "models": uses.answers(requesters),
+        "storage": files,
+        "sites": blog,
+        "exits": uses.Tunnel(phone, spared),
+        "studies": uses.Means(publisher, [owner, spared, village.room[0]]),
+    }
+    endure(peers, spared, services)
+
+    for one, other in itertools.permutations(peers, 2):
+        until(lambda pair=(one, other): mirrors(*pair))
+    for peer in peers:
+        peer.cli("ledger", "audit")
+    owner.kill()
+    files.check(lab.install(lab.home(CABLE)).start())

@@ -162,8 +162,8 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: SITES,
-        may_import: &[TYPES, IO, TEXT, WIRE, BLOBS, STORAGE],
-        why: "its files are blobs, and its keys and papers are those of storage",
+        may_import: &[TYPES, IO, TEXT, WIRE, BLOBS],
+        why: "its files are blobs, and what it shares with other services is in `io` and `wire`",
     },
     Rule {
         package: EXIT,

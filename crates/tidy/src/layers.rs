@@ -67,7 +67,7 @@ fn is_settings(path: &[&str]) -> bool {
 }
 
 /// The paths that begin with `crate` or `super`, as seen from the crate's root, with their lines.
-fn imports<'a>(file: &'a Outline, module: &[&'a str]) -> Vec<(usize, Vec<&'a str>)> {
+pub(crate) fn imports<'a>(file: &'a Outline, module: &[&'a str]) -> Vec<(usize, Vec<&'a str>)> {
     let mut imports = Vec::new();
     let mut rest = file.tokens.as_slice();
     while let [first, second, ..] = rest {

@@ -2,7 +2,7 @@
 
 use crate::{Finding, Outline};
 
-const SERVICES: &[&str] = &[
+pub(crate) const SERVICES: &[&str] = &[
     "crates/exit/src/",
     "crates/s3/src/",
     "crates/sites/src/",

@@ -6,9 +6,10 @@ mod skip;
 use pocketmesh_tidy::{
     Finding, Workspace,
     arrows::{self, Dependency, Use},
-    bans, budgets, features,
+    bans, budgets, commands, errors, features,
     finding::report,
-    floors, layers, layout, machines, manifests, openings, purity, services, wording,
+    floors, layers, layout, machines, manifests, openings, programs, purity, reasons, services,
+    wording,
     workspace::cargo,
 };
 use std::io::Write;
@@ -71,8 +72,23 @@ fn modules_of_node_point_one_way() {
 }
 
 #[test]
+fn commands_import_each_other_in_no_circle() {
+    assert_tidy(&commands::check(&WORKSPACE.outlines));
+}
+
+#[test]
 fn services_use_the_common_mechanisms() {
     assert_tidy(&services::check(&WORKSPACE.outlines));
+}
+
+#[test]
+fn every_reason_code_is_declared() {
+    assert_tidy(&reasons::check(&WORKSPACE.outlines));
+}
+
+#[test]
+fn errors_of_services_are_types() {
+    assert_tidy(&errors::check(&WORKSPACE.outlines));
 }
 
 #[test]
@@ -191,6 +207,12 @@ fn tests_reuse_the_dependencies_of_the_build() {
         .features()
         .unwrap_or_else(|error| panic!("{error}"));
     assert_tidy(&features::check(&build, &with_tests));
+}
+
+#[test]
+fn a_crate_has_one_test_program() {
+    let paths = Vec::from_iter(WORKSPACE.outlines.iter().map(|file| file.path.as_str()));
+    assert_tidy(&programs::check(&WORKSPACE.manifests, &paths));
 }
 
 #[test]

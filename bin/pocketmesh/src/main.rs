@@ -18,6 +18,7 @@ mod exit;
 mod failed;
 mod fold;
 mod fresh_folder;
+mod gain;
 mod input_files;
 mod inputs;
 mod job_files;

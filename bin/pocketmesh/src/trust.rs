@@ -119,6 +119,7 @@ mod tests {
             workers: 4,
             saboteurs_seen: 0.25,
             since_restart: false,
+            alone_ms: None,
             claims: vec![claim(3, Some("proofs/a.cbor")), claim(9, None)],
         };
         let lines = cost(&account);

@@ -20,6 +20,6 @@ pub struct Estimate {
     pub fleet_ms: Option<u64>,
     /// Milliseconds on all devices that work for the job. Absent if no stranger does.
     pub mesh_ms: Option<u64>,
-    /// The processor time of strangers, in milliseconds, without audits.
+    /// The processor time of strangers, in milliseconds, with their checks of each other.
     pub strangers_ms: u64,
 }

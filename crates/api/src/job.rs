@@ -107,6 +107,9 @@ pub struct JobSummary {
     /// `None` until the first tasks have shown how long one takes, and when the job has ended.
     #[serde(default)]
     pub estimate: Option<Estimate>,
+    /// The estimated milliseconds on this device alone, if it has finished the job with others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alone_ms: Option<u64>,
     /// Whether the job begins no task until its owner resumes it.
     #[serde(default)]
     pub paused: bool,

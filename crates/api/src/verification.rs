@@ -83,6 +83,9 @@ pub struct Cost {
     pub saboteurs_seen: f64,
     /// Whether the daemon restarted during the job. If so, these numbers count from the restart.
     pub since_restart: bool,
+    /// The estimated milliseconds on this device alone, if it has finished the job with others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alone_ms: Option<u64>,
     /// The first hundred refuted claims.
     pub claims: Vec<RefutedClaim>,
 }

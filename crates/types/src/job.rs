@@ -184,7 +184,7 @@ pub enum Regime {
     Unknown,
     /// The requester can run all of it. Its own run confirms every result.
     Small,
-    /// Two seats for each task, and a few audits.
+    /// One seat for each task. Workers check each other, with one tolerance for the job.
     Middle,
     /// One seat for each task, and as many audits as the target needs.
     Big,

@@ -16,15 +16,13 @@ use pocketmesh_types::{JobId, PeerId, TaskIndex};
 use pocketmesh_wire::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The audits that a window needs if two seats agree on each result: fewer than with one seat.
-const AUDITS_BESIDE_TWO: u32 = 10;
-
 /// A draw of results for audits.
 struct Draw<'a> {
     audits: &'a [TaskIndex],
     own: bool,
     is_closed: bool,
     round: Option<Round>,
+    is_cross_checked: bool,
 }
 
 /// What was drawn from one window.
@@ -38,7 +36,8 @@ struct Drawn {
     is_closed: bool,
     /// Its pool, until the first window of that is final.
     pool: Option<WindowId>,
-    is_pooled: bool,
+    /// Whether its audits are sized for more than this window.
+    shares_tolerance: bool,
     /// Whether a window of its pool has become void since its last draw.
     is_doubted: bool,
 }
@@ -80,7 +79,8 @@ impl Windows {
             .collect();
         self.audits += draw.audits.len() as u64;
         let drawn = self.drawn.entry((job, window)).or_default();
-        let is_repeated = draw.round.is_some_and(|round| round.number > 0);
+        let is_repeated = draw.round.is_some_and(|round| round.number > 0)
+            || (draw.is_cross_checked && drawn.is_closed);
         if drawn.is_closed && !is_repeated {
             violations.add(|| {
                 format!(
@@ -99,11 +99,11 @@ impl Windows {
         drawn.owner = owner;
         drawn.own = draw.own;
         drawn.pool = draw.round.map(|round| round.pool);
-        drawn.is_pooled = draw.round.is_some();
+        drawn.shares_tolerance = draw.round.is_some() || draw.is_cross_checked;
         drawn.is_doubted = false;
         drawn.is_closed = draw.is_closed;
         drawn.open.extend(open);
-        if draw.audits.iter().any(|&task| !drawn.all.insert(task)) {
+        if draw.audits.iter().any(|&task| !drawn.all.insert(task)) && !draw.is_cross_checked {
             violations.add(|| {
                 format!(
                     "a result in {window:?} of job {} was drawn twice",
@@ -214,16 +214,10 @@ impl Windows {
         };
         let needed =
             sizing::audits(results, sizing::Target { error, saboteurs }, by).unwrap_or(results);
-        // Only the requester audits windows whose results were confirmed by a second seat.
-        let least = if drawn.own {
-            needed.min(AUDITS_BESIDE_TWO)
-        } else {
-            needed
-        };
         let count = drawn.all.len();
-        if count < least as usize && !drawn.is_pooled {
+        if count < needed as usize && !drawn.shares_tolerance {
             violations.add(|| {
-                format!("{count} audits were drawn for {results} results, but {least} are needed")
+                format!("{count} audits were drawn for {results} results, but {needed} are needed")
             });
         }
     }
@@ -237,6 +231,7 @@ impl Windows {
                 own,
                 fills,
                 round,
+                level,
             } => {
                 self.on_drawn(
                     *job,
@@ -246,6 +241,7 @@ impl Windows {
                         own: *own,
                         is_closed: !fills,
                         round: *round,
+                        is_cross_checked: level.is_some(),
                     },
                     violations,
                 );

@@ -14,7 +14,7 @@ use crate::custody;
 use crate::exit::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::terminal::one_line;
-use crate::{failed, job_files, output, quantity, spending, trust, wait};
+use crate::{failed, gain, job_files, output, quantity, spending, trust, wait};
 use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB};
 use pocketmesh_api::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow, status::GET_STATUS,
@@ -349,6 +349,10 @@ fn description(detail: &JobDetail) -> String {
     if let Some(estimate) = &job.estimate {
         text += &format!("one task    {}\n", forecast::task(estimate));
         text += &format!("whole job   {}\n", forecast::time(estimate));
+    }
+    let gain = gain::lines(job);
+    if !gain.is_empty() {
+        text += &format!("gain        {}\n", gain.join("\n            "));
     }
     text += &format!("errors      {}\n", trust::errors(&detail.promise));
     for line in trust::cost(&detail.cost)

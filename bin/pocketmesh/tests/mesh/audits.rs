@@ -318,3 +318,21 @@ fn a_provisional_result_is_marked_and_the_job_continues_until_it_is_final() {
         "{seen}"
     );
 }
+
+#[test]
+fn cross_checks_alone_never_make_a_job_ask_for_consent() {
+    let mesh = Testnet::start(6);
+    mesh.wait_until("all peers have met", || {
+        mesh.json(1, &["status"])["peers"] == 5
+    });
+    mesh.ok(1, &["config", "set", "jobs.ask_above", "200000"]);
+    let empty = wat::parse_str(r#"(module (func (export "_start")))"#).unwrap();
+    let program = super::checks::write(&mesh, "empty.wasm", empty);
+    // Each run costs up to 1,000 nano-credits, and each of 100 tasks needs 2.8 runs.
+    let run = |range| ["run", &program, "--fuel=1G", "--per-gib=0", range];
+    assert!(mesh.fails(1, 2, &run("--range=0..300")).contains("--yes"));
+    mesh.ok(1, &run("--range=0..100"));
+    let job = mesh.only_job(1);
+    let detail = mesh.json(1, &["job", "describe", job["id"].as_str().unwrap()]);
+    assert_eq!(detail["spending"]["budget"], "200000000000000");
+}

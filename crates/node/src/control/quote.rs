@@ -7,12 +7,12 @@ use crate::{
     compute::{input_paths, parts::InputReader, runner::task_of},
     views::promise,
 };
-use pocketmesh_api::{Answer, Promise, Quote, SubmitJob, Trial};
+use pocketmesh_api::{Answer, CheckedBy, Promise, Quote, SubmitJob, Trial};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Inputs, Run, RunId};
 use pocketmesh_sandbox::{Priority, Submission};
-use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limits};
+use pocketmesh_types::{Credits, JobId, JobSpec, Regime, TaskIndex, TaskInput, Work, limits};
 use std::{io::Read, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, time::timeout};
 
@@ -30,11 +30,6 @@ pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> 
 pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote> {
     let promise = assess(server, prepared).await?;
     let job = &prepared.job;
-    let most = Work {
-        fuel: job.limits.fuel,
-        bytes: job.limits.output.saturating_add(longest(prepared.inputs)),
-    };
-    let ask_above = server.home().config().jobs.ask_above;
     Ok(Quote {
         tasks: job.tasks,
         starts_here: prepared.options.own_slots > 0,
@@ -44,10 +39,39 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
         ceiling: if prepared.options.fleet_only {
             Credits(0)
         } else {
-            cost(job, &promise, most, limits::LEASES_PER_JOB_MAX)
+            ceiling(prepared, promise.executions)
         },
-        ask_above: ask_above.map(|nano| Credits(u128::from(nano) * Credits::NANO.0)),
+        ask_above: ask_above(server),
     })
+}
+
+/// Makes `jobs.ask_above` the budget of a job that only its cross-checks would take above it. This
+/// device then runs the checks that the budget does not cover, and no script has to answer.
+pub async fn fit_checks(server: &ControlServer, mut prepared: PreparedJob) -> Answer<PreparedJob> {
+    let Some(limit) = ask_above(server).filter(|_| !prepared.options.fleet_only) else {
+        return Ok(prepared);
+    };
+    let promise = assess(server, &prepared).await?;
+    let for_checks = ceiling(&prepared, 1.0)..ceiling(&prepared, promise.executions);
+    if promise.regime == CheckedBy::Audits(Regime::Middle) && for_checks.contains(&limit) {
+        prepared.job.budget = Some(limit);
+    }
+    Ok(prepared)
+}
+
+fn ask_above(server: &ControlServer) -> Option<Credits> {
+    let nano = server.home().config().jobs.ask_above?;
+    Some(Credits(u128::from(nano) * Credits::NANO.0))
+}
+
+/// The cost if each of so many executions of each task reaches its limits.
+fn ceiling(prepared: &PreparedJob, executions: f64) -> Credits {
+    let job = &prepared.job;
+    let most = Work {
+        fuel: job.limits.fuel,
+        bytes: job.limits.output.saturating_add(longest(prepared.inputs)),
+    };
+    cost(job, executions, most, limits::LEASES_PER_JOB_MAX)
 }
 
 /// Runs one task of a job, and returns the cost if all others are like it.
@@ -65,7 +89,7 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
         .await
         .map(|(work, took)| Trial {
             task_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-            cost: cost(&job, &promise, work, workers.max(1)),
+            cost: cost(&job, promise.executions, work, workers.max(1)),
         }))
 }
 
@@ -128,10 +152,10 @@ fn longest(inputs: Inputs) -> u64 {
     }
 }
 
-/// The cost at the highest price, if each execution that the promise expects does this work.
-fn cost(job: &JobSpec, promise: &Promise, work: Work, workers: usize) -> Credits {
+/// The cost at the highest price, if each of so many executions of each task does this work.
+fn cost(job: &JobSpec, executions: f64, work: Work, workers: usize) -> Credits {
     let each = job.tariff(job.max_price).cost(work);
-    let runs = (f64::from(job.tasks) * promise.executions).ceil() as u128;
+    let runs = (f64::from(job.tasks) * executions).ceil() as u128;
     let leases = runs.min(workers as u128);
     let fees = job
         .max_price

@@ -161,7 +161,8 @@ async fn assemble_run(
         results: Vec::new(),
         notes: divided.notes,
     };
-    naming::name_inputs(server, &request.input, prepared).await
+    let prepared = naming::name_inputs(server, &request.input, prepared).await?;
+    quote::fit_checks(server, prepared).await
 }
 
 fn limits_of_new(server: &ControlServer, request: &SubmitJob) -> TaskLimits {

@@ -69,6 +69,10 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
         change: "the journal may get paused jobs, which older releases cannot read",
         run: |_, _| Ok(()),
     },
+    Step {
+        change: "the journal may get cross-checks, which older releases would leave unfinished",
+        run: |_, _| Ok(()),
+    },
 ];
 
 /// The steps that the next start takes in this folder, in their order.

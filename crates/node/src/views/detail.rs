@@ -97,6 +97,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         },
         disk: None,
         waits_for: wait.map(|wait| wait.code),
+        alone_ms: view.alone_ms(),
         refused_for: refusal.map(|why| why.code),
         estimate: estimate(view, facts.now, facts.cores, facts.flows),
         transfer: flows

@@ -5,7 +5,7 @@
 
 use crate::{blobs::flows::Flows, clock::wall};
 use pocketmesh_api::Estimate;
-use pocketmesh_protocol::compute::jobs::view::JobView;
+use pocketmesh_protocol::{compute::jobs::view::JobView, reputation::Windows};
 use pocketmesh_types::{Instant, Regime};
 use std::time::Duration;
 
@@ -41,11 +41,11 @@ pub fn estimate(view: JobView<'_>, now: Instant, cores: u16, flows: &Flows) -> O
         tasks,
         task,
         here: if takes_part { ideal.max(paced) } else { ideal },
+        cores: cores.into(),
         takes_part,
         members: slots(view, true),
         strangers: slots(view, false),
-        seats: view.seats() as f64,
-        is_confirmed: view.plan().regime() == Regime::Small,
+        checks: checks_of(view),
     };
     let estimate = figures.estimate();
     // For short tasks, most of the time goes into fetching and compiling the program.
@@ -55,6 +55,40 @@ pub fn estimate(view: JobView<'_>, now: Instant, cores: u16, flows: &Flows) -> O
         mesh_ms: estimate.mesh_ms.map(|millis| millis.max(age_ms)),
         ..estimate
     })
+}
+
+/// The further runs that each result of a stranger needs, on average.
+#[derive(Debug, Clone, Copy)]
+struct Checks {
+    by_strangers: f64,
+    here: f64,
+}
+
+fn checks_of(view: JobView<'_>) -> Checks {
+    let plan = view.plan();
+    let seen = Windows::default();
+    let (by_strangers, here) = match (plan.target(), plan.regime()) {
+        (None, _) | (_, Regime::Unknown) => (view.seats() as f64 - 1.0, 0.0),
+        (_, Regime::Small) => (0.0, 1.0),
+        (_, Regime::Middle) => {
+            let rate = plan.rate(seen, view.level(), plan.census());
+            (rate.by_workers(), rate.by_requester())
+        }
+        // Most of its audits take far less than a run.
+        (_, Regime::Big) if view.spec().check.is_some() => (0.0, 0.0),
+        (Some(target), Regime::Big) => {
+            let workers = plan.census().workers;
+            let results = plan.window(workers as u32).usual;
+            let sample = plan.sample(seen, workers, results, target);
+            let share = f64::from(sample.count) / f64::from(results);
+            if sample.is_own {
+                (0.0, share)
+            } else {
+                (share, 0.0)
+            }
+        }
+    };
+    Checks { by_strangers, here }
 }
 
 /// The number of tasks that members of the fleet, or strangers, run at once.
@@ -94,35 +128,33 @@ struct Figures {
     task: f64,
     /// The time that this device alone needs for all tasks.
     here: f64,
+    cores: f64,
     takes_part: bool,
     /// The tasks that members of the fleet run at once.
     members: f64,
     /// The tasks that strangers run at once.
     strangers: f64,
-    /// The number of strangers that run each task.
-    seats: f64,
-    /// Whether this device runs every task again that strangers have run.
-    is_confirmed: bool,
+    checks: Checks,
 }
 
 impl Figures {
     fn estimate(self) -> Estimate {
-        // `own`, `fleet` and `strangers` are in results per second.
-        let own = if self.takes_part {
-            self.tasks / self.here
-        } else {
-            0.0
-        };
-        let fleet = own + self.members / self.task;
-        let strangers = self.strangers / (self.task * self.seats);
-        let all = self.tasks / (fleet + strangers);
-        let mesh = if self.is_confirmed {
-            all.max(self.here)
-        } else {
-            all
-        };
+        // Other cores are expected to be as slow by the clock as those of this device.
+        let each = self.here * self.cores / self.tasks;
+        // These are runs or results per second.
+        let alone = self.tasks / self.here;
+        let own = if self.takes_part { alone } else { 0.0 };
+        let fleet = own + self.members / each;
+        let paid_runs = 1.0 + self.checks.by_strangers;
+        // The results of strangers are final no faster than this device checks them, and that
+        // takes the place of its own tasks.
+        let strangers = (self.strangers / (each * paid_runs)).min(alone / self.checks.here);
+        let checking = own.min(strangers * self.checks.here);
+        let all = self.tasks / (fleet - checking + strangers);
+        // However many workers there are, a task and its checks run one after the other.
+        let mesh = all.max((2.0 * each).min(self.here));
         let has_strangers = self.strangers > 0.0;
-        let for_pay = all * strangers * self.seats * self.task;
+        let for_pay = all * strangers * paid_runs * self.task;
         Estimate {
             task_us: (self.task * 1e6).round() as u64,
             runs: 0,
@@ -147,12 +179,36 @@ mod tests {
         tasks: 1_200.0,
         task: 1.0,
         here: 600.0,
+        cores: 2.0,
         takes_part: true,
         members: 0.0,
         strangers: 0.0,
-        seats: 1.0,
-        is_confirmed: false,
+        checks: checks(0.0, 0.0),
     };
+
+    const fn checks(by_strangers: f64, here: f64) -> Checks {
+        Checks { by_strangers, here }
+    }
+
+    #[test]
+    fn tasks_that_take_longer_than_their_processor_time_do_so_elsewhere_too() {
+        let slow = Figures {
+            task: 0.02,
+            strangers: 2.0,
+            ..ALONE
+        };
+        assert_eq!(slow.estimate().mesh_ms, Some(300_000));
+    }
+
+    #[test]
+    fn a_room_is_no_faster_than_this_device_audits_it() {
+        let room = Figures {
+            strangers: 200.0,
+            checks: checks(0.0, 0.4),
+            ..ALONE
+        };
+        assert_eq!(room.estimate().mesh_ms, Some(240_000));
+    }
 
     #[test]
     fn a_job_without_helpers_takes_the_time_of_this_device() {
@@ -167,7 +223,7 @@ mod tests {
         let shared = Figures {
             members: 2.0,
             strangers: 16.0,
-            seats: 2.0,
+            checks: checks(1.0, 0.0),
             ..ALONE
         };
         let estimate = shared.estimate();
@@ -181,7 +237,7 @@ mod tests {
         let confirmed = Figures {
             takes_part: false,
             strangers: 10.0,
-            is_confirmed: true,
+            checks: checks(0.0, 1.0),
             ..ALONE
         };
         let estimate = confirmed.estimate();

@@ -10,11 +10,14 @@ use pocketmesh_protocol::{
     compute::{
         jobs::{
             groups::Census,
-            plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
+            plan::{AuditPlan, BIG_TASKS_PER_WORKER, Paired, aim},
             view::JobView,
         },
         status::Summary,
-        verification::sizing::{self, AuditedBy, Ppm},
+        verification::{
+            cross_checks::Level,
+            sizing::{self, AuditedBy, Ppm},
+        },
     },
     reputation::Windows,
 };
@@ -22,6 +25,8 @@ use pocketmesh_types::{Auditors, Policy, Regime, Target};
 
 /// The most refuted claims that are listed.
 const CLAIMS_LISTED_MAX: usize = 100;
+/// The audits of a window whose results are [`Paired`].
+const AUDITS_OF_PAIRS: u32 = 10;
 
 /// The method by which a job's results are checked.
 pub fn regime_of(view: JobView<'_>) -> CheckedBy {
@@ -61,9 +66,17 @@ pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
             ..of_own(policy.target().unwrap_or_default())
         },
         Policy::Replicas(seats) => of_replicas(seats, fastest),
+        Policy::Audited(target) if view.plan().paired() != Paired::None => Promise {
+            regime: regime_of(view),
+            ..of_pairs(view.plan(), target, seen, workers, fastest)
+        },
         Policy::Audited(target) => match view.plan().regime() {
             Regime::Small => of_small(target),
-            Regime::Middle => of_middle(view.plan(), target, seen, workers, fastest),
+            Regime::Middle => {
+                let whole = of_middle(view.plan(), target, seen, workers, view.level());
+                let error = whole.error.map(|error| of_final_results(view, error));
+                Promise { error, ..whole }
+            }
             Regime::Big => of_big(view.plan(), target, seen, workers),
             Regime::Unknown if is_own(view) => of_own(target),
             Regime::Unknown => of_unknown(view, target, seen, workers),
@@ -94,7 +107,7 @@ pub fn beforehand(peer: &Peer, tasks: u32, policy: Policy, has_check: bool) -> P
             ..of_big(&plan, target, seen, workers)
         }
     } else {
-        of_middle(&plan, target, seen, workers, assumed(target))
+        of_middle(&plan, target, seen, workers, Level::first(tasks))
     }
 }
 
@@ -151,10 +164,50 @@ fn of_small(target: Target) -> Promise {
     }
 }
 
-/// There are too few tasks for each worker for audits alone, and too many to run here. Faults that
-/// are independent of each other are practically always caught, and the bound is for a clique.
-/// `fastest` is the share of the seats that a clique of the fastest workers would get.
+/// One peer runs each task, and others are drawn to check its result.
 fn of_middle(
+    plan: &AuditPlan,
+    target: Target,
+    seen: Windows,
+    workers: usize,
+    level: Level,
+) -> Promise {
+    // After a restart, only the groups of several workers are known.
+    let crowd = Some(plan.census()).filter(|census| census.has_crowd());
+    let rate = plan.rate(seen, level, crowd.unwrap_or(Census::apart(workers)));
+    let saboteurs = aim(seen, target).saboteurs;
+    // One worker has confirmed results in the place of this device, so the target is missed.
+    let clique_error = plan
+        .has_delegated()
+        .then(|| sizing::replicas_bound(1, 1, 1, saboteurs, AuditedBy::Workers) + error_of(target));
+    let own = rate.by_workers() == 0.0 && clique_error.is_none();
+    Promise {
+        regime: CheckedBy::Audits(Regime::Middle),
+        error: clique_error.is_none().then(|| error_of(target)),
+        by_check: false,
+        clique_error,
+        saboteurs: share(saboteurs),
+        auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
+        window: 0,
+        audits: 0,
+        executions: 1.0 + rate.by_workers() + rate.by_requester(),
+    }
+}
+
+/// Cross-checks bound the number of wrong results in the whole job. If it rests or ends early, all
+/// of these may be among the results that it has.
+fn of_final_results(view: JobView<'_>, error: f64) -> f64 {
+    let finals = view.finals().len();
+    if finals == 0 || !(view.is_over() || view.is_paused()) {
+        return error;
+    }
+    (error * (f64::from(view.spec().tasks) / f64::from(finals))).min(1.0)
+}
+
+/// An earlier release has run each task on two peers. Faults that are independent of each other
+/// are practically always caught, and the bound is for a clique. `fastest` is the share of the
+/// seats that a clique of the fastest workers would get.
+fn of_pairs(
     plan: &AuditPlan,
     target: Target,
     seen: Windows,
@@ -163,9 +216,7 @@ fn of_middle(
 ) -> Promise {
     // Every task has two seats, so the same number of claims covers half as many results.
     let (window, ..) = expected(plan, target, seen, workers);
-    let audits = plan
-        .sample_of_pairs(window)
-        .map_or(0, |sample| sample.count);
+    let audits = AUDITS_OF_PAIRS.min(window);
     let saboteurs = aim(seen, target).saboteurs;
     let fastest = Ppm((fastest * 1e6) as u32).max(saboteurs);
     let (by, auditors) = if plan.has_delegated() {
@@ -175,7 +226,7 @@ fn of_middle(
     };
     let clique = sizing::replicas_bound(2, window, audits, fastest, by);
     // Results with one seat were audited for the target instead.
-    let of_single_seats = if plan.was_unpaired() {
+    let of_single_seats = if plan.paired() == Paired::Some {
         error_of(target)
     } else {
         0.0
@@ -226,11 +277,10 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
             ..of_big(view.plan(), target, seen, workers)
         };
     }
-    // This device may confirm all results, or two peers run each task.
-    let is_big = view.spec().check.is_some() || view.plan().is_big(seen, workers, target);
+    // This device may confirm all results, or workers check each other.
     Promise {
         regime,
-        error: is_big.then(|| error_of(target)),
+        error: Some(error_of(target)),
         by_check: false,
         clique_error: None,
         saboteurs: share(aim(seen, target).saboteurs),
@@ -258,6 +308,7 @@ pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>) -> Cost {
         workers,
         caught,
         since_restart,
+        alone_ms,
         ..
     } = view.summary(peer.reputation());
     let claims = notes.map(|notes| &*notes.refuted).unwrap_or_default();
@@ -275,6 +326,7 @@ pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>) -> Cost {
         workers: u32::try_from(workers).unwrap_or(u32::MAX),
         saboteurs_seen: caught.min(workers) as f64 / workers.max(1) as f64,
         since_restart,
+        alone_ms,
         claims: claims
             .iter()
             .take(CLAIMS_LISTED_MAX)

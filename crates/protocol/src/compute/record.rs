@@ -4,7 +4,7 @@ use crate::{
     compute::{
         options::{Inputs, ReduceSpec},
         status::{Counts, Summary},
-        verification::{pools::Round, windows::WindowId},
+        verification::{cross_checks::Level, pools::Round, windows::WindowId},
     },
     reputation::{Remembered, Windows},
 };
@@ -89,6 +89,10 @@ pub enum Record {
         /// Set if the window has closed as part of a pool.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         round: Option<Round>,
+        /// Set if the window is cross-checked. Such windows become final in the order of their
+        /// first draws.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        level: Option<Level>,
     },
     /// Audits of a window agreed with the results.
     Agreed {

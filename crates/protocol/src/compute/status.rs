@@ -81,9 +81,16 @@ pub struct Summary {
     /// The groups of its last workers, if any had several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crowd: Option<Census>,
-    /// Whether tasks had one seat at some time, for lack of independent workers.
+    /// Whether workers checked each other. In a middle job of release df2e8502 or before, each task
+    /// had two seats instead.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_cross_checked: bool,
+    /// Whether some tasks of such a job had only one seat, for lack of independent workers.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub was_unpaired: bool,
+    /// Whether such a job was begun before an upgrade, and ended after it.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub has_some_pairs: bool,
     /// How the audit windows of all jobs had ended when this job did.
     pub seen: Windows,
     /// The share of the seats that a clique of the assumed size gets if it has the fastest workers.
@@ -96,6 +103,9 @@ pub struct Summary {
     pub paid: u64,
     /// What these seats cost, without fees.
     pub owed: Credits,
+    /// The estimated time on this device alone, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alone_ms: Option<u64>,
     /// Whether what workers did before a restart is missing in these figures.
     pub since_restart: bool,
 }

@@ -9,6 +9,7 @@
 
 mod ballot;
 pub mod checks;
+pub mod cross_checks;
 pub mod pools;
 pub mod sizing;
 pub mod windows;
@@ -64,8 +65,7 @@ impl Rule {
     pub fn of(policy: Policy, regime: Regime) -> Self {
         match (policy, regime) {
             (Policy::Replicas(seats), _) => Self::replicas(seats),
-            (Policy::Audited(_), Regime::Big) => Self::replicas(1),
-            (Policy::Audited(_), Regime::Middle) => Self::replicas(2),
+            (Policy::Audited(_), Regime::Middle | Regime::Big) => Self::replicas(1),
             (Policy::Audited(_), Regime::Small | Regime::Unknown) => Self {
                 seats: 1,
                 confirms: true,
@@ -74,7 +74,7 @@ impl Rule {
         }
     }
 
-    /// The next step for a task. If it is an audit, one other claim or our own run is compared with
+    /// The next step for a task. If it is an audit, other claims or our own run are compared with
     /// the result. Otherwise the first matching case applies:
     ///
     /// 1. Enough workers have committed: ask them to reveal.
@@ -94,16 +94,6 @@ impl Rule {
         match ballot.audit() {
             Some(audit) => step_of_audit(ballot, &audit),
             None => self.step_of_seats(ballot),
-        }
-    }
-
-    /// Whether too few workers are left that could not have copied a revealed claim. No later seat
-    /// can make up for them, so we must run the task ourselves. specs/verification.md §2.
-    fn is_short(&self, ballot: &Ballot) -> bool {
-        match self.seats {
-            // The rule had two seats then, and the claim that is left may lack its outputs.
-            1 => ballot.is_revealed() && ballot.claims().count() == 1,
-            seats => ballot.lacks_timely_seats(usize::from(seats)),
         }
     }
 
@@ -138,7 +128,7 @@ impl Rule {
             (true, None) if trusted.is_some() => Step::Decide(claims[0]),
             (true, None) if ballot.has_member() && claims.len() < wanted => Step::Wait,
             // The remaining workers may all have copied one claim.
-            (true, None) if self.is_short(ballot) => Step::RunHere,
+            (true, None) if ballot.lacks_timely_seats(wanted) => Step::RunHere,
             // Enough claims agree.
             (true, None) if claims.len() >= wanted && self.confirms => Step::RunHere,
             (true, None) if claims.len() >= wanted => Step::Decide(claims[0]),
@@ -149,12 +139,11 @@ impl Rule {
     }
 }
 
-/// The next step for an audit. Another worker executes the task again, or we do. If the outcomes
+/// The next step for an audit. Other workers execute the task again, or we do. If the outcomes
 /// differ, our own run decides.
 fn step_of_audit(ballot: &Ballot, audit: &Audit) -> Step {
     let committed: Vec<LeaseId> = ballot.in_stage(|stage| matches!(stage, Stage::Committed(_)));
-    let mut claims = ballot.claims().map(|(_, _, outcome)| outcome).peekable();
-    let is_said = claims.peek().is_some();
+    let mut claims = ballot.claims().map(|(_, _, outcome)| outcome);
     match ballot.own() {
         _ if !committed.is_empty() => Step::Reveal(committed),
         _ if audit.method != Method::Rerun => checks::step(ballot, audit),
@@ -165,8 +154,8 @@ fn step_of_audit(ballot: &Ballot, audit: &Audit) -> Step {
         None if claims.any(|outcome| outcome != audit.outcome) => Step::RunHere,
         None if audit.agreed => Step::Wait,
         None if audit.own => Step::RunHere,
-        None if is_said => Step::Agree,
-        None if ballot.seats().is_empty() => Step::AddSeat,
+        None if ballot.has_heard_auditors() => Step::Agree,
+        None if ballot.auditors_missing() > 0 => Step::AddSeat,
         None => Step::Wait,
     }
 }

@@ -208,8 +208,8 @@ fn a_job_of_any_size_completes_with_a_single_worker() {
 }
 
 #[test]
-fn a_job_too_large_to_confirm_here_gets_a_second_seat() {
-    let (mut world, requester, _) = fast_mesh(6, 4, &[(2, Behaviour::Wrong)]);
+fn a_job_too_large_to_confirm_here_is_cross_checked() {
+    let (mut world, requester, _) = fast_mesh(6, 6, &[(2, Behaviour::Wrong)]);
     world.node_mut(requester).speed = seconds(2);
     let job = audited_by(Auditors::Auto, "middle", 400);
     let (id, counts) = run(&mut world, requester, &job);
@@ -218,7 +218,7 @@ fn a_job_too_large_to_confirm_here_gets_a_second_seat() {
 }
 
 #[test]
-fn a_job_too_large_to_confirm_here_is_audited_if_that_is_cheaper_than_second_seats() {
+fn a_job_too_large_to_confirm_here_keeps_windows_if_their_audits_are_few() {
     for liars in [
         &[][..],
         &[(2, Behaviour::Wrong)],
@@ -278,26 +278,17 @@ fn a_run_that_exposes_a_lie_and_a_large_job_finalises_its_task_once() {
 }
 
 #[test]
-fn a_job_gets_no_more_workers_than_keep_its_audits_cheap() {
-    let (mut world, requester, _) = fast_mesh(10, 40, &[]);
-    world.node_mut(requester).speed = seconds(1);
+fn a_big_job_gets_no_more_workers_than_keep_its_audits_cheap() {
+    let (mut world, requester, first) = fast_mesh(10, 4, &[]);
+    world.set_speed(&first, seconds(1));
     let job = audited_by(Auditors::Mesh, "shared", 4_000);
-    let (id, _) = run(&mut world, requester, &job);
-    let view = world.shown(requester, id);
-    let seen = world.peer(requester).reputation().windows();
-    let most = view.plan().leases_for_cheap_audits();
-    assert!(
-        (16..40).contains(&most) && view.workers().len() <= most,
-        "{most}"
-    );
-    assert!(
-        view.plan().is_big(seen, most, target(Auditors::Mesh))
-            && !view.plan().is_big(seen, most + 1, target(Auditors::Mesh))
-    );
-    assert!(
-        !view.plan().is_big(seen, most, target(Auditors::Own)),
-        "own audits would cost the requester as much as the job"
-    );
+    let id = world.submit_plain(requester, &job);
+    world.run_for(seconds(5));
+    let more = world.add_honest(36, 2);
+    world.connect_all(requester, &more);
+    world.complete_right(requester, &job, seconds(600));
+    let hired = world.shown(requester, id).hired();
+    assert!((16..30).contains(&hired), "{hired}");
 }
 
 #[test]

@@ -66,28 +66,25 @@ fn a_room_of_forty_is_hired_within_seconds_and_its_cheat_is_caught() {
 }
 
 #[test]
-fn the_seats_follow_a_second_room_that_comes_and_goes() {
+fn the_checks_follow_further_groups_that_come_and_go() {
     for seed in 0..10 {
         let (mut world, requester, _) = rooms(seed, &[2]);
-        let job = usual(900);
+        let job = usual(600);
         let id = world.submit_plain(requester, &job);
-        let plan_after = |world: &mut World, time| {
+        let regime_after = |world: &mut World, time| {
             world.run_for(time);
-            let view = world.shown(requester, id);
-            (view.plan().regime(), view.seats())
+            world.shown(requester, id).plan().regime()
         };
-        assert_eq!(plan_after(&mut world, seconds(15)), (Regime::Big, 1));
-        let second = add_room(&mut world, requester, 9, 2);
+        assert_eq!(regime_after(&mut world, seconds(15)), Regime::Big);
+        let others = [7, 8, 9].map(|number| add_room(&mut world, requester, number, 1)[0]);
         let time = millis(15_000 + 50 * seed);
-        assert_eq!(plan_after(&mut world, time), (Regime::Middle, 2));
-        second.into_iter().for_each(|worker| world.kill(worker));
-        assert_eq!(plan_after(&mut world, seconds(15)), (Regime::Middle, 1));
+        assert_eq!(regime_after(&mut world, time), Regime::Middle);
+        let before = world.shown(requester, id).counts().own_runs;
+        others.into_iter().for_each(|worker| world.kill(worker));
+        assert_eq!(regime_after(&mut world, seconds(15)), Regime::Middle);
         world.complete_right(requester, &job, seconds(600));
-        let audits = world.shown(requester, id).counts().audits;
-        assert!(
-            audits > 150,
-            "single seats need more than ten audits: {audits}"
-        );
+        let own = world.shown(requester, id).counts().own_runs - before;
+        assert!(own > 150, "a room does not check itself: {own}");
     }
 }
 

@@ -8,6 +8,7 @@ mod bidding;
 mod checking;
 mod clocks;
 mod content;
+mod cross_checks;
 mod denial;
 mod ending;
 mod execution;

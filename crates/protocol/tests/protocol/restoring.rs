@@ -5,7 +5,10 @@ use crate::{
     world::{World, id_of, job, millis, sealing, seconds},
 };
 use pocketmesh_ledger::{self as ledger, Audit, Entry, record::Content};
-use pocketmesh_protocol::{End, Inputs, Record, compute};
+use pocketmesh_protocol::{
+    End, Inputs, Record,
+    compute::{self, jobs::plan::Paired},
+};
 use pocketmesh_types::{Auditors, JobId, PeerId, ServiceSet, TaskIndex, limits};
 use std::collections::BTreeSet;
 
@@ -187,18 +190,29 @@ fn such_a_payee_gets_no_second_receipt_for_a_seat_and_is_paid_for_the_next_job()
 
 #[test]
 fn after_a_restart_a_claim_beside_another_waits_for_the_audits() {
-    let (mut world, client, _) = fast_mesh(6, 4, &[]);
-    // Slow audits, so that the job gets second seats, and its results stay held.
+    let (mut world, client, workers) = fast_mesh(6, 3, &[]);
+    // Slow audits, so that the results stay held.
     world.node_mut(client).speed = seconds(2);
     let job = audited_by(Auditors::Auto, "beside", 400);
     let id = id_of(&job);
     world.submit(client, &job, Inputs::None);
-    let end = world.now() + seconds(60);
-    assert!(world.run_until(end, |world| !beside(world, client).is_empty()));
-    let seats = beside(&world, client);
-    world.restart(client, millis(1));
-    world.run_for(millis(500));
+    let end = world.now() + seconds(600);
+    let closes = |it: &compute::Record| matches!(it, compute::Record::Drawn { fills: false, .. });
+    assert!(world.run_until(end, |world| world.records(client).any(closes)));
+    // Release df2e8502 gives each task of such a job a second seat.
+    for record in &mut world.host_mut(client).disk {
+        if let Record::Compute(compute::Record::Delivered { worker, tasks, .. }) = record {
+            let other = workers[usize::from(*worker == workers[0])];
+            tasks
+                .iter_mut()
+                .for_each(|task| task.workers = vec![*worker, other]);
+        }
+    }
     let paid = |world: &World| BTreeSet::from_iter(paid_seats(world, client, id));
+    let seats = &beside(&world, client) - &paid(&world);
+    world.restart(client, millis(1));
+    assert_eq!(world.shown(client, id).plan().paired(), Paired::Some);
+    world.run_for(millis(500));
     assert_eq!(&paid(&world) & &seats, BTreeSet::new());
     assert_eq!(world.finish(client, id, seconds(600)), End::Complete);
     world.run_for(seconds(20));

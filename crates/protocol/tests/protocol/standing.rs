@@ -197,7 +197,7 @@ fn a_worker_accepts_only_what_the_auction_covers() {
 #[test]
 fn a_long_job_stays_small_only_under_standing_leases() {
     for (pause, regime) in [(1, Regime::Small), (40, Regime::Middle)] {
-        let (mut world, requester, _) = World::mesh(701, 3);
+        let (mut world, requester, _) = World::mesh(701, 4);
         let sixteen = |number| JobSpec {
             tasks: 16,
             ..small(number)

@@ -482,6 +482,7 @@ fn every_ballot_of_an_audit_leads_to_its_step() {
             owner,
             outcome: right,
             own: here,
+            checkers: None,
             failed_check: false,
             agreed,
             since,
@@ -565,11 +566,6 @@ fn a_requested_claim_that_never_arrived_may_have_been_copied() {
         Rule::replicas(2).step(&ballot),
         Step::RunHere,
         "a claim that did not arrive may have been read on its way"
-    );
-    assert_eq!(
-        Rule::replicas(1).step(&ballot),
-        Step::AddSeat,
-        "one seat has nobody to copy from"
     );
 }
 

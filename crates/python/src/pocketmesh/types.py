@@ -982,6 +982,7 @@ class Connected(TypedDict):
 
 class Cost(TypedDict):
     all_per_result: float
+    alone_ms: NotRequired[int | None]
     audits: int
     checks: int
     claims: list[RefutedClaim]
@@ -1880,6 +1881,7 @@ class JobSpec(TypedDict):
 
 
 class JobSummary(TypedDict):
+    alone_ms: NotRequired[int | None]
     created: UnixTime
     disk: int | None
     done: int

@@ -1,10 +1,13 @@
 //! What `run` says about a job that has ended: what was done, how good the result is, what it cost,
-//! and where it is. Each takes one line.
+//! and where it is.
 
 use super::{command, row};
-use crate::{cli::Layout, context::Context, quantity, spending, staged, terminal::one_line, trust};
+use crate::{
+    cli::Layout, context::Context, gain, quantity, spending, staged, terminal::one_line, trust,
+};
 use pocketmesh_api::{JobSummary, Promise, Report, Spending, task::LIST_ORIGINS};
 use pocketmesh_types::text::quoted;
+use std::iter::{once, repeat};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,7 +35,7 @@ pub fn state_text(job: &JobSummary) -> String {
     }
 }
 
-/// Says how many tasks have a result, and where they ran.
+/// Says how many tasks have a result, where they ran, and what that has gained.
 pub fn done(job: &JobSummary, took: Duration) -> String {
     let tasks = quantity::count(job.tasks.into(), "task");
     // Without `--provisional`, no result is held any more.
@@ -66,7 +69,12 @@ pub fn done(job: &JobSummary, took: Duration) -> String {
     if !shown.is_empty() {
         text += &format!("; runs: {}", shown.join(", "));
     }
-    row(if have_all_failed { "failed" } else { "done" }, text)
+    let done = row(if have_all_failed { "failed" } else { "done" }, text);
+    let labels = once("gain").chain(repeat(""));
+    let gain = labels
+        .zip(gain::lines(job))
+        .map(|(label, line)| row(label, line));
+    once(done).chain(gain).collect::<Vec<_>>().join("\n")
 }
 
 /// Says how many results may be wrong, and what they cost if anybody is owed something. `refuted`

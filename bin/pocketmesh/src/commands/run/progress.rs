@@ -284,6 +284,7 @@ mod tests {
             disk: None,
             waits_for: None,
             refused_for: None,
+            alone_ms: None,
             paused: false,
             ending: false,
             transfer: None,

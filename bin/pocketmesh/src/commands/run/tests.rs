@@ -49,6 +49,7 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         disk: None,
         waits_for: None,
         refused_for: None,
+        alone_ms: None,
         paused: false,
         ending: false,
         transfer: None,
@@ -157,7 +158,7 @@ fn a_small_job_is_done_here() {
 }
 
 #[test]
-fn a_middle_job_runs_every_task_of_strangers_twice() {
+fn a_job_that_misses_its_target_states_the_bound_for_a_clique() {
     let estimate = Estimate {
         task_us: 2_000_000,
         here_ms: 2_400_000,
@@ -184,6 +185,30 @@ fn a_middle_job_runs_every_task_of_strangers_twice() {
     ];
     let paid = spending(None, None, 771_234);
     assert_after(&job, [480, 3_840, 0], &promise, &paid, &after);
+}
+
+#[test]
+fn the_last_lines_say_what_the_mesh_gave_and_explain_a_small_gain() {
+    let lines = |alone_ms| {
+        let begun = job(100, Regime::Middle, ALONE);
+        let ended = JobSummary {
+            done: 100,
+            own_runs: 30,
+            executions: 170,
+            alone_ms: Some(alone_ms),
+            finished: Some(begun.created + Duration::from_secs(200)),
+            ..begun
+        };
+        let text = ending::done(&ended, Duration::from_secs(200));
+        text.lines().skip(1).map(String::from).collect::<Vec<_>>()
+    };
+    let gain = [
+        "gain    3.6 times as fast as this device alone (about 12 min)",
+        "        50 % of the runs were checks or repeats",
+    ];
+    assert_eq!(lines(720_000), gain);
+    assert!(lines(240_000)[2].contains("more and shorter tasks"));
+    assert!(lines(59_000).is_empty());
 }
 
 #[test]

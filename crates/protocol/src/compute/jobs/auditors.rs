@@ -1,7 +1,7 @@
 //! Who audits which result. specs/verification.md §4.
 //!
-//! The requester draws the auditor of a result among the workers that may audit it, and waits for
-//! it. If the first worker with room took the audit, fast saboteurs would audit one another.
+//! The requester draws the auditors of a result among the workers that may audit it, and waits for
+//! them. If the first worker with room took the audit, fast saboteurs would audit one another.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -9,75 +9,119 @@ use alloc::{
 };
 use pocketmesh_types::{LeaseId, TaskIndex};
 
-/// The audits that want a worker, and the workers that were drawn for them.
+/// The seats that an audit lacks.
+#[derive(Debug)]
+struct Wanted {
+    /// Each worker begins the audits with the lowest rank first.
+    rank: u32,
+    seats: usize,
+    drawn: Vec<LeaseId>,
+}
+
+/// The audits that want workers, and the workers that were drawn for them.
 ///
-/// An audit is [open](Self::open) until a lease is [assigned](Self::assign) to it. It keeps that
-/// lease until the worker begins the audit, or leaves.
+/// An audit is [open](Self::open) until a lease is [assigned](Self::assign) to each of its seats.
+/// It keeps a lease until the worker begins the audit, or leaves.
 #[derive(Debug, Default)]
 pub struct Auditors {
-    /// Audits without a worker.
+    wanted: BTreeMap<TaskIndex, Wanted>,
     open: BTreeSet<TaskIndex>,
-    /// The other audits, by the lease that was drawn.
-    of: BTreeMap<LeaseId, BTreeSet<TaskIndex>>,
-    drawn: BTreeMap<TaskIndex, LeaseId>,
+    /// The audits that each lease was drawn for, by their rank.
+    queues: BTreeMap<LeaseId, BTreeSet<(u32, TaskIndex)>>,
 }
 
 impl Auditors {
-    /// An audit wants a worker. If one was drawn for it, it keeps that one.
-    pub fn want(&mut self, task: TaskIndex) {
-        if !self.drawn.contains_key(&task) {
-            self.open.insert(task);
-        }
+    /// An audit wants this many more seats. It keeps the workers that were drawn for it.
+    pub fn want(&mut self, task: TaskIndex, seats: usize, rank: u32) {
+        let wanted = self.wanted.entry(task).or_insert_with(|| Wanted {
+            rank,
+            seats,
+            drawn: Vec::new(),
+        });
+        wanted.seats = seats;
+        self.update(task);
     }
 
     /// An audit no longer wants a worker.
     pub fn remove(&mut self, task: TaskIndex) {
-        self.open.remove(&task);
-        if let Some(lease) = self.drawn.remove(&task)
-            && let Some(tasks) = self.of.get_mut(&lease)
-        {
-            tasks.remove(&task);
+        while let Some(&lease) = self.of(task).first() {
+            self.unassign(task, &lease);
         }
+        self.wanted.remove(&task);
+        self.open.remove(&task);
     }
 
     /// Draws a lease for an audit.
     pub fn assign(&mut self, task: TaskIndex, lease: LeaseId) {
-        self.remove(task);
-        self.drawn.insert(task, lease);
-        self.of.entry(lease).or_default().insert(task);
+        if let Some(wanted) = self.wanted.get_mut(&task) {
+            wanted.drawn.push(lease);
+            let queue = self.queues.entry(lease).or_default();
+            queue.insert((wanted.rank, task));
+            self.update(task);
+        }
+    }
+
+    /// An audit no longer waits for this lease.
+    pub fn unassign(&mut self, task: TaskIndex, lease: &LeaseId) {
+        if let Some(wanted) = self.wanted.get_mut(&task) {
+            wanted.drawn.retain(|other| other != lease);
+            if let Some(queue) = self.queues.get_mut(lease) {
+                queue.remove(&(wanted.rank, task));
+            }
+            self.update(task);
+        }
+    }
+
+    fn update(&mut self, task: TaskIndex) {
+        let wanted = self.wanted.get(&task);
+        if wanted.is_some_and(|wanted| wanted.drawn.len() < wanted.seats) {
+            self.open.insert(task);
+        } else {
+            self.open.remove(&task);
+        }
     }
 
     /// A lease takes no more tasks, so that others are drawn for its audits.
     pub fn release(&mut self, lease: &LeaseId) {
-        for task in self.of.remove(lease).unwrap_or_default() {
-            self.drawn.remove(&task);
-            self.open.insert(task);
+        for (_, task) in self.queues.remove(lease).unwrap_or_default() {
+            self.unassign(task, lease);
         }
     }
 
-    /// The audits without a worker.
+    /// The audits for which a worker has yet to be drawn.
     pub fn open(&self) -> Vec<TaskIndex> {
         self.open.iter().copied().collect()
     }
 
-    /// The next audit of a lease.
-    pub fn next_of(&self, lease: &LeaseId) -> Option<TaskIndex> {
-        self.of.get(lease)?.first().copied()
+    /// Whether an audit is one of them.
+    pub fn is_open(&self, task: TaskIndex) -> bool {
+        self.open.contains(&task)
     }
 
-    /// The lease that was drawn for an audit.
-    pub fn of(&self, task: TaskIndex) -> Option<LeaseId> {
-        self.drawn.get(&task).copied()
+    /// The audits that wait for a lease, the next one first.
+    pub fn queue_of(&self, lease: &LeaseId) -> impl Iterator<Item = TaskIndex> {
+        let queue = self.queues.get(lease).into_iter().flatten();
+        queue.map(|&(_, task)| task)
+    }
+
+    /// The next audit of a lease.
+    pub fn next_of(&self, lease: &LeaseId) -> Option<TaskIndex> {
+        self.queue_of(lease).next()
+    }
+
+    /// The leases that were drawn for an audit, and have not begun it.
+    pub fn of(&self, task: TaskIndex) -> &[LeaseId] {
+        self.wanted.get(&task).map_or(&[], |wanted| &wanted.drawn)
     }
 
     /// The number of audits that want a worker.
     pub fn len(&self) -> usize {
-        self.open.len() + self.drawn.len()
+        self.wanted.len()
     }
 
     /// Whether no audit wants a worker.
     pub fn is_empty(&self) -> bool {
-        self.len() == 0
+        self.wanted.is_empty()
     }
 
     /// Forgets every audit.
@@ -91,24 +135,38 @@ mod tests {
     use super::*;
     use pocketmesh_types::Hash;
 
+    const ONE: LeaseId = LeaseId(Hash([1; 32]));
+    const OTHER: LeaseId = LeaseId(Hash([2; 32]));
+
     #[test]
     fn an_audit_keeps_its_auditor_until_that_one_leaves() {
         let mut auditors = Auditors::default();
-        let [one, other] = [1, 2].map(|name| LeaseId(Hash([name; 32])));
-        [5, 6, 7].into_iter().for_each(|task| auditors.want(task));
-        auditors.assign(5, one);
-        auditors.assign(6, other);
-        auditors.want(5);
+        (5..8).for_each(|task| auditors.want(task, 1, 0));
+        auditors.assign(5, ONE);
+        auditors.assign(6, OTHER);
+        auditors.want(5, 1, 0);
         assert_eq!(
-            (auditors.open(), auditors.next_of(&one), auditors.len()),
+            (auditors.open(), auditors.next_of(&ONE), auditors.len()),
             (alloc::vec![7], Some(5), 3)
         );
-        auditors.release(&one);
+        auditors.release(&ONE);
         assert_eq!(
-            (auditors.open(), auditors.next_of(&one)),
+            (auditors.open(), auditors.next_of(&ONE)),
             (alloc::vec![5, 7], None)
         );
         auditors.remove(6);
-        assert_eq!((auditors.next_of(&other), auditors.len()), (None, 2));
+        assert_eq!((auditors.next_of(&OTHER), auditors.len()), (None, 2));
+    }
+
+    #[test]
+    fn a_checker_that_leaves_frees_only_its_own_seat() {
+        let mut auditors = Auditors::default();
+        auditors.want(5, 2, 0);
+        auditors.assign(5, ONE);
+        auditors.assign(5, OTHER);
+        assert!(!auditors.is_open(5));
+        auditors.release(&ONE);
+        assert!(auditors.is_open(5));
+        assert_eq!(auditors.of(5), [OTHER]);
     }
 }

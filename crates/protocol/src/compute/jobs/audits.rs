@@ -9,12 +9,14 @@ use crate::{
         FinalTask,
         jobs::{
             ages::{Ages, Outlook},
+            groups::Census,
             pace::Paces,
             plan::{AuditPlan, aim},
         },
         status::Sample,
         verification::{
             Audit,
+            cross_checks::{CrossChecks, Level, Rate},
             pools::{self, Pools, Round},
             sizing::Ppm,
             windows::{Stage, Window, WindowId, Windows},
@@ -36,6 +38,9 @@ const PART_MIN: u32 = limits::SLICE_TASKS_DEFAULT / 4;
 /// would confirm every fifth newcomer that computes nothing, and new names are free. With three, it
 /// confirms one in 125.
 const FIRST_AUDITS: u32 = 3;
+/// Until then, a worker gets no new tasks while this many of its results wait for cross-checks. A
+/// liar computes nothing, and would otherwise take all tasks of a job before it is found. *Guess*.
+const NEWCOMER_RESULTS_MAX: u32 = 16;
 
 /// A result on its way into a window.
 #[derive(Debug)]
@@ -109,8 +114,6 @@ pub struct Crew {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draw {
     pub(super) window: WindowId,
-    /// The worker that delivered the results.
-    pub(super) owner: PeerId,
     pub(super) tasks: Vec<TaskIndex>,
     /// Whether the requester runs them itself.
     pub(super) is_own: bool,
@@ -118,6 +121,8 @@ pub struct Draw {
     pub(super) is_last: bool,
     /// Set if it has closed as part of a pool.
     pub(super) round: Option<Round>,
+    /// Set if it is cross-checked.
+    pub(super) level: Option<Level>,
 }
 
 /// The windows of a job, and the results that they hold.
@@ -142,6 +147,7 @@ pub struct Audits {
     paces: Paces,
     ages: Ages,
     pools: Pools,
+    cross_checks: CrossChecks,
     /// The newest window that was filling when another closed alone. The bound of that one has
     /// counted on the results of these windows, so they may not count in a pool again.
     unpoolable: Option<WindowId>,
@@ -166,6 +172,7 @@ impl Audits {
             paces: Paces::default(),
             ages: Ages::default(),
             pools: Pools::default(),
+            cross_checks: CrossChecks::default(),
             unpoolable: None,
             by_others: BTreeSet::new(),
             agreed: BTreeMap::new(),
@@ -265,6 +272,16 @@ impl Audits {
         }
     }
 
+    /// The same for a result whose worker is not refuted. Returns whether it was held.
+    pub fn withdraw(&mut self, task: TaskIndex) -> bool {
+        let Some(window) = self.get(task).map(|held| held.window) else {
+            return false;
+        };
+        self.cross_checks.on_dropped(window);
+        self.release(task);
+        true
+    }
+
     /// Takes the result of a task whose window has ended. `None` if our own run has corrected it
     /// meanwhile.
     pub fn take(&mut self, task: TaskIndex) -> Option<Held> {
@@ -360,7 +377,7 @@ impl Audits {
     }
 
     /// The windows that fill, and have results.
-    fn begun(&self) -> impl Iterator<Item = (WindowId, &Window)> {
+    pub fn begun(&self) -> impl Iterator<Item = (WindowId, &Window)> {
         let filling = self.windows.filling();
         filling.filter(|(_, window)| !window.results().is_empty())
     }
@@ -392,16 +409,93 @@ impl Audits {
 
     fn issue_round(&mut self, draws: Vec<pools::Draw>) -> Vec<Draw> {
         let issue = |draw: pools::Draw| {
-            Some(self.issue(Draw {
+            self.issue(Draw {
                 window: draw.window,
-                owner: self.owner(draw.window)?,
                 tasks: draw.tasks,
                 is_own: true,
                 is_last: true,
                 round: Some(draw.round),
-            }))
+                level: None,
+            })
         };
-        draws.into_iter().filter_map(issue).collect()
+        draws.into_iter().map(issue).collect()
+    }
+
+    /// The windows that wait for cross-checks.
+    pub fn cross_checks(&self) -> &CrossChecks {
+        &self.cross_checks
+    }
+
+    /// Whether few audits have agreed with a worker so far.
+    pub fn is_new(&self, worker: &PeerId) -> bool {
+        self.paces.agreed(worker) < FIRST_AUDITS
+    }
+
+    /// Whether a worker has to wait for the checks of its first results.
+    pub fn is_too_far_ahead(&self, worker: &PeerId) -> bool {
+        let closed = self.cross_checks.of(worker);
+        let results = closed.filter_map(|id| Some(self.windows.get(id)?.results().len()));
+        self.is_new(worker) && results.sum::<u32>() >= NEWCOMER_RESULTS_MAX
+    }
+
+    /// The level of the next cross-checks, if `left` tasks are not final.
+    pub fn level(&self, left: u32) -> Level {
+        self.cross_checks.level().unwrap_or_else(|| {
+            // The bounds of other windows have counted on all held results but these.
+            let free = self.begun().filter(|&(id, _)| Some(id) > self.unpoolable);
+            let free: u32 = free.map(|(_, window)| window.results().len()).sum();
+            let held = u32::try_from(self.held.len()).unwrap_or(u32::MAX);
+            Level::first(left.saturating_sub(held) + free)
+        })
+    }
+
+    /// The cross-checks to expect at that level.
+    pub fn rate(&self, seen: Seen, left: u32) -> Rate {
+        self.plan.rate(seen, self.level(left), self.plan.census())
+    }
+
+    /// Draws the cross-checks of these windows. `below(m)` is a random number below m.
+    pub fn draw_cross_checks(
+        &mut self,
+        windows: &[WindowId],
+        level: Level,
+        crew: &Crew,
+        checkers: Census,
+        below: impl FnMut(usize) -> usize,
+    ) -> Vec<Draw> {
+        let seen = self.seen(crew);
+        let mut below = narrow(below);
+        let mut draws = Vec::new();
+        for &id in windows {
+            // The journal knows neither a worker's group, nor who has checked it already.
+            let is_own = self
+                .held_in(id)
+                .any(|held| held.lease == LeaseId::default());
+            let checkers = if is_own { Census::default() } else { checkers };
+            let rate = self.plan.rate(seen, level, checkers);
+            let tasks = self
+                .cross_checks
+                .draw(&mut self.windows, id, level, rate, &mut below);
+            // These would follow the draw in the journal, and pass for its checks.
+            if let Some(agreed) = self.agreed.get_mut(&id) {
+                agreed.retain(|task| !tasks.contains(task));
+            }
+            draws.push(self.issue(Draw {
+                window: id,
+                tasks,
+                is_own,
+                is_last: true,
+                round: None,
+                level: Some(level),
+            }));
+        }
+        draws
+    }
+
+    fn held_in(&self, window: WindowId) -> impl Iterator<Item = &Held> {
+        let window = self.windows.get(window).into_iter();
+        let tasks = window.flat_map(|window| window.results().iter());
+        tasks.filter_map(|task| self.get(task))
     }
 
     /// A draw is on its way to the disk.
@@ -434,7 +528,7 @@ impl Audits {
         // about the others, and do not count.
         let drawn = window.audits().saturating_sub(FIRST_AUDITS);
         let expected = if is_last { len.max(1) } else { len.max(usual) };
-        let is_new = !is_last && self.paces.agreed(&owner) < FIRST_AUDITS;
+        let is_new = !is_last && self.is_new(&owner);
         // A few audits expose a newcomer that computes nothing. With more, the members of a clique
         // would be paid for confirming it.
         let pace = if is_new {
@@ -443,14 +537,14 @@ impl Audits {
             self.pace_of(id, &owner, crew)
         };
         let seen = self.seen(crew);
-        let mut sample = match self.plan.sample_of_pairs(expected) {
+        let mut sample = if !is_last && self.is_pooled() {
             // A pool draws its sample when it closes. Its parts are audited only to be paid.
-            _ if !is_last && self.is_pooled() => Sample {
+            Sample {
                 count: 0,
                 is_own: true,
-            },
-            Some(sample) if self.has_only_pairs(window) => sample,
-            _ => self.plan.sample_at(seen, workers, expected, target, pace),
+            }
+        } else {
+            self.plan.sample_at(seen, workers, expected, target, pace)
         };
         if sample.is_own && is_last && self.plan.may_be_short(seen, workers, len, target, pace) {
             sample = Sample {
@@ -480,18 +574,12 @@ impl Audits {
         }
         Some(self.issue(Draw {
             window: id,
-            owner,
             tasks,
             is_own: sample.is_own,
             is_last,
             round: None,
+            level: None,
         }))
-    }
-
-    /// Whether a second seat has agreed with every result of a window.
-    fn has_only_pairs(&self, window: &Window) -> bool {
-        let mut results = window.results().iter();
-        results.all(|task| self.get(task).is_some_and(|held| held.beside.is_some()))
     }
 
     /// Remembers what later draws have to know about this one.
@@ -502,7 +590,7 @@ impl Audits {
         } else if !draw.is_own {
             self.by_others.insert(draw.window);
         }
-        if draw.is_last && draw.round.is_none() {
+        if draw.is_last && draw.round.is_none() && draw.level.is_none() {
             self.unpoolable = self.begun().map(|(id, _)| id).max();
         }
     }
@@ -523,8 +611,11 @@ impl Audits {
             .unwrap_or_default()
     }
 
-    /// An audit has agreed with the result.
+    /// An audit has agreed with the result. That is too little if a void has raised its checks.
     pub fn agree(&mut self, audit: &Audit, task: TaskIndex) {
+        if audit.checkers < self.cross_checks.checkers(audit.window, task) {
+            return;
+        }
         self.windows.agree(audit.window, task);
         self.paces.on_agreed(audit.owner);
         self.agreed.entry(audit.window).or_default().push(task);
@@ -537,25 +628,35 @@ impl Audits {
 
     /// Takes the windows whose audits have all agreed.
     pub fn take_passed(&mut self) -> Vec<(WindowId, Window)> {
+        let has_passed =
+            |id, window: &Window| window.has_passed() && !self.storing.contains_key(&id);
         let mut passed: Vec<WindowId> = self
             .windows
             .iter()
-            .filter(|(id, window)| window.has_passed() && !self.storing.contains_key(id))
+            .filter(|&(id, window)| has_passed(id, window) && !self.cross_checks.contains(id))
             .map(|(id, _)| id)
             .collect();
         self.pools.retain_released(&self.windows, &mut passed);
+        let is_checked = |id| self.windows.get(id).is_some_and(|it| has_passed(id, it));
+        passed.extend(self.cross_checks.released(is_checked));
         passed
             .into_iter()
-            .map(|id| {
-                self.agreed.remove(&id);
-                self.pools.remove(id);
-                (id, self.windows.take_passed(id).expect("it has passed"))
-            })
+            .filter_map(|id| Some((id, self.remove(id)?)))
             .collect()
+    }
+
+    /// Takes a window that is final, now or before the restart.
+    pub fn remove(&mut self, id: WindowId) -> Option<Window> {
+        let window = self.windows.remove(id)?;
+        self.agreed.remove(&id);
+        self.pools.remove(id);
+        self.cross_checks.remove(id, &window.owner());
+        Some(window)
     }
 
     /// Takes all windows of a worker whose claim was refuted.
     pub fn void(&mut self, worker: &PeerId) -> Vec<(WindowId, Window)> {
+        self.cross_checks.on_void(worker);
         let void = self.windows.void(worker);
         for (id, window) in &void {
             self.pools.on_void(*id, window);
@@ -615,20 +716,28 @@ impl Audits {
         if let Some(round) = draw.round {
             self.pools.on_drawn(&self.windows, draw.window, round);
         }
+        if let Some((level, owner)) = draw.level.zip(self.owner(draw.window)) {
+            self.cross_checks.restore(draw.window, owner, level);
+            self.plan.restore_middle();
+        } else if draw.is_last && draw.is_own && self.relies_on_pairs(draw.window) {
+            self.plan.restore_paired();
+        }
         self.note(draw);
-        // If any draw of a window was ours, no worker may take its audits over.
-        *self.restored.entry(draw.window).or_default() |= draw.is_own;
+        // If any draw of a window was ours, no worker may take its audits over. Nor may it take a
+        // cross-check, because new checkers would give a lie a second chance.
+        *self.restored.entry(draw.window).or_default() |= draw.is_own || draw.level.is_some();
+    }
+
+    /// Whether all results of a window had a second seat, and not all were audited.
+    fn relies_on_pairs(&self, id: WindowId) -> bool {
+        let window = self.windows.get(id);
+        window.is_some_and(|window| window.audits() < window.results().len())
+            && self.held_in(id).all(|held| held.beside.is_some())
     }
 
     /// An audit has agreed before the restart.
     pub fn restore_agreed(&mut self, window: WindowId, task: TaskIndex) {
         self.windows.agree(window, task);
-    }
-
-    /// A window was final before the restart.
-    pub fn restore_passed(&mut self, window: WindowId) -> Option<Window> {
-        self.pools.remove(window);
-        self.windows.remove(window)
     }
 
     /// Takes the windows that were drawn from before the restart.
@@ -641,6 +750,7 @@ impl Audits {
         self.windows = Windows::default();
         self.paces = Paces::default();
         self.pools = Pools::default();
+        self.cross_checks = CrossChecks::default();
         self.held.clear();
     }
 }

@@ -55,6 +55,7 @@ impl Decisions {
                 own: draw.is_own,
                 fills: !draw.is_last,
                 round: draw.round,
+                level: draw.level,
             });
             let draw = Decision::Draw {
                 job: id,

@@ -41,6 +41,11 @@ impl Census {
         census
     }
 
+    /// This many workers, each a group by itself.
+    pub fn apart(workers: usize) -> Self {
+        Self::of(core::iter::repeat_n(None, workers))
+    }
+
     /// Whether any group has several workers.
     pub fn has_crowd(self) -> bool {
         self.largest > 1
@@ -69,11 +74,23 @@ impl Census {
     /// The share of saboteurs among the auditors of a saboteur, if they are this share of all
     /// workers. At worst it is in the largest group, and all its friends are outside.
     pub fn among_auditors(self, saboteurs: Ppm) -> Ppm {
+        self.outside(1, saboteurs)
+    }
+
+    /// The same for each checker that one result can have, if all before it were saboteurs.
+    pub fn among_checkers(self, saboteurs: Ppm) -> impl Iterator<Item = Ppm> {
+        (1..self.groups).map(move |taken| self.outside(taken, saboteurs))
+    }
+
+    /// The largest share of saboteurs outside of `taken` groups that have a saboteur each.
+    fn outside(self, taken: usize, saboteurs: Ppm) -> Ppm {
         if !self.has_crowd() {
             return saboteurs;
         }
-        let friends = (u64::from(saboteurs.0) * self.workers as u64).saturating_sub(WHOLE);
-        let share = friends.checked_div(self.outsiders() as u64);
+        let all = u64::from(saboteurs.0) * self.workers as u64;
+        let friends = all.saturating_sub(taken as u64 * WHOLE);
+        let others = self.workers.saturating_sub(taken * self.largest);
+        let share = friends.checked_div(others.max(self.groups - taken) as u64);
         Ppm(share.unwrap_or(WHOLE).min(WHOLE) as u32).max(saboteurs)
     }
 }
@@ -93,6 +110,12 @@ mod tests {
         assert_eq!((census.workers, census.groups, census.largest), (20, 9, 12));
         assert!(!census.is_lopsided());
         assert!(room_and_others(12, 3).is_lopsided() && room_and_others(0, 1).is_lopsided());
+    }
+
+    #[test]
+    fn each_further_checker_comes_from_a_further_group() {
+        let shares = room_and_others(16, 4).among_checkers(Ppm(200_000));
+        assert!(shares.eq([750_000, 666_666, 500_000, 200_000].map(Ppm)));
     }
 
     #[test]

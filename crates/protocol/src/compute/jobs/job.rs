@@ -13,6 +13,7 @@
 //! | [`own_tasks`] | which tasks this device runs |
 //! | [`auditing`] | which tasks run once more, and what follows from the outcome |
 //! | [`checking`] | which audits run the checking program instead |
+//! | `cross_checking` | when the results of a middle job are drawn |
 //! | [`finals`] | which results are final, and who is paid for them |
 //! | [`hearing`] | who is convicted |
 //!
@@ -22,6 +23,7 @@
 
 pub mod auditing;
 pub mod checking;
+mod cross_checking;
 pub mod finals;
 pub mod hearing;
 pub mod hiring;
@@ -191,6 +193,7 @@ impl Job {
             job: self.id,
             spec: &self.spec,
             audits: &mut self.audits,
+            budget: &self.budget,
             counts: &mut self.counts,
             own_runs: &mut self.own_runs,
             parts: &mut self.parts,
@@ -237,6 +240,7 @@ impl Job {
             let at = context.now + left;
             context.timers.set(Timer::Deadline(self.id), at);
         }
+        self.follow_plan(context);
         // The audits from before a restart go on: the same ones, without those that had agreed.
         for (window, is_own) in self.audits.take_restored() {
             self.start_audits(context, window, is_own);
@@ -416,7 +420,11 @@ impl Job {
         self.audits.on_draw_stored(window);
         self.start_audits(context, window, is_own);
         self.seating().fill_all(context);
-        self.hiring().hurry(context);
+        // Cross-checks are drawn all the time, and need an offer only if they lack a worker.
+        if !self.audits.cross_checks().contains(window) || !self.tally.auditors().open().is_empty()
+        {
+            self.hiring().hurry(context);
+        }
         if self.roster.is_empty() {
             self.watch(context);
         }
@@ -507,6 +515,7 @@ impl Job {
         for (lease, task) in self.hearing().summon() {
             self.seating().give(context, lease, &[task]);
         }
+        self.seating().draw_auditors(context);
         self.auditing().take_over(context);
         self.seating().fill_all(context);
         self.seating().hedge(context);
@@ -516,7 +525,6 @@ impl Job {
             // Leases end one by one after the job, which must not change its plan.
             if self.life.is_running() {
                 self.auditing().review(context);
-                self.follow_plan(context);
             }
         }
         self.end_if_broke(context);

@@ -1,7 +1,7 @@
 //! Which jobs and records survive a restart, and for how long they are kept. specs/jobs.md §2,
 //! specs/journal.md §6.
 
-use super::{Jobs, job::Job, view::JobView};
+use super::{Jobs, audits::Draw, job::Job, view::JobView};
 use crate::{
     compute::{Record, ReduceError, options::JobOptions, status::Release},
     context::Context,
@@ -259,10 +259,19 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
             own,
             fills,
             round,
+            level,
             ..
-        } => job
-            .auditing()
-            .restore_draw(context, window, &audits, own, !fills, round),
+        } => job.auditing().restore_draw(
+            context,
+            &Draw {
+                window,
+                tasks: audits,
+                is_own: own,
+                is_last: !fills,
+                round,
+                level,
+            },
+        ),
         Record::Agreed { window, tasks, .. } => {
             for task in tasks {
                 job.auditing().restore_agreed(context, window, task);

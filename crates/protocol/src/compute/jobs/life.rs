@@ -24,6 +24,7 @@ pub struct Life {
     why_expired: Option<String>,
     seen_at_end: Option<Windows>,
     is_restored: bool,
+    was_paused: bool,
 }
 
 impl Life {
@@ -40,6 +41,7 @@ impl Life {
             why_expired: None,
             seen_at_end: None,
             is_restored: false,
+            was_paused: false,
         }
     }
 
@@ -56,7 +58,13 @@ impl Life {
     /// Changes that.
     pub fn set_course(&mut self, course: Course) {
         self.course = course;
+        self.was_paused |= course == Course::Paused;
         self.idle_since = None;
+    }
+
+    /// Whether the job was ever paused.
+    pub fn was_paused(&self) -> bool {
+        self.was_paused
     }
 
     /// Whether the job has not ended.

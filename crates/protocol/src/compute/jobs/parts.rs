@@ -70,6 +70,11 @@ impl Parts {
         self.total_bytes
     }
 
+    /// The average length of an input, if the job has this many tasks.
+    pub fn mean_bytes(&self, tasks: TaskIndex) -> u64 {
+        self.total_bytes() / u64::from(tasks.max(1))
+    }
+
     /// Defines the input of a check, unless its number had one before. Returns whether it did.
     ///
     /// With a second input, a late run or claim about a void result could confirm the next one.

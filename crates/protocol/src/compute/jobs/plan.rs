@@ -6,7 +6,9 @@ use crate::{
         jobs::groups::Census,
         status::{Sample, Summary, WindowSize},
         verification::{
-            Rule, pools,
+            Rule,
+            cross_checks::{Level, Rate},
+            pools,
             sizing::{self, Ppb, Ppm},
         },
     },
@@ -24,17 +26,28 @@ const SMALL_MAX: Duration = Duration::from_secs(60);
 const AUDITORS_MIN: usize = 4;
 /// From this number of workers on, a pool needs no more audits than their windows would alone.
 const POOLED_WORKERS_MIN: usize = 5;
-/// A job that is not known to be big may be limited to fewer workers, to keep audits cheap, but
-/// never to fewer than this. Guess.
+/// A job with a checking program may be limited to fewer workers, to keep audits cheap, but never
+/// to fewer than this. Guess.
 const WORKERS_ENOUGH: usize = 16;
-/// Audits of a window where two seats agree on every result. `sizing::replicas_bound` says what
-/// they achieve against a clique.
-const AUDITS_BESIDE_TWO: u32 = 10;
+/// With this many results for each audit, windows serve better than cross-checks, which a single
+/// cheat makes dearer for all workers. Guess.
+const RESULTS_PER_AUDIT_ENOUGH: u32 = 4;
+/// A big job takes no more workers than leave it this many results for each audit.
+const RESULTS_PER_AUDIT_MIN: u32 = 2;
 /// Results that are held for a job at once: some 200 bytes each.
 const HELD_MAX: u32 = 1 << 20;
 /// Of the wrong results that a job may accept, one in this many is reserved for windows that are
 /// too short for audits by others.
 const SHORT_PART: u32 = 10;
+
+/// Which results of a job were accepted because two seats agreed. Releases up to df2e8502 check
+/// middle jobs so, with a weaker bound that their reports must keep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Paired {
+    None,
+    Some,
+    All,
+}
 
 /// The plan of a job's audits.
 ///
@@ -52,9 +65,11 @@ pub struct AuditPlan {
     regime: Regime,
     /// The workers, when the job last had any.
     census: Census,
-    /// Whether tasks have one seat only because too few workers are independent.
-    is_unpaired: bool,
-    was_unpaired: bool,
+    /// Whether the job is big only for the workers that it has now.
+    is_provisional: bool,
+    /// Whether it had pools before its last workers left.
+    keeps_pools: bool,
+    paired: Paired,
     /// Whether this device confirms every result, however long that takes.
     stays_small: bool,
     has_delegated: bool,
@@ -73,8 +88,9 @@ impl AuditPlan {
             has_check,
             regime: Regime::default(),
             census: Census::default(),
-            is_unpaired: false,
-            was_unpaired: false,
+            is_provisional: false,
+            keeps_pools: false,
+            paired: Paired::None,
             stays_small: false,
             has_delegated: false,
             leases_max: limits::LEASES_PER_JOB_MAX,
@@ -98,13 +114,6 @@ impl AuditPlan {
             // A check needs the output, so it comes after delivery in every regime.
             return Rule::replicas(1);
         }
-        if self.is_unpaired {
-            // Workers commit first, because their leases outlast this rule.
-            return Rule {
-                seats: 1,
-                ..Rule::replicas(2)
-            };
-        }
         Rule::of(self.policy, self.regime)
     }
 
@@ -113,33 +122,38 @@ impl AuditPlan {
         self.census
     }
 
-    /// Plans for the groups that the job has now. That may change its [rule](Self::rule).
+    /// Plans for the groups that the job has now. A middle job stays one, because its tolerance
+    /// counts on all remaining tasks.
     pub fn regroup(&mut self, seen: Windows, census: Census) {
         if census.workers == 0 || census == self.census {
             return;
         }
+        // Idle workers leave while the last tasks run, and their windows still need the pool.
+        self.keeps_pools = self.is_pooled() && census.workers < POOLED_WORKERS_MIN;
         self.census = census;
-        if self.regime == Regime::Middle {
-            // The regime stays, because its bound holds for the results so far.
-            self.set_unpaired(census.is_lopsided());
-        } else if self.is_unpaired {
+        if self.is_provisional && !self.keeps_pools {
             self.outgrow(seen, census.workers);
         }
     }
 
-    fn set_unpaired(&mut self, is_unpaired: bool) {
-        self.is_unpaired = is_unpaired;
-        self.was_unpaired |= is_unpaired;
+    /// Which results rely on a second seat.
+    pub fn paired(&self) -> Paired {
+        self.paired
     }
 
-    /// Whether tasks had one seat at some time, for lack of independent workers.
-    pub fn was_unpaired(&self) -> bool {
-        self.was_unpaired
+    /// The journal has such results.
+    pub fn restore_paired(&mut self) {
+        self.paired = Paired::Some;
+    }
+
+    /// The journal has cross-checks.
+    pub fn restore_middle(&mut self) {
+        self.regime = Regime::Middle;
     }
 
     /// Whether windows are to close in [pools].
     pub fn is_pooled(&self) -> bool {
-        (self.regime == Regime::Big || self.is_unpaired) && self.suits_pools()
+        self.regime == Regime::Big && (self.suits_pools() || self.keeps_pools)
     }
 
     /// If one group is larger than the assumed share of saboteurs, its owner alone could break the
@@ -156,7 +170,7 @@ impl AuditPlan {
 
     /// Whether this device runs all audits because of the job's groups.
     pub fn audits_crowd(&self) -> bool {
-        self.suits_pools() || self.lacks_auditors()
+        self.suits_pools() || self.keeps_pools || self.lacks_auditors()
     }
 
     /// Whether the workers may not audit each other, because too few of them are independent.
@@ -183,7 +197,13 @@ impl AuditPlan {
         self.regime = summary.regime;
         self.has_delegated = summary.has_delegated;
         self.census = summary.crowd.unwrap_or_default();
-        self.was_unpaired = summary.was_unpaired;
+        self.paired = match summary.regime {
+            _ if summary.has_some_pairs => Paired::Some,
+            Regime::Middle if summary.is_cross_checked => Paired::None,
+            Regime::Middle if summary.was_unpaired => Paired::Some,
+            Regime::Middle => Paired::All,
+            Regime::Unknown | Regime::Small | Regime::Big => Paired::None,
+        };
     }
 
     /// Chooses another regime for a job that looked small, because this device does not run all of
@@ -223,36 +243,51 @@ impl AuditPlan {
             && expected.is_some_and(|expected| expected > SMALL_MAX)
     }
 
-    /// The job is too large to be run here. Audits alone check it if there is enough for each
-    /// worker, or if there are no groups to fill two seats for each task. A check costs less than
-    /// a second seat.
+    /// The job is too large to be run here. Workers cross-check it, unless windows or pools cost
+    /// less, or too few of the workers are independent.
     pub fn outgrow(&mut self, seen: Windows, workers: usize) {
-        let is_big = self
-            .target()
-            .is_some_and(|target| self.has_check || self.is_big(seen, workers, target));
-        self.set_unpaired(!is_big && self.census.is_lopsided());
-        self.regime = if is_big || self.is_unpaired {
+        let target = self.target().unwrap_or_default();
+        let is_big = self.has_check || self.tasks_each(workers) >= BIG_TASKS_PER_WORKER;
+        let are_few = workers < AUDITORS_MIN && target.by != Auditors::Mesh;
+        let lacks_checkers = are_few || self.census.is_lopsided() || self.lacks_auditors();
+        self.is_provisional = !is_big
+            && (lacks_checkers
+                || target.saboteurs_ppm == 0
+                || self.are_audits_cheap(seen, workers, target, RESULTS_PER_AUDIT_ENOUGH));
+        self.regime = if is_big || self.is_provisional {
             Regime::Big
         } else {
             Regime::Middle
         };
     }
 
-    /// Whether audits alone reach the target at less than half an execution for each result, if
-    /// this many workers share the job. `BIG_TASKS_PER_WORKER` tasks for each worker are always
-    /// enough.
-    pub fn is_big(&self, seen: Windows, workers: usize, target: Target) -> bool {
-        let each = self.tasks as usize / workers.max(1);
-        if each >= BIG_TASKS_PER_WORKER {
-            true
-        } else if self.suits_pools() {
-            pools::audits(self.tasks, aim(seen, target).error) <= self.tasks / 2
-        } else {
-            !self.lacks_auditors() && are_audits_cheap(each, seen, workers, target)
-        }
+    fn tasks_each(&self, workers: usize) -> usize {
+        self.tasks as usize / workers.max(1)
     }
 
-    /// Finds the largest number of workers for which the job [is big](Self::is_big), with the
+    /// Whether a pool audits at most half of the results, or workers at most one in `one_in`.
+    fn are_audits_cheap(&self, seen: Windows, workers: usize, target: Target, one_in: u32) -> bool {
+        let aim = aim(seen, target);
+        if self.suits_pools() {
+            return pools::audits(self.tasks, aim.error) <= self.tasks / RESULTS_PER_AUDIT_MIN;
+        }
+        let each = u32::try_from(self.tasks_each(workers).max(1)).unwrap_or(u32::MAX);
+        let audits = || sizing::audits(each, aim, sizing::AuditedBy::Workers);
+        !self.lacks_auditors()
+            && is_by_others(workers, target)
+            && audits().is_some_and(|audits| audits <= each / one_in)
+    }
+
+    /// The cross-checks of each result, if these workers can be drawn for them.
+    pub fn rate(&self, seen: Windows, level: Level, checkers: Census) -> Rate {
+        let target = self.target().unwrap_or_default();
+        let aim = aim(seen, target);
+        let may_check = is_by_others(checkers.workers, target) && !checkers.is_lopsided();
+        let saboteurs = checkers.among_checkers(aim.saboteurs);
+        Rate::new(level, aim.error, saboteurs.take_while(|_| may_check))
+    }
+
+    /// Finds the largest number of workers with which the audits of windows stay cheap, after the
     /// windows that were `seen` so far.
     pub fn share_out(&mut self, seen: Windows) {
         let Some(target) = self.target() else {
@@ -262,7 +297,9 @@ impl AuditPlan {
         let mut too_many = limits::LEASES_PER_JOB_MAX + 1;
         while most + 1 < too_many {
             let middle = usize::midpoint(most, too_many);
-            if self.is_big(seen, middle, target) {
+            if self.tasks_each(middle) >= BIG_TASKS_PER_WORKER
+                || self.are_audits_cheap(seen, middle, target, RESULTS_PER_AUDIT_MIN)
+            {
                 most = middle;
             } else {
                 too_many = middle;
@@ -271,26 +308,18 @@ impl AuditPlan {
         self.leases_max = most;
     }
 
-    /// The largest number of leases with which the audits of the job stay cheap, whether or not the
-    /// job is held to it.
-    pub fn leases_for_cheap_audits(&self) -> usize {
-        self.leases_max
-    }
-
-    /// The number of leases that the job may have.
-    ///
-    /// A job that would then have few workers is not limited for the sake of cheap audits before it
-    /// is known to be big, nor if it has a checking program. Nor is one that audits a crowd.
+    /// The number of leases that the job may have. Only a job that must keep its windows is
+    /// limited, and only if workers audit them.
     pub fn leases_max(&self) -> usize {
-        let holds = match self.regime {
-            Regime::Big if !self.has_check => true,
-            Regime::Unknown | Regime::Small | Regime::Big => self.leases_max >= WORKERS_ENOUGH,
-            Regime::Middle => false,
+        let holds = if self.has_check {
+            self.leases_max >= WORKERS_ENOUGH
+        } else {
+            self.regime == Regime::Big && !self.is_provisional
         };
         let is_by_others = self
             .target()
             .is_some_and(|target| target.by != Auditors::Own);
-        if holds && is_by_others && !self.audits_crowd() && !self.is_unpaired {
+        if holds && is_by_others && !self.audits_crowd() {
             self.leases_max
         } else {
             limits::LEASES_PER_JOB_MAX
@@ -331,18 +360,7 @@ impl AuditPlan {
                 is_own: true,
             };
         }
-        self.sample_of_pairs(results)
-            .filter(|_| !self.is_unpaired)
-            .unwrap_or_else(|| self.sample_at(seen, workers, results, target, 1.0))
-    }
-
-    /// How many of these results are audited, if two seats agree on each. `None` if the job's
-    /// promise does not rest on second seats.
-    pub fn sample_of_pairs(&self, results: u32) -> Option<Sample> {
-        (self.regime == Regime::Middle).then_some(Sample {
-            count: AUDITS_BESIDE_TWO.min(results),
-            is_own: true,
-        })
+        self.sample_at(seen, workers, results, target, 1.0)
     }
 
     /// How many of these results are audited, if one worker alone has delivered them, at `pace`
@@ -424,15 +442,6 @@ impl AuditPlan {
         }
         is_borne
     }
-}
-
-/// Whether others audit at most every second result, if each worker has `each` of them.
-fn are_audits_cheap(each: usize, seen: Windows, workers: usize, target: Target) -> bool {
-    let each = u32::try_from(each).unwrap_or(u32::MAX);
-    let audits = is_by_others(workers, target)
-        .then(|| sizing::audits(each, aim(seen, target), sizing::AuditedBy::Workers))
-        .flatten();
-    audits.is_some_and(|audits| audits <= each / 2)
 }
 
 /// Whether other workers audit, if there are this many.

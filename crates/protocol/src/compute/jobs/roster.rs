@@ -129,6 +129,14 @@ impl Roster {
         Census::of(self.prefixes())
     }
 
+    /// Whether the workers of two leases are in different groups.
+    pub fn are_apart(&self, one: &LeaseId, other: &LeaseId) -> bool {
+        let holder = |lease| self.get(lease).map(GrantedLease::holder);
+        holder(one).zip(holder(other)).is_some_and(|(one, other)| {
+            one.worker != other.worker && (one.prefix.is_none() || one.prefix != other.prefix)
+        })
+    }
+
     /// The leases of members that are live, or have ended and left claims that may still count.
     /// Each comes with its worker.
     pub fn of_members(&self) -> impl Iterator<Item = (LeaseId, PeerId)> {

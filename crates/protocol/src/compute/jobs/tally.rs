@@ -3,7 +3,7 @@
 
 use crate::compute::{
     jobs::{auditors::Auditors, lease::Holder},
-    verification::{Audit, Ballot, Rule, Seat, Stage, Step},
+    verification::{Audit, Ballot, Rule, Seat, Stage, Step, cross_checks::Checkers},
 };
 use alloc::{
     boxed::Box,
@@ -140,6 +140,7 @@ impl Tally {
             late: false,
         };
         self.open(task).sit(lease, seat);
+        self.auditors.unassign(task, &lease);
         self.rate(task);
     }
 
@@ -151,17 +152,24 @@ impl Tally {
     /// Notes whether a task wants another seat.
     pub fn rate(&mut self, task: TaskIndex) {
         let ballot = self.ballots.get(&task);
-        let wants = ballot.is_some_and(|ballot| self.rule.step(ballot) == Step::AddSeat);
-        let is_audit = ballot.is_some_and(|ballot| ballot.audit().is_some());
-        if wants && !is_audit {
+        let wants = ballot.filter(|ballot| self.rule.step(ballot) == Step::AddSeat);
+        let audit = wants.and_then(|ballot| ballot.audit());
+        if wants.is_some() && audit.is_none() {
             self.wanting.insert(task);
         } else {
             self.wanting.remove(&task);
         }
-        if wants && is_audit {
-            self.auditors.want(task);
-        } else {
-            self.auditors.remove(task);
+        // A cross-check keeps its drawn workers while one of them reveals or disputes. Otherwise a
+        // liar's friend could have the others drawn again.
+        let is_waiting = |audit: &Audit| audit.checkers.is_some() && !audit.own && !audit.agreed;
+        let audit = audit.or_else(|| ballot?.audit().filter(is_waiting));
+        match audit.zip(ballot.map(|ballot| ballot.auditors_missing())) {
+            Some((audit, seats @ 1..)) => {
+                // Older cross-checks come first, because all later results wait for them.
+                let rank = audit.checkers.map_or(0, |_| audit.window.0);
+                self.auditors.want(task, seats, rank);
+            }
+            _ => self.auditors.remove(task),
         }
     }
 
@@ -177,9 +185,14 @@ impl Tally {
         Some(self.rule.step(ballot))
     }
 
-    /// This device takes a task. Returns whether it was not going to run it already.
+    /// This device takes a task, or its audit. Returns whether it was not going to run it already.
     pub fn take_here(&mut self, task: TaskIndex) -> bool {
-        self.open(task).take_here();
+        let ballot = self.open(task);
+        if ballot.audit().is_some() {
+            ballot.take_audit();
+        } else {
+            ballot.take_here();
+        }
         let is_new = self.check(task);
         self.rate(task);
         is_new
@@ -232,6 +245,14 @@ impl Tally {
             .get(&task)
             .filter(|ballot| ballot.own_failures() < OWN_FAILURES_MAX && !ballot.is_checking())?;
         ballot.audit().filter(|audit| !audit.own && !audit.agreed)
+    }
+
+    /// A cross-check that waits for workers. If too few are left, this device tries the task even
+    /// if it has failed at it before, and then leaves it to one of them.
+    pub fn open_cross_check(&self, task: TaskIndex) -> Option<Audit> {
+        let audit = self.get(task)?.audit()?;
+        let is_by_workers = matches!(audit.checkers, Some(Checkers::Workers(_)));
+        (is_by_workers && !audit.own && !audit.agreed).then_some(audit)
     }
 
     /// The first task from `from` on, in a circle, that wants a seat and may have it.

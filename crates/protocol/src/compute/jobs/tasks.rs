@@ -64,6 +64,11 @@ impl Tasks {
         self.total - self.finals.len()
     }
 
+    /// The number of tasks whose results are not from an earlier job.
+    pub fn to_run(&self) -> u32 {
+        self.total.saturating_sub(self.adopted)
+    }
+
     /// Whether every task is final, or will be when the records under way are on disk.
     pub fn is_complete(&self) -> bool {
         let left = self.left() as usize;
@@ -74,7 +79,7 @@ impl Tasks {
     /// The number of tasks that were never handed out, or a few more.
     pub fn untouched(&self) -> u32 {
         // After a restart, and if results were taken over, many tasks beyond `next` have results.
-        let open = self.left().min(self.total.saturating_sub(self.adopted));
+        let open = self.left().min(self.to_run());
         open.min(self.total - self.next)
     }
 

@@ -1,6 +1,6 @@
 //! What is known about one task, and every way in which that can change. specs/verification.md.
 
-use super::{checks::Method, windows::WindowId};
+use super::{checks::Method, cross_checks::Checkers, windows::WindowId};
 use crate::input::Item;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -57,6 +57,9 @@ pub struct Ballot {
     was_voided: bool,
     /// What to compare this execution with, if it is an audit.
     audit: Option<Audit>,
+    /// The leases that were drawn for its cross-check. A worker that had the task before the
+    /// result was delivered does not count: a liar may have known that it is a friend.
+    checkers: BTreeSet<LeaseId>,
 }
 
 /// A result that was drawn from its window and is executed once more.
@@ -69,6 +72,8 @@ pub struct Audit {
     pub outcome: Outcome,
     /// Whether we run the audit ourselves.
     pub own: bool,
+    /// Set for a cross-check. Any other audit needs the claim of one other worker.
+    pub checkers: Option<Checkers>,
     pub method: Method,
     /// Whether the result has failed its check. Then no worker can confirm it.
     pub failed_check: bool,
@@ -182,6 +187,7 @@ impl Ballot {
     /// The held result is wrong. Its audit ends, and another outcome will go to the journal.
     pub fn drop_held(&mut self) {
         self.audit = None;
+        self.checkers.clear();
         self.settled = None;
     }
 
@@ -203,10 +209,42 @@ impl Ballot {
         }
     }
 
-    /// A worker is to run the audit. Returns whether it was ours.
+    /// One worker is to run the audit in our place. Returns whether it was ours.
     pub fn delegate_audit(&mut self) -> bool {
-        let audit = self.audit.as_mut();
-        audit.is_some_and(|audit| core::mem::take(&mut audit.own))
+        let Some(audit) = self.audit.as_mut().filter(|audit| audit.own) else {
+            return false;
+        };
+        audit.own = false;
+        audit.checkers = audit.checkers.and(Some(Checkers::Requester));
+        true
+    }
+
+    /// The number of drawn workers that must agree, if workers cross-check the result.
+    fn checkers_wanted(&self) -> Option<usize> {
+        match self.audit?.checkers? {
+            Checkers::Workers(count) => Some(count.into()),
+            Checkers::Requester => None,
+        }
+    }
+
+    /// The seats that count for the audit.
+    pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &Seat)> {
+        let any_counts = self.checkers_wanted().is_none();
+        let seats = self.seats.iter();
+        seats.filter(move |(lease, _)| any_counts || self.checkers.contains(lease))
+    }
+
+    /// The number of further seats that the audit needs.
+    pub fn auditors_missing(&self) -> usize {
+        let wanted = self.checkers_wanted().unwrap_or(1);
+        wanted.saturating_sub(self.auditors().count())
+    }
+
+    /// Whether enough auditors have claimed an outcome.
+    pub(super) fn has_heard_auditors(&self) -> bool {
+        let auditors = self.auditors();
+        let heard = auditors.filter(|(_, seat)| matches!(seat.stage, Stage::Claimed(..)));
+        heard.count() >= self.checkers_wanted().unwrap_or(1)
     }
 
     /// The audit has confirmed the result, which decides the task. Returns the audit.
@@ -322,6 +360,9 @@ impl Ballot {
 impl Ballot {
     /// A worker gets the task.
     pub fn sit(&mut self, lease: LeaseId, seat: Seat) {
+        if self.checkers_wanted().is_some() {
+            self.checkers.insert(lease);
+        }
         self.seats.insert(lease, seat);
     }
 
@@ -350,13 +391,8 @@ impl Ballot {
         self.inline.get(blob)
     }
 
-    /// Whether a claim was revealed with which others had to agree.
-    pub(super) fn is_revealed(&self) -> bool {
-        self.is_revealed
-    }
-
     /// Whether a claim was revealed, and fewer than `wanted` workers are left that count because
-    /// they could not have copied it.
+    /// they could not have copied it. No later seat can make up for them: specs/verification.md §2.
     pub(super) fn lacks_timely_seats(&self, wanted: usize) -> bool {
         let is_timely = |seat: &&Seat| seat.stage != Stage::Running && !seat.late;
         self.is_revealed

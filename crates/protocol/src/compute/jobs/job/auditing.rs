@@ -6,7 +6,8 @@ use crate::{
         Effect,
         jobs::{
             audits::{Audits, Crew, Delivery, Draw},
-            budget,
+            budget::{self, Budget},
+            job::cross_checking,
             own_runs::OwnRuns,
             parts::Parts,
             roster::Roster,
@@ -15,9 +16,9 @@ use crate::{
         },
         status::Counts,
         verification::{
-            Audit, Ballot,
+            Audit, Ballot, Stage,
             checks::Method,
-            pools::Round,
+            cross_checks::Checkers,
             windows::{Window, WindowId},
         },
     },
@@ -29,7 +30,9 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::slices::Row;
-use pocketmesh_types::{Auditors, ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, TaskIndex};
+use pocketmesh_types::{
+    Auditors, ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, Regime, TaskIndex,
+};
 use pocketmesh_wire::message::Claim;
 
 /// How long an audit waits for a suitable worker, if the owner wants other workers to audit.
@@ -64,6 +67,7 @@ pub struct Auditing<'a> {
     pub(super) job: JobId,
     pub(super) spec: &'a JobSpec,
     pub(super) audits: &'a mut Audits,
+    pub(super) budget: &'a Budget,
     pub(super) counts: &'a mut Counts,
     pub(super) own_runs: &'a mut OwnRuns,
     pub(super) parts: &'a mut Parts,
@@ -136,23 +140,31 @@ impl Auditing<'_> {
             return Vec::new();
         }
         let mut draws = self.audits.draw_next_round(|bound| context.below(bound));
-        let due = self.due(context, supply);
-        if !due.is_empty() {
-            let crew = crew(context, self.roster, self.tasks);
-            let mut below = |bound| context.below(bound);
-            if self.audits.is_pooled() && due.iter().any(|&(_, is_last)| is_last) {
-                draws.extend(self.audits.draw_pool(&crew, below));
-            } else {
-                for (window, is_last) in due {
-                    draws.extend(self.audits.draw(window, is_last, &crew, &mut below));
-                }
-            }
+        if self.audits.plan().regime() == Regime::Middle {
+            draws.extend(cross_checking::draw(self, context, supply));
+        } else {
+            draws.extend(self.draw_samples(context, supply));
         }
         for draw in &draws {
             self.counts.audits += draw.tasks.len() as u64;
             self.delay_payment(context, draw);
         }
         draws
+    }
+
+    fn draw_samples(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
+        let due = self.due(context, supply);
+        if due.is_empty() {
+            return Vec::new();
+        }
+        let crew = crew(context, self.roster, self.tasks);
+        let mut below = |bound| context.below(bound);
+        if self.audits.is_pooled() && due.iter().any(|&(_, is_last)| is_last) {
+            return self.audits.draw_pool(&crew, below);
+        }
+        due.into_iter()
+            .filter_map(|(window, is_last)| self.audits.draw(window, is_last, &crew, &mut below))
+            .collect()
     }
 
     /// The windows to draw from, and whether each closes with this draw.
@@ -179,16 +191,15 @@ impl Auditing<'_> {
         )
     }
 
-    /// The results from which these were drawn are paid when their audits have agreed.
+    /// The results from which these were drawn are paid when their audits have agreed. A
+    /// cross-checked window may have no audit, so it is paid only when it is final.
     fn delay_payment(&self, context: &mut Context, draw: &Draw) {
-        let settlement = &mut context.settlement;
-        settlement.on_drawn(
-            self.job,
-            draw.owner,
-            draw.window.0,
-            &draw.tasks,
-            draw.is_last,
-        );
+        if let Some(owner) = self.audits.owner(draw.window)
+            && draw.level.is_none()
+        {
+            let settlement = &mut context.settlement;
+            settlement.on_drawn(self.job, owner, draw.window.0, &draw.tasks, draw.is_last);
+        }
     }
 
     /// Whether every task of a worker has a first result.
@@ -228,11 +239,16 @@ impl Auditing<'_> {
                 let (number, method) = self
                     .draw_check(context, *task, &outcome)
                     .unwrap_or((*task, Method::Rerun));
-                self.tally.open(number).begin_audit(Audit {
+                let checkers = self.audits.cross_checks().checkers(window, *task);
+                let ballot = self.tally.open(number);
+                let is_taken = checkers.and(ballot.audit()).is_some_and(|audit| audit.own);
+                let needs_us = checkers == Some(Checkers::Requester);
+                ballot.begin_audit(Audit {
                     window,
                     owner,
                     outcome,
-                    own: is_own,
+                    own: is_own || is_taken || needs_us,
+                    checkers,
                     method,
                     failed_check: false,
                     agreed: false,
@@ -247,7 +263,10 @@ impl Auditing<'_> {
     fn is_audited(&self, task: TaskIndex, window: WindowId) -> bool {
         let audit_of = |number| self.tally.get(number)?.audit();
         let check = self.spec.check_of(task).and_then(audit_of);
-        audit_of(task).is_some() || check.is_some_and(|check| check.window == window)
+        let checkers = self.audits.cross_checks().checkers(window, task);
+        let suffices =
+            |audit: Audit| checkers.is_none() || (!audit.agreed && audit.checkers >= checkers);
+        audit_of(task).is_some_and(suffices) || check.is_some_and(|check| check.window == window)
     }
 
     /// An audit has confirmed a held result.
@@ -327,7 +346,10 @@ impl Auditing<'_> {
             _ => Duration::ZERO,
         };
         for task in self.tally.auditors().open() {
-            let audit = self.tally.open_audit(task);
+            let audit = self
+                .tally
+                .open_audit(task)
+                .or_else(|| self.tally.open_cross_check(task));
             if audit.is_some_and(|audit| context.now.since(audit.since) >= patience) {
                 self.run_here(task);
             }
@@ -343,55 +365,47 @@ impl Auditing<'_> {
             let Some(granted) = self.roster.get_mut(&lease) else {
                 continue;
             };
-            if granted.is_late_auditor() {
+            // Fast saboteurs make honest workers look late. These must stay among the checkers.
+            let is_cross_check = self.tally.open_cross_check(task).is_some();
+            if granted.is_late_auditor() && !is_cross_check {
                 granted.leave(task);
                 self.tally.auditors_mut().release(&lease);
                 self.tally.leave(task, &lease);
                 self.tally.rate(task);
             } else if self.own_runs.waiting() < OWN_AUDITS_MAX {
-                granted.add_late_audit();
+                if !is_cross_check {
+                    granted.add_late_audit();
+                }
                 self.run_here(task);
             }
         }
     }
 
-    /// The worker that should have done an audit by now.
+    /// A worker that should have done an audit by now.
     fn late_auditor(&self, now: Instant, task: TaskIndex, usual: Duration) -> Option<LeaseId> {
         let audit = self.tally.open_audit(task)?;
-        let seated = || self.tally.get(task)?.seats().keys().next().copied();
-        let lease = self.tally.auditors().of(task).or_else(seated)?;
-        let granted = self.roster.get(&lease)?;
-        let own = granted.usual().unwrap_or_default();
-        let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
-        // A window that closes early brings many audits at once, and most wait for their turn.
-        let seat = self.tally.seat(task, &lease);
-        let turn = seat.map_or(granted.last_done(), |seat| seat.assigned);
-        (now.since(turn.max(audit.since)) > patience).then_some(lease)
+        let seats = self.tally.get(task)?.auditors();
+        let seated = seats.filter(|(_, seat)| !matches!(seat.stage, Stage::Claimed(..)));
+        let drawn = self.tally.auditors().of(task).iter();
+        let mut leases = drawn.chain(seated.map(|(lease, _)| lease)).copied();
+        leases.find(|lease| {
+            self.roster.get(lease).is_some_and(|granted| {
+                let own = granted.usual().unwrap_or_default();
+                let patience = (usual.max(own) * SLOW_AUDITOR).max(SLOW_AUDITOR_MIN);
+                // A window that closes early brings many audits at once, and most wait their turn.
+                let seat = self.tally.seat(task, lease);
+                let turn = seat.map_or(granted.last_done(), |seat| seat.assigned);
+                now.since(turn.max(audit.since)) > patience
+            })
+        })
     }
 
     /// Results were drawn before the restart.
-    pub fn restore_draw(
-        &mut self,
-        context: &mut Context,
-        window: WindowId,
-        tasks: &[TaskIndex],
-        is_own: bool,
-        is_last: bool,
-        round: Option<Round>,
-    ) {
-        let Some(owner) = self.audits.owner(window) else {
-            return;
-        };
-        let draw = Draw {
-            window,
-            owner,
-            tasks: tasks.to_vec(),
-            is_own,
-            is_last,
-            round,
-        };
-        self.delay_payment(context, &draw);
-        self.audits.restore_drawn(&draw);
+    pub fn restore_draw(&mut self, context: &mut Context, draw: &Draw) {
+        if self.audits.owner(draw.window).is_some() {
+            self.delay_payment(context, draw);
+            self.audits.restore_drawn(draw);
+        }
     }
 
     /// An audit agreed before the restart.
@@ -405,13 +419,9 @@ impl Auditing<'_> {
     }
 
     fn run_here(&mut self, task: TaskIndex) {
-        if let Some(ballot) = self.tally.get_mut(task) {
-            ballot.take_audit();
-        }
-        if self.tally.check(task) {
+        if self.tally.take_here(task) {
             self.own_runs.request(task);
         }
-        self.tally.rate(task);
     }
 }
 

@@ -118,9 +118,9 @@ impl Finals<'_> {
     pub fn give_up(&mut self, task: TaskIndex, stderr: Option<Bytes>) {
         let ballot = self.tally.get(task);
         let is_settled = ballot.is_some_and(|ballot| ballot.is_settled());
-        self.audits.release(task);
+        let was_held = self.audits.withdraw(task);
         self.forget(task);
-        if !is_settled && self.phase == Phase::Running {
+        if (was_held || !is_settled) && self.phase == Phase::Running {
             self.tasks.decide(FinalTask {
                 task,
                 outcome: None,
@@ -346,7 +346,7 @@ impl Finals<'_> {
     /// A task was final.
     pub fn restore_final(&mut self, context: &mut Context, task: &FinalTask) {
         self.restore_owed(context, None, task);
-        self.audits.release(task.task);
+        self.audits.withdraw(task.task);
         self.forget(task.task);
         self.tasks.make_final(task.task);
         self.count_decided(task);
@@ -425,7 +425,7 @@ impl Finals<'_> {
 
     /// A window was final.
     pub fn restore_window(&mut self, context: &mut Context, id: WindowId) {
-        let Some(window) = self.audits.restore_passed(id) else {
+        let Some(window) = self.audits.remove(id) else {
             return;
         };
         let owner = window.owner();

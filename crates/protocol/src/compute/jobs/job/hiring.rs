@@ -23,7 +23,8 @@ use crate::{
 };
 use alloc::vec::Vec;
 use pocketmesh_types::{
-    Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, factors::Requirements,
+    Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, Regime,
+    factors::Requirements,
 };
 use pocketmesh_wire::{
     envelope,
@@ -53,10 +54,27 @@ pub struct Hiring<'a> {
 
 impl Hiring<'_> {
     /// The number of further leases that strangers could use.
-    fn wanted(&self) -> usize {
-        let room = self.audits.plan().leases_max();
-        self.seats_left()
-            .min(room.saturating_sub(self.roster.strangers()))
+    fn wanted(&self, context: &Context) -> usize {
+        let plan = self.audits.plan();
+        let seats = if plan.regime() == Regime::Middle && self.course == Some(Course::Onward) {
+            self.wanted_with_checkers(context)
+        } else {
+            self.seats_left()
+        };
+        seats.min(plan.leases_max().saturating_sub(self.roster.strangers()))
+    }
+
+    /// Checkers are drawn at delivery, so they must be hired before it. With a worker for each
+    /// check, few of these wait for a slot.
+    fn wanted_with_checkers(&self, context: &Context) -> usize {
+        let unseated = self.tasks.untouched() as usize + self.tally.wanting().len();
+        let left = self.tasks.left();
+        let undelivered =
+            (left as usize).saturating_sub(self.audits.held().len() + self.own_runs.running());
+        let rate = self.audits.rate(context.reputation.windows(), left);
+        let checks = libm::ceil(rate.by_workers() * undelivered as f64) as usize;
+        let checkers = checks.saturating_sub(self.roster.strangers());
+        unseated.max(checkers) + self.tally.auditors().open().len()
     }
 
     fn seats_left(&self) -> usize {
@@ -85,7 +103,7 @@ impl Hiring<'_> {
 
     /// Asks for workers soon, if more would help.
     pub fn hurry(&self, context: &mut Context) {
-        if self.wanted() > 0 {
+        if self.wanted(context) > 0 {
             self.market.hurry(context);
         }
     }
@@ -100,7 +118,7 @@ impl Hiring<'_> {
         self.audits
             .plan_mut()
             .share_out(context.reputation.windows());
-        let seats = self.wanted();
+        let seats = self.wanted(context);
         if self.market.is_open() || seats == 0 {
             return false;
         }
@@ -145,7 +163,7 @@ impl Hiring<'_> {
     fn rehire(&mut self, context: &mut Context, awards: &mut Awards, seats: usize) -> bool {
         // Workers can end the awards that they dislike, so an award is no fair draw. It is safe
         // only if this device confirms every result, which it does not while it takes part.
-        if self.own_runs.takes_part() {
+        if self.own_runs.takes_part() || self.audits.plan().regime() == Regime::Middle {
             return false;
         }
         let Some(mut award) = self
@@ -285,13 +303,9 @@ impl Hiring<'_> {
             arch: Arch::default(),
             price,
         };
-        let granted =
-            GrantedLease::new(context.now, holder, true).with_inputs_of(self.mean_input_bytes());
+        let granted = GrantedLease::new(context.now, holder, true)
+            .with_inputs_of(self.parts.mean_bytes(self.spec.tasks));
         self.roster.add(lease, granted);
-    }
-
-    fn mean_input_bytes(&self) -> u64 {
-        self.parts.total_bytes() / u64::from(self.spec.tasks.max(1))
     }
 
     /// Takes a sealed bid. Returns whether the auction has enough of them now.
@@ -371,7 +385,7 @@ impl Hiring<'_> {
         };
         let is_connected = context.mesh.is_connected(&winner.worker);
         let granted = GrantedLease::new(context.now, holder, is_connected)
-            .with_inputs_of(self.mean_input_bytes());
+            .with_inputs_of(self.parts.mean_bytes(self.spec.tasks));
         self.roster.add(lease, granted);
         lease
     }
@@ -394,7 +408,7 @@ impl Hiring<'_> {
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) -> Vec<LeaseId> {
         let leases = self.roster.connect(context.now, &peer);
         let has_worked = self.roster.ended_of(&peer).next().is_some();
-        if has_worked && self.roster.is_empty() && self.wanted() > 0 {
+        if has_worked && self.roster.is_empty() && self.wanted(context) > 0 {
             self.market.on_worker_returned(context);
         }
         // In a large mesh most peers are strangers, and there are always some that could bid. So

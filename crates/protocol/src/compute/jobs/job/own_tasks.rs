@@ -70,8 +70,8 @@ impl Seating<'_> {
 
     /// Frees workers that wait for each other, by running some of their tasks here.
     ///
-    /// If tasks come to need a further seat, because the rule changes or a partner leaves, each
-    /// worker may have too many open seats to take one beside another.
+    /// If the partners of several workers leave, each of them may have too many open seats to take
+    /// one beside another.
     pub fn break_deadlock(&mut self, now: Instant) {
         let workers = || self.roster.employed().map(|(_, granted)| granted);
         let waits = |granted: &GrantedLease| {
@@ -161,12 +161,37 @@ impl Seating<'_> {
             let left = seats
                 .filter(|(_, seat)| is_open && seat.stage == Stage::Running)
                 .map(|(lease, seat)| self.time_left(now, lease, seat, here))
+                .chain(self.time_of_checks(now, task, here))
                 .max()?;
             self.tally.may_take_here(task).then_some((left, task))
         });
         let (left, task) = waits.max()?;
         // The task may be done, and its result only waits for a batch.
         (left > here + limits::BATCH_WAIT).then_some(task)
+    }
+
+    /// The expected time until workers have cross-checked a result, if it waits for that.
+    fn time_of_checks(&self, now: Instant, task: TaskIndex, here: Duration) -> Option<Duration> {
+        self.tally.open_cross_check(task)?;
+        let usual = |lease| {
+            self.roster
+                .get(lease)
+                .and_then(GrantedLease::usual)
+                .unwrap_or(here)
+        };
+        let running = self
+            .tally
+            .get(task)?
+            .auditors()
+            .filter(|(_, seat)| seat.stage == Stage::Running)
+            .map(|(lease, seat)| usual(lease).abs_diff(now.since(seat.assigned)));
+        let auditors = self.tally.auditors();
+        let queued = auditors.of(task).iter().filter_map(|lease| {
+            let ahead = auditors.queue_of(lease).position(|other| other == task)?;
+            let turns = (ahead + 1) as f64 / f64::from(self.roster.get(lease)?.slots());
+            Some(usual(lease).mul_f64(1.0 + turns))
+        });
+        running.chain(queued).max()
     }
 
     /// The expected time until a seat's result is final, if a task takes `here` on this device.

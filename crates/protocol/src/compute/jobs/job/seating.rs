@@ -473,8 +473,7 @@ impl Seating<'_> {
             return are_short == Some(true);
         }
         // A worker fetches the next inputs while it computes.
-        let mean_input = self.parts.total_bytes() / u64::from(self.spec.tasks.max(1));
-        let fetches = mean_input > limits::INLINE_BYTES_MAX as u64;
+        let fetches = self.parts.mean_bytes(self.spec.tasks) > limits::INLINE_BYTES_MAX as u64;
         // This device begins before its workers do, so it knows first if tasks are short.
         fetches || are_short.unwrap_or_else(|| !self.own_runs.takes_part() || self.are_short_here())
     }
@@ -538,10 +537,13 @@ impl Seating<'_> {
             if self.may_seat(task, lease) {
                 return Some(task);
             }
-            self.tally.auditors_mut().remove(task);
-            self.tally.auditors_mut().want(task);
+            self.tally.auditors_mut().unassign(task, lease);
         }
-        if !may_take_others || matches!(self.course, Some(Course::Ending(_))) {
+        let worker = self.roster.get(lease)?.worker();
+        if !may_take_others
+            || self.audits.is_too_far_ahead(&worker)
+            || matches!(self.course, Some(Course::Ending(_)))
+        {
             return None;
         }
         if self.tally.wanting().len() < POOL_PER_LEASE * self.roster.len()
@@ -643,9 +645,8 @@ impl Seating<'_> {
         prefix.is_some() && seats.any(|lease| prefix_of(lease) == prefix)
     }
 
-    /// Draws a worker for each audit that has none. Every worker that may do it has the same
-    /// chance.
-    fn draw_auditors(&mut self, context: &mut Context) {
+    /// Draws the workers that audits lack. Every worker that may do one has the same chance.
+    pub fn draw_auditors(&mut self, context: &mut Context) {
         let open = self.tally.auditors().open();
         if open.is_empty() {
             return;
@@ -661,12 +662,18 @@ impl Seating<'_> {
             .map(|(&lease, _)| lease)
             .collect();
         for task in open {
-            let may: Vec<LeaseId> = able
-                .iter()
-                .filter(|lease| self.may_seat(task, lease))
-                .copied()
-                .collect();
-            if !may.is_empty() {
+            let mut may = able.clone();
+            may.retain(|lease| self.may_seat(task, lease));
+            while self.tally.auditors().is_open(task) {
+                let drawn = self.tally.auditors().of(task);
+                may.retain(|lease| {
+                    drawn
+                        .iter()
+                        .all(|other| self.roster.are_apart(lease, other))
+                });
+                if may.is_empty() {
+                    break;
+                }
                 let lease = may[context.below(may.len())];
                 self.tally.auditors_mut().assign(task, lease);
             }

@@ -3,14 +3,17 @@
 use super::{Job, view::JobView};
 use crate::{
     compute::{
-        jobs::{lease::GrantedLease, plan::aim},
+        jobs::{
+            lease::GrantedLease,
+            plan::{Paired, aim},
+        },
         status::{Summary, WorkerView},
     },
     reputation::Reputation,
 };
 use alloc::vec::Vec;
 use pocketmesh_ledger::slices::Row;
-use pocketmesh_types::{Credits, Target};
+use pocketmesh_types::{Credits, Regime, Target};
 
 /// The summary that the journal has, or else that of the leases since the last start.
 pub(super) fn summary_of(job: &Job, reputation: &Reputation) -> Summary {
@@ -37,15 +40,34 @@ pub(super) fn summary_of(job: &Job, reputation: &Reputation) -> Summary {
         regime: plan.regime(),
         has_delegated: plan.has_delegated(),
         crowd: Some(plan.census()).filter(|census| census.has_crowd()),
-        was_unpaired: plan.was_unpaired(),
+        is_cross_checked: plan.regime() == Regime::Middle,
+        was_unpaired: false,
+        has_some_pairs: plan.paired() == Paired::Some,
         seen,
         fastest_ppm: share_of_the_fastest(&workers, saboteurs_ppm),
         workers: delivered.count() as u64,
         caught: caught.count() as u64,
         paid,
         owed: Credits(owed),
+        alone_ms: alone_ms(job),
         since_restart: job.life.is_restored(),
     }
+}
+
+/// How long this device would have taken alone, by its own runs. Known only for a job that it has
+/// shared with others from the first task to the last, without a break.
+pub(super) fn alone_ms(job: &Job) -> Option<u64> {
+    if let Some(stored) = &job.summary {
+        return stored.alone_ms;
+    }
+    let is_shared = job.own_runs.takes_part() && job.counts.executions > 0;
+    let is_whole = job.tasks.is_complete() && !job.life.is_restored() && !job.life.was_paused();
+    // The runs of a checking program would pass for short tasks.
+    if !is_shared || !is_whole || job.counts.checks > 0 {
+        return None;
+    }
+    let rounds = job.tasks.to_run().div_ceil(job.own_runs.slots().into());
+    u64::try_from((job.own_runs.each()? * rounds).as_millis()).ok()
 }
 
 /// The cost of each seat in the last results, which go to disk together with the job's end.

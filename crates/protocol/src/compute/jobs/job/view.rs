@@ -1,6 +1,10 @@
 //! What the daemon, the simulator and people can see of a job.
 
-use super::{Job, late, summary::summary_of, waiting};
+use super::{
+    Job, late,
+    summary::{alone_ms, summary_of},
+    waiting,
+};
 use crate::{
     compute::{
         Course,
@@ -9,7 +13,7 @@ use crate::{
             roster::Roster,
         },
         status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
-        verification::Ballot,
+        verification::{Ballot, cross_checks::Level},
     },
     context::Context,
     reputation::Reputation,
@@ -130,6 +134,11 @@ impl<'a> JobView<'a> {
         summary_of(self.0, reputation)
     }
 
+    /// The milliseconds that this device would have taken alone, once all tasks have a result.
+    pub fn alone_ms(self) -> Option<u64> {
+        alone_ms(self.0)
+    }
+
     /// Whether the job was submitted before the last start. Its earlier leases and auctions are
     /// not kept.
     pub fn is_restored(self) -> bool {
@@ -168,6 +177,15 @@ impl<'a> JobView<'a> {
     /// How the job is audited.
     pub fn plan(self) -> &'a AuditPlan {
         self.0.audits.plan()
+    }
+
+    /// What its next cross-checks are sized for. Before the first and after the job's end, that is
+    /// the whole job without voids.
+    pub fn level(self) -> Level {
+        let level = self.0.audits.cross_checks().level();
+        level
+            .filter(|_| self.is_running())
+            .unwrap_or(Level::first(self.spec().tasks))
     }
 
     /// The number of workers that must agree on each task.

@@ -1,0 +1,53 @@
+//! Says how much sooner a job has ended than on this device alone, and why not sooner.
+
+use crate::quantity::about;
+use pocketmesh_api::{CheckedBy, JobSummary};
+use pocketmesh_types::Regime;
+use std::time::Duration;
+
+/// A shorter job stays at home, so nobody expects a gain.
+const ALONE_MIN: Duration = Duration::from_secs(60);
+/// A smaller speed-up is explained.
+const SPEEDUP_ENOUGH: f64 = 1.5;
+/// From this share of all runs on, repeated ones are the main reason. *Guess*.
+const REPEATED_MANY: f64 = 0.25;
+
+/// The gain of a job that has ended, and advice if it is small. Empty if it is not known.
+pub fn lines(job: &JobSummary) -> Vec<String> {
+    let alone = job.alone_ms.map(Duration::from_millis);
+    let Some((alone, end)) = alone.filter(|&it| it >= ALONE_MIN).zip(job.finished) else {
+        return Vec::new();
+    };
+    let took = Duration::from_millis(end.0.saturating_sub(job.created.0).max(1));
+    let speedup = alone.div_duration_f64(took);
+    let runs = job.executions + job.own_runs;
+    let repeated = runs.saturating_sub(job.tasks.into()) as f64 / runs.max(1) as f64;
+    let mut lines = vec![
+        format!(
+            "{speedup:.1} times as fast as this device alone (about {})",
+            about(alone)
+        ),
+        format!(
+            "{:.0} % of the runs were checks or repeats",
+            100.0 * repeated
+        ),
+    ];
+    if speedup < SPEEDUP_ENOUGH {
+        lines.push(advice(job, repeated).into());
+    }
+    lines
+}
+
+fn advice(job: &JobSummary, repeated: f64) -> &'static str {
+    match job.regime {
+        _ if job.voided > 0 => "wrong results cost time: `job describe` names the workers",
+        _ if repeated < REPEATED_MANY => {
+            "others ran few tasks: more devices or less data would help"
+        }
+        CheckedBy::Replicas => "each task ran several times: leave out --replicas",
+        CheckedBy::Audits(Regime::Big) => {
+            "if you trust the workers, --assume-saboteurs 0 saves checks"
+        }
+        CheckedBy::Audits(_) => "a job of more and shorter tasks needs fewer checks",
+    }
+}

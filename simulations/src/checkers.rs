@@ -7,6 +7,7 @@ pub mod books;
 pub mod budget;
 pub mod consent;
 pub mod copies;
+pub mod cross_checks;
 pub mod delivered;
 pub mod durable;
 pub mod exposure;
@@ -142,6 +143,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(stragglers::Stragglers::default()),
         Box::new(vouchers::Vouchers::default()),
         Box::new(windows::Windows::default()),
+        Box::new(cross_checks::CrossChecks::default()),
     ]
 }
 

@@ -150,6 +150,11 @@ impl World {
             }
             Some(Plant::ReductionForgotten) => records
                 .retain(|record| !matches!(record.as_compute(), Some(Record::Reduced { .. }))),
+            Some(Plant::OrderForgotten) => records.iter_mut().for_each(|record| {
+                if let protocol::Record::Compute(Record::Drawn { level, .. }) = record {
+                    *level = None;
+                }
+            }),
             Some(Plant::AuditsForgotten) => records.iter_mut().for_each(|record| {
                 if let protocol::Record::Compute(Record::Drawn { audits, .. }) = record {
                     audits.clear();

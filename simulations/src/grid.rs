@@ -7,6 +7,7 @@
 pub mod audits;
 pub mod baselines;
 pub mod cell;
+pub mod cross_checks;
 pub mod picture;
 pub mod pools;
 pub mod row;

@@ -66,6 +66,13 @@ enum Command {
         #[arg(long)]
         svg: Option<PathBuf>,
     },
+    /// Print the wrong results in 1,000 that cheats get past cross-checks; the exit code is 1 if
+    /// the target is missed
+    CrossChecks {
+        /// The number of jobs for each cell
+        #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(1..))]
+        jobs: u32,
+    },
     /// Print how much sooner a mesh ends a job than a laptop of four slots does
     Speedup {
         /// Take the mean of this many seeds for each cell
@@ -141,6 +148,10 @@ fn main() -> anyhow::Result<ExitCode> {
                 grid::Size::FULL
             };
             run_grid(size, seed, json.as_deref(), svg.as_deref())
+        }
+        Command::CrossChecks { jobs } => {
+            let is_kept = grid::cross_checks::table(jobs, 1, |line| println!("{line}"));
+            Ok(ExitCode::from(u8::from(!is_kept)))
         }
         Command::Speedup { seeds, workers } => {
             speedup::table(workers, seeds, |line| println!("{line}"))?;

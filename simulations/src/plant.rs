@@ -64,6 +64,8 @@ plants! {
         "copiers learn what honest workers committed to";
     AuditsForgotten, "audits-forgotten", found_by: "windows",
         "a restarted peer forgets which results were drawn for audits";
+    OrderForgotten, "order-forgotten", found_by: "cross-checks",
+        "a restarted peer takes its cross-checked windows for ordinary ones";
     DrawRepeated, "draw-repeated", found_by: "windows",
         "a restarted peer forgets that a window was drawn from";
     ReductionForgotten, "reduction-forgotten", found_by: "reductions",

@@ -4,6 +4,7 @@ use pocketmesh_protocol::compute::verification::sizing::Ppm;
 use pocketmesh_sim::grid::{
     self, Plant, Size,
     cell::{Attacker, Cell, all},
+    cross_checks::{self, Cheat, misses_target},
     row::Row,
     table,
 };
@@ -58,4 +59,27 @@ fn the_number_of_threads_does_not_change_the_results() {
         grid::row::json(&grid::run(&cells, SIZE, 7, threads, None)).expect("rows are plain")
     };
     assert_eq!(found(1), found(2));
+}
+
+#[test]
+fn no_cheat_beats_the_tolerance_of_cross_checks() {
+    for tasks in cross_checks::TASKS {
+        for cheat in Cheat::ALL {
+            let error = cross_checks::error(tasks, cheat, 1_000, 1, None);
+            assert!(
+                error.mean > 0.0 && !misses_target(error),
+                "{tasks} {cheat:?}: {error:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn every_planted_mistake_of_cross_checks_is_noticed() {
+    for plant in cross_checks::Plant::ALL {
+        for tasks in cross_checks::TASKS {
+            let error = cross_checks::error(tasks, Cheat::Rotating, 500, 1, Some(plant));
+            assert!(misses_target(error), "{tasks} {plant:?}: {error:?}");
+        }
+    }
 }

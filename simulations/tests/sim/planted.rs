@@ -10,6 +10,7 @@ const LONG: [&str; 2] = ["planted-windows", "credit-crowd"];
 fn scenario_for(plant: Plant) -> &'static str {
     match plant.found_by() {
         "windows" => "planted-windows",
+        "cross-checks" => "cross-checks-faults",
         "delivered" => "campaign",
         "shares" => "support",
         "budget" => "inflating",
@@ -51,6 +52,7 @@ fn every_planted_bug_is_found_by_its_checker() {
 fn pass_with(seed: u64) {
     for name in [
         "planted",
+        "cross-checks-faults",
         "reduction",
         "relay",
         "relay-mixed",

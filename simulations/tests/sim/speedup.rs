@@ -49,8 +49,28 @@ fn a_room_that_is_assumed_to_be_honest_is_hardly_audited() {
 }
 
 #[test]
-fn workers_that_need_each_others_second_seats_go_on() {
+fn a_room_keeps_its_pool_when_idle_workers_leave() {
+    assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 600), 1.9);
+}
+
+#[test]
+fn more_workers_end_a_job_sooner() {
+    for (tasks, seeds, row) in [
+        (20, 5, [1.0, 1.2, 1.4]),
+        (100, 5, [1.5, 2.8, 4.8]),
+        (1_000, 1, [2.1, 5.5, 18.0]),
+    ] {
+        for (workers, least) in [5, 20, 100].into_iter().zip(row) {
+            let scene = Scene::plain(Relation::Strangers, workers, tasks, 30);
+            let found = speedup::mean(&scene, seeds).unwrap();
+            assert!(found >= least, "{found} in {scene:?}");
+        }
+    }
+}
+
+#[test]
+fn cheats_with_endless_keys_do_not_delay_a_job() {
     for seed in 1..=3 {
-        passes("outgrown", seed);
+        assert!(passes("cross-checks", seed).figure("windows_voided_drawn") > 10.0);
     }
 }

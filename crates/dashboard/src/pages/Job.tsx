@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { answer, api, ofJob } from "../api";
-import { clock, count, credits, nano, number, promised, span } from "../format";
+import { clock, count, credits, nano, number, percent, promised, span } from "../format";
 import { OFTEN_MS, useDaemon, usePoll } from "../hooks";
 import type { Explanation, JobDetail, WorkerRow, WorkerState } from "../schema";
 import { Action } from "../ui/buttons";
@@ -90,9 +90,17 @@ function Details({ job }: { job: JobDetail }) {
   );
 }
 
+function timeNote(job: JobDetail["summary"]): string {
+  if (job.alone_ms) {
+    const repeated = Math.max(0, 1 - job.tasks / (job.executions + job.own_runs));
+    return `alone about ${span(job.alone_ms)}; ${percent(repeated)} checks or repeats`;
+  }
+  const expectedMs = job.estimate?.mesh_ms ?? job.estimate?.fleet_ms ?? job.estimate?.here_ms;
+  return expectedMs ? `about ${span(expectedMs)} of work` : `from ${clock(job.created)}`;
+}
+
 function Figures({ job: { summary, spending, promise } }: { job: JobDetail }) {
-  const { estimate, finished, created } = summary;
-  const expectedMs = estimate?.mesh_ms ?? estimate?.fleet_ms ?? estimate?.here_ms;
+  const { finished, created } = summary;
   return (
     <dl class="figures">
       <Figure
@@ -103,7 +111,7 @@ function Figures({ job: { summary, spending, promise } }: { job: JobDetail }) {
       <Figure
         label="Time"
         value={span((finished ?? Date.now()) - created)}
-        note={expectedMs ? `about ${span(expectedMs)} of work` : `from ${clock(created)}`}
+        note={timeNote(summary)}
       />
       <Figure
         label="Cost"

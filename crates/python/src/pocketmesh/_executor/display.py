@@ -9,6 +9,11 @@ from typing import Any
 
 from tqdm import tqdm
 
+from ..types import JobSummary
+
+_GAIN_FROM_MS = 60_000
+"""A shorter job stays at home."""
+
 _log = logging.getLogger("pocketmesh")
 
 # All control characters but tab and line feed, marks that reverse text, and what has no UTF-8.
@@ -42,6 +47,20 @@ def say(message: str) -> None:
 @functools.cache
 def say_once(message: str) -> None:
     say(message)
+
+
+def say_gain(job: JobSummary) -> None:
+    """Says what other devices have gained for a job that has ended, unless it was short."""
+    alone_ms = job.get("alone_ms") or 0
+    if alone_ms < _GAIN_FROM_MS or job["finished"] is None:
+        return
+    took = tqdm.format_interval((job["finished"] - job["created"]) / 1000)
+    alone = tqdm.format_interval(alone_ms / 1000)
+    repeated = max(0, 1 - job["tasks"] / (job["executions"] + job["own_runs"]))
+    say(
+        f"`{job['name']}` took {took}, alone about {alone}; {repeated:.0%} of the runs were "
+        f"checks or repeats. See `pocketmesh job describe {job['id'][:8]}`"
+    )
 
 
 def echo(stdout: str, stderr: str) -> None:

@@ -16,7 +16,7 @@ from .._task.main import NONCE_BYTES
 from . import extras, forms, plain
 from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
-from .display import echo, printable, say
+from .display import echo, printable, say, say_gain
 from .effects import Effects, Report
 from .roads import SITE, Road
 
@@ -224,6 +224,7 @@ class Job:
                 return
             if summary["voided"] and summary["state"] != "stopped":
                 self._warn_of_corrections()
+            say_gain(summary)
             self._client.post(f"/v1/jobs/{self.id}/fetched")
         self.is_over = True
 

@@ -13,7 +13,7 @@ use pocketmesh_protocol::compute::{
     },
 };
 use pocketmesh_types::{PeerId, Target, TaskIndex};
-use std::{collections::BTreeMap, iter::repeat_n};
+use std::collections::BTreeMap;
 
 /// The sizes of the jobs.
 pub const TASKS: [u32; 3] = [20, 100, 1_000];
@@ -170,7 +170,7 @@ impl Job {
         } else {
             level
         };
-        let rate = Rate::new(sized_for, aim.error, repeat_n(aim.saboteurs, OTHER_GROUPS));
+        let rate = Rate::new(sized_for, aim.error, aim.saboteurs, OTHER_GROUPS);
         let below = |bound: u32| rng.below(bound.into()) as u32;
         let share = f64::from(aim.saboteurs.0) / 1e6;
         for task in self

@@ -472,7 +472,8 @@ impl Audits {
                 .held_in(id)
                 .any(|held| held.lease == LeaseId::default());
             let checkers = if is_own { Census::default() } else { checkers };
-            let rate = self.plan.rate(seen, level, checkers);
+            let before = self.cross_checks.saboteurs(id);
+            let rate = self.plan.rate_after(seen, level, checkers, before);
             let tasks = self
                 .cross_checks
                 .draw(&mut self.windows, id, level, rate, &mut below);

@@ -74,25 +74,33 @@ impl Census {
     /// The share of saboteurs among the auditors of a saboteur, if they are this share of all
     /// workers. At worst it is in the largest group, and all its friends are outside.
     pub fn among_auditors(self, saboteurs: Ppm) -> Ppm {
-        self.outside(1, saboteurs)
-    }
-
-    /// The same for each checker that one result can have, if all before it were saboteurs.
-    pub fn among_checkers(self, saboteurs: Ppm) -> impl Iterator<Item = Ppm> {
-        (1..self.groups).map(move |taken| self.outside(taken, saboteurs))
-    }
-
-    /// The largest share of saboteurs outside of `taken` groups that have a saboteur each.
-    fn outside(self, taken: usize, saboteurs: Ppm) -> Ppm {
         if !self.has_crowd() {
             return saboteurs;
         }
-        let all = u64::from(saboteurs.0) * self.workers as u64;
-        let friends = all.saturating_sub(taken as u64 * WHOLE);
-        let others = self.workers.saturating_sub(taken * self.largest);
-        let share = friends.checked_div(others.max(self.groups - taken) as u64);
-        Ppm(share.unwrap_or(WHOLE).min(WHOLE) as u32).max(saboteurs)
+        share_among(saboteurs, self.workers, 1, self.outsiders()).max(saboteurs)
     }
+
+    /// The same among its first two checkers. The first may take another large group out.
+    pub fn among_checkers(self, saboteurs: Ppm) -> Ppm {
+        let first = self.among_auditors(saboteurs);
+        if self.groups <= 2 {
+            return first;
+        }
+        let others = self
+            .outsiders()
+            .saturating_sub(self.largest)
+            .max(self.groups - 2);
+        first.max(share_among(saboteurs, self.workers, 2, others))
+    }
+}
+
+/// The largest share of saboteurs among some `candidates`, if they are this share of all `workers`,
+/// and `elsewhere` of them are no candidates.
+pub fn share_among(saboteurs: Ppm, workers: usize, elsewhere: usize, candidates: usize) -> Ppm {
+    let all = u64::from(saboteurs.0) * workers as u64;
+    let friends = all.saturating_sub(elsewhere as u64 * WHOLE);
+    let share = friends.checked_div(candidates as u64);
+    Ppm(share.unwrap_or(WHOLE).min(WHOLE) as u32)
 }
 
 #[cfg(test)]
@@ -113,9 +121,9 @@ mod tests {
     }
 
     #[test]
-    fn each_further_checker_comes_from_a_further_group() {
-        let shares = room_and_others(16, 4).among_checkers(Ppm(200_000));
-        assert!(shares.eq([750_000, 666_666, 500_000, 200_000].map(Ppm)));
+    fn each_group_that_may_not_check_raises_the_share_among_the_rest() {
+        let shares = [19, 13, 6].map(|candidates| share_among(Ppm(200_000), 20, 1, candidates));
+        assert_eq!(shares, [157_894, 230_769, 500_000].map(Ppm));
     }
 
     #[test]

@@ -265,11 +265,11 @@ impl AuditPlan {
         self.tasks as usize / workers.max(1)
     }
 
-    /// Whether a pool audits at most half of the results, or workers at most one in `one_in`.
+    /// Whether a pool or the workers audit at most one result in `one_in`.
     fn are_audits_cheap(&self, seen: Windows, workers: usize, target: Target, one_in: u32) -> bool {
         let aim = aim(seen, target);
         if self.suits_pools() {
-            return pools::audits(self.tasks, aim.error) <= self.tasks / RESULTS_PER_AUDIT_MIN;
+            return pools::audits(self.tasks, aim.error) <= self.tasks / one_in;
         }
         let each = u32::try_from(self.tasks_each(workers).max(1)).unwrap_or(u32::MAX);
         let audits = || sizing::audits(each, aim, sizing::AuditedBy::Workers);
@@ -280,11 +280,24 @@ impl AuditPlan {
 
     /// The cross-checks of each result, if these workers can be drawn for them.
     pub fn rate(&self, seen: Windows, level: Level, checkers: Census) -> Rate {
+        self.rate_after(seen, level, checkers, Ppm(0))
+    }
+
+    /// The same for results whose checkers so far were drawn among this share of saboteurs.
+    pub fn rate_after(&self, seen: Windows, level: Level, checkers: Census, before: Ppm) -> Rate {
         let target = self.target().unwrap_or_default();
         let aim = aim(seen, target);
         let may_check = is_by_others(checkers.workers, target) && !checkers.is_lopsided();
-        let saboteurs = checkers.among_checkers(aim.saboteurs);
-        Rate::new(level, aim.error, saboteurs.take_while(|_| may_check))
+        if !may_check {
+            return Rate::new(level, aim.error, before, 0);
+        }
+        let saboteurs = checkers.among_checkers(aim.saboteurs).max(before);
+        Rate::new(
+            level,
+            aim.error,
+            saboteurs,
+            checkers.groups.saturating_sub(1),
+        )
     }
 
     /// Finds the largest number of workers with which the audits of windows stay cheap, after the

@@ -129,6 +129,12 @@ impl Roster {
         Census::of(self.prefixes())
     }
 
+    /// The leases of strangers that may be drawn for audits.
+    pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+        self.live()
+            .filter(|(_, granted)| granted.may_audit() && !granted.is_member())
+    }
+
     /// Whether the workers of two leases are in different groups.
     pub fn are_apart(&self, one: &LeaseId, other: &LeaseId) -> bool {
         let holder = |lease| self.get(lease).map(GrantedLease::holder);

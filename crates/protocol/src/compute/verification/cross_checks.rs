@@ -64,6 +64,8 @@ pub enum Checkers {
 /// The checks of each result at one level: a fixed number, and stricter ones by lot.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rate {
+    /// The share of saboteurs among the checkers that it allows for.
+    saboteurs: Ppm,
     least: u8,
     stricter: Checkers,
     /// The share of the results that get the stricter checks.
@@ -71,16 +73,17 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// The fewest checks that keep a level's tolerance. `saboteurs` has an item for each worker
-    /// that can be drawn for one result: the chance that it confirms a lie.
-    pub fn new(level: Level, error: Ppb, saboteurs: impl IntoIterator<Item = Ppm>) -> Self {
+    /// The fewest checks that keep a level's tolerance, if so many `groups` can check a result, and
+    /// this share of their workers confirms a lie.
+    pub fn new(level: Level, error: Ppb, saboteurs: Ppm, groups: usize) -> Self {
         let allowed = level.pass_chance(error);
         let mut passes = 1.0;
         let mut least = 0;
-        for confirms in saboteurs.into_iter().take(CHECKERS_MAX) {
-            let with_one_more = passes * f64::from(confirms.0) / 1e6;
+        while usize::from(least) < groups.min(CHECKERS_MAX) {
+            let with_one_more = passes * f64::from(saboteurs.0) / 1e6;
             if with_one_more <= allowed {
                 return Self {
+                    saboteurs,
                     least,
                     stricter: Checkers::Workers(least + 1),
                     share: (passes - allowed) / (passes - with_one_more),
@@ -90,6 +93,7 @@ impl Rate {
             least += 1;
         }
         Self {
+            saboteurs,
             least,
             stricter: Checkers::Requester,
             share: 1.0 - allowed / passes,
@@ -132,6 +136,8 @@ struct Drawn {
 struct Closed {
     /// The voids that its last draw has allowed for.
     voids: u32,
+    /// The same for the share of saboteurs among its checkers.
+    saboteurs: Ppm,
     /// Empty after a restart.
     results: BTreeMap<TaskIndex, Drawn>,
 }
@@ -166,6 +172,7 @@ impl CrossChecks {
             return Vec::new();
         };
         let closed = self.enter(id, window.owner(), level);
+        closed.saboteurs = rate.saboteurs;
         let mut raised = Vec::new();
         for task in window.results().iter() {
             let drawn = closed.results.entry(task).or_insert_with(|| Drawn {
@@ -193,6 +200,7 @@ impl CrossChecks {
         }
         let closed = self.closed.entry(id).or_insert_with(|| Closed {
             voids: 0,
+            saboteurs: Ppm(0),
             results: BTreeMap::new(),
         });
         closed.voids = level.voids;
@@ -202,6 +210,14 @@ impl CrossChecks {
     /// Who has to confirm a result. `None` if it was not drawn.
     pub fn checkers(&self, window: WindowId, task: TaskIndex) -> Option<Checkers> {
         self.closed.get(&window)?.results.get(&task)?.checkers
+    }
+
+    /// The share of saboteurs among its checkers that the checks of a window allow for. Zero before
+    /// its first draw.
+    pub fn saboteurs(&self, window: WindowId) -> Ppm {
+        self.closed
+            .get(&window)
+            .map_or(Ppm(0), |closed| closed.saboteurs)
     }
 
     /// Whether a window has closed to be cross-checked.
@@ -268,13 +284,11 @@ impl CrossChecks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use core::iter::repeat_n;
 
     const ERROR: Ppb = Ppb(900_000);
 
     fn rate(tasks: u32, voids: u32, other_groups: usize) -> Rate {
-        let saboteurs = repeat_n(Ppm(200_000), other_groups);
-        Rate::new(Level { tasks, voids }, ERROR, saboteurs)
+        Rate::new(Level { tasks, voids }, ERROR, Ppm(200_000), other_groups)
     }
 
     #[test]

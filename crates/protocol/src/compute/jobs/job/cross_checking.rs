@@ -35,10 +35,8 @@ pub(super) fn draw(job: &mut Auditing<'_>, context: &mut Context, supply: Supply
         return Vec::new();
     }
     let crew = crew(context, job.roster, job.tasks);
-    let able = job.roster.employed().map(|(_, granted)| granted);
-    let able = able.filter(|granted| granted.may_audit() && !granted.is_member());
     let checkers = if affords_checks(job, context) {
-        Census::of(able.map(|granted| granted.holder().prefix))
+        Census::of(job.roster.auditors().map(|(_, it)| it.holder().prefix))
     } else {
         Census::default()
     };

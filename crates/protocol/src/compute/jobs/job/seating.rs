@@ -10,6 +10,7 @@ use crate::{
         jobs::{
             audits::{Audits, Held},
             budget::{self, Budget},
+            groups,
             lease::GrantedLease,
             own_runs::OwnRuns,
             parts::Parts,
@@ -19,7 +20,7 @@ use crate::{
             trials::Trials,
         },
         standing,
-        verification::{Ballot, Stage},
+        verification::{Ballot, Stage, sizing::Ppm},
     },
     context::Context,
 };
@@ -671,12 +672,37 @@ impl Seating<'_> {
                         .iter()
                         .all(|other| self.roster.are_apart(lease, other))
                 });
-                if may.is_empty() {
+                if may.is_empty() || !self.is_fair_draw(task, may.len()) {
                     break;
                 }
                 let lease = may[context.below(may.len())];
                 self.tally.auditors_mut().assign(task, lease);
             }
         }
+    }
+
+    /// Whether saboteurs can be no larger a share of so many candidates than a cross-check allows
+    /// for. Other seats and the budget may have ruled out honest workers.
+    fn is_fair_draw(&self, task: TaskIndex, candidates: usize) -> bool {
+        let Some((audit, ballot)) = self.tally.open_cross_check(task).zip(self.tally.get(task))
+        else {
+            return true;
+        };
+        // The draw matters only if the result's worker and all checkers so far are saboteurs.
+        let is_involved = |(lease, granted): &(&LeaseId, &GrantedLease)| {
+            granted.worker() == audit.owner
+                || self.tally.auditors().of(task).contains(lease)
+                || ballot.auditors().any(|(seated, _)| seated == *lease)
+        };
+        let workers = self.roster.auditors().count();
+        let involved = self.roster.auditors().filter(is_involved).count();
+        let assumed = Ppm(self
+            .audits
+            .plan()
+            .target()
+            .unwrap_or_default()
+            .saboteurs_ppm);
+        let share = groups::share_among(assumed, workers, involved, candidates);
+        share <= self.audits.cross_checks().saboteurs(audit.window)
     }
 }

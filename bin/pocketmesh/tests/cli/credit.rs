@@ -2,6 +2,7 @@
 //! an earlier build has written.
 
 use crate::program::{Place, list, names};
+use pocketmesh_node::home::LAYOUT;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -165,15 +166,16 @@ fn an_audit_exits_with_1_at_the_first_bad_record() {
 #[test]
 fn a_folder_of_a_later_version_is_refused() {
     let place = place();
-    fs::write(place.home().join("version"), "10\n").expect("written");
+    let later = LAYOUT + 1;
+    fs::write(place.home().join("version"), format!("{later}\n")).expect("written");
+    let refusal = format!("has version {later}, and this release opens 1 to {LAYOUT}");
     for command in [
         &["daemon"][..],
         &["ledger", "audit"],
         &["wallet", "balance"],
     ] {
-        place.run(command).fails(
-            2,
-            &["has version 10, and this release opens 1 to 9: use the release that made it"],
-        );
+        place
+            .run(command)
+            .fails(2, &[&refusal, "use the release that made it"]);
     }
 }

@@ -5,7 +5,7 @@ use pocketmesh_api::{CheckedBy, JobSummary};
 use pocketmesh_types::Regime;
 use std::time::Duration;
 
-/// A shorter job stays at home, so nobody expects a gain.
+/// Nobody expects a gain of a shorter job, unless it has hired strangers.
 const ALONE_MIN: Duration = Duration::from_secs(60);
 /// A smaller speed-up is explained.
 const SPEEDUP_ENOUGH: f64 = 1.5;
@@ -15,7 +15,9 @@ const REPEATED_MANY: f64 = 0.25;
 /// The gain of a job that has ended, and advice if it is small. Empty if it is not known.
 pub fn lines(job: &JobSummary) -> Vec<String> {
     let alone = job.alone_ms.map(Duration::from_millis);
-    let Some((alone, end)) = alone.filter(|&it| it >= ALONE_MIN).zip(job.finished) else {
+    let has_hired = matches!(job.regime, CheckedBy::Audits(Regime::Middle | Regime::Big));
+    let alone = alone.filter(|&it| has_hired || it >= ALONE_MIN);
+    let Some((alone, end)) = alone.zip(job.finished) else {
         return Vec::new();
     };
     let took = Duration::from_millis(end.0.saturating_sub(job.created.0).max(1));

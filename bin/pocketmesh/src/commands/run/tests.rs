@@ -189,8 +189,8 @@ fn a_job_that_misses_its_target_states_the_bound_for_a_clique() {
 
 #[test]
 fn the_last_lines_say_what_the_mesh_gave_and_explain_a_small_gain() {
-    let lines = |alone_ms| {
-        let begun = job(100, Regime::Middle, ALONE);
+    let lines = |regime, alone_ms| {
+        let begun = job(100, regime, ALONE);
         let ended = JobSummary {
             done: 100,
             own_runs: 30,
@@ -206,9 +206,10 @@ fn the_last_lines_say_what_the_mesh_gave_and_explain_a_small_gain() {
         "gain    3.6 times as fast as this device alone (about 12 min)",
         "        50 % of the runs were checks or repeats",
     ];
-    assert_eq!(lines(720_000), gain);
-    assert!(lines(240_000)[2].contains("more and shorter tasks"));
-    assert!(lines(59_000).is_empty());
+    assert_eq!(lines(Regime::Middle, 720_000), gain);
+    assert!(lines(Regime::Middle, 240_000)[2].contains("more and shorter tasks"));
+    assert!(lines(Regime::Middle, 59_000)[0].contains("0.3 times"));
+    assert!(lines(Regime::Unknown, 59_000).is_empty());
 }
 
 #[test]

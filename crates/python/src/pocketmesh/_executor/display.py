@@ -12,7 +12,7 @@ from tqdm import tqdm
 from ..types import JobSummary
 
 _GAIN_FROM_MS = 60_000
-"""A shorter job stays at home."""
+"""Nobody expects a gain of a shorter job, unless it has hired strangers."""
 
 _log = logging.getLogger("pocketmesh")
 
@@ -50,9 +50,10 @@ def say_once(message: str) -> None:
 
 
 def say_gain(job: JobSummary) -> None:
-    """Says what other devices have gained for a job that has ended, unless it was short."""
+    """Says what other devices have gained for a job that has ended."""
     alone_ms = job.get("alone_ms") or 0
-    if alone_ms < _GAIN_FROM_MS or job["finished"] is None:
+    matters = job["regime"] in ("middle", "big") or alone_ms >= _GAIN_FROM_MS
+    if not (alone_ms and matters) or job["finished"] is None:
         return
     took = tqdm.format_interval((job["finished"] - job["created"]) / 1000)
     alone = tqdm.format_interval(alone_ms / 1000)

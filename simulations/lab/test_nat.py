@@ -114,3 +114,18 @@ def test_without_its_bootstrap_peer_a_device_joins_by_anchors_or_on_its_own_netw
     anchor.kill()
     # Either of the two may hear the other one first.
     joins(lab.install(device.host.router.plug(), {"bootstrap": []}).launch())
+
+
+def test_devices_of_one_home_do_not_confirm_each_other_if_one_comes_through_a_relay(lab):
+    start_relay(lab)
+    requester = at_home(lab)
+    router = lab.router()
+    hosts = router.plug(), router.plug()
+    hosts[1].sh(f"ip route add blackhole {requester.host.router.ip}")
+    direct, relayed = (lab.install(it).start() for it in hosts)
+    until(lambda: direct.id in requester.direct_peers())
+    requester.cli("peers", "connect", relayed.address_with("p2p-circuit"))
+    job = Job(requester, ["--replicas", 2, *primes(8)])
+    assert job.wait() == 8
+    assert relayed.id not in requester.direct_peers()
+    assert job.summary()["own_runs"] >= 8

@@ -86,6 +86,7 @@ impl Behaviour {
                 names.introductions(),
                 names.crowded(),
                 names.relay_limit(),
+                names.origin(),
                 door::NOTICE,
             ]);
         let mut kademlia = kademlia::Behaviour::new(me, names.kademlia(), true);

@@ -66,6 +66,11 @@ impl Names {
         self.protocol("relay-limit")
     }
 
+    /// The protocol by which a relay says where the other end of a circuit is.
+    pub(crate) fn origin(&self) -> StreamProtocol {
+        self.protocol("origin")
+    }
+
     /// The protocol that only this process announces.
     pub(crate) fn instance(&self) -> StreamProtocol {
         self.protocol(&format!("instance/{:016x}", self.instance))

@@ -7,7 +7,7 @@ use crate::{
 use libp2p::{Multiaddr, core::transport::ListenerId, swarm::ConnectionId};
 use pocketmesh_types::{Direction, PeerId, Prefix};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -159,6 +159,14 @@ pub(crate) enum Acquaintance {
     Kept,
 }
 
+/// Where a relayed peer is, by the word of its relay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Whereabouts {
+    Unknown,
+    Asked,
+    At(Prefix),
+}
+
 /// Everything the driver knows about one peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
@@ -166,6 +174,11 @@ pub(crate) struct Peer {
     pub(crate) phase: Phase,
     /// `None` in an open mesh.
     pub(crate) owner: Option<Prefix>,
+    pub(crate) origin: Whereabouts,
+    /// The group that the caller was told when its session began.
+    pub(crate) session_group: Option<Prefix>,
+    /// The other ends of its latest circuits through us.
+    pub(crate) circuit_ends: VecDeque<PeerId>,
     /// A stream that the peer opened before our session could take it.
     pub(crate) early: Option<Inbound>,
     /// Consecutive sessions that broke early. The delay before the next one grows with it.
@@ -212,6 +225,9 @@ impl Peer {
             links: BTreeMap::new(),
             phase: Phase::Unidentified { until },
             owner: None,
+            origin: Whereabouts::Unknown,
+            session_group: None,
+            circuit_ends: VecDeque::new(),
             early: None,
             broken: 0,
             agent: String::new(),
@@ -253,6 +269,12 @@ impl Peer {
 
     pub(crate) fn prefix(&self) -> Option<Prefix> {
         self.best_link()?.1.prefix
+    }
+
+    /// The prefix at which we see it ourselves.
+    pub(crate) fn direct_prefix(&self) -> Option<Prefix> {
+        let mut direct = self.links.values().filter(|link| !link.is_relayed());
+        direct.find_map(|link| link.prefix)
     }
 
     /// What it shares with all peers that may be one person: its owner, or else its prefix.

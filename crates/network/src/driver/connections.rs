@@ -60,6 +60,7 @@ impl Driver {
         self.learn(peer, via(origin.as_ref(), endpoint));
         let link = self.link_of(&id, connection, endpoint, pulse);
         let direction = link.direction;
+        let relay = address::relay_of(&link.address);
         let now = Instant::now();
         let owner = self.shared.door.owner(&peer);
         let is_transient = self.is_transient(origin.as_ref(), owner.or(link.prefix), direction);
@@ -86,6 +87,9 @@ impl Driver {
             Some(Origin::BootstrapPeer(index)) => self.bootstrap_peers[index].answered(peer, now),
             Some(Origin::Home) => entry.introduce(),
             Some(Origin::Candidate(_) | Origin::Transient(_)) | None => {}
+        }
+        if let Some(relay) = relay {
+            self.ask_origin(relay, peer);
         }
         match direction {
             // It was removed just after it had passed the door.

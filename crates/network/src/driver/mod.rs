@@ -3,7 +3,7 @@
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
 //! [`reachability`], [`relays`], [`homes`], [`questions`], [`routes`], [`roaming`], [`eviction`],
-//! [`probes`], [`relay_limits`], [`commands`].
+//! [`origins`], [`probes`], [`relay_limits`], [`commands`].
 
 mod commands;
 mod connections;
@@ -12,6 +12,7 @@ mod doubles;
 mod eviction;
 mod gossiping;
 mod homes;
+mod origins;
 mod probes;
 mod questions;
 mod reachability;

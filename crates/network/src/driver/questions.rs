@@ -13,7 +13,7 @@ use futures::{
 };
 use libp2p::Stream;
 use pocketmesh_types::{
-    PeerId,
+    PeerId, Prefix,
     fairness::{Buckets, Rate},
 };
 use std::{
@@ -55,6 +55,8 @@ pub(super) enum Heard {
     Route(PeerId, Option<Route>),
     /// This relay has reached a limit.
     Limit(PeerId, Notice),
+    /// Where its relay sees this peer.
+    Origin(PeerId, Option<Prefix>),
 }
 
 /// The questions in progress, ours and those of neighbours.
@@ -170,6 +172,7 @@ impl Driver {
         match heard {
             Heard::Question(from, question, stream) => self.answer(from, question, *stream),
             Heard::Limit(relay, notice) => self.on_limit(relay, notice),
+            Heard::Origin(peer, prefix) => self.on_origin(peer, prefix),
             Heard::Homes(routes) => self.on_homes_named(routes),
             Heard::Route(peer, route) => self.on_route(peer, route),
         }

@@ -24,7 +24,11 @@ impl Driver {
             relay::Event::ReservationReqAccepted { src_peer_id, .. } => {
                 return self.on_client(src_peer_id);
             }
-            relay::Event::CircuitClosed {
+            relay::Event::CircuitReqAccepted {
+                src_peer_id,
+                dst_peer_id,
+            }
+            | relay::Event::CircuitClosed {
                 src_peer_id,
                 dst_peer_id,
                 ..
@@ -37,6 +41,9 @@ impl Driver {
             _ => return,
         };
         if let [Some(source), Some(target)] = ends.map(identity::ours_of) {
+            if matches!(event, relay::Event::CircuitReqAccepted { .. }) {
+                return self.on_carrying(source, target);
+            }
             self.tell_limit(source, source);
             self.tell_limit(source, target);
             // Otherwise anybody could make us wake up a phone, by asking for circuits to it.

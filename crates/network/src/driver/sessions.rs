@@ -7,7 +7,7 @@ use crate::{
     door,
     event::Event,
     identity, outbox,
-    peers::{Activity, Live, Peer, Phase},
+    peers::{Activity, Live, Peer, Phase, Whereabouts},
     read_budget::ReadBudget,
     session::{End, Inbound, Session},
     streams::{self, OpenError},
@@ -52,7 +52,7 @@ impl Driver {
             return;
         };
         match entry.phase {
-            Phase::Waiting { until } if until <= now => {
+            Phase::Waiting { until } if until <= now && entry.origin != Whereabouts::Asked => {
                 entry.phase = Phase::Opening;
                 self.open_direct(peer);
             }
@@ -148,6 +148,7 @@ impl Driver {
     }
 
     fn begin_session(&mut self, peer: PeerId, outbound: Stream, round_trip: Duration) {
+        let group = self.group_of(peer);
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -162,7 +163,7 @@ impl Driver {
         let session = Session {
             peer,
             address: link.address.clone(),
-            prefix: entry.group(),
+            prefix: group,
             protocols: entry.protocols.clone(),
             round_trip,
             outbound,
@@ -182,6 +183,7 @@ impl Driver {
             messages_seen: 0,
         };
         entry.phase = Phase::Live(live);
+        entry.session_group = group;
         entry.answer(&Ok(peer));
         entry.round_trip.get_or_insert(round_trip);
         // After a break, the waiting stream may be that of a session which the peer has ended too.
@@ -229,6 +231,9 @@ impl Driver {
         }
         if protocol == self.names.relay_limit() {
             return self.read_limit(peer, stream);
+        }
+        if protocol == self.names.origin() {
+            return self.tell_origin(peer, stream);
         }
         if protocol == self.names.instance() {
             self.notify(Event::Double);

@@ -20,9 +20,14 @@ SHARED_BYTES_MIN = 256 << 10
 
 _UNTIMED_PER_SLOT = 8
 """A batch with no more calls for each slot is one job of single calls."""
-_PROBE_SECONDS = 3
-"""If no call has returned by then, calls are probably long, and more devices should get some."""
-_SLOW_PROBES = 256
+_PROBE_SECONDS = 30
+"""If no call has returned by then, calls are long, and the other devices should wait no longer."""
+_TASKS_WANTED = 10_000
+"""With so many tasks, few results of a job are checked: specs/cross-checks.md §2."""
+_CHUNKS_SHARED_MIN = 20
+"""A batch with fewer chunks of the usual size ends before strangers are hired."""
+_SHRINK_MAX = 4
+"""With chunks that are smaller still, their warm-ups would cost more than the checks."""
 
 _cancelling = threading.Lock()
 
@@ -77,6 +82,15 @@ class Setup:
     """Further requirements, until a device fails to install them."""
 
 
+@dataclass(frozen=True)
+class Slots:
+    """About how many tasks can run at once."""
+
+    total: int
+    unchecked: int
+    """Those whose results need no check."""
+
+
 class Batch:
     """The calls of one `map`, or of several `submit` in a row. They are assumed to be alike."""
 
@@ -124,28 +138,39 @@ class Batch:
                 call.settle(error=error)
         self._again.clear()
 
-    def take(self, slots: int, chunk_seconds: float, now: float) -> list[Chunk]:
+    def take(self, slots: Slots, chunk_seconds: float, now: float) -> list[Chunk]:
         """Returns the chunks of the next job. There are none while the first calls are timed."""
         most = JOB_TASKS_MAX
-        if not self._answered and self._total > _UNTIMED_PER_SLOT * slots:
-            is_slow = now - self._began > _PROBE_SECONDS
-            most = 2 * slots + is_slow * _SLOW_PROBES - self._probes
+        is_checked = slots.unchecked < slots.total
+        is_timing = not self._answered and now - self._began < _PROBE_SECONDS
+        if is_timing and self._total > _UNTIMED_PER_SLOT * slots.total:
+            # Strangers get none of these, because a small job has the dearest checks.
+            most = (slots.unchecked if is_checked else 2 * slots.total) - self._probes
+        work = self._total * self._seconds / max(self._answered, 1)
+        if is_checked and work > _CHUNKS_SHARED_MIN * chunk_seconds:
+            wanted = max(work / _TASKS_WANTED, chunk_seconds / _SHRINK_MAX)
+            chunk_seconds = min(chunk_seconds, wanted)
         chunks: list[Chunk] = []
         room = JOB_BYTES
         while len(chunks) < most and room > 0 and not self.is_empty():
-            chunks.append(self._again.popleft() if self._again else self._cut(slots, chunk_seconds))
+            size = 1 if is_timing else self._size(slots.total, chunk_seconds)
+            chunks.append(self._again.popleft() if self._again else self._cut(size))
             room -= sum(map(self._weight, chunks[-1]))
         self._probes += len(chunks)
         return chunks
 
-    def _cut(self, slots: int, chunk_seconds: float) -> Chunk:
-        size = min(
+    def _size(self, slots: int, chunk_seconds: float) -> float:
+        if not self._answered:
+            return self._total / _TASKS_WANTED
+        return min(
             self._answered * chunk_seconds / max(self._seconds, 1e-9),
             self._answered * CHUNK_BYTES / max(self._bytes, 1),
             # Chunks shrink towards the end, so that all slots finish together.
             max(len(self._waiting) / 4, self._total / 64) / slots,
             CHUNK_CALLS_MAX,
         )
+
+    def _cut(self, size: float) -> Chunk:
         chunk = [self._waiting.popleft()]
         room = CHUNK_BYTES - self._weight(chunk[0])
         while len(chunk) + 1 <= size and room > 0 and not self.is_empty():

@@ -11,7 +11,7 @@ import threading
 import time
 import weakref
 
-from .calls import Batch, Call, Setup
+from .calls import Batch, Call, Setup, Slots
 from .daemon import RETRY_SECONDS, Daemon
 from .display import Progress, say
 from .effects import Effects
@@ -50,7 +50,7 @@ class Dispatcher:
         # Only the thread uses these.
         self._batches: list[Batch] = []
         self._jobs: list[Job] = []
-        self._slots = 0
+        self._slots: Slots | None = None
 
     def add(self, name: str, setup: Setup, calls: list[Call]) -> None:
         with self._lock:
@@ -148,7 +148,7 @@ class Dispatcher:
             for name, setup, calls in self._arrived:
                 self._batches.append(Batch(name, setup, calls, now))
                 self._progress.expect(name, len(calls))
-                self._slots = 0
+                self._slots = None
             self._arrived = []
             return True
 
@@ -161,7 +161,8 @@ class Dispatcher:
         except Exception as error:
             self._raise_if_passing(error)
             batch.fail(error)
-        if chunks := batch.take(self._slots or 1, self._road.chunk_seconds, time.monotonic()):
+        slots = self._slots or Slots(total=1, unchecked=1)
+        if chunks := batch.take(slots, self._road.chunk_seconds, time.monotonic()):
             self._jobs.append(Job(self._daemon, self._road, self._effects, batch, chunks))
 
     def _step(self, job: Job) -> None:

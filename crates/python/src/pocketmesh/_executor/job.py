@@ -21,8 +21,8 @@ from .effects import Effects, Report
 from .roads import SITE, Road
 
 _ENDED = ("complete", "partial", "failed", "stopped")
-_QUIET_SECONDS = 2
-"""After this time without an answer, we ask the daemon why."""
+_EXPLAIN_SECONDS = 2
+"""So often we ask the daemon whether a job waits, or why nobody helps with it."""
 
 _ENDINGS = {
     "OutOfFuel": 'it used all its fuel: raise it with `limits={"fuel": …}`',
@@ -49,7 +49,7 @@ class Job:
         self._may_exist = False
         self._has_extras = False
         self._digests: dict[int, bytes] = {}
-        self._began = self._last_news = self.due = time.monotonic()
+        self._began = self._explained = self.due = time.monotonic()
         self._reasons: set[str] = set()
         self.is_over = False
 
@@ -70,9 +70,9 @@ class Job:
         elif not self.id:
             self.id = self._submit()
         else:
-            is_quiet = time.monotonic() - self._last_news > _QUIET_SECONDS
+            is_due = time.monotonic() - self._explained > _EXPLAIN_SECONDS
             # Asked first, so that the grid has every result of a job that has ended.
-            summary = self._client.job(self.id).describe()["summary"] if is_quiet else None
+            summary = self._client.job(self.id).describe()["summary"] if is_due else None
             self._fetch(advance)
             if summary:
                 self._explain(summary)
@@ -141,7 +141,6 @@ class Job:
             if stage == "f" and task in self._open:
                 self._deliver(task, advance)
                 del self._open[task]
-                self._last_news = time.monotonic()
 
     def _deliver(self, task: int, advance: Callable[[int], None]) -> None:
         chunk = self._open[task]
@@ -203,7 +202,7 @@ class Job:
         return TaskFailed(f"task {task} of job {self.id[:8]} failed: {why}\n{said}".strip())
 
     def _explain(self, summary: Any) -> None:
-        self._last_news = time.monotonic()
+        self._explained = time.monotonic()
         reason = summary["waits_for"] or summary.get("refused_for")
         if summary["state"] in _ENDED and self._open:
             error = TaskFailed(f"job {self.id[:8]} is {summary['state']}: {summary['message']}")

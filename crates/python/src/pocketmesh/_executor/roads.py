@@ -15,6 +15,7 @@ from .._errors import BadResult, CannotTravel, Error
 from .._task.instances import PACKAGES_VARIABLE
 from .._task.site import PRECOMPILED, ZONE
 from . import forms, installed, modules, plain
+from .calls import Slots
 from .compiler import compile_runtime
 from .daemon import Daemon
 from .display import say_once
@@ -58,8 +59,7 @@ class Road(abc.ABC):
         self.classes = forms.Classes()
 
     @abc.abstractmethod
-    def slots(self) -> int:
-        """About how many tasks can run at once."""
+    def slots(self) -> Slots: ...
 
     @abc.abstractmethod
     def library(self, module: str) -> Needs:
@@ -95,9 +95,9 @@ class Sandbox(Road):
         self._packages = {name: module for name, module in named.items() if module in self._modules}
         self._compiled: set[str] = set()
 
-    def slots(self) -> int:
+    def slots(self) -> Slots:
         cores = int(self._daemon.settings.get("jobs.cores") or os.cpu_count() or 1)
-        return max(1, cores + self._daemon.client.status()["peers"])
+        return Slots(total=cores + self._daemon.client.status()["peers"], unchecked=cores)
 
     def library(self, module: str) -> Needs:
         needs = Needs(libraries={module})
@@ -175,8 +175,9 @@ class Native(Road):
         super().__init__(daemon)
         self.with_extras = with_extras
 
-    def slots(self) -> int:
-        return max(1, int(self._daemon.client.get("/v1/native")["slots"]))
+    def slots(self) -> Slots:
+        slots = max(1, int(self._daemon.client.get("/v1/native")["slots"]))
+        return Slots(total=slots, unchecked=slots)
 
     def library(self, module: str) -> Needs:
         needs = Needs()

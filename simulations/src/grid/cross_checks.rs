@@ -38,11 +38,19 @@ pub enum Cheat {
     Rotating,
     /// The same, and sees the draws. It breaks the protocol to withdraw each lie that would fail.
     Withdrawing,
+    /// Like `Rotating`. A friend that is drawn beside an honest checker leaves, to get a new draw.
+    Leaving,
 }
 
 impl Cheat {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Patient, Self::Fast, Self::Rotating, Self::Withdrawing];
+    pub const ALL: [Self; 5] = [
+        Self::Patient,
+        Self::Fast,
+        Self::Rotating,
+        Self::Withdrawing,
+        Self::Leaving,
+    ];
 }
 
 /// A plausible mistake, planted to prove that the gate notices it.
@@ -54,11 +62,18 @@ pub enum Plant {
     NoOrder,
     /// A void raises no checks.
     NoRaise,
+    /// If a checker leaves, all checkers of its result are drawn again.
+    RedrawAll,
 }
 
 impl Plant {
     /// All planted mistakes.
-    pub const ALL: [Self; 3] = [Self::DrawnEarly, Self::NoOrder, Self::NoRaise];
+    pub const ALL: [Self; 4] = [
+        Self::DrawnEarly,
+        Self::NoOrder,
+        Self::NoRaise,
+        Self::RedrawAll,
+    ];
 }
 
 /// The share of wrong results in this many jobs with the default target.
@@ -102,6 +117,7 @@ struct Job {
     checks: CrossChecks,
     /// The friends that have confirmed each lie. `None` once it has an honest checker.
     friends: BTreeMap<TaskIndex, Option<u8>>,
+    do_friends_leave: bool,
     lies: u32,
     voids: u32,
     wrong: u32,
@@ -118,6 +134,7 @@ impl Job {
 
     /// Returns the number of lies that became final.
     fn run(mut self, cheat: Cheat, rng: &mut SimRng) -> u32 {
+        self.do_friends_leave = cheat == Cheat::Leaving;
         let at_once = if cheat == Cheat::Patient { 1 } else { BURST };
         while self.voids < VOIDS_MAX && self.wrong < self.tasks {
             for _ in self.windows.iter().count()..at_once {
@@ -180,7 +197,11 @@ impl Job {
             let friends = self.friends.entry(task).or_insert(Some(0));
             *friends = match (*friends, self.checks.checkers(window, task)) {
                 (Some(before), Some(Checkers::Workers(now))) => {
-                    (before..now).all(|_| rng.chance(share)).then_some(now)
+                    let mut seats: Vec<_> = (before..now).map(|_| rng.chance(share)).collect();
+                    if self.do_friends_leave {
+                        leave(&mut seats, self.plant, || rng.chance(share));
+                    }
+                    (!seats.contains(&false)).then_some(now)
                 }
                 _ => None,
             };
@@ -214,6 +235,17 @@ impl Job {
         } else {
             self.windows.void(owner);
             self.checks.on_void(owner);
+        }
+    }
+}
+
+/// Friends give up their `seats` for as long as they sit beside an honest checker.
+fn leave(seats: &mut [bool], plant: Option<Plant>, mut draws_friend: impl FnMut() -> bool) {
+    while seats.contains(&true) && seats.contains(&false) {
+        for is_friend in &mut *seats {
+            if *is_friend || plant == Some(Plant::RedrawAll) {
+                *is_friend = draws_friend();
+            }
         }
     }
 }

@@ -371,6 +371,9 @@ fn description(detail: &JobDetail) -> String {
     for line in failed::lines(&detail.failed, FAILED_SHOWN) {
         text += &format!("{line}\n");
     }
+    for line in failed::advice(&detail.failed) {
+        text += &format!("{line}\n");
+    }
     if !detail.workers.is_empty() {
         text += &format!("\n{}", workers_table(&detail.workers));
     }

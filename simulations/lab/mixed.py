@@ -56,6 +56,22 @@ def test_both_releases_work_for_each_other(lab, place):
     until(lambda: old.id in new.direct_peers())
 
 
+def test_a_job_of_the_release_ends_with_cross_checks_by_its_old_workers(lab):
+    start_relay(lab)
+    requester, *workers = [public(lab, RELEASE) for _ in range(7)]
+    until(lambda: requester.status()["peers"] > len(workers))
+    args = primes(400, span=600_000)
+    job = Job(requester, args)
+    until(lambda: job.summary()["regime"] == "middle" and job.summary()["held"] > 20)
+    requester.kill()
+    requester.binary = BINARY
+    requester.start()
+    job.wait()
+    assert job.summary()["regime"] == "middle"
+    expected = workers[0].cli("run", "--fleet-only", *args).stdout
+    assert requester.cli("job", "get", job.id).stdout == expected
+
+
 def test_an_old_worker_runs_a_job_with_names_of_inputs_or_leaves_it_to_new_ones(lab):
     start_relay(lab, RELEASE)
     old, new = [public(lab, it) for it in (RELEASE, BINARY)]

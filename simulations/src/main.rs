@@ -158,9 +158,9 @@ fn main() -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Command::NeverSlower { scenes } => {
-            let delayed = speedup::delayed(1..=scenes, |line| println!("{line}"))?;
-            println!("{delayed} of {scenes} jobs were delayed");
-            Ok(ExitCode::from(u8::from(delayed > 0)))
+            let survey = speedup::Survey::of(1..=scenes, |line| println!("{line}"))?;
+            println!("{survey:?} of {scenes} jobs");
+            Ok(ExitCode::from(u8::from(!survey.has_passed())))
         }
         Command::Churn { lockers } => {
             pocketmesh_sim::churn::tables(lockers, |line| println!("{line}"))?;

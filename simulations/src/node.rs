@@ -14,6 +14,8 @@ pub struct Node {
     pub disk_idle_at: u64,
     /// When its uplink has sent everything that was handed to it.
     pub uplink_idle_at: u64,
+    /// The sum of all that.
+    pub uplink_bytes: u64,
     /// The programs that it has fetched.
     pub programs: BTreeSet<BlobId>,
     /// How far its wall clock is ahead of the true time, in milliseconds.

@@ -314,14 +314,28 @@ impl World {
 
     /// Runs all phases, and then until every job has settled.
     pub fn run(&mut self) {
+        self.run_watching(|world| {
+            world
+                .ends_with
+                .is_some_and(|it| world.checkers.has_found(it))
+        });
+    }
+
+    /// The same, and asks after each second whether the phase `is_over`.
+    pub fn run_watching(&mut self, mut is_over: impl FnMut(&Self) -> bool) {
         let mut end = 0;
         for number in 0..self.plan.phases.len() {
             let seconds = self.plan.phases[number].seconds;
             let faults = self.plan.phases[number].faults;
-            end += seconds * SECOND;
             self.phase = number as u32;
             self.begin_phase(faults);
-            self.run_until(end, |_| false);
+            for _ in 0..seconds {
+                end += SECOND;
+                self.run_until(end, |_| false);
+                if is_over(self) {
+                    break;
+                }
+            }
         }
         self.liveness(end);
     }

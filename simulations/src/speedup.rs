@@ -41,16 +41,36 @@ pub fn table(relation: Relation, seeds: u64, mut print: impl FnMut(&str)) -> any
     Ok(())
 }
 
-/// Runs the random scene of each seed. Prints those whose job is delayed, and returns their number.
-pub fn delayed(seeds: RangeInclusive<u64>, mut print: impl FnMut(&str)) -> anyhow::Result<usize> {
-    let mut count = 0;
-    for seed in seeds {
-        let scene = Scene::random(seed);
-        let timing = scene.run(seed)?;
-        if timing.is_delayed() {
-            count += 1;
-            print(&format!("seed {seed}: {timing:.0?} in {scene:?}"));
+/// What became of the jobs of some random scenes.
+#[derive(Debug, Default)]
+pub struct Survey {
+    pub delayed: usize,
+    /// The jobs that lasted long enough for a forecast.
+    pub forecasts: usize,
+    pub misjudged: usize,
+}
+
+impl Survey {
+    /// Runs the scene of each seed, and prints those whose job is delayed or misjudged.
+    pub fn of(seeds: RangeInclusive<u64>, mut print: impl FnMut(&str)) -> anyhow::Result<Self> {
+        let mut survey = Self::default();
+        for seed in seeds {
+            let scene = Scene::random(seed);
+            let timing = scene.run(seed)?;
+            survey.delayed += usize::from(timing.is_delayed());
+            survey.forecasts += usize::from(timing.forecast.is_some());
+            survey.misjudged += usize::from(timing.is_misjudged());
+            if timing.is_delayed() {
+                print(&format!("delayed: {seed}: {timing:.1?} in {scene:?}"));
+            } else if timing.is_misjudged() {
+                print(&format!("misjudged: {seed}: {timing:.1?} in {scene:?}"));
+            }
         }
+        Ok(survey)
     }
-    Ok(count)
+
+    /// Whether no job was delayed, and nine of ten forecasts were good.
+    pub fn has_passed(&self) -> bool {
+        self.delayed == 0 && 10 * self.misjudged <= self.forecasts
+    }
 }

@@ -4,7 +4,7 @@ use crate::{
     engine::{self, MS, SECOND},
     world::{Scheduled, World},
 };
-use pocketmesh_protocol::{Input, Transferred};
+use pocketmesh_protocol::{Input, Transferred, Uploading};
 use serde::Deserialize;
 
 /// How often a driver tells its peer that data is moving.
@@ -45,6 +45,7 @@ impl World {
             return 0;
         };
         let now = self.core.now;
+        self.nodes[at as usize].uplink_bytes += bytes;
         let idle_at = &mut self.nodes[at as usize].uplink_idle_at;
         *idle_at = now.max(*idle_at) + 8 * bytes * MS / uplink.kbit_per_s.max(1);
         *idle_at - now
@@ -72,6 +73,24 @@ impl World {
             };
             engine::handle_input(self, at, Input::Transferred(data));
         }
+        self.report_to_jobs(from, kbit_per_s * 1_000 / 8);
         self.plan_upload_report(from, to, ends);
+    }
+
+    /// All that a peer has sent counts towards the files of each of its jobs.
+    fn report_to_jobs(&mut self, at: u32, bytes_per_second: u64) {
+        let backlog = self.upload(at, 0) * bytes_per_second / SECOND;
+        let sent = self.nodes[at as usize].uplink_bytes.saturating_sub(backlog);
+        let jobs = self.truth.jobs.iter().filter(|facts| facts.requester == at);
+        let reports = jobs.map(|facts| {
+            let upload = Uploading {
+                bytes_per_second,
+                file_bytes_left: facts.job.programs_len().saturating_sub(sent),
+            };
+            Input::Uploading(facts.id, upload)
+        });
+        for report in reports.collect::<Vec<_>>() {
+            engine::handle_input(self, at, report);
+        }
     }
 }

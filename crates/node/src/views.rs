@@ -4,7 +4,7 @@ pub mod detail;
 pub mod earnings;
 pub mod estimate;
 pub mod event_log;
-mod job_transfer;
+pub mod job_transfer;
 pub mod members;
 pub mod owner_log;
 pub mod promise;

@@ -19,7 +19,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::{driver::Backing, record::Payment};
-use pocketmesh_types::{BlobId, Bytes, NoBidReason, PeerId, Prefix, ServiceSet, UnixTime};
+use pocketmesh_types::{BlobId, Bytes, JobId, NoBidReason, PeerId, Prefix, ServiceSet, UnixTime};
 use pocketmesh_wire::{Message, Verified};
 
 /// Identifies a command, so that its reply reaches the person who gave it.
@@ -42,6 +42,14 @@ pub struct Transferred {
     pub bytes: u64,
     /// Whether our own line, or the owner's limit on it, has set the pace.
     pub is_line_full: bool,
+}
+
+/// The data of one of our jobs fills our line. The driver reports it every few seconds.
+#[derive(Debug, Clone, Copy)]
+pub struct Uploading {
+    pub bytes_per_second: u64,
+    /// What has yet to leave of the first copy of its program and files.
+    pub file_bytes_left: u64,
 }
 
 /// Everything that can happen to a peer.
@@ -75,6 +83,7 @@ pub enum Input {
         time: Duration,
     },
     Transferred(Transferred),
+    Uploading(JobId, Uploading),
     /// Direct messages can no longer be exchanged with this peer.
     PeerDisconnected {
         peer: PeerId,

@@ -52,7 +52,7 @@ pub use compute::{
 pub use context::{Config, Terms};
 pub use effect::{Effect, Event, Reply};
 pub use fleet::Command as FleetCommand;
-pub use input::{Command, CommandId, Input, Item, Transferred};
+pub use input::{Command, CommandId, Input, Item, Transferred, Uploading};
 pub use peer::Peer;
 pub use record::{Record, RecordId};
 pub use timers::Timer;

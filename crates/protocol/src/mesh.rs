@@ -1,10 +1,10 @@
 //! What this peer knows about the mesh: who is connected, which of these belong to its fleet, how
 //! slow the lines to them are, how many others there are, and how they can reach this peer.
 
-use crate::input::Transferred;
+use crate::input::{Transferred, Uploading};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Bytes, Instant, PeerId, Prefix, Service, ServiceSet, limits};
+use pocketmesh_types::{Bytes, Instant, JobId, PeerId, Prefix, Service, ServiceSet, limits};
 
 /// The longest round trip that counts. A peer can delay its answers, and so buy patience, but no
 /// more than this allows. Two full DSL queues and a relay take about 3 s.
@@ -17,6 +17,9 @@ const ROUND_TRIPS_ALLOWED: u32 = 4;
 const MOVING_PER_BYTE: Duration = Duration::from_millis(4);
 /// The most time that bytes add up to. On a slow line, they leave their buffers in bursts.
 const MOVING_MAX: Duration = Duration::from_secs(10);
+/// The rate of an upload is forgotten after this time. It may have been low only because the
+/// household was using the line. *Guess*.
+const UPLOAD_KNOWN_FOR: Duration = Duration::from_secs(600);
 
 /// The other peers, as the driver has reported them.
 #[derive(Debug, Default)]
@@ -28,6 +31,8 @@ pub struct Mesh {
     members: BTreeMap<PeerId, u16>,
     /// Of all members of a closed mesh, so that none sheds its owner by disconnecting.
     owners: BTreeMap<PeerId, Prefix>,
+    /// The last report on each job, with its time.
+    uploads: BTreeMap<JobId, (Instant, Uploading)>,
 }
 
 #[derive(Debug)]
@@ -107,6 +112,19 @@ impl Mesh {
     pub fn waits_for_our_line(&self, now: Instant, peer: &PeerId) -> bool {
         let neighbour = self.connected.get(peer);
         neighbour.is_some_and(|neighbour| now < neighbour.fills_line_until)
+    }
+
+    /// The data of a job fills our line.
+    pub fn on_uploading(&mut self, now: Instant, job: JobId, upload: Uploading) {
+        self.uploads
+            .retain(|_, (at, _)| now.since(*at) < UPLOAD_KNOWN_FOR);
+        self.uploads.insert(job, (now, upload));
+    }
+
+    /// How a job's upload stood, if it has lately filled our line.
+    pub fn upload(&self, now: Instant, job: &JobId) -> Option<Uploading> {
+        let &(at, upload) = self.uploads.get(job)?;
+        (now.since(at) < UPLOAD_KNOWN_FOR).then_some(upload)
     }
 
     /// A peer has disconnected.

@@ -205,6 +205,7 @@ impl Peer {
             } => self.on_connected(peer, prefix, services),
             Input::RoundTrip { peer, time } => self.context.mesh.on_round_trip(&peer, time),
             Input::Transferred(data) => self.context.mesh.on_transferred(self.context.now, data),
+            Input::Uploading(job, it) => self.context.mesh.on_uploading(self.context.now, job, it),
             Input::PeerDisconnected { peer } => self.on_disconnected(peer),
             Input::MessageReceived { from, message } => self.on_message(from, message),
             Input::GossipHeard {

@@ -79,8 +79,8 @@ impl Windows {
             .collect();
         self.audits += draw.audits.len() as u64;
         let drawn = self.drawn.entry((job, window)).or_default();
-        let is_repeated = draw.round.is_some_and(|round| round.number > 0)
-            || (draw.is_cross_checked && drawn.is_closed);
+        let is_repeated = drawn.is_closed
+            && (draw.is_cross_checked || draw.round.is_some_and(|round| round.number > 0));
         if drawn.is_closed && !is_repeated {
             violations.add(|| {
                 format!(
@@ -143,7 +143,7 @@ impl Windows {
             return;
         };
         let mut results = 0.0;
-        let mut least_drawn: f64 = 1.0;
+        let mut audits: f64 = 0.0;
         let mut has_passed = true;
         let members = self.drawn.iter_mut();
         for ((_, id), drawn) in
@@ -151,11 +151,13 @@ impl Windows {
         {
             let len = self.journal.len_of(&job, *id) as f64;
             results += len;
-            least_drawn = least_drawn.min(drawn.all.len() as f64 / len);
+            audits += drawn.all.len() as f64;
             has_passed &= drawn.own && drawn.open.is_empty() && !drawn.is_doubted;
             drawn.pool = None;
         }
-        let passing = |wrong: i32| f64::from(wrong) * (1.0 - least_drawn).powi(wrong);
+        // Each result is drawn by itself, so the sample may be short by some standard deviations.
+        let rate = ((audits + 4.0 * audits.sqrt()) / results).min(1.0);
+        let passing = |wrong: i32| f64::from(wrong) * (1.0 - rate).powi(wrong);
         let worst = (1..=results as i32).map(passing).fold(0.0, f64::max);
         // Void windows count towards the tolerance too.
         let counted = self.pooled.remove(&(job, pool)).unwrap_or_default();

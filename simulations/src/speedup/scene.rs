@@ -8,6 +8,8 @@ use crate::{
     truth::{FUEL_PER_MS, JobFacts},
     uplinks::Uplink,
 };
+use pocketmesh_protocol::compute::jobs::view::JobView;
+use pocketmesh_types::Regime;
 
 /// The scenario that each scene varies.
 const BASE: &str = include_str!("../../speedup.toml");
@@ -55,12 +57,18 @@ pub struct Scene {
 }
 
 /// How long a job took, in seconds.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Timing {
     pub took: f64,
-    /// What the laptop would have needed for the same tasks, in the order of their numbers.
+    /// What the laptop would have needed for the same tasks, in the same order.
     pub alone: f64,
     pub longest_task: f64,
+    /// Whether the laptop has checked results of others, which disturbs its order.
+    pub has_audited: bool,
+    /// The forecast after two results for each of the laptop's slots. `None` if the job had ended by then.
+    pub forecast: Option<f64>,
+    /// The runs on the laptop and on other devices.
+    pub runs: [u64; 2],
 }
 
 impl Scene {
@@ -103,12 +111,12 @@ impl Scene {
     /// Runs the job. Fails if it does not end, or if a checker finds a violation.
     pub fn run(&self, seed: u64) -> anyhow::Result<Timing> {
         let mut world = World::new(self.scenario()?, seed, None);
-        world.run();
+        let mut timing = Timing::default();
+        world.run_watching(|world| timing.watch(world));
         let report = Report::of(&world, RunInfo::default());
         let took = report.figure("job_s_p50");
         anyhow::ensure!(report.passed() && took > 0.0, "{self:?}{}", report.table());
-        let slots = world.plan.jobs[0].own_slots;
-        Ok(Timing::of(&world.truth.jobs[0], slots, took))
+        Ok(Timing { took, ..timing })
     }
 
     fn scenario(&self) -> anyhow::Result<Scenario> {
@@ -141,28 +149,50 @@ impl Scene {
 
         let work_s = u64::from(self.tasks) * self.task_s;
         plan.settle_s += work_s;
-        // Churn ends with the last phase.
-        if self.churn != Churn::Server {
-            plan.phases[0].seconds += work_s / u64::from(job.own_slots);
-        }
+        // Churn ends with the phase, which the job's end cuts short.
+        plan.phases[0].seconds += work_s;
         Ok(plan)
     }
 }
 
 impl Timing {
-    fn of(facts: &JobFacts, slots: u16, took: f64) -> Self {
-        let mut ends = vec![0.0; slots.into()];
-        let mut longest_task: f64 = 0.0;
-        for task in 0..facts.job.tasks {
-            let seconds = facts.work(task).fuel.0 as f64 / FUEL_PER_MS as f64 / 1e3;
-            longest_task = longest_task.max(seconds);
-            ends[0] += seconds;
-            ends.sort_by(f64::total_cmp);
+    /// Notes what the laptop knows of its job. Returns whether that has ended.
+    fn watch(&mut self, world: &World) -> bool {
+        let Some(facts) = world.truth.jobs.first() else {
+            return false;
+        };
+        let peer = world
+            .core
+            .host(facts.requester)
+            .peer
+            .as_ref()
+            .expect("the laptop stays up");
+        let Some(job) = peer.jobs().get(&facts.id) else {
+            return self.alone > 0.0;
+        };
+        if self.alone == 0.0 {
+            self.schedule_alone(facts, job);
         }
-        Self {
-            took,
-            alone: ends.into_iter().fold(0.0, f64::max),
-            longest_task,
+        let has_results =
+            job.is_running() && job.own_runs().timed() >= 2 * u32::from(job.own_slots());
+        if has_results && self.forecast.is_none() {
+            let figures = peer.figures_of(&facts.id, job.own_slots());
+            self.forecast = figures.map(|it| it.in_mesh());
+        }
+        let counts = job.counts();
+        self.has_audited |= counts.audits > 0 && job.plan().regime() != Regime::Middle;
+        self.runs = [counts.own_runs, counts.executions];
+        job.is_over()
+    }
+
+    fn schedule_alone(&mut self, facts: &JobFacts, job: JobView<'_>) {
+        let mut ends = vec![0.0; job.own_slots().into()];
+        for task in job.own_order() {
+            let seconds = facts.work(task).fuel.0 as f64 / FUEL_PER_MS as f64 / 1e3;
+            self.longest_task = self.longest_task.max(seconds);
+            ends[0] += seconds;
+            self.alone = self.alone.max(ends[0]);
+            ends.sort_by(f64::total_cmp);
         }
     }
 
@@ -171,10 +201,21 @@ impl Timing {
         self.alone / self.took
     }
 
-    /// Whether the job ended later than alone. Another order of the same tasks may cost as much as
-    /// the longest of them.
+    /// Whether the job ended later than alone. Audits change the order of the laptop's tasks, which
+    /// may cost as much as the longest of them.
     pub fn is_delayed(self) -> bool {
-        self.took > JITTER_MAX * self.alone + self.longest_task
+        let allowed = if self.has_audited {
+            self.longest_task
+        } else {
+            0.0
+        };
+        self.took > JITTER_MAX * self.alone + allowed
+    }
+
+    /// Whether the forecast was off by more than a factor of two.
+    pub fn is_misjudged(self) -> bool {
+        self.forecast
+            .is_some_and(|it| !(0.5..=2.0).contains(&(it / self.took)))
     }
 }
 

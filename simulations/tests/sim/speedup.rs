@@ -10,9 +10,15 @@ fn assert_speedup(scene: Scene, least: f64) {
 }
 
 #[test]
-fn no_mesh_of_honest_devices_delays_a_job() {
-    let delayed = speedup::delayed(1..=60, |line| println!("{line}"));
-    assert_eq!(delayed.unwrap(), 0);
+fn no_mesh_of_honest_devices_delays_a_job_and_most_forecasts_are_good() {
+    let survey = speedup::Survey::of(1..=60, |line| println!("{line}")).unwrap();
+    assert!(survey.has_passed(), "{survey:?}");
+}
+
+#[test]
+fn nobody_is_hired_whose_results_would_all_be_run_again() {
+    let timing = Scene::plain(Relation::Room, 20, 20, 30).run(1).unwrap();
+    assert_eq!(timing.runs, [20, 0]);
 }
 
 #[test]
@@ -35,8 +41,7 @@ fn no_long_task_waits_in_a_queue_beside_an_idle_device() {
 
 #[test]
 fn a_room_pays_for_one_sample_in_a_job_of_an_hour() {
-    // The sample of one pool allows 2.0.
-    assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 30), 1.9);
+    assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 30), 2.0);
 }
 
 #[test]
@@ -50,7 +55,7 @@ fn a_room_that_is_assumed_to_be_honest_is_hardly_audited() {
 
 #[test]
 fn a_room_keeps_its_pool_when_idle_workers_leave() {
-    assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 600), 1.9);
+    assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 600), 2.0);
 }
 
 #[test]

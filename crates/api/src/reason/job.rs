@@ -39,6 +39,12 @@ declare! {
         "you have denied 2 connected peers, and no other can work for this job",
         "see `pocketmesh deny list`, or connect to more peers";
     REQUIREMENT = "requirement": "2 peers connected, and none meets `--require`", EXPLAIN;
+    CHECKS_TOO_DEAR = "checks_too_dear":
+        "nobody is hired, because this device would have to check nearly every result",
+        "use more and shorter tasks, or `--assume-saboteurs 0` if you trust the workers";
+    UPLOAD_TOO_SLOW = "upload_too_slow":
+        "nobody is hired, because the upload would take longer than the job",
+        "send less data, or submit the job from a device with a faster line";
     FEW_WORKERS = "few_workers":
         "1 of the 2 workers that each task needs; waiting for more",
         EXPLAIN;

@@ -7,7 +7,7 @@ use crate::{
         housekeeping,
         retention::{self, Item, Why},
     },
-    views::members,
+    views::{job_transfer, members},
 };
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_network::Multiaddr;
@@ -22,7 +22,14 @@ impl Driver {
     /// Checks the running tasks and transfers, the configuration, the rules and the disk.
     pub(super) async fn check_device(&mut self) -> Result<(), LoopError> {
         self.tell(self.compute.processor_time()).await;
-        for report in self.mesh.report_transfers(self.peer.partners()) {
+        let mut reports = self.mesh.report_transfers(self.peer.partners());
+        if !reports.is_empty() {
+            reports.extend(self.peer.jobs().iter().filter_map(|job| {
+                let flows = self.services.blobs.flows.of(&job.id())?;
+                job_transfer::report(self.network(), job, &flows)
+            }));
+        }
+        for report in reports {
             self.tell(report).await;
         }
         let mut effects = self.reload_settings();

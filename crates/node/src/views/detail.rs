@@ -99,7 +99,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         waits_for: wait.map(|wait| wait.code),
         alone_ms: view.alone_ms(),
         refused_for: refusal.map(|why| why.code),
-        estimate: estimate(view, facts.now, facts.cores, facts.flows),
+        estimate: estimate(facts.peer, view, facts.cores),
         transfer: flows
             .as_ref()
             .and_then(|flows| job_transfer::current(facts.network, current, flows)),
@@ -388,11 +388,7 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
 
 /// What a job has cost so far in credits, and its expected total.
 pub fn spending(facts: JobFacts<'_>, view: JobView<'_>) -> Spending {
-    wallet::spending(
-        facts.peer,
-        view,
-        estimate(view, facts.now, facts.cores, facts.flows),
-    )
+    wallet::spending(facts.peer, view, estimate(facts.peer, view, facts.cores))
 }
 
 fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {

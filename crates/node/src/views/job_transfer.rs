@@ -7,7 +7,7 @@ use pocketmesh_api::{
 };
 use pocketmesh_io::Activity;
 use pocketmesh_network::Handle;
-use pocketmesh_protocol::compute::jobs::view::JobView;
+use pocketmesh_protocol::{Input, Uploading, compute::jobs::view::JobView};
 use std::time::Duration;
 
 /// A younger job has no rate yet.
@@ -15,6 +15,8 @@ const AGE_MIN: Duration = Duration::from_secs(1);
 /// Workers may have a part of the data already. So after this pause, a transfer has ended unless
 /// the network knows why it stands still.
 const PAUSE: Duration = Duration::from_secs(5);
+/// Before so many bytes, the rate shows buffers and the slow start, not the line. *Guess*.
+const MEASURED_BYTES: u64 = 1 << 20;
 
 /// The transfer of a job that has the most time left.
 pub fn current(network: &Handle, job: JobView<'_>, flows: &JobFlows) -> Option<JobTransfer> {
@@ -59,6 +61,23 @@ pub fn current(network: &Handle, job: JobView<'_>, flows: &JobFlows) -> Option<J
     });
     // No task begins before the files are there.
     under_way.max_by_key(|it| (it.of == JobData::Files, it.progress.left_ms))
+}
+
+/// What the protocol has to know of a job's upload, if our own line limits that.
+pub fn report(network: &Handle, job: JobView<'_>, flows: &JobFlows) -> Option<Input> {
+    let JobTransfer { of, progress } = current(network, job, flows)?;
+    let file_bytes_left = match of {
+        JobData::Files => progress.bytes_total.saturating_sub(progress.bytes_done),
+        JobData::Inputs => 0,
+        JobData::Outputs => return None,
+    };
+    let upload = Uploading {
+        bytes_per_second: progress.bytes_per_s,
+        file_bytes_left,
+    };
+    let is_limited = matches!(progress.wait, Some(Wait::OwnLine | Wait::OwnLimit));
+    let is_measured = progress.bytes_done >= MEASURED_BYTES && progress.bytes_per_s > 0;
+    (is_limited && is_measured).then_some(Input::Uploading(job.id(), upload))
 }
 
 /// The inputs for all seats, without those of tasks that this device has run itself.

@@ -10,6 +10,7 @@ pub mod worker;
 use crate::{compute::job_notes::of_end, home::Size};
 use pocketmesh_api::{Finding, reason::job};
 use pocketmesh_blobs::store::Usage;
+use pocketmesh_protocol::compute::jobs::estimate::Bottleneck;
 use pocketmesh_protocol::compute::status::{Refused, WaitReason};
 use pocketmesh_types::text::{count, span};
 use pocketmesh_wire::message::{Needs, Refusal, Standing};
@@ -113,6 +114,8 @@ fn of_wait(reason: &WaitReason) -> Finding {
             "{} connected, and none meets `--require`",
             count(peers as u64, "peer")
         )),
+        WaitReason::NoGain(Bottleneck::Checks) => job::CHECKS_TOO_DEAR.finding(),
+        WaitReason::NoGain(Bottleneck::Line) => job::UPLOAD_TOO_SLOW.finding(),
         WaitReason::FewWorkers {
             workers,
             seats,

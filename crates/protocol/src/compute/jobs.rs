@@ -37,6 +37,7 @@ pub mod audits;
 pub mod budget;
 pub mod decisions;
 pub mod durations;
+pub mod estimate;
 mod faults;
 mod first_tasks;
 pub mod groups;

@@ -4,7 +4,10 @@
 //! A driver gets copies of them, so changing one changes no job.
 
 use crate::{
-    compute::{End, LeaseEnded, jobs::groups::Census},
+    compute::{
+        End, LeaseEnded,
+        jobs::{estimate::Bottleneck, groups::Census},
+    },
     reputation::Windows,
 };
 use core::time::Duration;
@@ -236,6 +239,8 @@ pub enum WaitReason {
     Unfit {
         peers: usize,
     },
+    /// Strangers are not hired, because the job would end no sooner.
+    NoGain(Bottleneck),
     /// There are workers, but fewer than must agree on a task.
     FewWorkers {
         workers: usize,

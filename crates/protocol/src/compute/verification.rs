@@ -155,6 +155,7 @@ fn step_of_audit(ballot: &Ballot, audit: &Audit) -> Step {
         None if audit.agreed => Step::Wait,
         None if audit.own => Step::RunHere,
         None if ballot.has_heard_auditors() => Step::Agree,
+        None if ballot.is_ours() => Step::RunHere,
         None if ballot.auditors_missing() > 0 => Step::AddSeat,
         None => Step::Wait,
     }

@@ -6,7 +6,7 @@ use crate::{
     capacity::Capacity,
     compute::{
         RunId, bidding, execution,
-        jobs::Jobs,
+        jobs::{Jobs, estimate::Figures},
         status::{Wait, WaitReason},
     },
     consent::Consent,
@@ -159,6 +159,11 @@ impl Peer {
     /// Why no peer helps with one of our jobs, unless that will pass by itself.
     pub fn refusal_of(&self, job: &JobId) -> Option<WaitReason> {
         self.jobs().get(job)?.refusal(&self.context)
+    }
+
+    /// What the time of one of our jobs follows from. `cores` are those for own jobs.
+    pub fn figures_of(&self, job: &JobId, cores: u16) -> Option<Figures> {
+        self.jobs().get(job)?.figures(&self.context, cores)
     }
 
     /// What this peer has done as a bidder since it started.

@@ -260,7 +260,7 @@ fn a_run_that_exposes_a_lie_and_a_large_job_finalises_its_task_once() {
             (0..6).map(|at| (at, Behaviour::Sometimes(0.15))).collect();
         let (mut world, requester, _) = fast_mesh(seed, 8, &liars);
         world.node_mut(requester).speed = millis(200);
-        let job = audited_by(Auditors::Mesh, "once", 1_700);
+        let job = audited_by(Auditors::Auto, "once", 1_700);
         run(&mut world, requester, &job);
         let finals = world.records(requester).filter_map(|record| match record {
             Record::Final { tasks, .. } => Some(tasks),

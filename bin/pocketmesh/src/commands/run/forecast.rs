@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// The time of a task has changed if it is this many times what was said, or this part of it.
 const CHANGE_MIN: u64 = 2;
+/// The same holds for the time of a job, if it also differs by this many milliseconds.
+const WHOLE_CHANGE_MS_MIN: u64 = 60_000;
 /// A job that takes longer is no small one. Strangers are asked only if it takes a minute. *Guess*.
 const BRIEF_FOR: Duration = Duration::from_secs(10);
 
@@ -31,6 +33,8 @@ pub struct Forecast {
     errors: Option<String>,
     /// The processor time of one task, in microseconds.
     task_us: Option<u64>,
+    /// The time of the whole job, in milliseconds.
+    whole_ms: Option<u64>,
 }
 
 impl Forecast {
@@ -89,13 +93,18 @@ impl Forecast {
         let mut lines = Vec::new();
         let has_other_checks = self.has_other_checks(job);
         if let Some(estimate) = job.estimate.filter(|&estimate| self.is_new(estimate)) {
+            let has_other_tasks = self.has_other_tasks(estimate);
+            self.whole_ms = Some(whole_ms(&estimate));
             match self.task_us.replace(estimate.task_us) {
                 None => lines.extend([
                     row("task", format!("about {}", task(&estimate))),
                     row("expect", time(&estimate)),
                     row("", cost(&estimate, spending)),
                 ]),
-                Some(before) => lines.push(row("expect", changed_time(&estimate, before))),
+                Some(before) if has_other_tasks => {
+                    lines.push(row("expect", changed_time(&estimate, before)));
+                }
+                Some(_) => lines.push(row("expect", format!("now {}", time(&estimate)))),
             }
         }
         if has_other_checks {
@@ -117,10 +126,15 @@ impl Forecast {
     }
 
     fn is_new(&self, estimate: Estimate) -> bool {
-        let now = estimate.task_us;
-        self.task_us.is_none_or(|before| {
-            now >= before.saturating_mul(CHANGE_MIN) || before >= now.saturating_mul(CHANGE_MIN)
-        })
+        let now = whole_ms(&estimate);
+        let differs =
+            |before| has_changed(before, now) && now.abs_diff(before) >= WHOLE_CHANGE_MS_MIN;
+        self.has_other_tasks(estimate) || self.whole_ms.is_some_and(differs)
+    }
+
+    fn has_other_tasks(&self, estimate: Estimate) -> bool {
+        self.task_us
+            .is_none_or(|before| has_changed(before, estimate.task_us))
     }
 
     /// Whether results are not checked as the person was told.
@@ -131,6 +145,15 @@ impl Forecast {
         let is_known = job.regime != CheckedBy::Audits(Regime::Unknown) || job.estimate.is_some();
         is_known && self.checked_by != Some(job.regime)
     }
+}
+
+fn has_changed(before: u64, now: u64) -> bool {
+    before.max(now) >= before.min(now).saturating_mul(CHANGE_MIN)
+}
+
+fn whole_ms(estimate: &Estimate) -> u64 {
+    let shared = estimate.mesh_ms.or(estimate.fleet_ms);
+    shared.unwrap_or(estimate.here_ms)
 }
 
 /// Why results are checked in another way than before.
@@ -172,8 +195,7 @@ fn changed_time(estimate: &Estimate, before: u64) -> String {
         "less"
     };
     let each = about(Duration::from_micros(estimate.task_us));
-    let all = estimate.mesh_ms.or(estimate.fleet_ms);
-    let all = about(Duration::from_millis(all.unwrap_or(estimate.here_ms)));
+    let all = about(Duration::from_millis(whole_ms(estimate)));
     format!("tasks take {change} than at first: {each} each, {all} for the job")
 }
 

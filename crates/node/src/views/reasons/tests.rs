@@ -90,6 +90,8 @@ fn waits() -> [WaitReason; 22] {
             refused: None,
         },
         WaitReason::Unfit { peers: 2 },
+        WaitReason::NoGain(Bottleneck::Checks),
+        WaitReason::NoGain(Bottleneck::Line),
         WaitReason::FewWorkers {
             workers: 1,
             seats: 2,

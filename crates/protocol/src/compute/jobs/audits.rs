@@ -86,6 +86,11 @@ pub struct Held {
 }
 
 impl Held {
+    /// Whether it was delivered before a restart.
+    fn is_restored(&self) -> bool {
+        self.lease == LeaseId::default()
+    }
+
     /// The leases under which it was stated.
     pub fn seats(&self) -> impl Iterator<Item = LeaseId> + use<> {
         [Some(self.lease), self.beside.map(|(lease, _)| lease)]
@@ -317,11 +322,7 @@ impl Audits {
         let seen = self.seen(crew);
         let outlook = Outlook {
             is_behind: self.is_behind(),
-            is_new_pool: self.is_pooled()
-                && self
-                    .held
-                    .values()
-                    .all(|held| held.lease != LeaseId::default()),
+            is_new_pool: self.is_pooled() && self.held.values().all(|held| !held.is_restored()),
             ends_soon: !crew.workers.is_empty() && (crew.untouched as usize) < self.held.len(),
         };
         let sample = |results| self.plan.sample(seen, crew.workers.len(), results, target);
@@ -380,6 +381,42 @@ impl Audits {
     pub fn begun(&self) -> impl Iterator<Item = (WindowId, &Window)> {
         let filling = self.windows.filling();
         filling.filter(|(_, window)| !window.results().is_empty())
+    }
+
+    fn early_rate(&self) -> Option<f64> {
+        let error = aim(Seen::default(), self.plan.target()?).error;
+        self.pools.early_rate(self.plan.tasks(), error)
+    }
+
+    /// Draws a part of the sample of the pool that fills, if fewer than `at_once` audits are open.
+    /// A longer queue would delay payments.
+    pub fn draw_early(
+        &mut self,
+        at_once: usize,
+        below: impl FnMut(usize) -> usize,
+    ) -> Option<Draw> {
+        let rate = self.is_pooled().then(|| self.early_rate())??;
+        let open = self.windows.iter().flat_map(|(_, it)| it.open_audits());
+        if open.take(at_once).count() == at_once {
+            return None;
+        }
+        // A newcomer that computes nothing is found without the lots, and so does not spoil them.
+        let (window, _) = self
+            .begun()
+            .filter(|(_, it)| self.paces.agreed(&it.owner()) > 0)
+            .filter(|(_, it)| f64::from(it.fresh()) * rate >= 1.0)
+            .max_by_key(|(_, it)| it.fresh())?;
+        let tasks = self
+            .pools
+            .draw_early(&mut self.windows, window, rate, narrow(below));
+        Some(self.issue(Draw {
+            window,
+            tasks,
+            is_own: true,
+            is_last: false,
+            round: None,
+            level: None,
+        }))
     }
 
     /// Closes all windows as one pool. `below(m)` is a random number below m.
@@ -468,9 +505,7 @@ impl Audits {
         let mut draws = Vec::new();
         for &id in windows {
             // The journal knows neither a worker's group, nor who has checked it already.
-            let is_own = self
-                .held_in(id)
-                .any(|held| held.lease == LeaseId::default());
+            let is_own = self.held_in(id).any(Held::is_restored);
             let checkers = if is_own { Census::default() } else { checkers };
             let before = self.cross_checks.saboteurs(id);
             let rate = self.plan.rate_after(seen, level, checkers, before);
@@ -539,7 +574,7 @@ impl Audits {
         };
         let seen = self.seen(crew);
         let mut sample = if !is_last && self.is_pooled() {
-            // A pool draws its sample when it closes. Its parts are audited only to be paid.
+            // A pool draws its sample by its lots. This part is audited only to be paid.
             Sample {
                 count: 0,
                 is_own: true,
@@ -658,6 +693,14 @@ impl Audits {
     /// Takes all windows of a worker whose claim was refuted.
     pub fn void(&mut self, worker: &PeerId) -> Vec<(WindowId, Window)> {
         self.cross_checks.on_void(worker);
+        // The journal does not say which draws were early, so this assumes the worst.
+        let is_drawn = |(_, it): (_, &Window)| it.owner() == *worker && it.audits() > 0;
+        if self.paces.agreed(worker) > 0
+            && self.windows.filling().any(is_drawn)
+            && self.early_rate().is_some()
+        {
+            self.pools.on_early_void();
+        }
         let void = self.windows.void(worker);
         for (id, window) in &void {
             self.pools.on_void(*id, window);
@@ -739,6 +782,9 @@ impl Audits {
     /// An audit has agreed before the restart.
     pub fn restore_agreed(&mut self, window: WindowId, task: TaskIndex) {
         self.windows.agree(window, task);
+        if let Some(owner) = self.owner(window) {
+            self.paces.on_agreed(owner);
+        }
     }
 
     /// Takes the windows that were drawn from before the restart.

@@ -24,6 +24,7 @@
 pub mod auditing;
 pub mod checking;
 mod cross_checking;
+mod estimating;
 pub mod finals;
 pub mod hearing;
 pub mod hiring;
@@ -42,6 +43,7 @@ use crate::{
         jobs::{
             audits::{Audits, Batch, Delivered, Draw},
             budget::Budget,
+            estimate::Bottleneck,
             faults::{Fault, fault_of},
             lease::GrantedLease,
             life::Life,
@@ -111,6 +113,8 @@ pub struct Job {
     market: Market,
     /// Whether the market is never asked.
     fleet_only: bool,
+    /// Why it was not asked when the job last wanted help.
+    bottleneck: Option<Bottleneck>,
     require: Requirements,
     parts: Parts,
     upload: Upload,
@@ -142,6 +146,7 @@ impl Job {
             roster: Roster::default(),
             market: Market::new(id),
             fleet_only: options.fleet_only || spec.is_native(),
+            bottleneck: None,
             require: options.require,
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
             upload: Upload::new(&spec, inputs.bytes()),
@@ -438,7 +443,13 @@ impl Job {
     /// Hires the members of our fleet, and strangers if that does not suffice.
     pub fn find_workers(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) {
         self.hire_members(context);
-        if self.hiring().offer(context, turns, awards) {
+        if !self.hiring().needs_strangers(context) {
+            return;
+        }
+        self.bottleneck = estimating::bottleneck_of(self, context);
+        if self.bottleneck.is_some() {
+            self.market.wait(context);
+        } else if self.hiring().offer(context, turns, awards) {
             self.follow_plan(context);
             self.seating().fill_all(context);
             self.watch(context);
@@ -486,15 +497,7 @@ impl Job {
     /// Checks all leases. Ends those of workers that are gone, silent or stalled, or that withhold
     /// results, and gives slow tasks to a second worker.
     pub fn on_overdue(&mut self, context: &mut Context) {
-        if self.roster.is_transferring(context) {
-            self.upload.on_moving(context.now);
-        }
-        let has_source = self
-            .roster
-            .live()
-            .any(|(_, granted)| granted.service().done > 0);
-        self.upload
-            .set_files_spreading(has_source && self.spec.files.len > 0);
+        self.watch_upload(context);
         for lease in self.roster.live_ids() {
             let Some(granted) = self.roster.get(&lease) else {
                 continue;
@@ -529,6 +532,31 @@ impl Job {
         }
         self.end_if_broke(context);
         self.watch(context);
+    }
+
+    /// Times the upload, and dismisses strangers whom the job's files cannot reach before its end.
+    fn watch_upload(&mut self, context: &mut Context) {
+        let has_source = self.roster.live().any(|(_, it)| it.service().done > 0);
+        self.upload
+            .set_files_spreading(has_source && self.spec.files.len > 0);
+        if !self.roster.is_transferring(context) {
+            return;
+        }
+        self.upload.on_moving(context.now);
+        let upload = context.mesh.upload(context.now, &self.id);
+        if has_source || upload.is_none_or(|upload| upload.file_bytes_left == 0) {
+            return;
+        }
+        self.upload.on_files_moving(context.now);
+        if self.roster.strangers() > 0
+            && estimating::bottleneck_of(self, context) == Some(Bottleneck::Line)
+        {
+            self.bottleneck = Some(Bottleneck::Line);
+            let strangers = self.roster.live().filter(|(_, it)| !it.is_member());
+            for lease in strangers.map(|(&lease, _)| lease).collect::<Vec<_>>() {
+                self.end_lease(context, lease, EndReason::Unknown);
+            }
+        }
     }
 
     /// Pays for all final results, also where they are less than a slice. A result may become

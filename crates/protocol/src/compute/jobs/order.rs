@@ -3,6 +3,9 @@
 //! If tasks were handed out by their numbers, a worker could tell an audit by its number, which
 //! would come late. So they are shuffled, block by block: tasks that are handed out together have
 //! distant numbers, and any number below the block's end may come at any time.
+//!
+//! Workers go through a block from its start, and the requester from its end. So the requester runs
+//! the same tasks at the same times as it would alone, until the two meet.
 
 use alloc::vec::Vec;
 use pocketmesh_types::{RangeSet, TaskIndex};
@@ -17,6 +20,8 @@ pub struct Order {
     /// The number of the block that is kept, from 1. Zero before the first.
     number: u32,
     shuffled: Vec<TaskIndex>,
+    /// How many places the requester has passed, from the block's end.
+    passed: u32,
 }
 
 impl Order {
@@ -32,6 +37,7 @@ impl Order {
         if self.number != number {
             let first = position - position % BLOCK;
             self.number = number;
+            self.passed = 0;
             self.shuffled = (first..tasks.min(first.saturating_add(BLOCK))).collect();
             // The shuffle of R. A. Fisher and F. Yates.
             for last in (1..self.shuffled.len()).rev() {
@@ -39,6 +45,26 @@ impl Order {
             }
         }
         self.shuffled[(position % BLOCK) as usize]
+    }
+
+    /// The block in the requester's order.
+    pub fn backwards(&self) -> impl Iterator<Item = TaskIndex> + '_ {
+        self.shuffled.iter().rev().copied()
+    }
+
+    /// How many places of that order the requester has passed.
+    pub fn passed(&self) -> u32 {
+        self.passed
+    }
+
+    /// Passes places until one has a task that `is_wanted`.
+    pub fn take_backwards(&mut self, is_wanted: impl Fn(TaskIndex) -> bool) -> Option<TaskIndex> {
+        let rest = self.shuffled.len() - self.passed as usize;
+        let place = self.shuffled[..rest]
+            .iter()
+            .rposition(|&task| is_wanted(task));
+        self.passed += (rest - place.unwrap_or(0)) as u32;
+        Some(self.shuffled[place?])
     }
 
     /// The position after this one, or that of the next block if all of this one is final.

@@ -109,6 +109,11 @@ impl OwnRuns {
         !self.needs_others && self.running + self.waiting.len() < self.slots.into()
     }
 
+    /// Whether this device takes part, and no task has been too much for it.
+    pub fn could_do_all(&self) -> bool {
+        self.takes_part() && !self.needs_others
+    }
+
     /// A task had no outcome here.
     pub fn leave_to_others(&mut self) {
         self.needs_others = true;

@@ -3,7 +3,7 @@
 
 use crate::{
     compute::{
-        jobs::groups::Census,
+        jobs::{estimate::Checks, groups::Census},
         status::{Sample, Summary, WindowSize},
         verification::{
             Rule,
@@ -56,7 +56,7 @@ pub enum Paired {
 /// [outgrows](Self::outgrow) its regime. For jobs with a [`Target`], the plan says how many results
 /// a window has and how many of them are audited, so that the share of wrong results stays below
 /// the target. It computes, and knows of workers only their [`Census`].
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct AuditPlan {
     tasks: TaskIndex,
     policy: Policy,
@@ -101,6 +101,11 @@ impl AuditPlan {
     /// The target of the audits. `None` for a job with a fixed number of replicas.
     pub fn target(&self) -> Option<Target> {
         self.policy.target()
+    }
+
+    /// The number of the job's tasks.
+    pub fn tasks(&self) -> TaskIndex {
+        self.tasks
     }
 
     /// How large the job is, for its audits.
@@ -190,6 +195,15 @@ impl AuditPlan {
             let is_big = self.tasks as usize / workers >= BIG_TASKS_PER_WORKER;
             self.regime = if is_big { Regime::Big } else { Regime::Small };
         }
+    }
+
+    /// Whether the owner wants workers to check each other, and has enough of them for that.
+    pub fn prefers_workers(&self) -> bool {
+        self.target()
+            .is_some_and(|target| target.by == Auditors::Mesh)
+            && self.census.groups >= AUDITORS_MIN
+            && !self.has_check
+            && !self.stays_small
     }
 
     /// The job had ended under this plan.
@@ -298,6 +312,36 @@ impl AuditPlan {
             saboteurs,
             checkers.groups.saturating_sub(1),
         )
+    }
+
+    /// The further runs that each result of a worker needs, on average.
+    pub fn checks(&self, seen: Windows, level: Level) -> Checks {
+        let (by_workers, here) = match (self.target(), self.regime) {
+            (None, _) | (_, Regime::Unknown) => (f64::from(self.rule().seats) - 1.0, 0.0),
+            // Most of its audits take far less than a run.
+            _ if self.has_check => (0.0, 0.0),
+            (_, Regime::Small) => (0.0, 1.0),
+            (_, Regime::Middle) => {
+                let rate = self.rate(seen, level, self.census);
+                (rate.by_workers(), rate.by_requester())
+            }
+            (Some(target), Regime::Big) if self.is_pooled() => {
+                let audits = pools::audits(self.tasks, aim(seen, target).error);
+                (0.0, f64::from(audits) / f64::from(self.tasks))
+            }
+            (Some(target), Regime::Big) => {
+                let workers = self.census.workers;
+                let results = self.window(workers as u32).usual;
+                let sample = self.sample(seen, workers, results, target);
+                let share = f64::from(sample.count) / f64::from(results);
+                if sample.is_own {
+                    (0.0, share)
+                } else {
+                    (share, 0.0)
+                }
+            }
+        };
+        Checks { by_workers, here }
     }
 
     /// Finds the largest number of workers with which the audits of windows stay cheap, after the

@@ -198,6 +198,15 @@ impl Tally {
         is_new
     }
 
+    /// The same for an idle slot. If the checkers of a result are sooner after all, they confirm it.
+    pub fn race_here(&mut self, task: TaskIndex) -> bool {
+        if self.open_cross_check(task).is_none() {
+            return self.take_here(task);
+        }
+        self.open(task).take_here();
+        self.check(task)
+    }
+
     /// A task that this device had taken has no outcome here. Returns whether it was one.
     pub fn release_here(&mut self, task: TaskIndex) -> bool {
         self.get_mut(task).is_some_and(Ballot::release_here)
@@ -208,6 +217,13 @@ impl Tally {
     pub fn may_take_here(&self, task: TaskIndex) -> bool {
         let ballot = self.ballots.get(&task);
         ballot.is_some_and(|ballot| !ballot.is_checking() && ballot.own_failures() == 0)
+    }
+
+    /// Whether a task waits for a worker's result or check, and this device may run it instead.
+    pub fn awaits_workers(&self, task: TaskIndex) -> bool {
+        let is_open = |ballot: &Ballot| ballot.decided().is_none() && ballot.audit().is_none();
+        self.may_take_here(task)
+            && (self.get(task).is_some_and(is_open) || self.open_cross_check(task).is_some())
     }
 
     /// Marks a task to be run here. Returns whether it was not marked before.

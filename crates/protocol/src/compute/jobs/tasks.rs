@@ -80,7 +80,7 @@ impl Tasks {
     pub fn untouched(&self) -> u32 {
         // After a restart, and if results were taken over, many tasks beyond `next` have results.
         let open = self.left().min(self.to_run());
-        open.min(self.total - self.next)
+        open.min((self.total - self.next).saturating_sub(self.order.passed()))
     }
 
     /// The task that is handed out next, in the order of the numbers. Skips tasks
@@ -107,6 +107,18 @@ impl Tasks {
             self.next = Order::next(self.next, self.total, &self.finals);
         }
         None
+    }
+
+    /// The next task in the [requester's order](Order) that has no result and `is_wanted`.
+    pub fn take_own(&mut self, is_wanted: impl Fn(TaskIndex) -> bool) -> Option<TaskIndex> {
+        self.order.take_backwards(|task| {
+            !self.finals.contains(task) && !self.storing.contains_key(&task) && is_wanted(task)
+        })
+    }
+
+    /// That order, for the current block.
+    pub fn own_order(&self) -> impl Iterator<Item = TaskIndex> + '_ {
+        self.order.backwards()
     }
 
     /// The task that `peek` returned last is handed out.

@@ -14,6 +14,7 @@ const STEP_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Upload {
     moved: Instant,
+    files_moved: Instant,
     time: Duration,
     time_max: Duration,
     are_files_spreading: bool,
@@ -34,6 +35,7 @@ impl Upload {
             .saturating_add(input_bytes);
         Self {
             moved: Instant::default(),
+            files_moved: Instant::default(),
             time: Duration::ZERO,
             are_files_spreading: false,
             time_max: Duration::from_secs(bytes / BYTES_PER_SECOND_MIN),
@@ -46,6 +48,16 @@ impl Upload {
             self.time += now.since(self.moved).min(STEP_MAX);
             self.moved = now;
         }
+    }
+
+    /// The first copy of the job's files is still on its way.
+    pub fn on_files_moving(&mut self, now: Instant) {
+        self.files_moved = now;
+    }
+
+    /// When it last was.
+    pub fn files_moved(&self) -> Instant {
+        self.files_moved
     }
 
     /// Notes whether a worker has the job's files, so that the others may fetch them there.

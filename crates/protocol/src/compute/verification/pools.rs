@@ -5,6 +5,9 @@
 //! window. In a pool it does: all that is left of the pool is drawn from again, in a larger round.
 //! So a pool needs about five hundred audits however many windows it has, and its bound assumes
 //! nothing about the number of saboteurs. The requester runs all of these audits.
+//!
+//! Each result has a secret lot, and a round draws those below its rate. So audits can begin while
+//! the pool fills, at a lower rate, and all of them count when it closes.
 
 use super::{
     sizing::Ppb,
@@ -15,11 +18,14 @@ use alloc::{
     vec::Vec,
 };
 use core::f64::consts::E;
-use pocketmesh_types::TaskIndex;
+use pocketmesh_types::{Hash, RangeSet, TaskIndex};
 use serde::{Deserialize, Serialize};
 
 /// Each round leaves this part of its tolerance to the rounds after it.
 const LEFT_TO_LATER: f64 = 0.2;
+/// A job with a lower rate draws only when a pool closes. It would gain less time than a single
+/// cheat could cost it. *Guess*.
+const EARLY_RATE_MIN: f64 = 0.01;
 
 /// The place of a draw in its pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +67,33 @@ impl Pool {
     }
 }
 
+/// The secret from which the lots of one round follow.
+#[derive(Debug, Clone, Copy)]
+struct Lots([[u8; 4]; 4]);
+
+impl Lots {
+    fn new(mut below: impl FnMut(u32) -> u32) -> Self {
+        Self(core::array::from_fn(|_| below(u32::MAX).to_le_bytes()))
+    }
+
+    /// The results whose lots are below `rate`, or else the one with the lowest: payment needs an
+    /// audit.
+    fn draw(self, results: &RangeSet, rate: f64) -> Vec<TaskIndex> {
+        let limit = (rate * u64::MAX as f64) as u64;
+        let lots: Vec<_> = results.iter().map(|task| (self.of(task), task)).collect();
+        let lowest = lots.iter().min().map_or(0, |&(lot, _)| lot);
+        let drawn = lots
+            .into_iter()
+            .filter(|&(lot, _)| lot <= limit.max(lowest));
+        drawn.map(|(_, task)| task).collect()
+    }
+
+    fn of(self, task: TaskIndex) -> u64 {
+        let parts = [self.0.as_flattened(), &task.to_le_bytes()];
+        Hash::of_parts("pocketmesh lot 1", &parts).to_u64()
+    }
+}
+
 /// The pools of a job that are not final.
 #[derive(Debug, Default)]
 pub struct Pools {
@@ -68,9 +101,44 @@ pub struct Pools {
     /// Results that have counted towards a tolerance and become void. As many later ones do not
     /// count, or a saboteur could try its luck on the same tasks again and again.
     spent: u32,
+    /// The lots of the pool that fills, once it has drawn by them.
+    early: Option<Lots>,
+    /// Whether round 0 has exposed a window before its pool closed.
+    has_failed_early: bool,
 }
 
 impl Pools {
+    /// The rate at which a job of this many tasks draws while a pool fills, if it does. No pool of
+    /// the job closes at a lower one.
+    pub fn early_rate(&self, tasks: u32, error: Ppb) -> Option<f64> {
+        let rate = rate(tolerance(tasks, error, 0));
+        (rate >= EARLY_RATE_MIN && !self.has_failed_early).then_some(rate)
+    }
+
+    /// Draws from the newest results of a window that goes on filling.
+    pub fn draw_early(
+        &mut self,
+        windows: &mut Windows,
+        window: WindowId,
+        rate: f64,
+        below: impl FnMut(u32) -> u32,
+    ) -> Vec<TaskIndex> {
+        let lots = self.early.get_or_insert_with(|| Lots::new(below));
+        let fresh = windows.get(window).map(Window::fresh_results);
+        let tasks = fresh.map_or_else(Vec::new, |fresh| lots.draw(fresh, rate));
+        windows.restore_drawn(window, &tasks, false);
+        tasks
+    }
+
+    /// A window that may have been drawn from early is void before its pool has closed.
+    ///
+    /// All later pools begin with round 1, because the early rate has counted on their results.
+    /// Otherwise saboteurs could try round 0 again and again.
+    pub fn on_early_void(&mut self) {
+        self.has_failed_early = true;
+        self.early = None;
+    }
+
     /// Closes these windows as one pool, of whose results a share `error` may be wrong. On average,
     /// `hidden` wrong results have already passed audits by workers.
     pub fn close(
@@ -85,8 +153,10 @@ impl Pools {
             return Vec::new();
         };
         let results: u32 = members.iter().map(|&id| len(windows, id)).sum();
-        let tolerance = tolerance(results.saturating_sub(self.spent), error, 0) - hidden;
-        self.draw(windows, pool, 0, members, rate(tolerance), below)
+        let number = u8::from(self.has_failed_early);
+        let tolerance = tolerance(results.saturating_sub(self.spent), error, number) - hidden;
+        let lots = self.early.take().unwrap_or_else(|| Lots::new(below));
+        self.draw(windows, pool, number, members, rate(tolerance), lots)
     }
 
     /// Draws the next round of a pool whose audits are done, and have exposed a window.
@@ -104,7 +174,7 @@ impl Pools {
         let number = pool.round.saturating_add(1);
         let members: Vec<WindowId> = pool.windows.iter().copied().collect();
         let rate = rate(tolerance(pool.results, error, number));
-        self.draw(windows, id, number, &members, rate, below)
+        self.draw(windows, id, number, &members, rate, Lots::new(below))
     }
 
     fn draw(
@@ -114,14 +184,13 @@ impl Pools {
         number: u8,
         members: &[WindowId],
         rate: f64,
-        mut below: impl FnMut(u32) -> u32,
+        lots: Lots,
     ) -> Vec<Draw> {
         let mut draws = Vec::new();
         for &window in members {
-            let undrawn = windows
-                .get(window)
-                .map_or(0, |window| window.undrawn().len());
-            let tasks = windows.draw_more(window, part(undrawn, rate), &mut below);
+            let undrawn = windows.get(window).map(Window::undrawn).unwrap_or_default();
+            let tasks = lots.draw(&undrawn, rate);
+            windows.restore_drawn(window, &tasks, true);
             let round = Round {
                 pool,
                 number,
@@ -186,9 +255,9 @@ impl Pools {
     }
 }
 
-/// The audits of a pool of this many results, if all are right.
+/// The average audits of a pool of this many results, if all are right.
 pub fn audits(results: u32, error: Ppb) -> u32 {
-    part(results, rate(tolerance(results, error, 0)))
+    libm::ceil(f64::from(results) * rate(tolerance(results, error, 0))) as u32
 }
 
 /// How many wrong results a round may let pass on average. All rounds add up to the share `error`.
@@ -206,10 +275,6 @@ fn rate(tolerance: f64) -> f64 {
     } else {
         1.0 - libm::exp(-1.0 / (E * tolerance))
     }
-}
-
-fn part(results: u32, rate: f64) -> u32 {
-    libm::ceil(f64::from(results) * rate) as u32
 }
 
 fn len(windows: &Windows, id: WindowId) -> u32 {
@@ -252,6 +317,25 @@ mod tests {
             for id in all {
                 assert_eq!(pools.holds_back(&windows, id), !expected.contains(&id));
             }
+        }
+    }
+
+    #[test]
+    fn early_audits_count_for_the_pool_unless_one_has_exposed_a_window() {
+        let error = Ppb(900_000);
+        for (has_void, expected) in [(false, 350..450), (true, 850..960)] {
+            let mut windows = Windows::default();
+            let mut pools = Pools::default();
+            let id = windows.of(PeerId([1; 32]));
+            assert!(windows.deliver(id, 0..1_000));
+            let rate = pools.early_rate(1_200, error).unwrap();
+            assert!(pools.draw_early(&mut windows, id, rate, |_| 1).len() > 300);
+            if has_void {
+                pools.on_early_void();
+            }
+            pools.close(&mut windows, &[id], error, 0.0, |_| 2);
+            let audits = windows.get(id).unwrap().audits();
+            assert!(expected.contains(&audits), "{audits}");
         }
     }
 

@@ -81,6 +81,11 @@ impl Window {
         self.fresh.len()
     }
 
+    /// These results.
+    pub fn fresh_results(&self) -> &RangeSet {
+        &self.fresh
+    }
+
     /// The number of results drawn so far.
     pub fn audits(&self) -> u32 {
         u32::try_from(self.drawn.len()).expect("no more than results")
@@ -205,16 +210,6 @@ impl Windows {
         if self.filling_now(id).is_none() {
             return Vec::new();
         }
-        self.draw_more(id, count, below)
-    }
-
-    /// The same for a window that may be closed already.
-    pub fn draw_more(
-        &mut self,
-        id: WindowId,
-        count: u32,
-        below: impl FnMut(u32) -> u32,
-    ) -> Vec<TaskIndex> {
         let undrawn = self.get(id).map(Window::undrawn).unwrap_or_default();
         let audits = undrawn.at(sample(undrawn.len(), count, below));
         self.restore_drawn(id, &audits, true);

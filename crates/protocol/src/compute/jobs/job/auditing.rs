@@ -155,7 +155,11 @@ impl Auditing<'_> {
     fn draw_samples(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
         let due = self.due(context, supply);
         if due.is_empty() {
-            return Vec::new();
+            let at_once = OWN_AUDITS_MAX.max(2 * self.own_runs.at_once());
+            return Vec::from_iter(
+                self.audits
+                    .draw_early(at_once, |bound| context.below(bound)),
+            );
         }
         let crew = crew(context, self.roster, self.tasks);
         let mut below = |bound| context.below(bound);

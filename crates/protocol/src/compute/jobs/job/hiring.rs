@@ -108,9 +108,8 @@ impl Hiring<'_> {
         }
     }
 
-    /// Publishes an offer, if workers are wanted and there are peers that can hear it. Returns
-    /// whether it has granted standing leases instead.
-    pub fn offer(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) -> bool {
+    /// Whether the job has work for further strangers, and is long enough to pay for help.
+    pub fn needs_strangers(&mut self, context: &mut Context) -> bool {
         if context.capacity.is_disk_full() {
             // `Jobs::go_on` asks again when there is room for results.
             return false;
@@ -118,8 +117,7 @@ impl Hiring<'_> {
         self.audits
             .plan_mut()
             .share_out(context.reputation.windows());
-        let seats = self.wanted(context);
-        if self.market.is_open() || seats == 0 {
+        if self.market.is_open() || self.wanted(context) == 0 {
             return false;
         }
         // specs/verification.md §1: nobody is paid for what this device and its fleet finish within
@@ -137,6 +135,13 @@ impl Hiring<'_> {
             self.market.wait(context);
             return false;
         }
+        true
+    }
+
+    /// Publishes an offer, if there are peers that can hear it. Returns whether it has granted
+    /// standing leases instead.
+    pub fn offer(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) -> bool {
+        let seats = self.wanted(context);
         if self.rehire(context, awards, seats) {
             return true;
         }
@@ -350,8 +355,8 @@ impl Hiring<'_> {
         let seen = context.reputation.windows();
         self.audits.plan_mut().regroup(seen, census);
         self.audits.plan_mut().choose(leases);
-        if self.own_runs.takes_part() && leases > 0 {
-            // This device spends its time on tasks, and so does not confirm those of others.
+        // A device that spends its time on tasks does not confirm those of others.
+        if (self.own_runs.takes_part() || self.audits.plan().prefers_workers()) && leases > 0 {
             self.audits.plan_mut().leave_small(seen, leases);
         }
         let mut granted = Vec::new();

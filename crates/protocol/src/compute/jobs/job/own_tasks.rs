@@ -43,7 +43,7 @@ impl Seating<'_> {
             let Some(task) = self.pick_here(context) else {
                 return;
             };
-            if self.tally.take_here(task) {
+            if self.tally.race_here(task) {
                 self.own_runs.request(task);
             }
         }
@@ -132,11 +132,26 @@ impl Seating<'_> {
             .is_some_and(|each| each < QUEUED_TASK_MAX)
     }
 
-    /// The next task for this device: a new one, or if there is none, one that waits for another
-    /// worker, one that takes its worker longer than most, or one that would end sooner here.
+    /// The next task for this device: a new one, or else the next in its order that workers have
+    /// not finished, one that lacks a worker, a slow one, or one that would end sooner here.
     fn pick_here(&mut self, context: &mut Context) -> Option<TaskIndex> {
         if let Some(task) = self.peek(context) {
-            self.tasks.begin();
+            if self.spec.policy.target().is_none() {
+                self.tasks.begin();
+                return Some(task);
+            }
+            let is_new = |task| !self.tally.contains(task) && self.audits.get(task).is_none();
+            return self.tasks.take_own(is_new);
+        }
+        // Others may end these tasks before a queued run begins.
+        if self.own_runs.room_without_queue() == 0 {
+            return None;
+        }
+        // Nobody knows how long a task will take. In any other order than alone, a long one could
+        // begin too late.
+        if self.own_runs.can_take_over()
+            && let Some(task) = self.tasks.take_own(|task| self.tally.awaits_workers(task))
+        {
             return Some(task);
         }
         let may_take = |task: &TaskIndex| self.tally.may_take_here(*task);

@@ -1,7 +1,7 @@
 //! What the daemon, the simulator and people can see of a job.
 
 use super::{
-    Job, late,
+    Job, estimating, late,
     summary::{alone_ms, summary_of},
     waiting,
 };
@@ -9,8 +9,8 @@ use crate::{
     compute::{
         Course,
         jobs::{
-            lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan,
-            roster::Roster,
+            estimate::Figures, lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns,
+            plan::AuditPlan, roster::Roster,
         },
         status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
         verification::{Ballot, cross_checks::Level},
@@ -106,6 +106,17 @@ impl<'a> JobView<'a> {
     /// Why no peer helps, unless that will pass by itself. The owner's devices may be at work.
     pub fn refusal(self, context: &Context) -> Option<WaitReason> {
         waiting::refusal_of(self.0, context)
+    }
+
+    /// What the job's time follows from, once a task has ended. If this device takes no part, it
+    /// counts with so many `cores`.
+    pub fn figures(self, context: &Context, cores: u16) -> Option<Figures> {
+        estimating::figures_of(self.0, context, cores)
+    }
+
+    /// The order in which this device would run the current block of tasks alone.
+    pub fn own_order(self) -> impl Iterator<Item = TaskIndex> + 'a {
+        self.0.tasks.own_order()
     }
 
     /// What the job waited for when its deadline passed, if nobody worked on it.

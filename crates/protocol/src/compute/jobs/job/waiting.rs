@@ -40,6 +40,9 @@ pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
 /// Why no peer helps with a job that has asked for help, unless that will pass by itself.
 pub fn refusal_of(job: &Job, context: &Context) -> Option<WaitReason> {
     let is_alone = job.life.course() == Some(Course::Onward) && job.roster.strangers() == 0;
+    if let Some(bottleneck) = job.bottleneck.filter(|_| is_alone) {
+        return Some(WaitReason::NoGain(bottleneck));
+    }
     match is_alone.then(|| reason_of_market(job, context))? {
         reason @ WaitReason::Refused { refused, .. } if refused.reason.is_lasting() => Some(reason),
         _ => None,

@@ -1,0 +1,150 @@
+//! Gathers the [`Figures`] of a job from what it has measured. specs/jobs.md §12.
+//!
+//! Other jobs say nothing about it: they may burn far more or less fuel with the same program.
+
+use super::{Job, view::JobView};
+use crate::{
+    compute::jobs::{
+        estimate::{Bottleneck, Figures, Line},
+        groups::Census,
+        lease::GrantedLease,
+        plan::AuditPlan,
+    },
+    context::Context,
+};
+use core::time::Duration;
+use pocketmesh_types::{Instant, PeerId, Regime};
+
+/// The pace under a younger lease says more about its start than about its worker. *Guess*.
+const PACE_KNOWN_AFTER: Duration = Duration::from_secs(1);
+/// No run counts as shorter, in seconds.
+const RUN_MIN: f64 = 1e-6;
+
+/// The figures of the whole job, with the workers that it has. `None` before a task has ended. If
+/// this device takes no part, it counts with so many `cores`.
+pub fn figures_of(job: &Job, context: &Context, cores: u16) -> Option<Figures> {
+    let each = each_here(job, context.now).or_else(|| each_elsewhere(job, context.now))?;
+    let mut figures = figures(job, context, job.audits.plan(), each, cores);
+    if figures.line.delay > 0.0 {
+        figures.line.delay += job.upload.time().as_secs_f64();
+    }
+    Some(figures)
+}
+
+/// Why strangers would not end the job sooner. `None` if they might, or have results already.
+pub fn bottleneck_of(job: &Job, context: &Context) -> Option<Bottleneck> {
+    let has_begun =
+        |(_, granted): (_, &GrantedLease)| !granted.is_member() && granted.service().done > 0;
+    if !job.own_runs.could_do_all() || !job.audits.is_empty() || job.roster.live().any(has_begun) {
+        return None;
+    }
+    let each = each_here(job, context.now);
+    // The cost of checks does not depend on the length of a task.
+    let figures = figures(
+        job,
+        context,
+        &best_plan(job, context),
+        each.unwrap_or(1.0),
+        0,
+    );
+    let rest = Figures {
+        tasks: job.tasks.left().into(),
+        line: each.map_or(Line::FAST, |_| figures.line),
+        // Members may leave, and strangers that gain for this device would then be missed.
+        members: 0.0,
+        ..figures
+    };
+    rest.bottleneck()
+}
+
+/// How the job would be checked if it had all peers that it may hire.
+fn best_plan(job: &Job, context: &Context) -> AuditPlan {
+    let mesh = &context.mesh;
+    let is_stranger = |peer: &&PeerId| context.may_hire(peer) && !mesh.members().contains_key(peer);
+    let known = mesh.connected().filter(is_stranger);
+    let unknown = core::iter::repeat_n(None, mesh.strangers());
+    let census = Census::of(known.map(|peer| mesh.prefix_of(peer)).chain(unknown));
+    let mut plan = job.audits.plan().clone();
+    let seen = context.reputation.windows();
+    plan.regroup(seen, census);
+    if plan.regime() == Regime::Unknown && census.workers > 0 {
+        plan.outgrow(seen, census.workers);
+    }
+    plan
+}
+
+fn figures(job: &Job, context: &Context, plan: &AuditPlan, each: f64, cores: u16) -> Figures {
+    let each = each.max(RUN_MIN);
+    let takes_part = job.own_runs.takes_part();
+    let slots = if takes_part {
+        job.own_runs.slots()
+    } else {
+        cores.max(1)
+    };
+    let upload = context.mesh.upload(context.now, &job.id);
+    let mut line = Line::of(upload, job.parts.mean_bytes(job.spec.tasks));
+    if job.roster.live().any(|(_, it)| it.service().done > 0) {
+        line.delay = 0.0;
+    }
+    let rate_of = |are_members: bool| {
+        let workers = job.roster.employed().map(|(_, granted)| granted);
+        workers
+            .filter(|granted| granted.is_member() == are_members)
+            .map(|granted| rate(granted, working_time(job, granted, context.now), each))
+            .sum()
+    };
+    Figures {
+        tasks: job.tasks.to_run().into(),
+        each,
+        here: f64::from(slots) / each,
+        takes_part,
+        members: rate_of(true),
+        strangers: rate_of(false),
+        checks: plan.checks(context.reputation.windows(), JobView::of(job).level()),
+        line,
+    }
+}
+
+/// A worker's runs in a second. Its cores count as fast as ours, unless its results show otherwise.
+/// So one that still compiles the program counts for less and less.
+fn rate(granted: &GrantedLease, time: Duration, each: f64) -> f64 {
+    let assumed = f64::from(granted.slots()) / each;
+    if time < PACE_KNOWN_AFTER || time.as_secs_f64() < each {
+        return assumed;
+    }
+    let done = granted.service().done as f64;
+    // On average, a running task is half done.
+    let most = done + f64::from(granted.slots()) / 2.0;
+    assumed.clamp(done / time.as_secs_f64(), most / time.as_secs_f64())
+}
+
+/// The age of a lease, without the wait for the job's files.
+fn working_time(job: &Job, granted: &GrantedLease, now: Instant) -> Duration {
+    granted.age(now).min(now.since(job.upload.files_moved()))
+}
+
+/// The seconds of a run on this device, by the clock.
+fn each_here(job: &Job, now: Instant) -> Option<f64> {
+    let runs = &job.own_runs;
+    let paced = match runs.each() {
+        // This includes the runs under way, which makes up for the short ones ending first.
+        Some(each) if runs.takes_part() && runs.timed() >= runs.slots().into() => {
+            each.as_secs_f64()
+        }
+        _ => runs.effort(now).seconds_per_task() * f64::from(runs.slots()),
+    };
+    Some(runs.usual()?.as_secs_f64().max(paced))
+}
+
+/// The same on a core of a worker, as their pace suggests.
+fn each_elsewhere(job: &Job, now: Instant) -> Option<f64> {
+    let mut spent = 0.0;
+    let mut begun = 0;
+    let mut done = 0;
+    for (_, granted) in job.roster.live() {
+        spent += working_time(job, granted, now).as_secs_f64() * f64::from(granted.slots());
+        begun += granted.begun();
+        done += granted.service().done;
+    }
+    (done > 0).then(|| spent / begun as f64)
+}

@@ -38,7 +38,7 @@ pub struct Cheats {
 #[derive(Debug, Args)]
 pub struct Demo {
     /// The number of peers, from 5 to 50
-    #[arg(long, value_name = "N", default_value_t = 5,
+    #[arg(long, value_name = "N", default_value_t = 9,
         value_parser = clap::value_parser!(u16).range(5..=50))]
     pub peers: u16,
     /// The folder for the picture

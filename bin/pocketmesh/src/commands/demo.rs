@@ -1,7 +1,7 @@
 //! `demo`: the whole system in one command.
 //!
-//! It starts a mesh of real processes, which find each other and render a picture together. Some of
-//! them return wrong results and are caught. The demo then replays the proofs of fraud, compares
+//! It starts a mesh of real processes, which find each other and render a picture together. They
+//! check each other, and a cheat is caught. The demo then replays the proofs of fraud, compares
 //! the picture with one computed in this process, and animates who computed what.
 
 mod animation;
@@ -26,7 +26,7 @@ use pocketmesh_io::{Spawned, spawn_blocking};
 use pocketmesh_node::Home;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::proofs::{self, ProofStore, Verdict};
-use pocketmesh_types::{PeerId, Policy};
+use pocketmesh_types::{Auditors, PeerId, Policy, Target};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use timeline::Timeline;
@@ -131,7 +131,7 @@ async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {
     let client = &mesh.peers()[REQUESTER].client;
     let peers: Vec<PeerId> = mesh.peers().iter().map(|peer| peer.peer).collect();
     let start = Instant::now();
-    let id = submit(client).await?.id.to_string();
+    let id = submit(client, policy(mesh)).await?.id.to_string();
     let mut progress = Progress::new(context);
     let mut timeline = Timeline::default();
     let detail = loop {
@@ -157,7 +157,20 @@ async fn round(context: &Context, mesh: &Mesh) -> Result<Round, Error> {
     })
 }
 
-async fn submit(client: &Client) -> Result<Submitted, Error> {
+/// The picture must be exact. Several cheats could confirm each other, so the requester then checks
+/// every tile itself.
+fn policy(mesh: &Mesh) -> Policy {
+    let cheats = mesh.peers().iter().filter(|peer| peer.sabotage.is_some());
+    if cheats.count() > 1 {
+        return Policy::default();
+    }
+    Policy::Audited(Target {
+        by: Auditors::Mesh,
+        ..Target::default()
+    })
+}
+
+async fn submit(client: &Client, verification: Policy) -> Result<Submitted, Error> {
     let program = Builtin::Zoom.id();
     let job = SubmitJob {
         name: "mandelbrot".into(),
@@ -175,7 +188,7 @@ async fn submit(client: &Client) -> Result<Submitted, Error> {
         ok_codes: Vec::new(),
         native: None,
         stream: false,
-        verification: Policy::default(),
+        verification,
         max_price: None,
         per_gib: None,
         budget: None,

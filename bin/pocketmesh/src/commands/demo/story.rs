@@ -7,10 +7,10 @@ use crate::mesh::{Books, Child, Mesh};
 use crate::output;
 use crate::quantity;
 use crate::table::Table;
-use pocketmesh_api::WorkerRow;
+use pocketmesh_api::{CheckedBy, WorkerRow};
 use pocketmesh_bench::mandelbrot::TILES;
 use pocketmesh_node::sabotage::Sabotage;
-use pocketmesh_types::PeerId;
+use pocketmesh_types::{PeerId, Regime};
 use serde_json::json;
 use std::path::Path;
 use std::thread::available_parallelism;
@@ -135,6 +135,12 @@ pub fn table(
 /// Says why the figures of the table differ from the number of tasks, if they do.
 fn notes(rounds: &[Round]) -> String {
     let mut notes = String::new();
+    let is_cross_checked =
+        |round: &Round| round.detail.summary.regime == CheckedBy::Audits(Regime::Middle);
+    if rounds.iter().any(is_cross_checked) {
+        return "   Workers check each other's results. The requester settles their disputes.\n"
+            .into();
+    }
     if rounds.iter().any(|round| round.detail.cost.refuted > 0) {
         notes += "   The requester checks a wrong result twice, to be sure.\n";
     }

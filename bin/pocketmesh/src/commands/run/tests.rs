@@ -299,10 +299,14 @@ fn a_lonely_job_takes_as_long_as_it_takes() {
 fn a_change_takes_one_line_that_says_why() {
     let free = spending(None, None, 0);
     let mut forecast = Forecast::default();
-    let alone = job(400, Regime::Unknown, ALONE);
+    let first = Estimate {
+        here_ms: 400_000,
+        ..ALONE
+    };
+    let alone = job(400, Regime::Unknown, first);
     forecast.update(&alone, &promise(Regime::Unknown, 0.0), &free);
 
-    let helped = job(400, Regime::Middle, ALONE);
+    let helped = job(400, Regime::Middle, first);
     assert!(forecast.is_outdated(&helped));
     let promise = promise(Regime::Middle, 0.0042);
     let lines = forecast.update(&helped, &promise, &free);

@@ -10,7 +10,7 @@ from statistics import median, quantiles
 import pytest
 from bench_lines import FIBRE, Sink, empty_job, rent
 from jobs import at_home, start_relay
-from lab import DSL, sized, until, write
+from lab import DSL, Link, sized, until, write
 
 LINES = {
     "QUIC": DSL,
@@ -87,3 +87,33 @@ def test_backup(lab, line, record_property):
     share = Share(owner.host)
     time.sleep(SECONDS)
     record("share beside another upload", share.percent())
+
+
+@pytest.mark.parametrize("queue_ms", sized([20], [20, 200, 1000]))
+@pytest.mark.parametrize("rival", sized(["TCP"], ["plain upload", "QUIC", "TCP"]))
+def test_what_another_upload_keeps(lab, rival, queue_ms, record_property):
+    link = Link(16_000, 4_000, rtt_ms=30, queue_ms=queue_ms, passes_udp=rival != "TCP")
+    data = write(lab.folder, {"data": random.randbytes(sized(2, 32) << 20)}) / "data"
+
+    def upload(host):
+        server = lab.server()
+        lab.serve(server, lambda: http.server.ThreadingHTTPServer(("", 80), Sink))
+        lab.spawn(host, "curl", "-s", "-T", data, "-H", "Expect:", f"http://{server.ip}/")
+        return server
+
+    start_relay(lab)
+    owner = at_home(lab, link)
+    share = Share(owner.host)
+    if rival == "plain upload":
+        upload(owner.host)
+    else:
+        settings = {"listen": ["/ip4/0.0.0.0/udp/0/quic-v1"]} if rival == "QUIC" else {}
+        rent(owner, [lab.install(lab.server(), settings).start() for _ in range(KEEPERS)])
+        lab.spawn(owner.host, *owner.command("storage", "put", data), stderr=subprocess.DEVNULL)
+    until(lambda: share.sent() > 1 << 20)
+    server = upload(owner.host.router.plug())
+    time.sleep(SECONDS / 4)
+    before = server.traffic().down
+    time.sleep(SECONDS)
+    kept = (server.traffic().down - before) / SECONDS / (125 * link.up_kbit)
+    record_property("cell", (f"another upload keeps, queue {queue_ms} ms", rival, f"{kept:.0%}"))

@@ -3,6 +3,7 @@
 
 mod lag;
 mod ledbat;
+mod overflow;
 #[cfg(test)]
 mod tests;
 

@@ -8,6 +8,8 @@ pub(super) struct Sending {
     /// Bytes that the peer has acknowledged since the start, in order or not. Short segments
     /// behind a gap count as full ones.
     pub(super) delivered: u64,
+    /// Segments that were sent again since the start.
+    pub(super) resent: u32,
     pub(super) unsent: u64,
     /// Bytes per second that the kernel's own controller allows.
     pub(super) rate: u64,
@@ -57,6 +59,7 @@ pub(super) fn sending(socket: &TcpStream) -> Option<Sending> {
     let out_of_order = u64::from(info.tcpi_sacked) * u64::from(info.tcpi_snd_mss);
     is_valid.then(|| Sending {
         delivered: info.tcpi_bytes_acked + out_of_order,
+        resent: info.tcpi_total_retrans,
         unsent: info.tcpi_notsent_bytes.into(),
         rate: info.tcpi_pacing_rate,
         round_trip: Duration::from_micros(info.tcpi_rtt.into()),

@@ -70,6 +70,7 @@ struct Flight {
     controller: Ledbat,
     written: u64,
     delivered: u64,
+    resent: u32,
     /// Where recent writes end, and when they were made.
     writes: VecDeque<(u64, Instant)>,
     written_at: Instant,
@@ -82,6 +83,7 @@ impl Flight {
             controller: Ledbat::new(uplink, now),
             written: 0,
             delivered: 0,
+            resent: 0,
             writes: VecDeque::new(),
             written_at: now,
             polled_at: now,
@@ -109,6 +111,12 @@ impl Flight {
 
     fn observe(&mut self, now: Instant, sending: &Sending) {
         let is_fresh = now - std::mem::replace(&mut self.polled_at, now) <= 2 * POLL_MAX;
+        let lost = sending
+            .resent
+            .wrapping_sub(std::mem::replace(&mut self.resent, sending.resent));
+        if lost > 0 {
+            self.controller.on_loss(u64::from(lost) * PACKET_BYTES);
+        }
         if sending.delivered <= self.delivered {
             return;
         }
@@ -190,6 +198,7 @@ mod tests {
         flight.on_written(now, 10 * PACKET_BYTES);
         for (delivered, unsent, waits) in [(0, 0, true), (4, 4, true), (4, 0, false)] {
             let sending = Sending {
+                resent: 0,
                 delivered: delivered * PACKET_BYTES,
                 unsent: unsent * PACKET_BYTES,
                 rate: 125_000,

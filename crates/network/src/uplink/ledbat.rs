@@ -4,7 +4,10 @@
 //! fills every queue and takes a radio's losses for congestion, and several flows of BBR keep
 //! hundreds of milliseconds queued. This one reads no clock, and serves both QUIC and TCP.
 
-use super::Uplink;
+use super::{
+    Uplink,
+    overflow::{Overflow, Seen},
+};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -15,7 +18,7 @@ pub(crate) const PACKET_BYTES: u64 = 1460;
 const PACKET: f64 = PACKET_BYTES as f64;
 
 /// The queueing delay that uploads may cause.
-const TARGET: Duration = Duration::from_millis(30);
+pub(super) const TARGET: Duration = Duration::from_millis(30);
 /// No household's uplink lies on a shorter path. Any delay there comes from busy processors.
 const BASE_MIN: Duration = Duration::from_millis(1);
 /// Only the shortest round trip of this time counts. That hides late acknowledgements, and the
@@ -35,6 +38,8 @@ const WINDOW_INITIAL: f64 = 10.0 * PACKET;
 const WINDOW_MAX: f64 = 16e6;
 /// Packets that all connections together may always have in flight: 70 ms of 1 Mbit/s.
 const SHARED_PACKETS_MIN: f64 = 6.0;
+/// The same where the queue is short. Source: RFC 6817 §2.5.
+const SHORT_PACKETS_MIN: f64 = 2.0;
 /// After this many round trips without a queue, the window doubles in each.
 const CALM_ROUNDS: f64 = 4.0;
 /// After congestion without delay, it grows only slowly for this many.
@@ -66,6 +71,7 @@ pub(crate) struct Ledbat {
     calm_rounds: f64,
     wary_rounds: f64,
     loss: f64,
+    overflow: Overflow,
 }
 
 /// The acknowledgements since the last adjustment.
@@ -75,6 +81,7 @@ struct Sample {
     bytes: f64,
     round_trip: Duration,
     is_congested: bool,
+    has_loss: bool,
 }
 
 impl Sample {
@@ -84,6 +91,7 @@ impl Sample {
             bytes: 0.0,
             round_trip: Duration::MAX,
             is_congested: false,
+            has_loss: false,
         }
     }
 }
@@ -103,6 +111,7 @@ impl Ledbat {
             calm_rounds: CALM_ROUNDS,
             wary_rounds: 0.0,
             loss: 0.0,
+            overflow: Overflow::default(),
         }
     }
 
@@ -126,6 +135,7 @@ impl Ledbat {
     }
 
     pub(crate) fn on_loss(&mut self, bytes: u64) {
+        self.sample.has_loss = true;
         self.loss += (1.0 - self.loss) * self.weight(bytes);
     }
 
@@ -172,14 +182,27 @@ impl Ledbat {
             self.calm_rounds = 0.0;
         }
         self.wary_rounds -= rounds;
-        if is_congested {
+        let seen = Seen {
+            elapsed,
+            round_trip,
+            delay: round_trip.saturating_sub(unqueued),
+            standing_delay: self.standing.value().saturating_sub(unqueued),
+            has_loss: sample.has_loss,
+        };
+        let has_overflowed = self.overflow.follow(now, &seen);
+        if is_congested || self.overflow.is_queue_short() {
             self.wary_rounds = WARY_ROUNDS;
+        }
+        if is_congested {
             self.window *= 1.0 - 0.3 * rounds;
             self.rate.best *= 1.0 - 0.3 * rounds;
             // Only further losses shrink the window again.
             self.loss = self.loss.min(0.75 * LOSS_MAX);
+        } else if has_overflowed {
+            self.uplink.note_full(now);
+            self.window /= 2.0;
         } else if !was_draining {
-            self.window += self.step(sample, rounds, unqueued + TARGET);
+            self.window += self.step(sample, rounds, unqueued + self.overflow.target());
             if !has_queue {
                 self.calm_rounds += rounds;
             }
@@ -205,7 +228,12 @@ impl Ledbat {
             let error = wanted.div_duration_f64(round_trip) - 1.0;
             let error = error.min(if is_wary { 0.02 } else { 1.0 });
             // Small windows gain more for their size, so connections converge on equal shares.
-            let bonus = 2.0 * self.window.sqrt();
+            let gain = if self.overflow.is_queue_short() {
+                1.0
+            } else {
+                2.0
+            };
+            let bonus = gain * self.window.sqrt();
             (self.window * error / 2.0 + bonus) * rounds
         };
         // Where a queue is too short to show as delay, growth ends as the losses rise.
@@ -215,7 +243,12 @@ impl Ledbat {
     /// The window below which this connection does not yield.
     fn floor(&mut self, now: Instant, round_trip: Duration) -> f64 {
         let senders = f64::from(self.uplink.count_sender(now, &mut self.counted_in));
-        let packets = (SHARED_PACKETS_MIN / senders).max(1.0);
+        let shared = if self.overflow.is_queue_short() {
+            SHORT_PACKETS_MIN
+        } else {
+            SHARED_PACKETS_MIN
+        };
+        let packets = (shared / senders).max(1.0);
         let rate = SHARE_MIN * self.rate.best.max(BEST_RATE_MIN) / senders;
         // On a line that is slower than this rate, window and delay would drive each other up.
         let seconds = round_trip.as_secs_f64().min(1.0);

@@ -18,7 +18,7 @@ struct Scene {
     connections: usize,
     /// Whether their handshakes have crossed the empty queue.
     know_idle_line: bool,
-    /// From the tenth second on, another device keeps this many packets in flight.
+    /// From the tenth second on, another device uploads like TCP Reno, with up to this window.
     rival_packets: u64,
     /// From the fifth second on, the route is this much longer.
     detour_ms: u64,
@@ -45,6 +45,8 @@ const DSL: Scene = Scene {
 struct Figures {
     /// Our share of the line's capacity.
     used: f64,
+    /// That of the other device.
+    rival: f64,
     /// What we have sent into a full queue, in the same unit.
     dropped: f64,
     mean_delay_ms: f64,
@@ -79,6 +81,7 @@ impl Bottleneck {
         } else {
             self.busy_until_ms = self.busy_until_ms.max(now_ms as f64) + takes_ms;
             self.figures.used += share;
+            self.figures.rival += takes_ms * weight(now_ms) - share;
         }
         self.random = self.random * 48_271 % 0x7fff_ffff;
         let detour_ms = if now_ms < 5_000 { 0 } else { scene.detour_ms };
@@ -87,6 +90,31 @@ impl Bottleneck {
             sent_ms: now_ms,
             known_ms: self.busy_until_ms as u64 + scene.round_trip_ms + detour_ms + jitter_ms,
             is_lost: is_full || self.random % 100 < scene.loss_pct,
+        }
+    }
+}
+
+/// RFC 5681 §3.1, without timeouts.
+#[derive(Default)]
+struct Reno {
+    flight: VecDeque<Packet>,
+    window: f64,
+    halved_ms: Option<u64>,
+}
+
+impl Reno {
+    fn step(&mut self, now_ms: u64, line: &mut Bottleneck) {
+        while let Some(packet) = self.flight.pop_front_if(|it| it.known_ms <= now_ms) {
+            if !packet.is_lost {
+                self.window += self.halved_ms.map_or(1.0, |_| 1.0 / self.window);
+            } else if Some(packet.sent_ms) >= self.halved_ms {
+                self.window /= 2.0;
+                self.halved_ms = Some(now_ms);
+            }
+        }
+        self.window = self.window.max(2.0).min(line.scene.rival_packets as f64);
+        while self.flight.len() < self.window as usize {
+            self.flight.push_back(line.send(now_ms, false));
         }
     }
 }
@@ -105,7 +133,7 @@ fn run(scene: Scene) -> Figures {
     }
     let mut controllers = vec![controller; scene.connections];
     let mut flights: Vec<VecDeque<Packet>> = controllers.iter().map(|_| VecDeque::new()).collect();
-    let mut rival = VecDeque::<Packet>::new();
+    let mut rival = Reno::default();
     let mut line = Bottleneck {
         scene,
         busy_until_ms: 0.0,
@@ -128,9 +156,8 @@ fn run(scene: Scene) -> Figures {
                 flight.push_back(line.send(now_ms, true));
             }
         }
-        rival.pop_front_if(|packet| packet.known_ms <= now_ms);
-        if now_ms >= 10_000 && (rival.len() as u64) < scene.rival_packets {
-            rival.push_back(line.send(now_ms, false));
+        if now_ms >= 10_000 {
+            rival.step(now_ms, &mut line);
         }
         line.figures.mean_delay_ms += line.delay_ms(now_ms) * weight(now_ms);
     }
@@ -186,6 +213,27 @@ fn uploads_yield_to_a_rival_but_do_not_starve() {
         ..DSL
     });
     assert!((0.08..0.35).contains(&figures.used), "{figures:?}");
+}
+
+#[test]
+fn the_household_keeps_most_of_the_line_whatever_its_queue() {
+    for (queue_ms, connections) in [(20, 1), (20, 3), (200, 1), (1_000, 3)] {
+        let alone = Scene {
+            kbit: 4_000,
+            round_trip_ms: 30,
+            queue_ms,
+            connections,
+            ..DSL
+        };
+        let shared = run(Scene {
+            rival_packets: 1_000,
+            ..alone
+        });
+        assert!(
+            shared.rival > 0.65 && run(alone).used > 0.9,
+            "{alone:?}: {shared:?}"
+        );
+    }
 }
 
 #[test]

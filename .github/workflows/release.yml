@@ -49,7 +49,13 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes 'See CHANGELOG.md.' packages/*
+        # A second run, after a failed upload, finds the release and some of its files.
+        run: |
+          gh release view "$GITHUB_REF_NAME" >/dev/null ||
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes 'See CHANGELOG.md.'
+          gh release upload "$GITHUB_REF_NAME" --clobber packages/*
       - name: Choose the packages for pip
         run: mkdir dist && cp packages/*.whl "packages/pocketmesh-${GITHUB_REF_NAME#v}.tar.gz" dist
       - uses: pypa/gh-action-pypi-publish@release/v1
+        with:
+          skip-existing: true

@@ -113,8 +113,18 @@ CPUWeight=10
 WantedBy=default.target
 ",
         variables = Vec::from_iter(variables).join(" "),
-        binary = quoted(&launch.binary),
+        binary = program(&launch.binary),
     )
+}
+
+/// systemd refuses quotes and backslashes in the path of the program, but not in an argument.
+fn program(path: &str) -> String {
+    if path.contains(['"', '\'', '\\']) {
+        let argument = quoted(&path.replace('$', "$$"));
+        format!(r#"/bin/sh -c 'exec "$$@"' sh {argument}"#)
+    } else {
+        quoted(path)
+    }
 }
 
 /// A `$` means nothing in a variable's value or in the path of the program.
@@ -135,5 +145,9 @@ mod tests {
         });
         assert!(text.contains(r#"Environment="POCKETMESH_HOME=/a \"b\"\\%%h""#));
         assert!(text.contains(r#"ExecStart="/my tools/pocketmesh" daemon"#));
+        assert_eq!(
+            program("/o'neil/$a"),
+            r#"/bin/sh -c 'exec "$$@"' sh "/o'neil/$$a""#
+        );
     }
 }

@@ -13,6 +13,7 @@ pub mod backups;
 pub mod blobs;
 pub mod checkers;
 pub mod churn;
+pub mod closed;
 pub mod compare;
 pub mod disk;
 pub mod engine;

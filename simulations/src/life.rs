@@ -79,6 +79,7 @@ impl World {
             records: self.journal_of(at),
             credit: self.credit_of(at),
             checkpoints: usize::from(self.plant.is_none() && incarnation > 1),
+            papers: self.papers(at),
             fleet_key: self.fleet_key(at),
             inputs,
         }

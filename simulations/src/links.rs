@@ -288,11 +288,12 @@ impl World {
         self.core.deliver_at(arrival, from, link, message);
     }
 
-    /// Whether a partition separates two peers.
+    /// Whether a partition or the door of a closed mesh separates two peers.
     pub(crate) fn are_apart(&self, a: u32, b: u32) -> bool {
         self.sides
             .as_ref()
             .is_some_and(|sides| sides[a as usize] != sides[b as usize])
+            || self.is_shut_out(a, b)
     }
 
     /// Connects two peers if both are up and nothing separates them.

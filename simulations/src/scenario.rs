@@ -8,7 +8,10 @@ mod phase;
 pub use behaviour::Behaviour;
 pub use phase::{Faults, Phase};
 
-use crate::{relays::Relaying, sealing, services::Demand, support::Supporting, uplinks::Uplink};
+use crate::{
+    closed::Closed, relays::Relaying, sealing, services::Demand, support::Supporting,
+    uplinks::Uplink,
+};
 use pocketmesh_ledger::{
     driver::Embedded,
     priority::{Rates, Unpaid},
@@ -45,6 +48,8 @@ pub struct Scenario {
     pub provide: Provide,
     /// The peers that belong to one owner.
     pub fleet: Option<Fleet>,
+    /// Set if only members may connect.
+    pub closed: Option<Closed>,
     /// The phases, in order.
     pub phases: Vec<Phase>,
     /// After the last phase, faults end and all jobs must settle within this many seconds.

@@ -38,6 +38,7 @@ impl World {
         let mut world = Self::unplanned(plan, seed, plant);
         world.assign_groups();
         world.found_fleet();
+        world.found_mesh();
         world.plan_support();
         world.connect_neighbours(seed);
         world.plan_starts();

@@ -111,6 +111,10 @@ pub enum Scheduled {
     RemoveMember {
         member: u32,
     },
+    /// The founder of a closed mesh removes a device.
+    Expel {
+        member: u32,
+    },
     /// The mesh splits into two halves, or heals.
     Partition {
         heals: bool,
@@ -331,6 +335,7 @@ impl Model for World {
             } => self.order(job, job_group, nth),
             Scheduled::Uploading { from, to, ends } => self.report_upload(from, to, ends),
             Scheduled::RemoveMember { member } => self.remove_member(member),
+            Scheduled::Expel { member } => self.expel(member),
             Scheduled::Partition { heals, phase } => self.partition(heals, phase),
             Scheduled::ClockJump { phase } => self.clock_jump(phase),
             Scheduled::ClockCorrection { at } => self.set_clock(at, 0),

@@ -14,6 +14,8 @@ pub struct Admission {
     pub deny: List,
     /// Projects, at most one entry for each. They need not be allowed to be computed for.
     pub support: Vec<Support>,
+    /// Whether the members of a closed mesh may send long tasks.
+    pub welcomes_members: bool,
 }
 
 /// Requesters and programs.

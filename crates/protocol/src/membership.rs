@@ -7,6 +7,7 @@ mod officer;
 mod roll;
 mod seam;
 mod sightings;
+mod theft;
 
 pub use members::{Member, Members};
 pub use officer::Refusal;
@@ -14,7 +15,11 @@ pub use roll::{Place, Rejected, Roll, Vacancy};
 pub use seam::{Command, Effect, Input, Papers, Record};
 
 use crate::{context::Context, effect::Reply, input::CommandId, record::RecordId};
-use alloc::{collections::BTreeMap, string::ToString, vec::Vec};
+use alloc::{
+    collections::BTreeMap,
+    string::{String, ToString},
+    vec::Vec,
+};
 use core::time::Duration;
 use officer::Officer;
 use pocketmesh_types::{Exclusion, Instant, PeerId};
@@ -39,6 +44,7 @@ const MERGED_AFTER: Duration = Duration::from_secs(300);
 pub struct Membership {
     roll: Roll,
     members: Members,
+    names: BTreeMap<PeerId, String>,
     digest: MeshDigest,
     /// `None` until the journal is replayed.
     papers: Option<Papers>,
@@ -63,6 +69,7 @@ impl Membership {
                 digest: roll.digest(),
                 roll,
                 members: Members::default(),
+                names: BTreeMap::new(),
                 papers: None,
                 sightings: Sightings::default(),
                 compared: BTreeMap::new(),
@@ -129,6 +136,11 @@ impl Membership {
             Input::Knock { peer, pass } => {
                 let answer = self.on_knock(context, peer, &pass);
                 context.emit(Effect::Answer(answer));
+            }
+            Input::Renamed(names) if names == self.names => {}
+            Input::Renamed(names) => {
+                self.members = Members::of(&self.roll, &names);
+                self.names = names;
             }
             Input::Card(card) => self.sightings.set_card(context, card),
             Input::Remembered(sightings) => {
@@ -209,7 +221,13 @@ impl Membership {
     }
 
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
-        self.is_inside = true;
+        if !core::mem::replace(&mut self.is_inside, true) {
+            // No neighbour will send the passes again that were shown at the door.
+            context.store(Record {
+                mesh: self.roll.mesh(),
+                statements: self.roll.statements_in(|_| true),
+            });
+        }
         self.compared.remove(&peer);
         context.send(peer, self.digest.clone());
         self.sightings.on_connected(context, peer);
@@ -265,14 +283,17 @@ impl Membership {
                 (ticket.statements(), Reply::Ticket(ticket))
             }),
             Command::Remove(wanted) => officer.and_then(|it| it.remove(&wanted, now).map(done)),
+            Command::Withdraw(owner) => officer.and_then(|it| it.withdraw(&owner).map(done)),
             Command::Disown(wanted) => officer.and_then(|it| it.disown(&wanted, now).map(done)),
             Command::Appoint { member, is_deputy } => {
                 officer.and_then(|it| it.set_office(it.find(&member)?, is_deputy, now).map(done))
             }
         };
         let published = signed.and_then(|(statements, reply)| {
-            let record = self.publish(context, statements)?;
-            self.replies.insert(record, (id, reply));
+            match self.publish(context, statements)? {
+                Some(record) => _ = self.replies.insert(record, (id, reply)),
+                None => context.reply(id, reply),
+            }
             Ok(())
         });
         if let Err(refusal) = published {
@@ -280,12 +301,12 @@ impl Membership {
         }
     }
 
-    /// Adds statements that this device has signed. Returns their record.
+    /// Adds statements that this device has signed. Returns their record, if any was new.
     fn publish(
         &mut self,
         context: &mut Context,
         statements: Vec<Statement>,
-    ) -> Result<RecordId, Refusal> {
+    ) -> Result<Option<RecordId>, Refusal> {
         self.is_inside = true;
         let mut is_complete = true;
         let mut news = Vec::new();
@@ -296,7 +317,7 @@ impl Membership {
             }
         }
         let record = self.spread(context, news, None);
-        record.filter(|_| is_complete).ok_or(Refusal::Full)
+        is_complete.then_some(record).ok_or(Refusal::Full)
     }
 
     pub fn on_stored(&mut self, context: &mut Context, record: RecordId) {
@@ -347,12 +368,14 @@ impl Membership {
         let heard = news.len();
         let confirmed = self.officer().map(|it| it.confirm()).unwrap_or_default();
         news.extend(confirmed.into_iter().filter(|it| self.roll.add(it).is_ok()));
-        self.members = Members::of(&self.roll);
+        self.members = Members::of(&self.roll, &self.names);
         self.digest = self.roll.digest();
         self.has_changed = true;
         let owners = self.members.iter().map(|(peer, it)| (*peer, it.group));
         let owners = BTreeMap::from_iter(owners);
-        context.mesh.set_owners(owners.clone());
+        context
+            .mesh
+            .set_owners(owners.clone(), self.members.heirs().clone());
         context.emit(Effect::Members {
             owners,
             pass: self
@@ -376,6 +399,8 @@ impl Membership {
     fn own_pass(&self, context: &Context) -> Option<Pass> {
         let first = self.papers.as_ref()?.pass.as_ref();
         let ticket = first.and_then(|pass| pass.statements.last()?.fact.ticket());
+        // A device whose removal was undone has another place.
+        let ticket = ticket.filter(|&it| !self.roll.is_removed(it, context.config.me));
         let mut places = self.roll.places().filter(|place| !place.is_removed);
         let is_own = |place: &Place| {
             place.peer == context.config.me && ticket.is_none_or(|it| it == place.ticket)

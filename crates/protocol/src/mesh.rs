@@ -31,6 +31,7 @@ pub struct Mesh {
     members: BTreeMap<PeerId, u16>,
     /// Of all members of a closed mesh, so that none sheds its owner by disconnecting.
     owners: BTreeMap<PeerId, Prefix>,
+    heirs: BTreeMap<PeerId, PeerId>,
     /// The last report on each job, with its time.
     uploads: BTreeMap<JobId, (Instant, Uploading)>,
 }
@@ -169,8 +170,23 @@ impl Mesh {
         owner.or_else(|| self.connected.get(peer)?.prefix)
     }
 
-    pub fn set_owners(&mut self, owners: BTreeMap<PeerId, Prefix>) {
+    pub fn set_owners(
+        &mut self,
+        owners: BTreeMap<PeerId, Prefix>,
+        heirs: BTreeMap<PeerId, PeerId>,
+    ) {
         self.owners = owners;
+        self.heirs = heirs;
+    }
+
+    /// Whether this is a closed mesh, to which the peer belongs.
+    pub fn has_invited(&self, peer: &PeerId) -> bool {
+        self.owners.contains_key(peer)
+    }
+
+    /// The device that has replaced a removed one.
+    pub fn heir_of(&self, peer: &PeerId) -> Option<PeerId> {
+        self.heirs.get(peer).copied()
     }
 
     /// Whether a peer is connected, and has announced a service. No message may name a service to

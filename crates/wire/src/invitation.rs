@@ -5,7 +5,7 @@
 
 use crate::{
     Key, Signer, Verifier, cbor,
-    fleet::is_name,
+    fleet::{is_in_names, is_name},
     membership::{Fact, Pass, Statement},
 };
 use alloc::{string::String, vec::Vec};
@@ -17,6 +17,9 @@ use serde::{Deserialize, Serialize};
 const TEXT_BYTES_MAX: usize = 2048;
 /// These bytes of a hash follow the content, so that a mistake in copying shows.
 const CHECK_BYTES: usize = 4;
+/// The longest message in which a string is looked for, and the words that may follow it there.
+const MESSAGE_BYTES_MAX: usize = 8192;
+const WORDS_AFTER_MAX: usize = 32;
 
 /// Everything that a device needs to join a mesh. As text: the network, a colon, and base58.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +41,9 @@ pub enum Right {
     Open(Option<UnixTime>),
     #[serde(rename = "c")]
     Closed(Ticket),
+    /// No right: this is the reply of a device that waits to be dialled at these addresses.
+    #[serde(rename = "r")]
+    Reply,
 }
 
 /// The right of some devices of one owner to enter a closed mesh.
@@ -159,6 +165,7 @@ impl Invitation {
         match &self.right {
             Right::Open(expires) => *expires,
             Right::Closed(ticket) => Some(ticket.expires),
+            Right::Reply => None,
         }
     }
 }
@@ -179,28 +186,77 @@ impl fmt::Display for Invitation {
 impl FromStr for Invitation {
     type Err = ParseError;
 
+    /// Finds the string in a message. Mail and chat programs break it, quote it, capitalise it and
+    /// add invisible characters. The checksum makes it safe to try what they may have done.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        if text.len() > TEXT_BYTES_MAX {
+        if text.len() > MESSAGE_BYTES_MAX {
             return Err(ParseError);
         }
-        // Mail and terminals break long words.
-        let text: String = text.split_whitespace().collect();
-        let (network, code) = text.split_once(':').ok_or(ParseError)?;
-        let bytes = bs58::decode(code).into_vec().map_err(|_| ParseError)?;
-        let (content, check) = bytes.split_last_chunk::<CHECK_BYTES>().ok_or(ParseError)?;
-        if !is_name(network) || !check_of(network, content).0.starts_with(check) {
-            return Err(ParseError);
-        }
-        Ok(Self {
-            network: network.into(),
-            ..cbor::decode(content, TEXT_BYTES_MAX).map_err(|_| ParseError)?
-        })
+        let mut colons = text.rmatch_indices(':').take(WORDS_AFTER_MAX);
+        let found = colons.find_map(|(at, _)| find(&text[..at], &text[at + 1..]));
+        found.ok_or(ParseError)
     }
+}
+
+/// The invitation whose network ends `before`, and whose code begins `after`.
+fn find(before: &str, after: &str) -> Option<Invitation> {
+    let mut before = before.to_ascii_lowercase();
+    before.retain(is_in_names);
+    let words = after.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+    (1..=words.len())
+        .rev()
+        .take(WORDS_AFTER_MAX)
+        .find_map(|count| {
+            let code = Some(words[..count].concat()).filter(|it| it.len() <= TEXT_BYTES_MAX)?;
+            let bytes = bs58::decode(code).into_vec().ok()?;
+            let (content, check) = bytes.split_last_chunk::<CHECK_BYTES>()?;
+            let invitation = cbor::decode(content, TEXT_BYTES_MAX).ok()?;
+            let names = (0..before.len()).rev().map(|start| &before[start..]);
+            let network = names
+                .take_while(|name| is_name(name))
+                .find(|name| check_of(name, content).0.starts_with(check))?;
+            Some(Invitation {
+                network: network.into(),
+                ..invitation
+            })
+        })
 }
 
 /// Hides the secret, which must not get into a log.
 impl fmt::Debug for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ticket(for {:?})", self.owner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::{format, string::ToString};
+
+    #[test]
+    fn the_string_survives_mail_and_chat_but_no_loss() {
+        let invitation = Invitation {
+            network: "my-lab".into(),
+            addresses: [Bytes([7; 40].into())].into(),
+            right: Right::Open(None),
+        };
+        let text = invitation.to_string();
+        let (start, end) = text.split_at(30);
+        for pasted in [
+            format!("{start}\u{200b}{end}"),
+            format!("{start}\u{ad}{end}"),
+            format!("> {start}\r\n> {end}"),
+            format!("{start}-\n{end}"),
+            format!("M{}.", &text[1..]),
+            format!("“{text}”"),
+            format!("Try this: pocketmesh join {start} {end} --yes :)"),
+        ] {
+            assert!(pasted.parse() == Ok(invitation.clone()), "{pasted}");
+        }
+        for cut in [&text[1..], &text[..text.len() - 1]] {
+            assert!(cut.parse::<Invitation>().is_err(), "{cut}");
+        }
     }
 }

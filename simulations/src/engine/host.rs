@@ -2,7 +2,7 @@
 
 use super::{Model, network::Link, perform_all, sandbox::Slots};
 use pocketmesh_ledger as ledger;
-use pocketmesh_protocol::{Config, Input, Peer, Record, compute};
+use pocketmesh_protocol::{Config, Input, Peer, Record, compute, membership::Papers};
 use pocketmesh_types::{Instant, PeerId};
 use pocketmesh_wire::Key;
 
@@ -85,6 +85,8 @@ pub struct Boot {
     pub checkpoints: usize,
     /// The key of a fleet's owner, on the owner's device.
     pub fleet_key: Option<Key>,
+    /// Those of a closed mesh.
+    pub papers: Option<Papers>,
     /// What the driver reports before the peer resumes its jobs.
     pub inputs: Vec<Input>,
 }
@@ -116,6 +118,9 @@ pub fn start(model: &mut impl Model, at: u32) {
     }
     if let Some(key) = boot.fleet_key {
         peer.own_fleet(key);
+    }
+    if let Some(papers) = boot.papers {
+        peer.enter_mesh(papers);
     }
     for input in boot.inputs {
         effects.extend(peer.handle(Instant::default(), input));

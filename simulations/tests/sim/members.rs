@@ -2,6 +2,7 @@
 //! specs/membership.md.
 
 mod checker;
+mod guide;
 mod histories;
 mod scenarios;
 mod world;

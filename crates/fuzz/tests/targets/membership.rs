@@ -107,11 +107,11 @@ fn check(roll: &Roll) {
             );
         }
     }
-    let members = Members::of(roll);
+    let members = Members::of(roll, &Default::default());
     for (peer, member) in members.iter() {
         let pass = roll.pass(&member.place).expect("a member has a pass");
         let pass = Pass::decode(&pass.encode()).expect("it is within its bounds");
-        let stranger = Members::of(&roll_of(&pass.statements));
+        let stranger = Members::of(&roll_of(&pass.statements), &Default::default());
         assert!(
             stranger.get(peer).is_some(),
             "any peer can check a pass by itself"

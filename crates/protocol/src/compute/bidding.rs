@@ -313,9 +313,11 @@ impl Bidding {
     ) -> Option<Refusal> {
         let config = &context.config;
         let applicant = context.applicant(*author);
+        let is_welcome = context.admission.welcomes_members && context.mesh.has_invited(author);
         let is_stranger = || context.settlement.is_stranger(author);
         let support = context.admission.support_of(author);
-        let may_run_long = || support.map_or_else(|| !is_stranger(), |it| it.long_tasks);
+        let may_run_long =
+            || is_welcome || support.map_or_else(|| !is_stranger(), |it| it.long_tasks);
         let ask = ask(context, programs, author, offer);
         let is_served = || {
             let tariff = Tariff {

@@ -8,6 +8,7 @@ use alloc::{
     vec::Vec,
 };
 use pocketmesh_types::{PeerId, Prefix};
+use pocketmesh_wire::fleet::is_name;
 
 /// A device of a closed mesh.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,14 +24,33 @@ pub struct Member {
 pub struct Members {
     current: BTreeMap<PeerId, Member>,
     removed: BTreeSet<PeerId>,
+    heirs: BTreeMap<PeerId, PeerId>,
 }
 
 impl Members {
-    pub fn of(roll: &Roll) -> Self {
-        let (removed, mut valid): (Vec<Place>, Vec<Place>) =
+    /// `names` are those that devices have taken since they entered.
+    pub fn of(roll: &Roll, names: &BTreeMap<PeerId, String>) -> Self {
+        let (mut removed, mut valid): (Vec<Place>, Vec<Place>) =
             roll.places().partition(|place| place.is_removed);
+        for place in &mut valid {
+            if let Some(name) = names.get(&place.peer).filter(|name| is_name(name)) {
+                place.name.clone_from(name);
+            }
+        }
         // The last place of a device counts. That should be the founder's, once it has the key.
-        valid.sort_by_key(|place| place.ticket == roll.mesh());
+        valid.sort_by_key(|place| {
+            let is_founders = place.ticket == roll.mesh();
+            (
+                is_founders,
+                roll.expiry(place.ticket),
+                roll.serial(&place.peer),
+            )
+        });
+        let newest = BTreeMap::from_iter(
+            valid
+                .iter()
+                .map(|it| (it.owner.clone(), (it.ticket, it.peer))),
+        );
         let places = BTreeMap::from_iter(valid.into_iter().map(|place| (place.peer, place)));
         let mut uses = BTreeMap::<String, usize>::new();
         for place in places.values() {
@@ -46,9 +66,15 @@ impl Members {
             (peer, Member { name, place, group })
         };
         let current: BTreeMap<PeerId, Member> = places.into_iter().map(member).collect();
-        let removed = removed.into_iter().map(|place| place.peer);
+        removed.retain(|place| !current.contains_key(&place.peer));
+        let heirs = removed.iter().filter_map(|place| {
+            let &(ticket, heir) = newest.get(&place.owner)?;
+            // The devices of one invitation, such as those of a room, do not replace each other.
+            (ticket != place.ticket || ticket == roll.mesh()).then_some((place.peer, heir))
+        });
         Self {
-            removed: removed.filter(|it| !current.contains_key(it)).collect(),
+            heirs: heirs.collect(),
+            removed: removed.iter().map(|place| place.peer).collect(),
             current,
         }
     }
@@ -64,6 +90,11 @@ impl Members {
     /// The devices that were members, and have not been invited again.
     pub fn removed(&self) -> &BTreeSet<PeerId> {
         &self.removed
+    }
+
+    /// For each removed device that its owner has replaced, the newest device of that owner.
+    pub fn heirs(&self) -> &BTreeMap<PeerId, PeerId> {
+        &self.heirs
     }
 
     /// The member with this name or id, or the only device of this owner.

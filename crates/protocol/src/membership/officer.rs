@@ -2,7 +2,11 @@
 //!
 //! Nothing here changes the [`Roll`]: each method returns the statements that would.
 
-use super::{members::Members, roll::Roll};
+use super::{
+    members::Members,
+    roll::{Place, Roll, Vacancy},
+    theft::Theft,
+};
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{Hash, PeerId, UnixTime};
@@ -37,6 +41,13 @@ pub enum Refusal {
          one, or use `pocketmesh mesh remove --stolen`"
     )]
     Alone,
+    #[error("`{0}` has no open invitation: `pocketmesh mesh members` lists them")]
+    NoInvitation(String),
+    #[error(
+        "this device has no record of what that deputy did before its dismissal: remove its guests \
+         one by one, from the list of `pocketmesh mesh members`"
+    )]
+    NoRecord,
     #[error("that would remove this device: run the command on another one")]
     OwnDevice,
     #[error("the mesh has no room for further statements: its founder has to start another")]
@@ -70,7 +81,12 @@ impl Officer<'_> {
 
     /// Confirms all entries, so that they outlast their invitations.
     pub fn confirm(&self) -> Vec<Statement> {
-        let entries = self.roll.places().filter(|place| !place.is_confirmed);
+        // A deputy that enters again may have been dismissed without hearing of it.
+        let may_confirm = |peer| peer != self.me || self.is_founder();
+        let entries = self
+            .roll
+            .places()
+            .filter(|it| !it.is_confirmed && may_confirm(it.peer));
         let facts = entries.map(|place| Fact::Member {
             ticket: place.ticket,
             peer: place.peer,
@@ -82,31 +98,43 @@ impl Officer<'_> {
 
     /// Removes all devices and invitations of the owner with this name, or else one device.
     pub fn remove(&self, wanted: &str, now: UnixTime) -> Result<Vec<Statement>, Refusal> {
-        let places = || self.roll.places().filter(|place| !place.is_removed);
+        // Removals spare a deputy, also those of places that it had under earlier owners.
+        let is_current = |place: &Place| {
+            self.roll
+                .removals(place.ticket, place.peer)
+                .next()
+                .is_none()
+                || self.members.iter().any(|(_, it)| it.place == *place)
+        };
+        let places = || {
+            self.roll
+                .places()
+                .filter(|it| !it.is_removed && is_current(it))
+        };
         let used = places().map(|it| (it.ticket, it.owner));
         let unused = self.roll.vacancies().map(|it| (it.ticket, it.owner));
         let of_owner = used.chain(unused).filter(|(_, owner)| owner == wanted);
-        let mut removals: BTreeSet<_> = of_owner.map(|(ticket, _)| (ticket, None)).collect();
-        if removals.is_empty() {
-            let peer = self.find(wanted)?;
-            let of_peer = places().filter(|place| place.peer == peer);
-            removals.extend(of_peer.map(|place| (place.ticket, Some(peer))));
+        let tickets: BTreeSet<PeerId> = of_owner.map(|(ticket, _)| ticket).collect();
+        let owned = places().filter(|place| tickets.contains(&place.ticket));
+        let mut devices: BTreeSet<PeerId> = owned.map(|place| place.peer).collect();
+        if tickets.is_empty() {
+            devices.insert(self.find(wanted)?);
         }
-        let is_covered = |ticket, peer| {
-            removals.contains(&(ticket, None)) || removals.contains(&(ticket, Some(peer)))
-        };
+        if devices.contains(&self.me) {
+            return Err(Refusal::OwnDevice);
+        }
         let mut statements = Vec::new();
-        for place in places().filter(|place| is_covered(place.ticket, place.peer)) {
-            if place.peer == self.me {
-                return Err(Refusal::OwnDevice);
-            }
-            if self.roll.is_deputy(&place.peer) {
-                statements.extend(self.set_office(place.peer, false, now)?);
-            }
+        for &deputy in devices.iter().filter(|peer| self.roll.is_deputy(peer)) {
+            statements.extend(self.set_office(deputy, false, now)?);
         }
-        for &(ticket, peer) in &removals {
-            statements.push(self.sign(Fact::Removal { ticket, peer }));
-        }
+        // A device may have entered under several owners.
+        let others =
+            places().filter(|it| devices.contains(&it.peer) && !tickets.contains(&it.ticket));
+        let whole = tickets
+            .iter()
+            .map(|&ticket| Fact::Removal { ticket, peer: None });
+        let removals = whole.chain(others.map(|place| place.removal()));
+        statements.extend(removals.map(|fact| self.sign(fact)));
         Ok(statements)
     }
 
@@ -117,12 +145,21 @@ impl Officer<'_> {
 
     /// Withdraws the invitations that have expired with places left.
     pub fn close_expired(&self, now: UnixTime) -> Vec<Statement> {
-        let expired = self
-            .roll
-            .vacancies()
-            .filter(|it| it.expires + ENTRIES_WITHIN < now);
+        self.close(|it| it.expires + ENTRIES_WITHIN < now)
+    }
+
+    /// Withdraws the invitations of an owner. Its devices stay.
+    pub fn withdraw(&self, owner: &str) -> Result<Vec<Statement>, Refusal> {
+        let statements = self.close(|it| it.owner == owner);
+        if statements.is_empty() {
+            return Err(Refusal::NoInvitation(owner.into()));
+        }
+        Ok(statements)
+    }
+
+    fn close(&self, which: impl Fn(&Vacancy) -> bool) -> Vec<Statement> {
         // No device has the id of a ticket, so this removes none.
-        let removals = expired.map(|it| Fact::Removal {
+        let removals = self.roll.vacancies().filter(which).map(|it| Fact::Removal {
             ticket: it.ticket,
             peer: Some(it.ticket),
         });
@@ -137,53 +174,66 @@ impl Officer<'_> {
         now: UnixTime,
     ) -> Result<Vec<Statement>, Refusal> {
         let office = self.office(peer, is_deputy, now)?;
-        if !is_deputy && self.is_alone {
-            return Err(Refusal::Alone);
+        if is_deputy {
+            Ok(Vec::from([self.sign(office)]))
+        } else if self.is_alone {
+            Err(Refusal::Alone)
+        } else {
+            Ok(self.dismiss(peer, office))
         }
-        // A dismissal voids all that the deputy has signed. Its decisions stay, under the founder's key.
-        let taken_over = self.roll.decided_by(peer).filter(|_| !is_deputy).cloned();
-        Ok(taken_over.chain([office]).map(|it| self.sign(it)).collect())
     }
 
-    /// Dismisses and removes a deputy. Of its decisions, only those stay that merely confirm the
-    /// invitations of others.
+    /// A dismissal voids all that the deputy has signed. Its decisions stay, under the founder's key.
+    fn dismiss(&self, peer: PeerId, office: Fact) -> Vec<Statement> {
+        // Otherwise they would be good again after another appointment.
+        let mut statements = self.close(|vacancy| {
+            let invitation = self.roll.invitation(vacancy.ticket);
+            invitation.is_some_and(|it| it.signer == peer)
+        });
+        let facts = self.roll.decided_by(peer).cloned().chain([office]);
+        statements.extend(facts.map(|fact| self.sign(fact)));
+        statements
+    }
+
+    /// Removes a stolen device with its guests, and undoes its removals. It may be out already.
     pub fn disown(&self, wanted: &str, now: UnixTime) -> Result<Vec<Statement>, Refusal> {
-        let peer = self.find(wanted)?;
+        let peer = self.find_stolen(wanted)?;
         if peer == self.me {
             return Err(Refusal::OwnDevice);
         }
         let office = self.office(peer, false, now)?;
-        let is_confirmation = |fact: &&Fact| {
-            let Fact::Member { ticket, owner, .. } = fact else {
-                return false;
-            };
-            self.roll.invitation(*ticket).is_some_and(|invitation| {
-                invitation.signer != peer
-                    && matches!(&invitation.fact, Fact::Invitation { owner: invited, .. } if invited == owner)
-            })
-        };
-        let taken_over = self.roll.decided_by(peer).filter(is_confirmation).cloned();
-        let places = self.roll.places().filter(|place| place.peer == peer);
-        let removals = places.map(|place| Fact::Removal {
-            ticket: place.ticket,
-            peer: Some(peer),
-        });
-        let facts = taken_over.chain([office]).chain(removals);
-        Ok(facts.map(|fact| self.sign(fact)).collect())
+        let theft = Theft::of(self.roll, peer).ok_or(Refusal::NoRecord)?;
+        let mut statements = Vec::new();
+        for deputy in theft.deputies().filter(|&deputy| deputy != self.me) {
+            statements.extend(self.dismiss(deputy, self.office(deputy, false, now)?));
+        }
+        let dismissal = self.roll.is_deputy(&peer).then_some(office);
+        let facts = theft.repairs().into_iter().chain(dismissal);
+        statements.extend(facts.map(|fact| self.sign(fact)));
+        Ok(statements)
+    }
+
+    /// Among several devices of an owner, removed or not, only a deputy can be meant. Otherwise the
+    /// owner's name could hit the device that has replaced the stolen one.
+    fn find_stolen(&self, wanted: &str) -> Result<PeerId, Refusal> {
+        let named = self.roll.places().filter(|place| place.is_called(wanted));
+        let mut peers: BTreeSet<PeerId> = named.map(|place| place.peer).collect();
+        peers.extend(self.members.find(wanted));
+        if peers.len() > 1 {
+            peers.retain(|peer| self.roll.office(peer).is_some());
+        }
+        let only = peers.pop_first().filter(|_| peers.is_empty());
+        only.ok_or_else(|| Refusal::NoMember(wanted.into()))
     }
 
     fn office(&self, peer: PeerId, is_deputy: bool, now: UnixTime) -> Result<Fact, Refusal> {
         if !self.is_founder() {
             return Err(Refusal::NotFounder);
         }
-        let before = match self.roll.office(&peer).map(|office| &office.fact) {
-            Some(Fact::Office { serial, .. }) => *serial,
-            _ => 0,
-        };
         Ok(Fact::Office {
             peer,
             // With the clock in it, the number rises even if the journal is lost.
-            serial: before.saturating_add(1).max(now.0),
+            serial: self.roll.serial(&peer).saturating_add(1).max(now.0),
             is_deputy,
         })
     }

@@ -45,6 +45,23 @@ pub struct Place {
     pub is_removed: bool,
 }
 
+impl Place {
+    /// The statement that would end it.
+    pub fn removal(&self) -> Fact {
+        Fact::Removal {
+            ticket: self.ticket,
+            peer: Some(self.peer),
+        }
+    }
+
+    /// Whether this is its owner, its `OWNER/DEVICE`, or its id.
+    pub fn is_called(&self, wanted: &str) -> bool {
+        self.owner == wanted
+            || wanted.split_once('/') == Some((&self.owner, &self.name))
+            || wanted.parse() == Ok(self.peer)
+    }
+}
+
 /// An invitation with which devices can still enter, unless it has expired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Vacancy {
@@ -70,6 +87,9 @@ pub enum Rejected {
 pub struct Roll {
     mesh: PeerId,
     statements: BTreeMap<Slot, Statement>,
+    /// Offices, and statements of deputies, that no longer count. They are never sent. They show
+    /// what a deputy has done if it turns out to be stolen after its dismissal.
+    past: BTreeMap<(Slot, Rank), Statement>,
 }
 
 impl Slot {
@@ -110,6 +130,7 @@ impl Roll {
         Self {
             mesh,
             statements: BTreeMap::new(),
+            past: BTreeMap::new(),
         }
     }
 
@@ -117,8 +138,11 @@ impl Roll {
         self.mesh
     }
 
+    /// Whether a statement counts, or is remembered.
     pub fn has(&self, statement: &Statement) -> bool {
-        self.statements.get(&Slot::of(statement)) == Some(statement)
+        let slot = Slot::of(statement);
+        self.statements.get(&slot) == Some(statement)
+            || self.past.contains_key(&(slot, self.rank(statement)))
     }
 
     /// Takes a statement if it counts. Call [`prune`](Self::prune) after the last one.
@@ -155,10 +179,36 @@ impl Roll {
         } = statement.fact
         {
             // A thief could date a statement back, so none of this key counts any longer.
-            self.statements
-                .retain(|_, other| other.signer != peer || is_entry(other));
+            let void = self
+                .statements
+                .extract_if(.., |_, it| it.signer == peer && !is_entry(it));
+            for (_, other) in Vec::from_iter(void) {
+                self.remember(other);
+            }
         }
-        self.statements.insert(Slot::of(&statement), statement);
+        if let Some(replaced) = self.statements.insert(Slot::of(&statement), statement) {
+            self.remember(replaced);
+        }
+    }
+
+    fn remember(&mut self, statement: Statement) {
+        // A replay needs each dismissal, or the statements before it would count again.
+        let has_room = statement.signer == self.mesh || self.past.len() < STATEMENTS_MAX;
+        if has_room && !is_entry(&statement) {
+            let key = (Slot::of(&statement), self.rank(&statement));
+            self.past.insert(key, statement);
+        }
+    }
+
+    /// All statements, also those that no longer count.
+    pub fn ever(&self) -> impl Iterator<Item = &Statement> {
+        self.statements.values().chain(self.past.values())
+    }
+
+    /// The removals that name a place.
+    pub fn removals(&self, ticket: PeerId, peer: PeerId) -> impl Iterator<Item = &Statement> {
+        let slots = [None, Some(peer)].map(|peer| Slot::Removal(ticket, peer));
+        slots.into_iter().filter_map(|it| self.statements.get(&it))
     }
 
     /// Drops the entries that no officer will confirm any more.
@@ -245,6 +295,11 @@ impl Roll {
         }
     }
 
+    /// The serial of a peer's office, or 0.
+    pub fn serial(&self, peer: &PeerId) -> u64 {
+        self.office(peer).map_or(0, |office| self.rank(office).0)
+    }
+
     /// The newest statement that has made a peer a deputy, or has dismissed it.
     pub fn office(&self, peer: &PeerId) -> Option<&Statement> {
         self.statements.get(&Slot::Office(*peer))
@@ -264,8 +319,7 @@ impl Roll {
     /// Whether a removal covers a device that has entered with this ticket. It spares deputies, or
     /// else two of them could remove each other.
     pub fn is_removed(&self, ticket: PeerId, peer: PeerId) -> bool {
-        let removals = [None, Some(peer)].map(|peer| Slot::Removal(ticket, peer));
-        removals.iter().any(|it| self.statements.contains_key(it)) && !self.is_deputy(&peer)
+        self.removals(ticket, peer).next().is_some() && !self.is_deputy(&peer)
     }
 
     /// A device that was invited more than once has several.

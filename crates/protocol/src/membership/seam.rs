@@ -31,6 +31,8 @@ pub enum Input {
     Card(Card),
     /// The sightings that were saved before the restart.
     Remembered(Vec<Sighting>),
+    /// The names that devices have taken since they entered. Each has signed its own.
+    Renamed(BTreeMap<PeerId, String>),
 }
 
 /// What the owner can ask of a closed mesh.
@@ -39,6 +41,8 @@ pub enum Command {
     Invite(Terms),
     /// Remove the device with this name or id, or all devices and invitations of this owner.
     Remove(String),
+    /// Withdraw the open invitations of this owner.
+    Withdraw(String),
     /// Remove a deputy whose device was stolen, and undo what its key has decided.
     Disown(String),
     /// Make a device a deputy, or end that.

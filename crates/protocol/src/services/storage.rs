@@ -43,6 +43,8 @@ pub struct KeepTerms {
     pub price: u64,
     /// Peers that may use all of the space.
     pub friends: BTreeSet<PeerId>,
+    /// Whether all members of a closed mesh may.
+    pub welcomes_members: bool,
     /// Friends whose lockers stay without pay, as long as this device has a place in them.
     pub forever: BTreeSet<PeerId>,
     pub refused: BTreeSet<LockerId>,

@@ -7,7 +7,7 @@ use pocketmesh_wire::invitation::{Invitation, Right, Ticket};
 
 impl World {
     /// The ticket has been through its string.
-    fn invite(&mut self, by: usize, owner: &str, devices: u16) -> Ticket {
+    pub fn invite(&mut self, by: usize, owner: &str, devices: u16) -> Ticket {
         let Some(Reply::Ticket(ticket)) =
             self.command(by, Command::Invite(self.terms(owner, devices)))
         else {
@@ -39,7 +39,7 @@ impl World {
         self.enter(&ticket, FOUNDER).expect("it is invited")
     }
 
-    fn order(&mut self, at: usize, command: Command) {
+    pub fn order(&mut self, at: usize, command: Command) {
         assert_eq!(self.command(at, command), Some(Reply::MeshUpdated));
         self.settle();
     }
@@ -273,4 +273,32 @@ fn devices_count_as_their_owner_also_while_they_are_away() {
     let [first, second, ana] =
         [first, second, ana].map(|at| world.peer(FOUNDER).prefix_of(&id(at)));
     assert!(first.is_some() && first == second && first != ana);
+}
+
+#[test]
+fn a_newcomer_still_knows_its_inviter_after_a_restart() {
+    let mut world = World::new(None);
+    let ana = world.member("ana");
+    world.start(ana);
+    assert_eq!(world.members(ana), [FOUNDER, ana]);
+}
+
+#[test]
+fn a_new_device_replaces_a_removed_one_but_a_room_mate_does_not() {
+    let mut world = World::new(None);
+    let room = world.invite(FOUNDER, "room", 2);
+    let [desk, _] = [(); 2].map(|()| world.enter(&room, FOUNDER).expect("it is invited"));
+    let [lost, _phone, new] = ["ana"; 3].map(|owner| world.member(owner));
+    for device in [desk, lost] {
+        world.order(FOUNDER, remove(&id(device).to_string()));
+    }
+    let members = world.peer(FOUNDER).membership().unwrap().members();
+    assert_eq!(*members.heirs(), [(id(lost), id(new))].into());
+}
+
+#[test]
+fn a_paid_job_outlasts_the_removal_of_its_workers() {
+    for seed in 1..=3 {
+        crate::passes("closed", seed);
+    }
 }

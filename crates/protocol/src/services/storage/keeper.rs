@@ -81,9 +81,26 @@ impl Rental {
         is_named && !self.is_released
     }
 
-    /// Whether it is for a denied peer. That does not shorten its grace.
+    /// Whether it is for a peer on the deny list. That does not shorten its grace. The locker of a
+    /// removed device goes on with any member that has its words.
     fn is_denied(&self, context: &Context) -> bool {
-        context.denied.contains(&self.client) || context.denied.contains(&self.sponsor)
+        let listed = &context.admission.deny.requesters;
+        let mut peers = [self.client, self.sponsor].into_iter();
+        peers.any(|peer| context.denied.contains(&peer) && listed.contains(&peer))
+    }
+
+    /// Passes it to the friend that has replaced one of its devices. Returns whether that is news.
+    fn pass_on(&mut self, context: &Context, terms: &KeepTerms) -> bool {
+        let peers = [self.sponsor, self.client];
+        let mut heirs = peers.iter().filter_map(|peer| context.mesh.heir_of(peer));
+        let heir = heirs.find(|heir| terms.friends.contains(heir));
+        heir.is_some_and(|heir| self.take_sponsor(heir, terms))
+    }
+
+    /// A further friend never ends the promise to keep a locker forever.
+    fn take_sponsor(&mut self, friend: PeerId, terms: &KeepTerms) -> bool {
+        !terms.forever.contains(&self.sponsor)
+            && core::mem::replace(&mut self.sponsor, friend) != friend
     }
 
     fn has_owner_of(&self, other: &Self) -> bool {
@@ -107,6 +124,12 @@ impl Keeper {
 
     /// Whether a rental may use all of the space, and be read without a limit.
     pub fn is_welcome(&self, rental: &Rental) -> bool {
+        let is_members = matches!(rental.prefix, Some(Prefix::Owner(_)));
+        (self.terms.welcomes_members && is_members) || self.is_friends(rental)
+    }
+
+    /// Whether it is of the fleet or of a named friend, who need no place on the allow list.
+    fn is_friends(&self, rental: &Rental) -> bool {
         let friends = &self.terms.friends;
         rental.price == 0 || friends.contains(&rental.sponsor) || friends.contains(&rental.client)
     }
@@ -192,7 +215,7 @@ impl Keeper {
     fn is_admitted(&self, context: &Context, rental: &Rental) -> bool {
         let admits = |peer| context.admission.admits_client(peer);
         !rental.is_denied(context)
-            && (self.is_welcome(rental) || admits(&rental.sponsor) || admits(&rental.client))
+            && (self.is_friends(rental) || admits(&rental.sponsor) || admits(&rental.client))
     }
 
     /// The most bytes that a rental may have. Disk cannot be taken back when somebody else needs
@@ -250,7 +273,7 @@ impl Keeper {
         if is_own(context, fleet, holding.visitor) {
             rental.price = 0;
         } else if self.terms.friends.contains(&holding.visitor) {
-            rental.sponsor = holding.visitor;
+            rental.take_sponsor(holding.visitor, &self.terms);
         }
         if rental.price == 0 && holding.is_released && !rental.is_released {
             rental.paid_until = self.age;
@@ -343,6 +366,9 @@ impl Keeper {
     /// Gives or withdraws notice, drops the rentals that have ended, and keeps the clock running.
     fn review(&mut self, context: &mut Context) {
         for (&locker, rental) in &mut self.rentals {
+            if rental.pass_on(context, &self.terms) {
+                context.store(Record::Rental(locker, Some(rental.clone())));
+            }
             if rental.leaves_at.is_some() != self.terms.is_leaving {
                 let at = self.age + (NOTICE + HOUR).as_secs();
                 rental.leaves_at = self.terms.is_leaving.then_some(at);

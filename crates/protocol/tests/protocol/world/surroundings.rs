@@ -81,6 +81,7 @@ impl Model for World {
             credit: host.credit.clone(),
             // A checkpoint of a checkpoint: so every test shows that checkpoints lose nothing.
             checkpoints: 2,
+            papers: None,
             fleet_key: node.fleet_key.as_ref().map(Key::from_seed),
             inputs: vec![
                 Input::WallClock(self.wall()),

@@ -6,7 +6,7 @@ use crate::{
     door::{self, Door},
     gate,
     gossip::{self, Gossip},
-    identity, kademlia,
+    kademlia,
     lazy::Lazy,
     line::Line,
     names::Names,
@@ -87,6 +87,7 @@ impl Behaviour {
                 names.crowded(),
                 names.relay_limit(),
                 names.origin(),
+                names.listings(),
                 door::NOTICE,
             ]);
         let mut kademlia = kademlia::Behaviour::new(me, names.kademlia(), true);
@@ -133,26 +134,20 @@ fn multicast(me: libp2p::PeerId) -> Option<mdns::tokio::Behaviour> {
         .ok()
 }
 
-/// A swarm that listens nowhere yet. Takes the seed out of `config` and wipes it.
+/// A swarm that listens nowhere yet.
 pub(crate) fn build_swarm(
-    config: &mut Config,
+    key: &Keypair,
+    config: &Config,
     names: &Names,
     meters: Arc<Meters>,
     line: &Line,
     door: &Door,
 ) -> Result<Swarm<Behaviour>, String> {
-    let key = identity::keypair(std::mem::take(&mut config.seed));
     let me = key.public().to_peer_id();
     let (through_relays, circuits) = libp2p::relay::client::new(me);
-    let transport = transport::build(&key, through_relays, meters, line, door)
+    let transport = transport::build(key, through_relays, meters, line, door)
         .map_err(|error| error.to_string())?;
-    let behaviour = Behaviour::new(
-        &key,
-        config,
-        names,
-        circuits::Behaviour::new(circuits),
-        door,
-    )?;
+    let behaviour = Behaviour::new(key, config, names, circuits::Behaviour::new(circuits), door)?;
     let settings = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE_TIMEOUT)
         .with_smart_dial();

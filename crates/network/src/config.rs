@@ -1,6 +1,6 @@
 //! The configuration of the network, and the bounds that only this crate needs.
 
-use crate::traffic::RelayLimits;
+use crate::{address_book::SignedListing, traffic::RelayLimits};
 use libp2p::Multiaddr;
 use pocketmesh_types::{PeerId, fairness::Rate, limits};
 use std::time::Duration;
@@ -21,9 +21,9 @@ pub struct Config {
     pub is_closed: bool,
     /// Addresses to listen on: `/ip4|ip6/…/tcp/…` or `…/udp/…/quic-v1`. Port 0 picks a free port.
     pub listen: Vec<Multiaddr>,
-    /// Addresses that the owner knows to be public. They are not tested.
+    /// Addresses that the owner says are public. They count until a test fails.
     pub announce: Vec<Multiaddr>,
-    /// Whether to ask the router to forward our ports, once we know that there is one.
+    /// Whether to ask the router to forward our ports.
     pub port_mapping: bool,
     /// What this peer carries as a relay while others can connect to it. `None` if it is no relay.
     pub relay: Option<RelayLimits>,
@@ -36,6 +36,10 @@ pub struct Config {
     /// Peers of an earlier run, from [`Handle::known_addresses`](crate::Handle::known_addresses).
     /// They are dialled at the start.
     pub known: Vec<(PeerId, Vec<Multiaddr>)>,
+    /// The [address book](crate::Handle::address_book) of an earlier run.
+    pub listings: Vec<SignedListing>,
+    /// The name in our own listing.
+    pub name: Option<String>,
     /// Whether to discover peers on the local network by multicast.
     pub mdns: bool,
     /// Whether this peer answers queries of the distributed hash table.
@@ -63,6 +67,8 @@ impl Config {
             frugal: false,
             bootstrap: Vec::new(),
             known: Vec::new(),
+            listings: Vec::new(),
+            name: None,
             mdns: false,
             dht: DhtRole::Server,
             streams: Vec::new(),

@@ -5,6 +5,7 @@
 //! A pass is opaque here. The caller judges it, and says who the members are.
 
 use crate::{
+    address_book::LISTED_MEMBERS_MAX,
     event::{self, Event},
     traffic::Carrier,
 };
@@ -20,7 +21,7 @@ use std::{
     collections::{BTreeMap, HashMap},
     io,
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -37,6 +38,9 @@ const GRACE: Duration = Duration::from_secs(3);
 const REFUSALS_MAX: usize = 64;
 /// The first byte of a frame with a pass. That of a refusal is the number of its [`Exclusion`].
 const WITH_PASS: u8 = 0;
+
+/// A device that lets us in this soon after we were told of our removal has not heard of it.
+const REMOVAL_STANDS_FOR: Duration = Duration::from_secs(60);
 
 /// Who belongs to the mesh.
 #[derive(Debug)]
@@ -71,6 +75,7 @@ pub(crate) struct Answers {
     refusals: HashMap<Multiaddr, Exclusion>,
     /// The last refusal that the driver has believed, unless a member has let us in since.
     pub(crate) exclusion: Option<Exclusion>,
+    told_of_removal: Option<Instant>,
 }
 
 impl Answers {
@@ -78,8 +83,14 @@ impl Answers {
         if self.refusals.len() >= REFUSALS_MAX {
             self.refusals.clear();
         }
+        if refusal == Some(Exclusion::Removed) {
+            self.told_of_removal = Some(Instant::now());
+        }
         match refusal {
             Some(refusal) => _ = self.refusals.insert(address.clone(), refusal),
+            None if self
+                .told_of_removal
+                .is_some_and(|at| at.elapsed() < REMOVAL_STANDS_FOR) => {}
             None => self.exclusion = None,
         }
     }
@@ -113,6 +124,14 @@ impl Door {
     /// `None` in an open mesh, and for a peer that is no member.
     pub(crate) fn owner(&self, peer: &PeerId) -> Option<Prefix> {
         self.members.borrow().as_ref()?.owners.get(peer).copied()
+    }
+
+    /// Whether this is a closed mesh whose members keep an address book.
+    pub(crate) fn is_small(&self) -> bool {
+        let members = self.members.borrow();
+        members
+            .as_ref()
+            .is_some_and(|it| it.owners.len() <= LISTED_MEMBERS_MAX)
     }
 
     pub(crate) fn admits(&self, peer: &PeerId) -> bool {

@@ -66,6 +66,8 @@ pub enum Event {
     Misbehaved { peer: PeerId, reason: Misbehaviour },
     /// [`Handle::reachability`](crate::Handle::reachability) has changed.
     Reachability,
+    /// [`Handle::address_book`](crate::Handle::address_book) has changed.
+    Listings,
     /// It is time to read [`Handle::relayed`](crate::Handle::relayed).
     Relayed,
     /// A neighbour says that another device is connected to it with our identity.

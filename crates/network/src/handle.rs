@@ -2,6 +2,7 @@
 //! task. [`Handle::send`] never waits. The other methods wait for the driver, which never blocks.
 
 use crate::{
+    address_book::AddressBook,
     config::{Config, Rules},
     dial::DialError,
     door::{Door, Members},
@@ -79,6 +80,8 @@ pub struct PeerInfo {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reachability {
     pub nat: Nat,
+    /// Whether a dial from outside has arrived at a public address that we still have.
+    pub is_tested: bool,
     /// The addresses that others are told, the most useful first, without our own `/p2p/…`.
     pub addresses: Vec<Multiaddr>,
     /// The relays through which some of these addresses lead.
@@ -102,6 +105,9 @@ pub(crate) struct Shared {
     pub(crate) rules: watch::Sender<Rules>,
     pub(crate) reachability: Mutex<Reachability>,
     pub(crate) outages: Mutex<Outages>,
+    /// Whether the router was just asked for a port, and may still answer.
+    pub(crate) awaits_router: watch::Sender<bool>,
+    pub(crate) book: Mutex<AddressBook>,
     listening: Mutex<Vec<Multiaddr>>,
     failure: Mutex<Option<DialError>>,
     /// Where the internet has seen us, the newest first. It outlasts the neighbours who said so.
@@ -127,6 +133,8 @@ impl Shared {
             outboxes: Outboxes::default(),
             read_budgets: ReadBudgets::default(),
             outages: Mutex::default(),
+            awaits_router: watch::Sender::new(false),
+            book: Mutex::default(),
             listening: Mutex::default(),
             failure: Mutex::default(),
             outer_ips: Mutex::default(),
@@ -203,6 +211,12 @@ pub(crate) enum Command {
         reason: DisconnectReason,
     },
     Useful(Vec<PeerId>),
+    Rename(Option<String>),
+    Locate {
+        ip: IpAddr,
+        reply: oneshot::Sender<()>,
+    },
+    Call(Vec<Multiaddr>),
     Relay(Option<RelayLimits>),
     Open {
         peer: PeerId,
@@ -267,6 +281,39 @@ impl Handle {
     /// Names the members of a closed mesh. Connections with all others end. Never waits.
     pub fn set_members(&self, members: Members) {
         self.shared.door.members.send_replace(Some(members));
+    }
+
+    /// Where the members of a closed mesh say that they are, this one included.
+    pub fn address_book(&self) -> AddressBook {
+        self.shared.book.lock().clone()
+    }
+
+    /// Waits for some seconds if the router was just asked for a port. Afterwards our listing has its
+    /// answer.
+    pub async fn router_has_answered(&self) -> Result<(), Stopped> {
+        let mut awaits = self.shared.awaits_router.subscribe();
+        tokio::select! {
+            _ = awaits.wait_for(|awaits| !awaits) => {}
+            () = self.commands.closed() => {}
+        }
+        // The driver answers when it has finished its tick.
+        self.mesh_size().await.map(drop)
+    }
+
+    /// Changes [`Config::name`].
+    pub async fn rename(&self, name: Option<String>) -> Result<(), Stopped> {
+        self.command(Command::Rename(name)).await
+    }
+
+    /// The owner says which address the router has. That counts until the router or a neighbour
+    /// names another. Returns when our listing has it.
+    pub async fn set_outer_ip(&self, ip: IpAddr) -> Result<(), Stopped> {
+        self.ask(|reply| Command::Locate { ip, reply }).await
+    }
+
+    /// Dials a device that is dialling us too, until it answers or an hour has passed.
+    pub async fn call(&self, addresses: Vec<Multiaddr>) -> Result<(), Stopped> {
+        self.command(Command::Call(addresses)).await
     }
 
     /// Queues a message for a connected peer; never waits.

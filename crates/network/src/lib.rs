@@ -27,6 +27,7 @@
 //! `specs/network.md` describes the protocol, and every bound with its effect.
 
 mod address;
+mod address_book;
 mod announcements;
 mod answer;
 mod behaviour;
@@ -71,6 +72,7 @@ mod transport;
 mod uplink;
 
 pub use address::{direct_ip, is_public};
+pub use address_book::{AddressBook, LISTED_MEMBERS_MAX, Listing, SignedListing};
 pub use config::{
     BadNetworkName, Config, DhtRole, Limits, Participation, Rules, check_network_name,
 };
@@ -86,4 +88,5 @@ pub use position::max_depth;
 pub use providers::Provider;
 pub use start::{StartError, start};
 pub use streams::OpenError;
+pub use tls::is_clock_unset;
 pub use traffic::{Paced, RelayDay, RelayLimits, RelayMeter, Traffic};

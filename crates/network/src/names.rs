@@ -71,6 +71,11 @@ impl Names {
         self.protocol("origin")
     }
 
+    /// The protocol by which the members of a closed mesh pass on where they are.
+    pub(crate) fn listings(&self) -> StreamProtocol {
+        self.protocol("listings")
+    }
+
     /// The protocol that only this process announces.
     pub(crate) fn instance(&self) -> StreamProtocol {
         self.protocol(&format!("instance/{:016x}", self.instance))

@@ -53,7 +53,7 @@ pub enum StartError {
 }
 
 /// Starts the network in a task of the current tokio runtime. Returns when all addresses are bound.
-pub async fn start(mut config: Config) -> Result<(Handle, Events), StartError> {
+pub async fn start(config: Config) -> Result<(Handle, Events), StartError> {
     config::check_network_name(&config.network)?;
     for address in &config.bootstrap {
         dial::Target::parse(address).map_err(StartError::BadBootstrapAddress)?;
@@ -64,8 +64,10 @@ pub async fn start(mut config: Config) -> Result<(Handle, Events), StartError> {
     let line = Line::default();
     let (sender, events) = event::channel();
     let door = Door::new(config.is_closed, &sender);
-    let mut swarm = behaviour::build_swarm(&mut config, &names, Arc::clone(&meters), &line, &door)
-        .map_err(StartError::Setup)?;
+    let key = identity::keypair(config.seed.clone());
+    let mut swarm =
+        behaviour::build_swarm(&key, &config, &names, Arc::clone(&meters), &line, &door)
+            .map_err(StartError::Setup)?;
     let me = identity::ours_of(swarm.local_peer_id()).expect("our key is ed25519");
     let shared = Arc::new(Shared::new(me, &config, meters, line, door));
     let (early, wildcards) = listen(&mut swarm, &config.listen, &shared).await?;

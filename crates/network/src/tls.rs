@@ -133,9 +133,21 @@ pub(crate) fn peer_of(chain: &[CertificateDer<'_>]) -> io::Result<PeerId> {
     Ok(parse(only).map_err(io::Error::other)?.peer_id())
 }
 
+/// Whether the clock shows a time before any release, as on a device without a battery for it.
+pub fn is_clock_unset() -> bool {
+    const START_OF_2025_S: u64 = 1_735_689_600;
+    UnixTime::now().as_secs() < START_OF_2025_S
+}
+
 /// Checks that a certificate is current, and signed both by its own key and by a peer's.
 fn parse<'a>(certificate: &'a CertificateDer<'a>) -> Result<P2pCertificate<'a>, rustls::Error> {
-    certificate::parse(certificate).map_err(|_| CertificateError::BadEncoding.into())
+    certificate::parse(certificate).map_err(|_| {
+        if is_clock_unset() {
+            rustls::Error::General("the clock of this device is years behind: correct it".into())
+        } else {
+            CertificateError::BadEncoding.into()
+        }
+    })
 }
 
 /// Accepts any peer that proves its key.

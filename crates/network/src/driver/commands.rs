@@ -45,6 +45,21 @@ impl Driver {
                 self.note_use(peers.iter().copied());
                 self.partners = peers;
             }
+            Command::Rename(name) => {
+                self.config.name = name;
+                self.on_tick();
+            }
+            Command::Locate { ip, reply } => {
+                self.reach.evidence.last_ip = Some(ip);
+                self.calls.retry();
+                self.on_tick();
+                // The caller may have stopped waiting for the reply.
+                let _ = reply.send(());
+            }
+            Command::Call(addresses) => {
+                self.calls.add_reply(&addresses, Instant::now());
+                self.on_tick();
+            }
             Command::Relay(limits) => self.config.relay = limits,
             Command::Open {
                 peer,

@@ -86,7 +86,7 @@ impl Driver {
             Some(Origin::User(reply)) => entry.dialled.push(reply),
             Some(Origin::BootstrapPeer(index)) => self.bootstrap_peers[index].answered(peer, now),
             Some(Origin::Home) => entry.introduce(),
-            Some(Origin::Candidate(_) | Origin::Transient(_)) | None => {}
+            Some(Origin::Candidate(_) | Origin::Transient(_) | Origin::Member) | None => {}
         }
         if let Some(relay) = relay {
             self.ask_origin(relay, peer);
@@ -112,6 +112,7 @@ impl Driver {
         match origin {
             Some(Origin::Transient(_) | Origin::Home) => true,
             Some(Origin::User(_)) => false,
+            Some(Origin::Member) => self.config.frugal && has_enough,
             Some(Origin::BootstrapPeer(_)) => {
                 self.config.frugal
                     && self.count(Peer::is_public) >= self.config.limits.outbound_target
@@ -330,7 +331,7 @@ impl Driver {
 
     /// A connection works in both directions. If it is new, it may replace others.
     fn on_link_identified(&mut self, peer: PeerId, connection: ConnectionId, seen_at: &Multiaddr) {
-        // Without a relay, nobody can have punched a hole.
+        // Without a relay, only our own dial can have punched a hole.
         let may_be_punched = !self.relays_in_use(|_| true).is_empty();
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
@@ -354,7 +355,9 @@ impl Driver {
                 .map(|(observer, seen_at)| Observation {
                     observer,
                     seen_at,
-                    got_in: !may_be_punched && link.direction == Direction::Inbound,
+                    got_in: !may_be_punched
+                        && !self.calls.has_hole_for(&link.address)
+                        && link.direction == Direction::Inbound,
                 });
             for (&circuit, _) in entry.links.iter().filter(|(_, link)| link.is_relayed()) {
                 tracing::debug!(%peer, "a direct connection replaces the relay");
@@ -515,6 +518,7 @@ fn via(origin: Option<&Origin>, endpoint: &ConnectedPoint) -> Via {
     match origin {
         Some(Origin::User(_)) => Via::Manual,
         Some(Origin::BootstrapPeer(_)) => Via::Bootstrap,
+        Some(Origin::Member) => Via::Saved,
         _ if endpoint.is_listener() => Via::Inbound,
         _ => Via::Kademlia { from: None },
     }

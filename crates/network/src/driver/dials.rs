@@ -46,6 +46,8 @@ pub(crate) enum Origin {
     Transient(PeerId),
     /// A relay has named a home, which may become a neighbour.
     Home,
+    /// The address is in a member's listing, or in a reply.
+    Member,
 }
 
 /// A dial in progress.
@@ -114,6 +116,10 @@ impl Driver {
                 // filter our own addresses out to report the right one.
                 let filter = self.swarm.behaviour().kademlia.dial_filter();
                 addresses.retain(|address| !filter.is_own(address));
+                if matches!(attempt.origin, Origin::Member) {
+                    // Another peer has chosen the name, which may lead into our own network.
+                    addresses.retain(|address| address::prefix(address).is_some());
+                }
                 attempt.addresses = addresses.into();
                 let own = DialError::Own(attempt.given.clone());
                 self.try_next(attempt, own);
@@ -140,6 +146,13 @@ impl Driver {
     fn begin(&mut self, attempt: Attempt, opts: DialOpts) {
         let connection = opts.connection_id();
         let peer = attempt.expected;
+        let addresses = attempt
+            .addresses
+            .front()
+            .into_iter()
+            .chain(&attempt.at_once);
+        self.calls
+            .on_dial(addresses.filter_map(Socket::of), Instant::now());
         self.dials.insert(connection, attempt);
         if let Err(error) = self.swarm.dial(opts) {
             self.on_dial_failed(connection, peer, &error);
@@ -167,6 +180,13 @@ impl Driver {
         if let SwarmError::Transport(failures) = error {
             let relays = failures.iter().filter_map(|(at, _)| address::relay_of(at));
             relays.for_each(|relay| self.suspect(relay));
+        }
+        if let (Origin::Member, SwarmError::WrongPeerId { address, obtained }) =
+            (&attempt.origin, error)
+            && !self.swarm.is_connected(obtained)
+        {
+            // It has passed the door, so it is a member's new device at the address of the old one.
+            self.dial(Origin::Member, without_peer(address));
         }
         attempt.addresses.pop_front();
         let error = match self.exclusion_in(&attempt.origin, error) {
@@ -200,7 +220,7 @@ impl Driver {
             Origin::BootstrapPeer(index) => {
                 self.bootstrap_peers[index].answered(peer, Instant::now())
             }
-            Origin::Candidate(_) | Origin::Transient(_) | Origin::Home => {}
+            Origin::Candidate(_) | Origin::Transient(_) | Origin::Home | Origin::Member => {}
         }
     }
 
@@ -209,7 +229,7 @@ impl Driver {
         match origin {
             Origin::User(reply) => drop(reply.send(Err(error))),
             Origin::BootstrapPeer(index) => self.on_bootstrap_failed(index, &error, now),
-            Origin::Home => {}
+            Origin::Home | Origin::Member => {}
             Origin::Candidate(peer) | Origin::Transient(peer) => {
                 self.discovery.on_dial_failed(&peer, now)
             }
@@ -432,7 +452,7 @@ impl Driver {
     }
 
     /// Dials a peer at all given addresses and at those that Kademlia knows.
-    fn dial_peer(&mut self, origin: Origin, peer: PeerId, addresses: Vec<Multiaddr>) {
+    pub(super) fn dial_peer(&mut self, origin: Origin, peer: PeerId, addresses: Vec<Multiaddr>) {
         let given = addresses.first().cloned().unwrap_or_else(Multiaddr::empty);
         let expected = identity::libp2p_of(peer);
         // Kademlia may be dialling too. That is enough for a candidate, for which nobody waits.

@@ -3,8 +3,9 @@
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
 //! [`reachability`], [`relays`], [`homes`], [`questions`], [`routes`], [`roaming`], [`eviction`],
-//! [`origins`], [`probes`], [`relay_limits`], [`commands`].
+//! [`listings`], [`calls`], [`origins`], [`probes`], [`relay_limits`], [`commands`].
 
+mod calls;
 mod commands;
 mod connections;
 mod dials;
@@ -12,6 +13,7 @@ mod doubles;
 mod eviction;
 mod gossiping;
 mod homes;
+mod listings;
 mod origins;
 mod probes;
 mod questions;
@@ -38,14 +40,18 @@ use crate::{
     session::End,
     streams,
 };
+use calls::Calls;
 use dials::{Attempt, Awaited};
 use futures::{FutureExt, StreamExt};
 use libp2p::{
     Multiaddr, Stream, Swarm,
     gossipsub::TopicHash,
-    identify, mdns, ping,
+    identify,
+    identity::Keypair,
+    mdns, ping,
     swarm::{ConnectionId, SwarmEvent},
 };
+use listings::News;
 use pocketmesh_types::{PeerId, Via, limits::OFFER_DEPTH_MAX};
 use questions::Questions;
 use reachability::Reach;
@@ -96,6 +102,8 @@ enum Finished {
 /// [`run`](Self::run) is its event loop. All other methods handle one event and return at once.
 pub(crate) struct Driver {
     swarm: Swarm<Behaviour>,
+    /// Signs our listing.
+    key: Keypair,
     names: Names,
     config: Config,
     rules: watch::Receiver<Rules>,
@@ -107,6 +115,8 @@ pub(crate) struct Driver {
     partners: Vec<PeerId>,
     reach: Reach,
     mappings: Mappings,
+    news: News,
+    calls: Calls,
     roaming: Roaming,
     discovery: Discovery,
     next_feeler: Instant,
@@ -144,6 +154,9 @@ impl Driver {
             rules: shared.rules.subscribe(),
             partners: Vec::new(),
             reach: Reach::default(),
+            key: identity::keypair(std::mem::take(&mut config.seed)),
+            news: News::default(),
+            calls: Calls::default(),
             mappings: Mappings::new(),
             roaming: Roaming::new(wildcards),
             next_feeler: now + dials::FEELER_INTERVAL,
@@ -181,6 +194,7 @@ impl Driver {
                 addresses.map(dials::without_peer).collect(),
             );
         }
+        driver.restore_listings();
         driver
     }
 
@@ -222,8 +236,11 @@ impl Driver {
                     self.apply_rules();
                     self.on_tick();
                 }
-                Ok(()) = members.changed() => self.expel_outsiders(),
-                Some(port) = self.mappings.next() => self.on_forwarded(port),
+                Ok(()) = members.changed() => {
+                    self.expel_outsiders();
+                    self.prune_listings();
+                }
+                Some(report) = self.mappings.next() => self.on_router(report),
                 () = meters.relayed.due.notified() => {
                     self.note_use(meters.relayed.unread_peers());
                     self.notify(Event::Relayed);
@@ -380,6 +397,7 @@ impl Driver {
         self.review_limits(now);
         self.end_forbidden_reservations();
         self.update_reachability(now);
+        self.review_listings(now);
         self.measure_line();
         self.follow_routes(now);
         self.report_reached();
@@ -387,6 +405,7 @@ impl Driver {
             return;
         }
         self.dial_bootstrap_peers(now);
+        self.call_members(now);
         self.redial_lost(now);
         self.dial_partners(now);
         self.dial_candidates(now);

@@ -3,6 +3,7 @@
 
 use super::{Driver, relay_limits::Notice};
 use crate::{
+    address_book::SignedListing,
     introduction::{self, HOPS_MAX, Question, ROUTES_MAX, Route, Search, Wanted},
     line::Window,
     providers::Provider,
@@ -55,6 +56,8 @@ pub(super) enum Heard {
     Route(PeerId, Option<Route>),
     /// This relay has reached a limit.
     Limit(PeerId, Notice),
+    /// This neighbour has passed listings on.
+    Listings(PeerId, Vec<SignedListing>),
     /// Where its relay sees this peer.
     Origin(PeerId, Option<Prefix>),
 }
@@ -173,6 +176,7 @@ impl Driver {
             Heard::Question(from, question, stream) => self.answer(from, question, *stream),
             Heard::Limit(relay, notice) => self.on_limit(relay, notice),
             Heard::Origin(peer, prefix) => self.on_origin(peer, prefix),
+            Heard::Listings(from, listings) => self.on_listings(from, listings),
             Heard::Homes(routes) => self.on_homes_named(routes),
             Heard::Route(peer, route) => self.on_route(peer, route),
         }

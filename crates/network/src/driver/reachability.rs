@@ -3,12 +3,16 @@
 
 use super::{Driver, homes::Rounds};
 use crate::{
-    address::{self, ADDRESSES_PER_PEER_MAX, Socket, Transport},
+    address::{self, ADDRESSES_PER_PEER_MAX, Socket},
     config::{DhtRole, Participation},
     discovery::backoff,
     event::Event,
     handle::Reachability,
-    nat::{assessment::Evidence, autonat, mapping},
+    nat::{
+        assessment::Evidence,
+        autonat,
+        mapping::{self, Forwarding},
+    },
 };
 use libp2p::Multiaddr;
 use pocketmesh_types::Nat;
@@ -20,6 +24,9 @@ use std::{
 /// Addresses are tested again after this time: a port may have been opened, or a tester may have
 /// lied. Each test costs up to 100 kB.
 const RETEST: Duration = Duration::from_secs(3600);
+
+/// A router that maps ports has answered by then: UPnP allows it 3 s.
+const ROUTER_ANSWERS_WITHIN: Duration = Duration::from_secs(4);
 
 /// Neighbours hear of changes no more often. They ban a peer that reports more than once a second.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(1500);
@@ -35,9 +42,20 @@ pub(super) struct Reach {
     rounds: u32,
     pub(super) rounds_of_homes: Rounds,
     asked_router: Option<Instant>,
+    /// The sockets for which it was asked.
+    mapped: Vec<Socket>,
     announced: Option<Instant>,
     /// Whether neighbours have yet to hear of a change.
     pub(super) is_unannounced: bool,
+}
+
+impl Reach {
+    /// Forgets all but the last outer address. A device is often back in the network that it left.
+    pub(super) fn reset(&mut self) {
+        let last_ip = self.evidence.last_ip;
+        *self = Self::default();
+        self.evidence.last_ip = last_ip;
+    }
 }
 
 impl Driver {
@@ -59,8 +77,15 @@ impl Driver {
         let serves = self.serves();
         let meter = &self.shared.meters.relayed;
         meter.set_limits(self.config.relay.filter(|_| serves), now);
+        let is_recent = self
+            .reach
+            .asked_router
+            .is_some_and(|at| now < at + ROUTER_ANSWERS_WITHIN);
+        let awaits_router = is_recent && self.reach.evidence.router.is_none();
+        self.shared.awaits_router.send_replace(awaits_router);
         self.apply(Reachability {
             nat,
+            is_tested: self.reach.evidence.is_tested(),
             relays: circuits.iter().filter_map(address::relay_of).collect(),
             addresses: advertised(&public, circuits, &self.reach.evidence.listening),
             is_relay: (nat == Nat::Open || self.needs_introduction(nat)) && meter.is_open(),
@@ -101,6 +126,9 @@ impl Driver {
             .filter_map(Socket::of)
             .collect();
         evidence.announced = self.config.announce.iter().filter_map(Socket::of).collect();
+        if self.config.is_closed {
+            evidence.last_ip = evidence.outer_ip(true);
+        }
         let outer = [true, false]
             .into_iter()
             .filter_map(|is_v4| evidence.outer_ip(is_v4));
@@ -151,28 +179,38 @@ impl Driver {
         self.reach.evidence.tested.extend(result);
     }
 
-    /// Asks again every hour, for as long as we have no public address of IPv4.
+    /// An open mesh on one local network opens no port. The door of a closed one keeps others out.
     fn ask_router(&mut self, now: Instant) {
-        let is_due = self.reach.asked_router.is_none_or(|at| at + RETEST <= now);
-        let evidence = &mut self.reach.evidence;
+        let evidence = &self.reach.evidence;
         let is_online = evidence
             .observations
             .iter()
             .any(|seen| seen.seen_at.ip.is_ipv4());
-        if self.config.port_mapping && is_due && is_online {
-            let mut sockets = evidence.listening.clone();
-            sockets.retain(|own| own.ip.is_ipv4() && self.roaming.routes.contains(&own.ip));
-            evidence.forwarded.clear();
-            self.mappings = mapping::request(&sockets);
+        let is_wanted = self.config.port_mapping && (is_online || self.config.is_closed);
+        let mut sockets = evidence.listening.clone();
+        sockets.retain(|own| own.ip.is_ipv4() && self.roaming.routes.contains(&own.ip));
+        if is_wanted && !sockets.is_empty() && sockets != self.reach.mapped {
+            self.mappings = mapping::keep(sockets.clone(), self.config.frugal);
+            self.reach.mapped = sockets;
             self.reach.asked_router = Some(now);
         }
     }
 
-    /// The router forwards a port to us. There may be another router in front of it, so we test.
-    pub(super) fn on_forwarded(&mut self, port: (Transport, u16)) {
-        if self.reach.evidence.forwarded.insert(port) {
-            self.reach.last_round = None;
+    /// The router has said what it forwards to us, or has stopped answering.
+    pub(super) fn on_router(&mut self, report: Option<Forwarding>) {
+        let evidence = &mut self.reach.evidence;
+        if report == evidence.router {
+            return;
         }
+        tracing::debug!(?report, "the router's ports have changed");
+        let had_ports = std::mem::replace(&mut evidence.router, report).is_some();
+        evidence.tested.clear();
+        self.reach.last_round = None;
+        self.reach.rounds = 0;
+        if had_ports {
+            self.doubt_connections();
+        }
+        self.on_tick();
     }
 
     fn apply(&mut self, new: Reachability) {

@@ -1,7 +1,7 @@
 //! Follows the device from network to network, through sleep and through outages, and brings back
 //! the peers that were lost on the way. specs/nat.md §5.
 
-use super::{Driver, reachability::Reach};
+use super::Driver;
 use crate::{
     address::{self, Socket, Transport},
     liveness::OVERDUE,
@@ -72,13 +72,13 @@ impl Driver {
         let before = std::mem::replace(&mut self.roaming.routes, source_ip::on_default_routes());
         if before != self.roaming.routes {
             tracing::info!(addresses = ?self.roaming.routes, "the network has changed");
-            self.reach = Reach::default();
+            self.reach.reset();
             self.mappings.clear();
             self.doubt_connections();
         } else if last_tick.elapsed().is_ok_and(|gap| gap >= SLEEP_MIN) {
             // A port mapping may have expired, since our timers have slept too.
-            if !self.reach.evidence.forwarded.is_empty() {
-                self.reach = Reach::default();
+            if self.reach.evidence.router.is_some() {
+                self.reach.reset();
             }
             self.doubt_connections();
         }
@@ -110,6 +110,7 @@ impl Driver {
 
     fn forgive_dials(&mut self, now: Instant) {
         self.discovery.retry(now);
+        self.calls.retry();
         self.roaming.redials.retry(now);
         self.bootstrap_peers
             .iter_mut()

@@ -204,6 +204,7 @@ impl Driver {
         self.report_reached();
         self.roaming.redials.remove(&peer);
         self.tell_limit(peer, peer);
+        self.send_listings(peer, |_| true);
     }
 
     pub(super) fn on_inbound_stream(
@@ -231,6 +232,9 @@ impl Driver {
         }
         if protocol == self.names.relay_limit() {
             return self.read_limit(peer, stream);
+        }
+        if protocol == self.names.listings() {
+            return self.read_listings(peer, stream);
         }
         if protocol == self.names.origin() {
             return self.tell_origin(peer, stream);

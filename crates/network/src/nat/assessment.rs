@@ -1,6 +1,7 @@
 //! Concludes from the evidence whether this peer can be reached. specs/nat.md §1.
 
-use crate::address::{Socket, Transport};
+use super::mapping::Forwarding;
+use crate::address::{Socket, is_public};
 use pocketmesh_types::{Nat, Prefix};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,8 +28,10 @@ pub(crate) struct Evidence {
     /// Addresses that the owner says are public.
     pub(crate) announced: Vec<Socket>,
     pub(crate) observations: Vec<Observation>,
-    /// Ports that the router says it forwards to us.
-    pub(crate) forwarded: BTreeSet<(Transport, u16)>,
+    /// What the router says it forwards to us.
+    pub(crate) router: Option<Forwarding>,
+    /// Its address as we last knew it, or as the owner has typed it.
+    pub(crate) last_ip: Option<IpAddr>,
     /// Whether the last dial to each address arrived.
     pub(crate) tested: BTreeMap<Socket, bool>,
 }
@@ -38,19 +41,20 @@ impl Evidence {
     pub(crate) fn candidates(&self) -> BTreeSet<Socket> {
         let outer = [true, false].into_iter().filter_map(|v4| self.outer_ip(v4));
         let translated = outer.flat_map(|ip| {
-            let own = self.listening.iter();
+            // A port stays forwarded when the router gets another address.
+            let own = self
+                .listening
+                .iter()
+                .chain(&self.announced)
+                .copied()
+                .chain(self.forwarded());
             own.filter(move |own| own.ip.is_ipv4() == ip.is_ipv4())
-                .map(|own| (own.transport, own.port))
-                .chain(self.forwarded.iter().copied().filter(move |_| ip.is_ipv4()))
-                .map(move |(transport, port)| Socket {
-                    transport,
-                    ip,
-                    port,
-                })
+                .map(move |own| Socket { ip, ..own })
         });
         let own = self.listening.iter().copied().filter(Socket::is_public);
+        let announced = self.announced.iter().copied().filter(Socket::is_public);
         let mut candidates = BTreeSet::new();
-        for socket in translated.chain(own) {
+        for socket in announced.chain(translated).chain(own) {
             if candidates.len() < CANDIDATES_MAX {
                 candidates.insert(socket);
             }
@@ -58,8 +62,20 @@ impl Evidence {
         candidates
     }
 
-    /// The address of one family at which most neighbours see us.
+    /// The outer side of the ports that the router forwards.
+    fn forwarded(&self) -> impl Iterator<Item = Socket> {
+        self.router.iter().flat_map(Forwarding::sockets)
+    }
+
+    /// Our address of one family on the internet.
     pub(crate) fn outer_ip(&self, is_v4: bool) -> Option<IpAddr> {
+        let told = self.router.iter().map(|it| it.ip).chain(self.last_ip);
+        let mut told = told.filter(|&ip| ip.is_ipv4() == is_v4 && is_public(ip));
+        self.seen_ip(is_v4).or(told.next())
+    }
+
+    /// The one at which most neighbours see us.
+    fn seen_ip(&self, is_v4: bool) -> Option<IpAddr> {
         let votes = self.votes(|socket| socket.ip).into_iter();
         let of_family = votes.filter(|(ip, _)| ip.is_ipv4() == is_v4);
         Some(of_family.max_by_key(|(_, voters)| voters.len())?.0)
@@ -80,9 +96,9 @@ impl Evidence {
     pub(crate) fn public(&self) -> BTreeSet<Socket> {
         // The first peer of a mesh has nobody to ask for a test.
         let is_likely = |socket: &Socket| {
-            let mut seen = self.observations.iter();
             (self.listening.contains(socket) && !self.is_translated(socket.ip.is_ipv4()))
-                || seen.any(|seen| seen.got_in && seen.seen_at == *socket)
+                || self.forwarded().any(|forwarded| forwarded == *socket)
+                || self.has_let_in(socket)
         };
         let mut public = self.candidates();
         public.retain(|socket| {
@@ -92,15 +108,28 @@ impl Evidence {
                 .unwrap_or(is_likely(socket))
                 || self.is_dialled_unasked(socket)
         });
-        public.extend(&self.announced);
+        let has_failed = |it| self.tested.get(it) == Some(&false) && !self.has_let_in(it);
+        public.extend(self.announced.iter().filter(|it| !has_failed(it)));
         public
+    }
+
+    /// Whether a dial from outside has arrived at one of them. Without a neighbour, nobody would
+    /// tell us that the router has another address by now.
+    pub(crate) fn is_tested(&self) -> bool {
+        let has_arrived = |it: &Socket| self.tested.get(it) == Some(&true) || self.has_let_in(it);
+        !self.observations.is_empty() && self.public().iter().any(has_arrived)
+    }
+
+    fn has_let_in(&self, socket: &Socket) -> bool {
+        let mut seen = self.observations.iter();
+        seen.any(|seen| seen.got_in && seen.seen_at == *socket)
     }
 
     /// Whether most neighbours see us at a router's address. Then a public address of our own, such
     /// as that of a tunnel, is no reason to leave the relays before it is tested.
     fn is_translated(&self, is_v4: bool) -> bool {
         let is_own = |ip| self.listening.iter().any(|own| own.ip == ip);
-        self.outer_ip(is_v4).is_some_and(|ip| !is_own(ip))
+        self.seen_ip(is_v4).is_some_and(|ip| !is_own(ip))
     }
 
     /// Whether a neighbour has dialled this address of our own, from a prefix for which no dial of
@@ -157,6 +186,7 @@ impl Evidence {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::address::Transport;
 
     fn tcp(text: &str) -> Socket {
         let socket: std::net::SocketAddr = text.parse().unwrap();
@@ -229,6 +259,16 @@ mod tests {
             server.observations[1].got_in = true;
             assert_eq!(server.nat(), nat);
         }
+    }
+
+    #[test]
+    fn an_announced_address_counts_until_its_test_fails_and_its_port_follows_the_router() {
+        let mut home = evidence("10.0.0.2:7", &[(1, "9.9.9.10:7")]);
+        home.announced.push(tcp("9.9.9.9:443"));
+        assert_eq!((home.nat(), home.is_tested()), (Nat::Open, false));
+        home.tested = [(tcp("9.9.9.9:443"), false), (tcp("9.9.9.10:443"), true)].into();
+        assert_eq!(home.public(), [tcp("9.9.9.10:443")].into());
+        assert!(home.is_tested());
     }
 
     #[test]

@@ -27,8 +27,8 @@ use std::{
 
 /// Circuits through a relay at once. Each takes 16 KiB, and the buffers of its two streams.
 const CIRCUITS_MAX: usize = 512;
-/// The part of them that one peer may open.
-const CIRCUITS_PER_PEER_MAX: usize = 16;
+/// A peer that is an end of so many opens no more. Its workers' circuits to it count too.
+const CIRCUITS_PER_PEER_MAX: usize = 128;
 /// Circuits to one client that are set up at once.
 const OPENING_MAX: usize = 8;
 /// Circuits and reservations end with their connections. libp2p wants a time limit too.

@@ -3,32 +3,29 @@
 pub mod account;
 mod client;
 mod order;
+pub mod pause;
 
 use crate::{Host, tls::Identity};
 use order::OrderError;
 use parking_lot::Mutex;
+use pause::Pause;
 use pocketmesh_io::{Folder, blocking, now};
 use pocketmesh_types::{Hash, site::Domain};
+use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::Notify,
-    time::{Instant, timeout},
-};
+use tokio::{sync::Notify, time::timeout};
 
 pub const FOLDER: &str = "acme";
 /// Where the authority looks for the proof, before its token. RFC 8555 §8.3.
 pub const PROOF_PATH: &str = "/.well-known/acme-challenge/";
 
-/// The pause grows sixfold. So an hour has at most five failures, which Let's Encrypt allows.
-const FIRST_PAUSE: Duration = Duration::from_secs(10);
-const PAUSE_MAX: Duration = Duration::from_hours(6);
-/// The pause when an owner may just have corrected the cause.
-const HURRIED_PAUSE: Duration = Duration::from_secs(60);
+/// A shorter life is renewed at its half. Source: Let's Encrypt's integration guide.
+const SHORT_LIFE: Duration = Duration::from_hours(10 * 24);
 /// Timers stand still while a device sleeps, and certificates age.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
@@ -41,6 +38,8 @@ pub struct Acme {
     domains: Mutex<BTreeMap<Domain, Standing>>,
     /// `TOKEN.THUMBPRINT`, during an order.
     proof: Mutex<Option<String>>,
+    /// The `Retry-After` of a refusal, during an order.
+    retry_after: Arc<Mutex<Duration>>,
     changed: Notify,
 }
 
@@ -48,40 +47,24 @@ pub struct Acme {
 #[derive(Clone, Default)]
 pub struct Standing {
     pub identity: Option<Identity>,
-    /// Why the last order has failed.
-    pub failure: Option<String>,
-    ordered: Option<Instant>,
-    /// The least time from that order to the next.
-    pause: Duration,
-    is_hurried: bool,
+    pub pause: Pause,
 }
 
 impl Standing {
     /// The time until the next order. It is zero during one.
     pub fn wait(&self) -> Duration {
-        let pause = if self.is_hurried {
-            self.pause.min(HURRIED_PAUSE)
-        } else {
-            self.pause
-        };
-        let paused = self.ordered.map(|at| pause.saturating_sub(at.elapsed()));
-        let fresh = self
-            .identity
-            .as_ref()
-            .map(|it| it.left(now()).saturating_sub(it.lifetime / 3));
-        paused.max(fresh).unwrap_or_default()
+        let fresh = self.identity.as_ref().map(|it| {
+            let parts = if it.lifetime < SHORT_LIFE { 2 } else { 3 };
+            it.left(now()).saturating_sub(it.lifetime / parts)
+        });
+        self.pause.left().max(fresh.unwrap_or_default())
     }
 
-    fn on_ordered(&mut self, outcome: Result<Identity, OrderError>) {
+    fn on_ordered(&mut self, outcome: Result<Identity, OrderError>, retry_after: Duration) {
         self.pause = match &outcome {
-            // With a wrong clock, a new certificate may look old at once.
-            Ok(identity) => (identity.lifetime / 3).max(FIRST_PAUSE),
-            Err(_) if self.failure.is_some() => (6 * self.pause).min(PAUSE_MAX),
-            Err(_) => FIRST_PAUSE,
+            Ok(identity) => Pause::after_success(identity.lifetime),
+            Err(why) => self.pause.after_failure(why.to_string(), retry_after),
         };
-        self.ordered = Some(Instant::now());
-        self.is_hurried = false;
-        self.failure = outcome.as_ref().err().map(OrderError::to_string);
         self.identity = outcome.ok().or(self.identity.take());
     }
 }
@@ -94,6 +77,7 @@ impl Acme {
             host,
             domains: Mutex::default(),
             proof: Mutex::default(),
+            retry_after: Arc::default(),
             changed: Notify::new(),
         })
     }
@@ -108,9 +92,11 @@ impl Acme {
                     tracing::warn!(%domain, %error, "a new order replaces the saved certificate");
                     None
                 });
+                // The next order replaces a damaged file.
+                let mut pauses = pause::load(&self.folder).unwrap_or_default();
                 Standing {
                     identity,
-                    ..Standing::default()
+                    pause: pauses.remove(domain).unwrap_or_default(),
                 }
             });
         }
@@ -120,7 +106,7 @@ impl Acme {
     /// Shortens the pause after failed orders, once.
     pub fn hurry(&self) {
         for standing in self.domains.lock().values_mut() {
-            standing.is_hurried = standing.failure.is_some();
+            standing.pause.hurry();
         }
         self.changed.notify_one();
     }
@@ -144,7 +130,7 @@ impl Acme {
         loop {
             let standings = self.standings().into_iter();
             let next = standings
-                .map(|(domain, it)| (it.wait(), it.ordered, domain))
+                .map(|(domain, it)| (it.wait(), it.pause.since, domain))
                 .min();
             match next {
                 Some((Duration::ZERO, _, domain)) => self.renew(domain).await,
@@ -165,8 +151,17 @@ impl Acme {
                 tracing::warn!(%domain, why = ?why.to_string(), "failed to get a certificate")
             }
         }
+        let retry_after = std::mem::take(&mut *self.retry_after.lock());
         if let Some(standing) = self.domains.lock().get_mut(&domain) {
-            standing.on_ordered(outcome);
+            standing.on_ordered(outcome, retry_after);
+        }
+        let pauses = self
+            .standings()
+            .into_iter()
+            .map(|(domain, it)| (domain, it.pause));
+        let failed = BTreeMap::from_iter(pauses.filter(|(_, it)| it.failure.is_some()));
+        if let Err(error) = self.save(pause::FILE.into(), failed).await {
+            tracing::warn!(%error, "failed to save the pauses between orders; a restart ends them");
         }
     }
 
@@ -182,9 +177,9 @@ impl Acme {
         Ok(identity)
     }
 
-    async fn save(&self, name: String, text: String) -> io::Result<()> {
+    async fn save(&self, name: String, value: impl Serialize + Send + 'static) -> io::Result<()> {
         let folder = self.folder.clone();
-        blocking(move || folder.create().and_then(|()| folder.save(name, &text))).await
+        blocking(move || folder.create().and_then(|()| folder.save(name, &value))).await
     }
 }
 

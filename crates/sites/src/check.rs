@@ -36,6 +36,7 @@ pub fn acme_file(path: &Path) -> io::Result<()> {
     match name.parse() {
         Ok(domain) => acme::load_identity(&folder, &domain).map(drop),
         Err(_) if name == account::FILE => account::load(&folder).map(drop),
+        Err(_) if name == acme::pause::FILE => acme::pause::load(&folder).map(drop),
         Err(_) if name == account::DAMAGED_FILE && path.exists() => Err(folder.damaged(name)),
         Err(_) => Ok(()),
     }

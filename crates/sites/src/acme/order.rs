@@ -104,5 +104,8 @@ async fn register(acme: &Acme) -> Result<Account, Error> {
 }
 
 fn builder(acme: &Acme) -> instant_acme::AccountBuilder {
-    Account::builder_with_http(Box::new(Client(Arc::clone(&acme.host))))
+    Account::builder_with_http(Box::new(Client {
+        host: Arc::clone(&acme.host),
+        retry_after: Arc::clone(&acme.retry_after),
+    }))
 }

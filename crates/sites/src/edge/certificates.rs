@@ -25,6 +25,8 @@ pub struct CertificateState {
     pub is_overdue: bool,
     /// Why the last order has failed.
     pub failure: Option<String>,
+    /// Whether the authority has asked for a pause.
+    pub is_limited: bool,
 }
 
 pub struct Certificates {
@@ -92,7 +94,7 @@ impl Certificates {
                 port: settings.public.map_or(settings.https_port, |_| 443),
             },
             Some(it) if it.wait().is_zero() => Https::Ordered,
-            Some(it) => missing(&it.failure.unwrap_or_default()),
+            Some(it) => missing(&it.pause.failure.unwrap_or_default()),
             None if self.is_own(domain) => Https::Ready { port: main_port },
             None if settings.acme.is_some() => missing("a port of the edge is not open"),
             None => missing("its owner has not run `pocketmesh edge enable --https`"),
@@ -105,6 +107,7 @@ impl Certificates {
             expires: Some(it.expires),
             is_overdue: it.left(now()) < NOTICE,
             failure: None,
+            is_limited: false,
         });
         let standings = self.acme().into_iter().flat_map(|acme| acme.standings());
         let ordered = standings.map(|(domain, it)| CertificateState {
@@ -113,7 +116,8 @@ impl Certificates {
             is_overdue: it
                 .identity
                 .is_some_and(|it| it.left(now()) < it.lifetime / 4),
-            failure: it.failure,
+            is_limited: !it.pause.asked.is_zero(),
+            failure: it.pause.failure,
         });
         own.into_iter().chain(ordered).collect()
     }

@@ -47,6 +47,9 @@ pub fn finding(state: &CertificateState, settings: &Edge) -> Option<Finding> {
     };
     let why = String::from_iter(state.failure.iter().map(|why| format!(" ({why})")));
     let remedy = match state.domain {
+        _ if state.is_limited => {
+            "wait: the authority has asked for a pause, and then the edge tries again"
+        }
         Some(_) => "check that the domain leads to port 80 of this device; the edge tries again",
         None => "renew it; the edge reads the file again within a minute",
     };

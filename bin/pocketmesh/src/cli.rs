@@ -33,7 +33,7 @@ pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
 pub use job::{Job, Logs, Rerun, Submit};
-pub use mesh::{Device, Founder, Invite, Join, Mesh};
+pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
 pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, Sizing};
 pub use native::{Native, NativeJob};
 use pocketmesh_node::home::Profile;

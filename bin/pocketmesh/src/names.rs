@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use pocketmesh_api::mesh::GET_NAMES;
-use pocketmesh_node::home::layout::MESH_PASS;
+use pocketmesh_node::home::{in_ascii, layout::MESH_PASS};
 use pocketmesh_types::PeerId;
 use std::{borrow::Cow, collections::BTreeMap, sync::OnceLock, time::Duration};
 
@@ -37,7 +37,17 @@ pub fn of(peer: &PeerId) -> Option<&'static str> {
 
 /// The member with this name, or the only device of this owner.
 pub fn find(wanted: &str) -> Option<PeerId> {
-    NAMES.get()?.find(wanted)
+    NAMES.get()?.find(&in_ascii(wanted))
+}
+
+/// An owner whose name differs from this one only by capitals.
+pub fn owner_in_other_case(wanted: &str) -> Option<&'static str> {
+    let mut owners = NAMES
+        .get()?
+        .0
+        .values()
+        .filter_map(|(_, name)| name.split('/').next());
+    owners.find(|owner| *owner != wanted && owner.eq_ignore_ascii_case(wanted))
 }
 
 /// The text with a name in place of each member's short id.

@@ -1,5 +1,6 @@
 //! Asks the person at the terminal.
 
+use crate::context::Context;
 use crate::exit::Error;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
@@ -8,6 +9,12 @@ use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 pub fn terminal() -> Option<File> {
     let terminal = File::options().read(true).write(true).open("/dev/tty");
     terminal.ok().filter(|_| io::stderr().is_terminal())
+}
+
+/// The same for a question that a command can do without. A script that reads the output may run
+/// in a terminal too, and must not wait for an answer.
+pub fn person(context: &Context) -> Option<File> {
+    terminal().filter(|_| !context.json && !context.quiet && io::stdout().is_terminal())
 }
 
 /// Whether the person answers a question with yes.

@@ -16,6 +16,9 @@ pub fn nat(status: &Status) -> &'static str {
         _ if status.rules.offline => OFFLINE,
         Nat::Unknown if is_local => "on this machine only: it listens on no network address",
         Nat::Unknown => "on the local network only: no peer on the internet is connected",
+        Nat::Open if !status.reach.is_tested => {
+            "it seems to have a public address, but no peer has tested that yet"
+        }
         Nat::Open => "others can connect to this device directly",
         Nat::Firewall => {
             "behind a firewall: others connect directly once a relay has introduced them"
@@ -67,6 +70,9 @@ pub fn lines(status: &Status) -> String {
     let mut text = format!("reach      {}\n", nat(status));
     if let Some(relays) = relays(reach) {
         text += &format!("           {relays}\n");
+    }
+    if let Some(warning) = &reach.warning {
+        text += &format!("           warning: {}\n", warning.text);
     }
     if reach.is_relay || reach.relayed.by_us > 0 {
         text += &format!(

@@ -1,6 +1,9 @@
 //! The mesh of this device: its members, and invitations to it. specs/guides/start.md.
 
-use crate::endpoint::{Endpoint, Json};
+use crate::{
+    Finding,
+    endpoint::{Endpoint, Json},
+};
 use pocketmesh_types::{Exclusion, PeerId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,6 +22,12 @@ pub const GET_NAMES: Endpoint<(), MemberNames> =
 pub const INVITE: Endpoint<Json<Invite>, MeshInvitation> =
     Endpoint::post("/v1/mesh/invitations", "Invite somebody to the mesh");
 
+/// Two homes that nobody can dial meet when both dial. A reply tells the other home where to.
+pub const EXCHANGE_REPLIES: Endpoint<Json<Meeting>, MeshReply> = Endpoint::post(
+    "/v1/mesh/replies",
+    "Dial the sender of a reply, and get this device's own",
+);
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Mesh {
     /// The name of its network.
@@ -32,6 +41,9 @@ pub struct Mesh {
     pub invited: Vec<Invited>,
     /// Why the last member that answered has not let this device in.
     pub exclusion: Option<Exclusion>,
+    /// What keeps a closed mesh from working well, the worst first.
+    #[serde(default)]
+    pub warnings: Vec<Finding>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -51,6 +63,12 @@ pub struct MeshMember {
     pub name: Option<String>,
     pub owner: Option<String>,
     pub is_deputy: bool,
+    /// Whether it has entered with the key of the mesh.
+    #[serde(default)]
+    pub is_founder: bool,
+    /// Whether it could be dialled from the internet, by the last test that it has reported.
+    #[serde(default)]
+    pub is_reachable: bool,
     /// Whether it is the device that answers.
     pub is_here: bool,
     pub is_connected: bool,
@@ -108,6 +126,26 @@ pub struct MeshInvitation {
     pub addresses: Vec<String>,
     /// From where one of them can be reached.
     pub scope: Scope,
+    /// Whether a dial from the internet has arrived at one of them.
+    #[serde(default)]
+    pub is_tested: bool,
+}
+
+/// What a person has typed, so that this device meets another of its closed mesh.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Meeting {
+    /// The IPv4 address of this device's router on the internet, if the router does not tell it.
+    pub address: Option<String>,
+    /// The reply or the invitation of the other device. Its addresses are dialled for an hour.
+    pub code: Option<String>,
+}
+
+/// Where this device waits for another. It is no secret, and admits nobody.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MeshReply {
+    /// The argument of `pocketmesh join` there. Absent while the router's address is unknown.
+    pub code: Option<String>,
 }
 
 /// From where an address can be reached. The best one comes first.
@@ -130,6 +168,8 @@ pub enum MeshChange {
     /// Removes a deputy whose device was stolen, with the members that it has invited, and undoes
     /// its removals.
     Disown(String),
+    /// Ends the open invitations of this owner. Its devices stay.
+    Withdraw(String),
     /// Makes this member a deputy.
     Appoint(String),
     /// Ends that. The members that it has invited stay.

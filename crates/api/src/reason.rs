@@ -11,6 +11,7 @@ pub mod device;
 pub mod earnings;
 pub mod exit;
 pub mod job;
+pub mod mesh;
 pub mod neighbour;
 pub mod offer;
 pub mod relay;

@@ -113,6 +113,11 @@ pub struct Provide {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reach {
     pub nat: Nat,
+    /// Whether a dial from the internet has arrived at a public address that it still has.
+    #[serde(default)]
+    pub is_tested: bool,
+    /// Set if no member of its closed mesh is connected, or fewer than two can be dialled.
+    pub warning: Option<crate::Finding>,
     /// The addresses that they are told, the most useful first, each with `/p2p/…`.
     pub advertised: Vec<String>,
     /// The relays through which some of these addresses lead.

@@ -15,6 +15,7 @@ use pocketmesh_api::{self as api, SetMode, reason};
 use pocketmesh_device::{Readings, Reason, Rules, Saved, State, Verdict, sensors};
 use pocketmesh_io::{OnDamage, Spawned, StateFile, spawn};
 use pocketmesh_network::{self as network, Participation, Traffic};
+use pocketmesh_protocol::Peer;
 use pocketmesh_types::{Instant, mode::Mode};
 use std::{io, time::Duration};
 
@@ -47,6 +48,11 @@ pub struct Device {
 /// What the rules of a data folder would allow now. It needs no daemon, and changes nothing.
 pub async fn inspect_rules(home: &Home) -> api::Rules {
     Device::open(home).await.report()
+}
+
+/// Whether this device introduces and relays members even while it runs none of their tasks.
+pub fn connects_members(peer: &Peer, config: &Config) -> bool {
+    peer.membership().is_some() && config.provide.members && !config.frugal
 }
 
 impl Device {
@@ -192,13 +198,22 @@ impl Device {
     }
 
     /// What the network may do now. The daily limit does not slow the owner's own work down.
-    pub fn network_rules(&self, config: &Config, has_own_work: bool) -> network::Rules {
+    pub fn network_rules(
+        &self,
+        peer: &Peer,
+        config: &Config,
+        has_own_work: bool,
+    ) -> network::Rules {
         let verdict = self.verdict();
+        let spares_device = || {
+            self.background_pause()
+                .is_some_and(|it| it != Reason::Hours)
+        };
         let participation = match verdict.pause {
-            None if config.provide.private => Participation::OwnJobs,
-            None => Participation::Full,
+            None if !config.provide.private => Participation::Full,
             Some(_) if verdict.is_offline && !self.lingers() => Participation::Offline,
-            Some(_) => Participation::OwnJobs,
+            _ if connects_members(peer, config) && !spares_device() => Participation::Full,
+            _ => Participation::OwnJobs,
         };
         let left = self.state.traffic_left(wall()).filter(|_| !has_own_work);
         let pace = left.map(|left| (left / REST_SECONDS).max(REST_BYTES_PER_SECOND_MIN));

@@ -105,6 +105,7 @@ impl Driver {
         let measured = self.measuring.restore();
         self.tell(measured).await;
         self.report_losses().await;
+        self.report_names().await;
         self.report_mesh().await;
         self.check_device().await?;
         if let Some(reason) = sources.damage.take() {
@@ -365,6 +366,7 @@ impl Driver {
             }
             Event::Learned { peer, via } => tracing::info!(%peer, ?via, "learned of a peer"),
             Event::Double => self.tell(Input::Double).await,
+            Event::Listings => self.on_listings().await,
             Event::Reachability => {
                 // The device may have left its Wi-Fi.
                 self.rules.read(self.home.config());

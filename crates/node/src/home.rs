@@ -12,9 +12,11 @@ mod device_name;
 mod edit;
 mod export;
 mod folder;
+mod heirs;
 mod invitation;
 mod key;
 pub mod layout;
+mod leave;
 mod manual;
 pub mod mesh;
 mod network;
@@ -28,11 +30,12 @@ pub use config::{
     Storage,
 };
 pub use create::{InitError, InitOptions};
-pub use device_name::{NameError, device_name, owner_name};
+pub use device_name::{NameError, device_name, in_ascii, owner_name};
 pub use edit::EditError;
 pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
 pub use invitation::{Invitation, InvitationError};
 pub use key::{KeyError, Seed};
+pub use leave::LeaveError;
 pub(crate) use network::change_network;
 pub use pocketmesh_protocol::{admission::List, support::Support};
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};

@@ -135,7 +135,7 @@ async fn start_and_serve(
     let mut network_config = network_config(&options)?;
     network_config.is_closed = recovered.peer.membership().is_some();
     network_config.streams = services::protocols(options.chain.is_some());
-    network_config.rules = device.network_rules(home.config(), false);
+    network_config.rules = device.network_rules(&recovered.peer, home.config(), false);
     network_config.seed = zeroize::Zeroizing::new(*seed.bytes());
     network_config.known = peers::load(&recovered.files.index.tree(peers::TREE)?);
     let (network, network_events) = pocketmesh_network::start(network_config).await?;
@@ -283,6 +283,8 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     network.listen = addresses(listen)?;
     network.bootstrap = addresses(options.bootstrap.iter().chain(&config.bootstrap))?;
     network.announce = addresses(&config.announce)?;
+    network.listings = peers::listings(&options.home).load().unwrap_or_default();
+    network.name.clone_from(&config.name);
     network.port_mapping = config.port_mapping;
     network.relay = services::relay::limits(config);
     network.mdns = options.mdns;

@@ -2,8 +2,8 @@
 
 use crate::quantity;
 use clap::{Args, Subcommand};
-use pocketmesh_node::home::Profile;
-use std::time::Duration;
+use pocketmesh_node::home::{Profile, address::outer_ip};
+use std::{net::Ipv4Addr, time::Duration};
 
 /// `invite`
 #[derive(Debug, Args)]
@@ -22,14 +22,32 @@ pub struct Invite {
     /// have published as a site
     #[arg(long)]
     pub install: bool,
+    #[command(flatten)]
+    pub router: Router,
+}
+
+/// What the router of a home may not tell.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct Router {
+    /// In a closed mesh: your router's IPv4 address on the internet, if it does not tell that itself
+    #[arg(long, value_name = "IP", value_parser = outer_ip)]
+    pub address: Option<Ipv4Addr>,
 }
 
 /// `join`
 #[derive(Debug, Args)]
 pub struct Join {
-    /// The string that `pocketmesh invite` has printed
+    /// The string that `pocketmesh invite` has printed, or the reply of a device that has reached nobody
     #[arg(value_name = "INVITATION", allow_hyphen_values = true)]
     pub invitation: String,
+    /// Its further parts, if a mail has broken it
+    #[arg(hide = true)]
+    pub parts: Vec<String>,
+    #[command(flatten)]
+    pub router: Router,
+    /// If this device is in another mesh, leave that first, as `mesh leave` does
+    #[arg(long)]
+    pub switch: bool,
     #[command(flatten)]
     pub device: Device,
     /// Also start the daemon after each reboot, as `service install` does
@@ -69,8 +87,8 @@ pub struct Founder {
 pub enum Mesh {
     /// Start a new mesh on this device, and run its daemon in the background
     ///
-    /// Others can join from where they can reach a member, so begin on a device with a public
-    /// address if you have one.
+    /// A closed mesh can begin at home: it asks the router for a port. An open one needs a device
+    /// with a public address, or one local network.
     Create {
         /// The name of its network: a-z, 0-9 and -
         #[arg(value_name = "NETWORK")]
@@ -91,9 +109,35 @@ pub enum Mesh {
         /// OWNER, OWNER/DEVICE or a peer id, as `members` shows them
         #[arg(value_name = "MEMBER")]
         member: String,
-        /// For a deputy: also remove those that it has invited, and undo its removals
+        /// For a deputy: also remove those that it has invited, and undo its removals; this works
+        /// after a plain removal too
         #[arg(long)]
         stolen: bool,
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// End the open invitations of an owner; its devices stay
+    Withdraw {
+        /// The name that was given to `invite`
+        #[arg(value_name = "OWNER")]
+        owner: String,
+    },
+    /// Give this device another name
+    Rename {
+        /// Letters, digits, `-`, `_` or `.`; the owner's name stays
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
+    /// Print a short reply with this device's address, for a member that it cannot reach
+    ///
+    /// That member runs `pocketmesh join REPLY`. Then both dial, which gets through ordinary routers.
+    Reply(Router),
+    /// Leave the mesh: set the data folder aside, and begin a new one with this device's rules
+    Leave {
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Let a device invite and remove members, also while yours is off
     Appoint {
@@ -110,7 +154,7 @@ pub enum Mesh {
         /// The name of the mesh's network
         #[arg(value_name = "NETWORK")]
         network: String,
-        /// The address of a member, if this device is none yet; can be repeated
+        /// The address of a member; can be repeated [default: wait until a member dials this home]
         #[arg(long, value_name = "ADDRESS")]
         bootstrap: Vec<String>,
         #[command(flatten)]

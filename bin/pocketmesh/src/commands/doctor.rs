@@ -21,7 +21,11 @@ use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
 };
-use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, native, reasons};
+use pocketmesh_node::{
+    Home, ServiceKind,
+    home::{OpenError, layout::MESH_PASS},
+    lost_journals, native, reasons,
+};
 use serde::Serialize;
 
 /// The subject of findings about the contents of the data folder.
@@ -161,7 +165,16 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let findings = findings.chain(status.problems.iter().map(problem));
     let mut findings: Vec<_> = findings.collect();
     findings.extend(stored_files(context).await);
-    findings.extend(earning(&status));
+    findings.extend(
+        context
+            .home()
+            .ok()
+            .and_then(|it| reach::announced(it.config(), &status)),
+    );
+    // The advice for a device without peers is that for an open mesh.
+    if status.peers > 0 || !MESH_PASS.path(&context.dir).exists() {
+        findings.extend(earning(&status));
+    }
     findings
 }
 

@@ -12,6 +12,7 @@ use crate::{
     which_peer,
 };
 use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
+use pocketmesh_node::home::layout::MESH_PASS;
 use pocketmesh_types::size::Size;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -87,11 +88,17 @@ async fn give_space(context: &Context, size: Size) -> Result<(), Error> {
         )));
     }
     set(context, json!({ "space": size.0, "leaving": false })).await?;
+    let is_closed = MESH_PASS.path(&context.dir).exists();
+    let users = if is_closed && context.home()?.config().provide.members {
+        "The members of the mesh share all of the space, as far as the disk has room."
+    } else {
+        "Your fleet may use all of the space, and so may a friend after `keep allow PEER`.\n\
+         Strangers get up to 1 GiB each as a gift, and a quarter of the space together."
+    };
     context.note(format!(
         "This device keeps up to {size} of other people's files, and uses its line for them.\n\
          They are encrypted: you cannot know what they are. The rent is credit, not money.\n\
-         Your fleet may use all of the space, and so may a friend after `keep allow PEER`.\n\
-         Strangers get up to 1 GiB each as a gift, and a quarter of the space together.\n\
+         {users}\n\
          Others will rely on this device, so end it with `{program} keep leave`."
     ));
     let Keeping { used, folder, .. } = context
@@ -172,6 +179,7 @@ async fn list(context: &Context) -> Outcome {
     for rental in &keeping.rentals {
         let kind = match rental.price {
             0 => "fleet",
+            _ if rental.is_welcome && crate::names::of(&rental.client).is_some() => "member",
             _ if rental.is_welcome => "friend",
             _ => "stranger",
         };

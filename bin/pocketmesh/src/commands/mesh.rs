@@ -5,19 +5,27 @@ mod founding;
 mod install_line;
 mod invite;
 mod join;
+mod leave;
 mod members;
+mod reply;
 
 pub use invite::invite;
 pub use join::join;
 
 use crate::cli::Mesh;
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
-use crate::output;
-use pocketmesh_api::mesh::{CHANGE_MESH, GET_MESH, MeshChange};
+use crate::exit::{Error, Exit, Outcome};
+use crate::{output, question};
+use pocketmesh_api::mesh::{self as api, CHANGE_MESH, GET_MESH, GET_NAMES, MeshChange};
+use pocketmesh_node::home::{device_name, layout::MESH_PASS};
+use serde_json::json;
+
+const LOSSES: &str = "a removed device can no longer read its backups here, and loses its credit. \
+    Keepers delete those backups in time, unless its owner restores them on a device that is a member.";
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
+    let mut is_warned = false;
     let change = match command {
         Mesh::Create {
             network,
@@ -30,27 +38,81 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
             founder,
         } => return founding::recover(context, &network, bootstrap, founder).await,
         Mesh::Members => None,
+        Mesh::Reply(router) => return reply::print(context, router).await,
+        Mesh::Leave { yes } => return leave::leave(context, yes).await,
+        Mesh::Rename { name } => return rename(context, name),
         Mesh::Remove {
             member,
-            stolen: true,
-        } => Some(MeshChange::Disown(member)),
-        Mesh::Remove { member, .. } => Some(MeshChange::Remove(member)),
+            stolen,
+            yes,
+        } => {
+            if !yes && question::person(context).is_some() {
+                question::confirm(&format!("{LOSSES}\nremove {member}?"), false)?;
+                is_warned = true;
+            }
+            Some(if stolen {
+                MeshChange::Disown(member)
+            } else {
+                MeshChange::Remove(member)
+            })
+        }
+        Mesh::Withdraw { owner } => Some(MeshChange::Withdraw(owner)),
         Mesh::Appoint { member } => Some(MeshChange::Appoint(member)),
         Mesh::Dismiss { member } => Some(MeshChange::Dismiss(member)),
     };
     let mesh = match &change {
         None => context.client().call(GET_MESH, ()).await?,
-        Some(change) => context.client().call(CHANGE_MESH, change).await?,
+        Some(change) => apply(context, change).await?,
     };
     if context.json {
         output::json(&mesh)?;
     } else {
         output::text(members::page(&mesh))?;
     }
-    if change.is_some() && !mesh.members.iter().any(|member| member.is_connected) {
+    if !is_warned && matches!(change, Some(MeshChange::Remove(_) | MeshChange::Disown(_))) {
+        context.note(LOSSES);
+    }
+    if change.is_some() && members::is_alone(&mesh) {
         context.note(
             "warning: no member is connected, so none has heard of this yet: keep the daemon running",
         );
+    }
+    Ok(Exit::Complete)
+}
+
+/// Says who is out and who is back, since one command can concern several devices.
+async fn apply(context: &Context, change: &MeshChange) -> Result<api::Mesh, Error> {
+    let mut before = context.client().call(GET_NAMES, ()).await?.names;
+    let mesh = context.client().call(CHANGE_MESH, change).await?;
+    for member in &mesh.members {
+        if let (None, Some(name), MeshChange::Disown(_)) =
+            (before.remove(&member.peer), &member.name, change)
+        {
+            context.note(format!("{name} is a member again"));
+        }
+    }
+    for name in before.values() {
+        context.note(format!("removed {name}"));
+    }
+    Ok(mesh)
+}
+
+fn rename(context: &Context, name: String) -> Outcome {
+    let name = device_name(Some(name)).map_err(Error::usage)?;
+    let mut home = context.home()?;
+    if !MESH_PASS.path(&context.dir).exists() {
+        return Err(Error::usage(
+            "devices have names only in a closed mesh: join one with --name",
+        ));
+    }
+    let _lock = context.lock_settings();
+    home.change_setting("name", Some(&name))?;
+    if context.json {
+        output::json(&json!({ "name": name }))?;
+    } else {
+        output::text(format!(
+            "this device is called {name}; connected members hear of it in a moment"
+        ))?;
     }
     Ok(Exit::Complete)
 }

@@ -11,7 +11,6 @@ use crate::supervisor::{self, Launch, Supervisor};
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_node::Home;
 use serde::Serialize;
-use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -58,12 +57,16 @@ pub fn supervisor(context: &Context) -> Result<Box<dyn Supervisor>, Error> {
     })
 }
 
+/// The supervisor, if the service is installed.
+pub fn installed(context: &Context) -> Option<Box<dyn Supervisor>> {
+    supervisor::find(&context.dir)
+        .ok()
+        .filter(|it| it.file().exists())
+}
+
 /// The supervisor, if there is one and the person at a terminal wants it.
 pub fn offer(context: &Context) -> Option<Box<dyn Supervisor>> {
-    if context.json || context.quiet || !io::stdout().is_terminal() {
-        return None;
-    }
-    let terminal = question::terminal()?;
+    let terminal = question::person(context)?;
     let supervisor = supervisor::find(&context.dir).ok()?;
     let agrees = question::ask(&terminal, "start it after each reboot too?").ok()?;
     agrees.then_some(supervisor)

@@ -196,3 +196,92 @@ fn an_open_mesh_is_joined_with_one_string_too() {
     ana.join(&invitation).succeeds();
     assert_eq!(list(&founder.mesh()["members"]).len(), 3);
 }
+
+#[test]
+fn a_member_with_an_accent_pastes_a_mail_renames_its_device_and_keeps_its_place() {
+    let (founder, _) = founded();
+    let invitation = founder.ok("invite Zoë");
+    let (start, end) = invitation.split_at(70);
+    let zoe = Member::joined(&format!("“{start} > {end}”."));
+    zoe.ok("mesh rename Büro");
+    founder.wait_for_neighbours(&["Zoe/Buro"]);
+
+    founder.ok("invite Zoë");
+    founder.ok("mesh withdraw Zoë");
+    assert!(list(&founder.mesh()["invited"]).is_empty());
+
+    // The line that upgrades a device has an invitation for a guest.
+    zoe.ok("stop");
+    zoe.ok(&format!("join {} --yes", founder.ok("invite")));
+    founder.wait_for_neighbours(&["Zoe/Buro"]);
+    assert_eq!(list(&founder.mesh()["invited"]).len(), 1);
+
+    founder.ok("mesh remove Zoë");
+    zoe.wait_for_neighbours(&[]);
+    zoe.join(&founder.ok("invite again")).succeeds();
+    founder.wait_for_neighbours(&["again/pc"]);
+}
+
+#[test]
+fn a_device_switches_meshes_with_its_rules_and_loses_no_data() {
+    let [(first, _), (second, _)] = [founded(), founded()];
+    let ana = Member::joined(&first.ok("invite ana"));
+    ana.ok("config set provide.cores 3");
+    let withdrawn = second.ok("invite ana");
+    second.ok("mesh withdraw ana");
+    ana.join(&format!("{withdrawn} --switch"))
+        .fails(1, &["withdrawn"]);
+    ana.wait_for_neighbours(&["founder/server"]);
+
+    let invitation = second.ok("invite ana");
+    ana.join(&invitation).fails(2, &["mesh leave"]);
+    ana.join(&format!("{invitation} --switch")).succeeds();
+    second.wait_for_neighbours(&["ana/pc"]);
+    assert_eq!(ana.ok("config get provide.cores"), "3");
+
+    let id = ana.ok("id");
+    ana.run("-q mesh leave").fails(2, &["--yes"]);
+    let folder = text_of(&ana.run("--json mesh leave --yes").json()["folder"]);
+    second.wait_for_neighbours(&[]);
+    assert_ne!(ana.ok("id"), id);
+    assert_eq!(ana.ok(&format!("id --data-dir {folder}")), id);
+}
+
+#[test]
+fn grants_pass_to_the_device_that_replaces_a_lost_one() {
+    let (founder, _) = founded();
+    let _lost = Member::joined(&founder.ok("invite ana"));
+    founder.ok("support ana --share 30");
+    founder.ok("keep allow ana");
+    founder.ok("mesh remove ana/pc");
+    let new = Member::joined(&founder.ok("invite ana"));
+    let id = new.ok("id");
+    for key in ["support.projects", "keep.friends"] {
+        poll(LIMIT, key, || {
+            founder.ok(&format!("config get {key}")).contains(&id)
+        });
+    }
+}
+
+#[test]
+fn the_code_of_a_fleet_is_sent_to_its_own_command() {
+    let (founder, _) = founded();
+    let code = text_of(&founder.run("--json fleet invite").json()["code"]);
+    Member::new().join(&code).fails(2, &["fleet join"]);
+}
+
+#[test]
+fn the_guest_of_a_thief_can_be_invited_again_while_the_thief_still_lets_it_in() {
+    let (founder, _) = founded();
+    let thief = Member::joined(&founder.ok("invite thief"));
+    founder.ok("mesh appoint thief");
+    poll(LIMIT, "the appointment", || {
+        thief.mesh()["role"] == "deputy"
+    });
+    let guest = Member::joined(&thief.ok("invite guest"));
+    founder.wait_for_neighbours(&["guest/pc", "thief/pc"]);
+    founder.ok("mesh remove thief --stolen");
+    guest.ok("stop");
+    guest.join(&founder.ok("invite ben")).succeeds();
+    founder.wait_for_neighbours(&["ben/pc"]);
+}

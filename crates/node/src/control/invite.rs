@@ -1,16 +1,20 @@
-//! The request for an invitation, and the choice of the addresses in it. specs/membership.md §2.
+//! The requests for invitations and replies, and the addresses in them. specs/membership.md §2.
 
 use super::{mesh::command_mesh, server::ControlServer};
 use crate::{
     answers::stopping,
     clock::wall,
-    home::{address::scope, owner_name},
+    home::{
+        self,
+        address::{outer_ip, port, scope},
+        owner_name,
+    },
 };
-use pocketmesh_api::mesh::{Invite, MeshInvitation, Scope};
+use pocketmesh_api::mesh::{Invite, Meeting, MeshInvitation, MeshReply, Scope};
 use pocketmesh_api::{Answer, Code, Failure};
-use pocketmesh_network::{Multiaddr, direct_ip};
+use pocketmesh_network::{Listing, Multiaddr, direct_ip};
 use pocketmesh_protocol::{Reply, membership::Command};
-use pocketmesh_types::{Bytes, Direction, Nat, limits};
+use pocketmesh_types::{Bytes, Direction, Nat, Via, limits};
 use pocketmesh_wire::invitation::{Invitation, Right, Terms};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,16 +22,14 @@ use std::{collections::BTreeSet, time::Duration};
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 const VALID_FOR_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// Each one makes the string longer, and its QR code wider.
-const ADDRESSES_MAX: usize = 3;
+const ADDRESSES_MAX: usize = 4;
 
 pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<MeshInvitation> {
     let valid_for = request.valid_for_s.map(Duration::from_secs);
     if valid_for.is_some_and(|span| span.is_zero() || span > VALID_FOR_MAX) {
         return Err(invalid("an invitation is valid for a second to ten years"));
     }
-    let is_closed = server
-        .with_driver(|driver| driver.peer().membership().is_some())
-        .await?;
+    let is_closed = is_closed(server).await?;
     let addresses = addresses(server, is_closed).await?;
     let best = addresses.iter().map(|it| scope(&it.to_string())).min();
     let best = best.ok_or_else(|| {
@@ -47,11 +49,7 @@ pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<Me
              out, or start a mesh with `pocketmesh mesh create NAME --closed`",
         ));
     };
-    let invitation = Invitation {
-        network: server.home().config().network.clone(),
-        addresses: addresses.iter().map(|it| Bytes(it.to_vec())).collect(),
-        right,
-    };
+    let invitation = compose(server, &addresses, right);
     Ok(MeshInvitation {
         code: invitation.to_string(),
         devices: terms.as_ref().map(|terms| terms.devices),
@@ -59,7 +57,90 @@ pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<Me
         expires: invitation.expires(),
         addresses: addresses.iter().map(Multiaddr::to_string).collect(),
         scope: best,
+        is_tested: is_tested(server, &addresses).await?,
     })
+}
+
+pub(super) async fn exchange_replies(
+    server: &ControlServer,
+    request: Meeting,
+) -> Answer<MeshReply> {
+    if !is_closed(server).await? {
+        return Err(invalid(
+            "only the members of a closed mesh exchange replies: ask for an invitation",
+        ));
+    }
+    let network = &server.network;
+    if let Some(text) = request.address {
+        let ip = outer_ip(&text).map_err(invalid)?;
+        network
+            .set_outer_ip(ip.into())
+            .await
+            .map_err(|_| stopping())?;
+    }
+    if let Some(code) = request.code {
+        let theirs = home::Invitation::read(&code).map_err(invalid)?;
+        if theirs.network != server.home().config().network {
+            return Err(invalid(format!(
+                "this reply is for a member of `{}`",
+                theirs.network
+            )));
+        }
+        let addresses = theirs.addresses.iter().filter_map(|it| it.parse().ok());
+        network
+            .call(addresses.collect())
+            .await
+            .map_err(|_| stopping())?;
+    }
+    network
+        .router_has_answered()
+        .await
+        .map_err(|_| stopping())?;
+    let book = network.address_book();
+    let own = book
+        .get(&network.peer_id())
+        .into_iter()
+        .flat_map(Listing::addresses);
+    let own = Vec::from_iter(own.map(Multiaddr::to_string));
+    let addresses = choose(own.iter().map(String::as_str).collect());
+    Ok(MeshReply {
+        code: (!addresses.is_empty())
+            .then(|| compose(server, &addresses, Right::Reply).to_string()),
+    })
+}
+
+async fn is_closed(server: &ControlServer) -> Answer<bool> {
+    server
+        .with_driver(|driver| driver.peer().membership().is_some())
+        .await
+}
+
+fn compose(server: &ControlServer, addresses: &[Multiaddr], right: Right) -> Invitation {
+    Invitation {
+        network: server.home().config().network.clone(),
+        addresses: addresses.iter().map(|it| Bytes(it.to_vec())).collect(),
+        right,
+    }
+}
+
+/// Whether a tested address is named: our own, or that of a member which is still connected.
+async fn is_tested(server: &ControlServer, named: &[Multiaddr]) -> Answer<bool> {
+    let network = &server.network;
+    let book = network.address_book();
+    let neighbours = network.peers().await.map_err(|_| stopping())?;
+    let is_named = |address| {
+        named
+            .iter()
+            .any(|it| direct_ip(it).is_some() && direct_ip(it) == direct_ip(address))
+    };
+    let has_other = neighbours.iter().any(|it| {
+        // Without a listing, nobody can have opened a hole for our first dial.
+        let is_open = book
+            .get(&it.peer)
+            .map_or(it.via == Via::Bootstrap, |it| it.is_tested);
+        is_open && is_named(&it.address) && scope(&it.address.to_string()) == Scope::Internet
+    });
+    Ok(has_other || network.reachability().is_tested)
 }
 
 fn terms(request: Invite, valid_for: Option<Duration>) -> Answer<Terms> {
@@ -82,6 +163,10 @@ fn terms(request: Invite, valid_for: Option<Duration>) -> Answer<Terms> {
 /// One address for each of a few members, so that the invitation works while this device is off.
 async fn addresses(server: &ControlServer, is_closed: bool) -> Answer<Vec<Multiaddr>> {
     let network = &server.network;
+    network
+        .router_has_answered()
+        .await
+        .map_err(|_| stopping())?;
     let found = network.reachability();
     let is_behind_router = !matches!(found.nat, Nat::Open | Nat::Unknown);
     let (announced, bootstrap) = {
@@ -99,9 +184,24 @@ async fn addresses(server: &ControlServer, is_closed: bool) -> Answer<Vec<Multia
         let is_dialled = it.direction == Direction::Outbound && !is_behind_router;
         direct_ip(&it.address).is_some() && (is_dialled || found.relays.contains(&it.peer))
     });
+    let rules = server.with_driver(|driver| driver.rules().report()).await?;
     let mut all = announced;
+    // The network advertises the announced addresses that it knows, until their test fails.
+    if !rules.needs_restart.iter().any(|key| key == "announce") {
+        all.retain(|it| it.starts_with("/dns") || scope(it) != Scope::Internet);
+    }
     all.extend(own);
     all.extend(advertised.map(Multiaddr::to_string));
+    let book = network.address_book();
+    let tested = book.iter().filter(|(_, it)| it.is_tested);
+    let others = tested.filter_map(|(_, it)| it.public.iter().map(Multiaddr::to_string).min());
+    all.extend(others.filter(|it| scope(it) == Scope::Internet));
+    // It answers there once it has the newcomer's reply.
+    let outer = book
+        .get(&network.peer_id())
+        .into_iter()
+        .flat_map(|it| &it.outer);
+    all.extend(outer.map(Multiaddr::to_string));
     all.extend(neighbours.iter().map(|it| it.address.to_string()));
     all.extend(bootstrap);
     // The door proves who answers in a closed mesh, so the ids would only make the string longer.
@@ -112,14 +212,16 @@ async fn addresses(server: &ControlServer, is_closed: bool) -> Answer<Vec<Multia
     Ok(choose(shortened.collect()))
 }
 
-/// One address of each host, the most widely reachable ones first.
+/// One address of each host, and its web port, which strict networks allow. The most widely
+/// reachable ones come first.
 fn choose(mut addresses: Vec<&str>) -> Vec<Multiaddr> {
     // Some networks block UDP.
     addresses.sort_by_key(|address| (scope(address), address.contains("/udp/")));
     let best = addresses.first().map(|address| scope(address));
     addresses.retain(|it| scope(it) != Scope::Machine || best == Some(Scope::Machine));
     let mut hosts = BTreeSet::new();
-    addresses.retain(|address| hosts.insert(address.split('/').nth(2)));
+    addresses
+        .retain(|address| hosts.insert((address.split('/').nth(2), port(address) == Some(443))));
     let parsed = addresses.iter().filter_map(|address| address.parse().ok());
     parsed.take(ADDRESSES_MAX).collect()
 }
@@ -141,6 +243,8 @@ mod tests {
             |all: &[&str]| Vec::from_iter(choose(all.into()).iter().map(Multiaddr::to_string));
         let all = [lone, local, "/ip4/8.8.8.8/udp/1/quic-v1", public];
         assert_eq!(chosen(&all), [public, local]);
+        let web = "/ip4/8.8.8.8/tcp/443";
+        assert_eq!(chosen(&[public, web]), [public, web]);
         assert_eq!(chosen(&[lone]), [lone]);
     }
 }

@@ -1,9 +1,12 @@
 //! The requests for the members of the mesh. specs/membership.md.
 
-use super::{invite::invite, server::ControlServer};
-use crate::{answers::stopping, views::members};
+use super::{
+    invite::{exchange_replies, invite},
+    server::ControlServer,
+};
+use crate::{answers::stopping, home::in_ascii, views::members};
 use pocketmesh_api::mesh::{
-    CHANGE_MESH, GET_MESH, GET_NAMES, INVITE, MemberNames, Mesh, MeshChange,
+    CHANGE_MESH, EXCHANGE_REPLIES, GET_MESH, GET_NAMES, INVITE, MemberNames, Mesh, MeshChange,
 };
 use pocketmesh_api::{Answer, Api, Code, Failure};
 use pocketmesh_protocol::{Reply, membership::Command};
@@ -17,6 +20,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(CHANGE_MESH, server, change_mesh);
     api.on(GET_NAMES, server, names);
     api.on(INVITE, server, invite);
+    api.on(EXCHANGE_REPLIES, server, exchange_replies);
 }
 
 async fn mesh(server: &ControlServer, (): ()) -> Answer<Mesh> {
@@ -31,14 +35,15 @@ async fn mesh(server: &ControlServer, (): ()) -> Answer<Mesh> {
 
 async fn change_mesh(server: &ControlServer, change: MeshChange) -> Answer<Mesh> {
     let command = match change {
-        MeshChange::Remove(member) => Command::Remove(member),
-        MeshChange::Disown(member) => Command::Disown(member),
+        MeshChange::Remove(member) => Command::Remove(in_ascii(&member)),
+        MeshChange::Withdraw(owner) => Command::Withdraw(in_ascii(&owner)),
+        MeshChange::Disown(member) => Command::Disown(in_ascii(&member)),
         MeshChange::Appoint(member) => Command::Appoint {
-            member,
+            member: in_ascii(&member),
             is_deputy: true,
         },
         MeshChange::Dismiss(member) => Command::Appoint {
-            member,
+            member: in_ascii(&member),
             is_deputy: false,
         },
     };

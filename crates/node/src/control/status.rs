@@ -4,7 +4,7 @@ use super::{damage, jobs, server::ControlServer};
 use crate::{
     answers::stopping,
     driver::{Driver, Request},
-    views::{detail, earnings, reasons::debt, why::earning},
+    views::{detail, earnings, members, reasons::debt, why::earning},
 };
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
@@ -169,6 +169,8 @@ fn reach_of(driver: &Driver) -> Reach {
     let full = |address| format!("{address}/p2p/{}", driver.peer().me());
     Reach {
         nat: found.nat,
+        is_tested: found.is_tested,
+        warning: members::reach_warning(driver.peer(), driver.config(), driver.network()),
         advertised: found.addresses.iter().map(full).collect(),
         relays: found.relays,
         is_relay: found.is_relay,

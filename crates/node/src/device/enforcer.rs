@@ -66,7 +66,10 @@ impl Enforcer {
     }
 
     /// Returns the folder with its new configuration, if the file has changed and is valid.
-    pub fn reload_settings(&mut self) -> Option<Home> {
+    pub fn reload_settings(&mut self, peer: &Peer) -> Option<Home> {
+        if let Some(membership) = peer.membership() {
+            self.settings.pass_on(membership.members().heirs());
+        }
         let home = self.settings.reload()?;
         self.executor
             .set_cpu_share(home.config().rules.cpu_usage_limit);
@@ -138,7 +141,7 @@ impl Enforcer {
             self.device.stay_online();
         }
         self.network
-            .set_rules(self.device.network_rules(config, has_own_work));
+            .set_rules(self.device.network_rules(peer, config, has_own_work));
         self.exchange
             .serve_strangers(verdict.pause.is_none() && !config.provide.private);
 

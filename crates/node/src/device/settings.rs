@@ -2,7 +2,8 @@
 
 use crate::home::{Config, Home};
 use parking_lot::Mutex;
-use std::sync::Arc;
+use pocketmesh_types::PeerId;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Notices changes to the configuration, and knows which of them are not in force.
 pub struct Settings {
@@ -44,6 +45,20 @@ impl Settings {
         }
         self.slots = home.config().provide.slots().min(self.at_start.executors());
         Some(home.clone())
+    }
+
+    /// Writes the new devices of members in place of their removed ones.
+    pub fn pass_on(&self, heirs: &BTreeMap<PeerId, PeerId>) {
+        if heirs.is_empty() {
+            return;
+        }
+        let mut home = self.home.lock();
+        // An edit that is not loaded yet must not be overwritten.
+        if home.config_text().ok() == self.text
+            && let Err(error) = home.pass_on(heirs)
+        {
+            tracing::debug!(%error, "failed to pass the grants of a removed device on");
+        }
     }
 
     /// The number of tasks to run for others while the rules allow it.

@@ -1,8 +1,10 @@
 //! Saves the known peers, so that a restarted daemon needs no bootstrap address. They are in sled,
-//! because the mesh can always provide them again.
+//! because the mesh can always provide them again. The addresses of members have a file, since
+//! homes cannot meet without them.
 
-use pocketmesh_io::spawn_blocking;
-use pocketmesh_network::{Handle, Multiaddr};
+use crate::home::{Home, layout};
+use pocketmesh_io::{OnDamage, StateFile, spawn_blocking};
+use pocketmesh_network::{Handle, Multiaddr, SignedListing};
 use pocketmesh_store::{Index, index::Tree};
 use pocketmesh_types::PeerId;
 use std::sync::Arc;
@@ -11,6 +13,11 @@ use std::sync::Arc;
 pub const TREE: &str = "peers";
 /// The most peers that are saved: as many as a start dials.
 const SAVED_MAX: usize = 64;
+
+/// The address book of a closed mesh.
+pub fn listings(home: &Home) -> StateFile<Vec<SignedListing>> {
+    StateFile::new(layout::ADDRESSES.path(home.dir()), OnDamage::Reset)
+}
 
 /// Loads the saved peers with their addresses.
 pub fn load(tree: &Tree) -> Vec<(PeerId, Vec<Multiaddr>)> {

@@ -4,7 +4,7 @@ use super::{Driver, LoopError};
 use crate::{
     clock::wall,
     disk::{
-        housekeeping,
+        housekeeping, peers,
         retention::{self, Item, Why},
     },
     views::{job_transfer, members},
@@ -50,7 +50,27 @@ impl Driver {
             let has_exit = self.services.running.exit.status().is_on;
             let card = members::card(&self.peer, self.config(), self.network(), has_exit);
             self.tell(membership::Input::Card(card)).await;
+            self.mesh.rename(&self.home.config().name).await;
         }
+    }
+
+    /// Tells the protocol the names that members have taken.
+    pub(super) async fn report_names(&mut self) {
+        if self.peer.membership().is_some() {
+            let book = self.network().address_book();
+            let names = book
+                .iter()
+                .filter_map(|(peer, it)| Some((peer, it.name.clone()?)));
+            self.tell(membership::Input::Renamed(names.collect())).await;
+        }
+    }
+
+    pub(super) async fn on_listings(&mut self) {
+        let listings = self.network().address_book().signed().cloned().collect();
+        if let Err(error) = peers::listings(&self.home).save(&listings) {
+            tracing::warn!(%error, "failed to save the addresses of the members");
+        }
+        self.report_names().await;
     }
 
     /// The caller has to carry out the returned effects.
@@ -59,7 +79,7 @@ impl Driver {
             Some(named) => self.handle(Input::ConsentChanged(named)),
             None => Vec::new(),
         };
-        if let Some(home) = self.rules.reload_settings() {
+        if let Some(home) = self.rules.reload_settings(&self.peer) {
             self.home = home;
             let config = self.home.config();
             self.disk.set_keep_free(config.storage.keep_free);

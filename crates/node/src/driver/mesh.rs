@@ -25,6 +25,8 @@ pub struct Mesh {
     pending_knock: Option<DoorReply>,
     /// The bulk bytes of each worker and requester of ours at the last report.
     transferred: BTreeMap<PeerId, u64>,
+    /// The name that the network was last told.
+    name: Option<String>,
 }
 
 impl Mesh {
@@ -36,6 +38,7 @@ impl Mesh {
             pending_gossip: PendingGossip::default(),
             pending_knock: None,
             transferred: BTreeMap::new(),
+            name: None,
         }
     }
 
@@ -115,6 +118,13 @@ impl Mesh {
             membership::Effect::Answer(answer) => {
                 _ = self.pending_knock.take().map(|reply| reply.send(answer));
             }
+        }
+    }
+
+    pub async fn rename(&mut self, name: &Option<String>) {
+        if self.name != *name {
+            self.name.clone_from(name);
+            let _ = self.network.rename(name.clone()).await;
         }
     }
 

@@ -207,7 +207,6 @@ impl Driver {
             network: self.network(),
             space: self.disk.space(),
             quota: self.config().storage.quota.0,
-            now: self.now(),
             cores: self.config().jobs.cores(),
         }
     }

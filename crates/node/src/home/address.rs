@@ -3,6 +3,7 @@
 //! specs/discovery.md §1 lists the forms that the network can dial.
 
 use pocketmesh_api::mesh::Scope;
+use pocketmesh_network::is_public;
 use pocketmesh_types::{PeerId, text::excerpt};
 use std::net::IpAddr;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -19,6 +20,37 @@ const BYTES_MAX: usize = 400;
 pub struct AddressError {
     text: String,
     why: &'static str,
+}
+
+/// `HOST:PORT` stands for that port of TCP and of UDP. Any other text stays as it is.
+pub(super) fn expand(text: &str) -> Vec<String> {
+    let Some((host, port)) = text.rsplit_once(':').filter(|_| !text.contains('/')) else {
+        return vec![text.into()];
+    };
+    let host = match host.trim_matches(['[', ']']).parse() {
+        Ok(IpAddr::V4(ip)) => format!("/ip4/{ip}"),
+        Ok(IpAddr::V6(ip)) => format!("/ip6/{ip}"),
+        Err(_) => format!("/dns/{host}"),
+    };
+    vec![
+        format!("{host}/tcp/{port}"),
+        format!("{host}/udp/{port}/quic-v1"),
+    ]
+}
+
+/// The port of an address.
+pub fn port(address: &str) -> Option<u16> {
+    address.split('/').nth(4)?.parse().ok()
+}
+
+/// Reads the address that a person has looked up for the router.
+pub fn outer_ip(text: &str) -> Result<Ipv4Addr, &'static str> {
+    let ip = text
+        .trim()
+        .parse()
+        .ok()
+        .filter(|&ip| is_public(IpAddr::V4(ip)));
+    ip.ok_or("write the IPv4 address that your router has on the internet, without a port")
 }
 
 /// Checks an address to dial or to listen on.
@@ -96,10 +128,7 @@ pub fn scope(address: &str) -> Scope {
         .and_then(|host| host.parse::<IpAddr>().ok())
     {
         Some(ip) if ip.is_loopback() => Scope::Machine,
-        Some(IpAddr::V4(ip)) if ip.is_private() || ip.is_link_local() => Scope::LocalNetwork,
-        Some(IpAddr::V6(ip)) if ip.is_unique_local() || ip.is_unicast_link_local() => {
-            Scope::LocalNetwork
-        }
+        Some(ip) if !is_public(ip) => Scope::LocalNetwork,
         _ => Scope::Internet,
     }
 }
@@ -120,6 +149,21 @@ mod tests {
         for text in good {
             assert_eq!(check(&text), Ok(()), "{text}");
         }
+    }
+
+    #[test]
+    fn a_host_and_a_port_stand_for_both_transports() {
+        assert_eq!(
+            expand("[::1]:7"),
+            ["/ip6/::1/tcp/7", "/ip6/::1/udp/7/quic-v1"]
+        );
+        assert_eq!(expand("example.org:7")[0], "/dns/example.org/tcp/7");
+        assert_eq!(expand("/ip6/::1/tcp/7"), ["/ip6/::1/tcp/7"]);
+    }
+
+    #[test]
+    fn the_range_of_carriers_and_overlays_is_not_the_internet() {
+        assert_eq!(scope("/ip4/100.64.0.7/tcp/1"), Scope::LocalNetwork);
     }
 
     #[test]

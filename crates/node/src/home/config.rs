@@ -2,8 +2,9 @@
 //! is also the manual.
 
 use super::{
-    Size, Span, Supported,
+    NameError, Size, Span, Supported,
     address::{self, AddressError},
+    device_name,
 };
 use crate::services::{
     exit::settings::Exit,
@@ -59,6 +60,8 @@ const MEMORY_IF_UNKNOWN: u64 = 512 << 20;
 #[serde(deny_unknown_fields)]
 pub struct Config {
     pub network: String,
+    /// What the members of a closed mesh call this device, if not as when it joined.
+    pub name: Option<String>,
     /// Multiaddrs to listen on.
     pub listen: Vec<String>,
     /// Multiaddrs that the owner knows to be public.
@@ -167,6 +170,8 @@ pub struct Provide {
     pub enabled: bool,
     /// Whether it serves only its owner's fleet, in every service.
     pub private: bool,
+    /// Whether the members of its closed mesh get more than strangers do.
+    pub members: bool,
     /// The number of tasks to run at once, if set.
     pub cores: Option<u32>,
     /// The memory for all tasks together, if set.
@@ -258,6 +263,8 @@ pub enum ConfigError {
     /// The network's name cannot be part of a protocol's name.
     #[error("network: `{0}` is not a network's name: use 1 to 32 of a-z, 0-9 and -")]
     Network(String),
+    #[error("name: {0}")]
+    Name(#[from] NameError),
     /// An entry of a list is not an address.
     #[error("{0}: {1}")]
     Address(&'static str, #[source] AddressError),
@@ -290,6 +297,7 @@ impl Default for Provide {
         Self {
             enabled: true,
             private: false,
+            members: false,
             cores: None,
             memory: None,
             price: Price(DEFAULT_PRICE),
@@ -383,6 +391,7 @@ impl Config {
             allow,
             deny: with_all_versions(&self.deny),
             support,
+            welcomes_members: self.provide.members,
         }
     }
 
@@ -420,6 +429,12 @@ impl Config {
             }
         })?;
         config.rules.sysroot = expand_home(&config.rules.sysroot);
+        config.announce = config
+            .announce
+            .iter()
+            .flat_map(|it| address::expand(it))
+            .collect();
+        config.name = config.name.map(|it| device_name(Some(it))).transpose()?;
         config.check()?;
         Ok(config)
     }
@@ -427,6 +442,11 @@ impl Config {
     fn check(&self) -> Result<(), ConfigError> {
         check_network(&self.network)?;
         self.rules.check().map_err(ConfigError::Range)?;
+        if self.announce.iter().any(|it| !it.starts_with('/')) {
+            return Err(ConfigError::Range(
+                "announce: write HOST:PORT, as in 203.0.113.7:24001",
+            ));
+        }
         for (name, list) in [
             ("listen", &self.listen),
             ("announce", &self.announce),

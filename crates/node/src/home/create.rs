@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 /// Files that an interrupted `init` may have left.
 const LEFT_BY_INIT: [&str; 4] = [CONFIG, NETWORK, VERSION, "lock"];
 /// Above the well-known ports, and below those that systems assign by themselves.
-const PORTS: std::ops::Range<u16> = 20_000..32_000;
+pub(super) const PORTS: std::ops::Range<u16> = 20_000..32_000;
 /// The number of random ports that are tried. If none of them is free, the first port of the range
 /// is used without a check.
 const PORT_TRIES: usize = 32;

@@ -22,7 +22,7 @@ pub enum EditError {
     /// The folder cannot move, because its credit and its peers are in its network.
     #[error(
         "the data folder {dir} belongs to the network `{actual}`, not to `{wanted}`, and has met \
-         peers there: use another --data-dir for that one",
+         peers there: run `pocketmesh mesh leave` first, or use another --data-dir for that one",
         dir = .dir.display()
     )]
     Settled {

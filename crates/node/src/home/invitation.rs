@@ -4,7 +4,7 @@ use super::{address, config};
 use pocketmesh_network::Multiaddr;
 use pocketmesh_types::Exclusion;
 use pocketmesh_wire::{
-    Strict,
+    Strict, fleet,
     invitation::{self, ParseError, Right, Ticket},
 };
 
@@ -15,6 +15,8 @@ pub struct Invitation {
     pub addresses: Vec<String>,
     /// `None` for an open mesh.
     pub ticket: Option<Ticket>,
+    /// Whether it invites nobody, and only says where another device waits.
+    pub is_reply: bool,
 }
 
 /// Why no member needs to be asked.
@@ -24,15 +26,18 @@ pub enum InvitationError {
     Damaged(#[from] ParseError),
     #[error(transparent)]
     Void(#[from] Exclusion),
+    #[error("this invitation is to a {0}, not to a mesh: give it to `pocketmesh {0} join`")]
+    Other(&'static str),
 }
 
 impl Invitation {
     pub fn read(text: &str) -> Result<Self, InvitationError> {
-        let invitation: invitation::Invitation = text.parse()?;
+        let invitation: invitation::Invitation = text.parse().map_err(|_| misread(text))?;
+        let is_reply = matches!(invitation.right, Right::Reply);
         config::check_network(&invitation.network).map_err(|_| ParseError)?;
         let expires = invitation.expires();
         let ticket = match invitation.right {
-            Right::Open(_) => None,
+            Right::Open(_) | Right::Reply => None,
             Right::Closed(ticket) if ticket.is_genuine(&Strict) => Some(ticket),
             Right::Closed(_) => return Err(Exclusion::Forged.into()),
         };
@@ -48,6 +53,19 @@ impl Invitation {
             network: invitation.network,
             addresses: addresses.collect(),
             ticket,
+            is_reply,
         })
+    }
+}
+
+/// What a text is that holds no invitation to a mesh.
+fn misread(text: &str) -> InvitationError {
+    let codes = || text.split_whitespace().chain([text]);
+    if codes().any(|it| it.parse::<fleet::Invitation>().is_ok()) {
+        InvitationError::Other("fleet")
+    } else if codes().any(|it| pocketmesh_study::Invitation::try_from(it.to_owned()).is_ok()) {
+        InvitationError::Other("study")
+    } else {
+        ParseError.into()
     }
 }

@@ -41,6 +41,7 @@ pub const ALL: &[Entry] = &[
     BATCHES,
     NATIVE,
     MEASURES,
+    ADDRESSES,
     RESET_FILES,
     INDEX,
     DAMAGED_INDEXES,
@@ -294,6 +295,20 @@ pub const MEASURES: Entry = Entry {
         files: "measures.json",
         read: read_json::<serde_json::Map<String, serde_json::Value>>,
         remedy: "remove it; the daemon measures again",
+    }],
+};
+
+pub const ADDRESSES: Entry = Entry {
+    name: "addresses.json",
+    contents: "where each member of a closed mesh was last on the internet",
+    bound: "256 members",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "addresses.json",
+        read: read_json::<Vec<pocketmesh_network::SignedListing>>,
+        remedy: "remove it; the next member that connects sends the addresses again",
     }],
 };
 

@@ -89,6 +89,13 @@ impl Entry {
             // In quotes, 22:30 is valid in every version of TOML.
             Ok(Value::Datetime(_)) => typed.into(),
             Ok(value) if value.is_str() || !self.example.is_str() => value.into(),
+            Err(_)
+                if self.example.is_array()
+                    && !typed.contains(['"', '\'', ','])
+                    && !typed.ends_with(']') =>
+            {
+                Value::from_iter([typed.trim()]).into()
+            }
             _ => typed.into(),
         }
     }

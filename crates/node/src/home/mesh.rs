@@ -3,10 +3,13 @@
 //!
 //! The pass is written while no daemon runs, because it decides how the network starts.
 
-use super::{Home, KeyError, Seed, layout};
-use pocketmesh_io::atomic_file::{self, Access};
+use super::{Home, KeyError, Seed, address, create::PORTS, layout};
+use pocketmesh_io::{
+    Words,
+    atomic_file::{self, Access},
+};
 use pocketmesh_protocol::membership::Papers;
-use pocketmesh_types::{PeerId, limits};
+use pocketmesh_types::{Hash, PeerId, limits};
 use pocketmesh_wire::{
     Key, Signer, Strict,
     invitation::Ticket,
@@ -30,7 +33,8 @@ pub enum MeshError {
     )]
     Unreadable(PathBuf, #[source] io::Error),
     #[error(
-        "{} belongs to another closed mesh: use another --data-dir for this one",
+        "{} belongs to another closed mesh: run `pocketmesh mesh leave` first, give `join` the flag \
+         --switch, or use another --data-dir",
         .0.display()
     )]
     OtherMesh(PathBuf),
@@ -106,6 +110,23 @@ pub fn found(home: &Home, seed: &[u8; 32], names: Founder) -> Result<(), MeshErr
     ];
     let statements = facts.map(|fact| Statement::sign(&mesh, fact, &key)).into();
     set_pass(home.dir(), Some(&Pass { mesh, statements }))
+}
+
+/// The port at which the members look for the founder with these words.
+pub fn port_of(words: &Words) -> u16 {
+    let [high, low, ..] = Hash::of_parts("pocketmesh mesh 1 port", &[&words.mesh_seed().0]).0;
+    PORTS.start + u16::from_be_bytes([high, low]) % (PORTS.end - PORTS.start)
+}
+
+/// Whether new words would bring back the port of this device. An owner who has chosen an unusual
+/// port knows it without them.
+pub fn suits_port(home: &Home, words: &Words) -> bool {
+    let port = home
+        .config()
+        .listen
+        .first()
+        .and_then(|it| address::port(it));
+    port.is_none_or(|port| !PORTS.contains(&port) || port == port_of(words))
 }
 
 /// Takes back what [`found`] has written.

@@ -5,7 +5,7 @@
 pub mod entries;
 
 use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, clock::wall, home::Config};
+use crate::{admission::Admitted, clock::wall, device::connects_members, home::Config};
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
@@ -36,8 +36,14 @@ pub fn limits(config: &Config) -> Option<RelayLimits> {
 }
 
 /// The allow list, and the fleet, which needs no entry. `None` if the list admits everybody.
-fn allowed_clients(peer: &Peer) -> Option<BTreeSet<PeerId>> {
-    let mut allowed = peer.admission().allow.requesters.clone();
+fn allowed_clients(peer: &Peer, config: &Config) -> Option<BTreeSet<PeerId>> {
+    // The list that is in force has only this device while that is private.
+    let list = if connects_members(peer, config) {
+        &config.allow
+    } else {
+        &peer.admission().allow
+    };
+    let mut allowed = list.requesters.clone();
     if allowed.is_empty() {
         return None;
     }
@@ -174,7 +180,8 @@ impl Service for Relay {
     fn enforce(&mut self, rules: Rules<'_>) -> Option<Input> {
         // The network pauses relaying by its own rules.
         self.network.set_denied(rules.peer.denied().clone());
-        self.network.set_allowed(allowed_clients(rules.peer));
+        self.network
+            .set_allowed(allowed_clients(rules.peer, rules.config));
         None
     }
 

@@ -21,7 +21,7 @@ use pocketmesh_protocol::{
         status::{Phase, Summary, WaitReason, WorkerView},
     },
 };
-use pocketmesh_types::{Fuel, Instant, JobId, TaskIndex, outcome::Output, text};
+use pocketmesh_types::{Fuel, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;
 
 /// How long nobody works on a job that has workers, before its owner is told why.
@@ -41,7 +41,6 @@ pub struct JobFacts<'a> {
     pub space: &'a DiskMonitor,
     /// The storage quota that the owner has set, in bytes.
     pub quota: u64,
-    pub now: Instant,
     /// The cores that the owner allows for own jobs.
     pub cores: u16,
 }
@@ -225,6 +224,9 @@ fn message_of(
 
 /// Why the last attempt to reach a peer failed.
 pub fn unreached(network: &Handle) -> Option<String> {
+    if pocketmesh_network::is_clock_unset() {
+        return Some("the clock of this device is years behind: correct it".into());
+    }
     network.failure().map(|error| match error {
         DialError::OtherNetwork { .. } => {
             format!("{error}: to join it, restart the daemon with `--network NAME`")

@@ -11,7 +11,7 @@ use crate::question;
 use crate::unsealed;
 use pocketmesh_api::{ClientError, status::GET_STATUS};
 use pocketmesh_node::{Home, Ready};
-use std::io::{self, IsTerminal};
+use std::io;
 use std::process::{Output, Stdio};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -39,9 +39,7 @@ pub async fn offer(context: &Context) -> Result<(), Error> {
     let terminal = match std::env::var_os(AUTOSTART).unwrap_or_default().to_str() {
         Some("1") => None,
         Some("0") => return Ok(()),
-        // A script that reads the output may run in a terminal too, and must not wait for an answer.
-        Some("") if context.json || context.quiet || !io::stdout().is_terminal() => return Ok(()),
-        Some("") => match question::terminal() {
+        Some("") => match question::person(context) {
             None => return Ok(()),
             terminal => terminal,
         },

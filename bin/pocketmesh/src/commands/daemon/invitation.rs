@@ -26,7 +26,7 @@ mod tests {
 
     #[test]
     fn a_public_address_is_preferred_to_that_of_a_container_bridge() {
-        assert!(scope("/ip4/203.0.113.7/tcp/1") < scope("/ip4/172.17.0.1/tcp/1"));
+        assert!(scope("/ip4/8.8.8.8/tcp/1") < scope("/ip4/172.17.0.1/tcp/1"));
         assert!(scope("/dns4/example.org/tcp/1") < scope("/ip6/fd00::1/tcp/1"));
         assert!(scope("/ip4/192.168.1.2/tcp/1") < scope("/ip4/127.0.0.1/tcp/1"));
     }

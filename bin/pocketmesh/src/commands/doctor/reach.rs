@@ -2,7 +2,8 @@
 
 use super::finding::Finding;
 use crate::reach;
-use pocketmesh_api::Status;
+use pocketmesh_api::{Status, mesh::Scope};
+use pocketmesh_node::home::{Config, address::scope};
 use pocketmesh_types::Nat;
 
 /// Says what stands between this device and the internet, and which relays help.
@@ -13,6 +14,8 @@ pub fn check(status: &Status) -> Vec<Finding> {
     }
     let nat = status.reach.nat;
     let mut findings = vec![Finding::ok("connection", reach::nat(status))];
+    let warning = status.reach.warning.iter();
+    findings.extend(warning.map(|it| Finding::lacks("mesh", &it.text).remedy(&it.remedy)));
     let first = status.addresses.first();
     let port = first
         .and_then(|address| address.split('/').nth(4))
@@ -39,4 +42,24 @@ pub fn check(status: &Status) -> Vec<Finding> {
         )),
     });
     findings
+}
+
+/// Warns if no announced address works. The daemon advertises each until its test fails.
+pub fn announced(config: &Config, status: &Status) -> Option<Finding> {
+    let may_work = |address: &String| {
+        let is_advertised = status
+            .reach
+            .advertised
+            .iter()
+            .any(|it| it.starts_with(address));
+        address.starts_with("/dns") || (is_advertised && scope(address) == Scope::Internet)
+    };
+    let first = config.announce.first()?;
+    (!config.announce.iter().any(may_work)).then(|| {
+        Finding::lacks(
+            "announce",
+            format!("nobody reaches {first} from the internet"),
+        )
+        .remedy("name your router's public address, forward that port, and restart the daemon")
+    })
 }

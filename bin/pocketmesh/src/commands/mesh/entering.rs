@@ -1,6 +1,7 @@
 //! The steps that `join`, `mesh create` and `mesh recover` share: from a data folder that may not
 //! exist to a daemon that is connected.
 
+use super::members::is_alone;
 use crate::activity::Activity;
 use crate::cli::{Daemon, Device};
 use crate::commands::daemon::{self, Folder};
@@ -10,6 +11,10 @@ use futures::{FutureExt, future::select_ok};
 use pocketmesh_api::mesh::{GET_MESH, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT};
 use pocketmesh_node::Home;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const POLL: Duration = Duration::from_millis(500);
 
 /// Whether a daemon belongs to a closed mesh, and to which network, is decided at its start.
 pub fn require_no_daemon(context: &Context) -> Result<(), Error> {
@@ -32,6 +37,18 @@ pub async fn open(context: &Context, network: &str, device: &Device) -> Result<F
         folder.make_private(context)?;
     }
     Ok(folder)
+}
+
+/// What a device gives in a closed mesh that it has just entered, beyond the usual.
+pub const TO_MEMBERS: &str = "members may send long tasks, and share any space that you give with \
+    `keep space`.\n  this device connects them with each other, even while it is private or paused \
+    (`provide.members`).";
+
+/// Call it once the person has read [`TO_MEMBERS`].
+pub fn welcome_members(folder: &mut Folder) -> Result<(), Error> {
+    Ok(folder
+        .home
+        .change_setting("provide.members", Some("true"))?)
 }
 
 /// Hands the folder to a daemon in the background, which remembers these addresses.
@@ -67,9 +84,28 @@ pub async fn connect(context: &Context, addresses: &[String]) -> Result<Arrival,
     }
     let mesh = client.call(GET_MESH, ()).await?;
     // The daemon may have found a member by itself, on the local network.
-    let is_alone = !mesh.members.iter().any(|member| member.is_connected);
     Ok(Arrival {
-        failure: failure.filter(|_| is_alone),
+        failure: failure.filter(|_| is_alone(&mesh)),
         mesh,
     })
+}
+
+/// Asks until there is an answer, or the time is over.
+pub async fn wait_for<T>(
+    context: &Context,
+    what: &'static str,
+    time: Duration,
+    find: impl AsyncFn() -> Option<T>,
+) -> Option<T> {
+    let activity = Activity::new(context, &[]);
+    activity.show(what);
+    let found = async {
+        loop {
+            match find().await {
+                Some(found) => return found,
+                None => sleep(POLL).await,
+            }
+        }
+    };
+    activity.wait_for(timeout(time, found)).await.ok()
 }

@@ -84,9 +84,16 @@ async fn links_to(context: &Context, site: &Site) -> Result<Vec<String>, Error> 
     let mut links = Vec::from_iter(serving.map(|edge| edge.url).filter(|url| is_plain(url)));
     if links.is_empty() {
         let program = &context.program;
+        let advice = match context.home()?.config().edge.listen {
+            Some(_) => format!(
+                "at home, forward the ports of this device's edge, and name their outer side with \
+                 `{program} edge enable --public`"
+            ),
+            None => format!("`{program} edge enable` makes this device one"),
+        };
         return Err(Error::failed(format!(
-            "no edge serves the packages yet: `{program} edge enable` makes this device one, and \
-             `{program} site status {}` shows how the edges stand",
+            "no edge serves the packages yet: {advice}, and `{program} site status {}` shows how the \
+             edges stand",
             site.label
         )));
     }

@@ -2,7 +2,7 @@
 
 use crate::quantity::about;
 use crate::table::{self, Table};
-use pocketmesh_api::mesh::{Gives, Mesh, MeshMember, MeshRole};
+use pocketmesh_api::mesh::{Gives, Mesh, MeshMember};
 use pocketmesh_io::now;
 use pocketmesh_types::{UnixTime, text::count};
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub fn page(mesh: &Mesh) -> String {
             member.gives.as_ref().map_or_else(|| "-".into(), gives),
             version(member),
             seen(member),
-            office(member, mesh.role).into(),
+            remarks(member),
         ]);
     }
     let mut page = table.to_string().trim_end().to_owned();
@@ -40,21 +40,22 @@ pub fn page(mesh: &Mesh) -> String {
     if let Some(exclusion) = mesh.exclusion.filter(|_| is_alone(mesh)) {
         page += &format!("\nthis list is out of date, because {exclusion}");
     }
+    for warning in &mesh.warnings {
+        page += &format!("\nwarning: {}\n  {}", warning.text, warning.remedy);
+    }
     page
 }
 
-/// The founder's device is a deputy too, and only it knows that it has the key.
-fn office(member: &MeshMember, own_role: MeshRole) -> &'static str {
-    if member.is_here && own_role == MeshRole::Founder {
-        "founder"
-    } else if member.is_deputy {
-        "deputy"
-    } else {
-        ""
-    }
+fn remarks(member: &MeshMember) -> String {
+    let all = [
+        member.is_founder.then_some("founder"),
+        (member.is_deputy && !member.is_founder).then_some("deputy"),
+        member.is_reachable.then_some("reachable"),
+    ];
+    Vec::from_iter(all.into_iter().flatten()).join(", ")
 }
 
-fn is_alone(mesh: &Mesh) -> bool {
+pub fn is_alone(mesh: &Mesh) -> bool {
     !mesh.members.iter().any(|member| member.is_connected)
 }
 

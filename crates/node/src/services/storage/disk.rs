@@ -28,12 +28,13 @@ pub(super) fn is_missing(host: &Host) -> bool {
     matches!(host.opened(), Some(Ok(storage)) if storage.keeper().is_disk_missing())
 }
 
-/// The bytes that a chosen disk takes before less than `storage.keep_free` is left. `None` for the
-/// disk of the data folder, which the event loop watches.
+/// The bytes that the disk takes before less than `storage.keep_free` is left.
 pub(super) async fn room(host: &Host) -> Option<u64> {
-    let disk = host.opened()?.ok()?.keeper().disk();
-    if disk.starts_with(host.context.path(entries::FOLDER)) {
-        return None;
+    let mut disk = host.opened()?.ok()?.keeper().disk();
+    let own = host.context.path(entries::FOLDER);
+    if disk.starts_with(&own) {
+        // The first rental creates the folders below it.
+        disk = own.parent()?.into();
     }
     let keep_free = host.context.setting(|config| config.storage.keep_free);
     let space = blocking(move || DiskSpace::of(&disk, keep_free))

@@ -375,7 +375,11 @@ fn placement_risks(view: View<'_>, client: &Client) -> Vec<Finding> {
     let peer = view.peer;
     let outline = client.outline();
     let is_known = |keeper: &PeerId| {
-        outline.chosen.contains(keeper) || peer.is_member(keeper) || *keeper == peer.me()
+        let is_invited = peer.membership().is_some();
+        is_invited
+            || outline.chosen.contains(keeper)
+            || peer.is_member(keeper)
+            || *keeper == peer.me()
     };
     let is_anchored = outline
         .sets

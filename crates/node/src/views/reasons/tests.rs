@@ -70,7 +70,7 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 22] {
+fn waits() -> [WaitReason; 24] {
     [
         WaitReason::Paused,
         WaitReason::DiskFull,
@@ -121,6 +121,7 @@ fn tables() -> impl Iterator<Item = Vec<Finding>> {
     ];
     core.into_iter()
         .chain(ServiceKind::ALL.map(ServiceKind::reasons))
+        .chain([reason::mesh::ALL])
         .filter(|table| !table.is_empty())
         .map(|table| table.iter().copied().map(Reason::finding).collect())
 }

@@ -37,6 +37,13 @@ const row = (table, text) => card(table).getByRole("row").filter({ hasText: text
 const seeState = (state) => see(state, page.getByRole("status"));
 const dropFile = (name, content) => drop(page.locator(".drop"), name, content);
 
+const member = (name) => page.locator(".member").filter({ hasText: name });
+
+async function unfold(name) {
+  await member(name).locator("summary").click();
+  return member(name);
+}
+
 async function open(device) {
   await page.goto(await device.cli("open", "--no-browser"));
   await card("Members").waitFor();
@@ -67,9 +74,8 @@ for (const width of [390, 1280]) {
     await button("Copied").waitFor();
     const command = await page.evaluate(() => navigator.clipboard.readText());
     await ana.cli(...command.split(" ").slice(1), "--yes", "--name", "laptop");
-    await see(/core.*\d+\.\d+.*connected/, row("Members", "ana/laptop"));
-    await see("ana/laptop", card("Peers"));
-    await see("ana/laptop", page.locator(".map text"));
+    await see("All is well: connected to 1 of 1 other device");
+    await see(/core.*\d+\.\d+.*Direct/, await unfold("ana/laptop"));
   });
 
   act("an invitation for a room is listed, and withdrawn", async () => {
@@ -226,15 +232,16 @@ for (const width of [390, 1280]) {
   });
 
   act("only an officer invites, and only the founder appoints", async () => {
-    await press("Appoint deputy", row("Members", "ana/laptop"));
+    await press("Appoint deputy", await unfold("ana/laptop"));
     await button("Dismiss deputy").waitFor();
     await open(ana);
     await button("Make an invitation").click();
     await see("guest-", card("Open invitations"));
+    await unfold("founder/");
     assert.equal(await button("deputy").count(), 0);
 
     await open(founder);
-    await press("Dismiss deputy", row("Members", "ana/laptop"));
+    await press("Dismiss deputy", await unfold("ana/laptop"));
     await button("Appoint deputy").waitFor();
     await open(ana);
     await see("Only the founder and the deputies");
@@ -250,15 +257,18 @@ for (const width of [390, 1280]) {
       await route.fulfill({ response, body });
     });
     await open(founder);
-    for (const table of ["Members", "Peers"]) await see(`${MARKUP}\ufffd`, card(table));
+    await see(`${MARKUP}\ufffd`, card("Members"));
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
     await page.unrouteAll({ behavior: "wait" });
   });
 
   act("a member is removed, and is told so", async () => {
     await open(founder);
-    await press("Remove", row("Members", "ana/laptop"));
-    await gone(row("Members", "ana/laptop"));
+    const menu = await unfold("ana/laptop");
+    // Each width tries one of the two ways.
+    if (width === 390) await press("Appoint deputy", menu);
+    await press(width === 390 ? "Remove as stolen" : "Remove", menu);
+    await gone(member("ana/laptop"));
     await see("Nobody here yet");
     await open(ana);
     await see("was removed from the mesh");

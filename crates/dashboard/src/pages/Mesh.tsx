@@ -32,6 +32,9 @@ const FOUND: Record<Via["how"], string> = {
 
 function reachOf({ rules, reach, addresses }: Status) {
   if (rules.offline) return "Offline to save data. It connects only for your own jobs.";
+  if (reach.nat === "open" && !reach.is_tested) {
+    return "It seems to have a public address, but no peer has tested that yet.";
+  }
   const isLocal = addresses.every((address) => /^\/ip(4\/127\.|6\/::1\/)/.test(address));
   return reach.nat === "unknown" && isLocal
     ? "On this machine only: it listens on no network address."
@@ -44,28 +47,23 @@ export function Mesh() {
   const peers = usePoll(() => answer(api.GET("/v1/peers")), OFTEN_MS);
   const addresses = status.reach.advertised.length > 0 ? status.reach.advertised : status.addresses;
   return (
-    <Page
-      title={`Mesh “${status.network}”`}
-      about={`${kind(mesh.data)} This device is connected to ${count(status.peers, "peer")}.`}
-    >
-      <Loaded from={mesh}>{(data) => <Membership mesh={data} onChanged={mesh.renew} />}</Loaded>
-      <Loaded from={peers}>
-        {(peers) =>
-          peers.length > 0 ? (
-            <>
-              <PeerMap peers={peers} />
-              <Peers peers={peers} />
-            </>
-          ) : (
-            <div class="card">
-              <Empty title="Nobody here yet">
-                <Sentence
-                  text={status.unreached ?? "invite a second device, or add a peer below"}
-                />
-              </Empty>
-            </div>
-          )
-        }
+    <Page title={`Mesh “${status.network}”`} about={health(status, mesh.data)}>
+      <Loaded from={mesh}>
+        {(data) => (
+          <>
+            {data.is_closed && (
+              <Members mesh={data} peers={peers.data ?? []} onChanged={mesh.renew} />
+            )}
+            {/* Any peer can invite to an open mesh. */}
+            {(!data.is_closed || data.role !== "member") && (
+              <Invite mesh={data} onInvited={mesh.renew} />
+            )}
+            <Invited mesh={data} onChanged={mesh.renew} />
+            {!data.is_closed && (
+              <Loaded from={peers}>{(peers) => <Neighbours peers={peers} />}</Loaded>
+            )}
+          </>
+        )}
       </Loaded>
       <div class="columns">
         <Card title="How others reach this device" about={reachOf(status)}>
@@ -79,21 +77,31 @@ export function Mesh() {
   );
 }
 
-function kind(mesh?: MeshView): string {
+function health({ peers }: Status, mesh?: MeshView): string {
   if (!mesh) return "";
-  return mesh.is_closed
-    ? `Closed, with ${count(mesh.members.length, "member")}.`
-    : "Open to anybody.";
+  if (!mesh.is_closed)
+    return `Open to anybody. This device is connected to ${count(peers, "peer")}.`;
+  if (peers === 0 && mesh.exclusion) return "The members do not let this device in.";
+  const others = mesh.members.length - 1;
+  if (others < 1) return "Nobody here yet.";
+  const verdict = mesh.warnings?.length ? "Needs attention" : "All is well";
+  return `${verdict}: connected to ${peers} of ${count(others, "other device")}.`;
 }
 
-/** An open mesh has no list of members, and any peer can invite to it. */
-function Membership({ mesh, onChanged }: { mesh: MeshView; onChanged: () => void }) {
-  return (
+/** An open mesh has no list of members. */
+function Neighbours({ peers }: { peers: Peer[] }) {
+  const { status } = useDaemon();
+  return peers.length > 0 ? (
     <>
-      {(!mesh.is_closed || mesh.role !== "member") && <Invite mesh={mesh} onInvited={onChanged} />}
-      {mesh.is_closed && <Members mesh={mesh} onChanged={onChanged} />}
-      <Invited mesh={mesh} onChanged={onChanged} />
+      <PeerMap peers={peers} />
+      <Peers peers={peers} />
     </>
+  ) : (
+    <div class="card">
+      <Empty title="Nobody here yet">
+        <Sentence text={status.unreached ?? "invite a second device, or add a peer below"} />
+      </Empty>
+    </div>
   );
 }
 

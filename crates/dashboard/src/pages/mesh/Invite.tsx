@@ -20,11 +20,12 @@ const LIFETIMES: [label: string, seconds: number][] = [
   ["30 days", 30 * DAY_S],
 ];
 
-const LIMITS: Record<Scope, string | undefined> = {
-  internet: undefined,
+/** The warnings for an invitation without a tested address. */
+const LIMITS: Record<Scope, string> = {
+  internet: "no dial from the internet has arrived at its addresses yet",
   local_network:
     "this works only on your local network. For others, one member needs a public address: " +
-    "forward its port, and name that with `pocketmesh config set announce`",
+    "switch UPnP on in its router, or forward its port and run `pocketmesh config set announce HOST:PORT`",
   machine: "this works only on this machine, because its daemon has no other address",
 };
 
@@ -102,11 +103,11 @@ function request(form: FormData): Request {
   };
 }
 
-function Invitation({ code, owner, devices, expires, scope }: MeshInvitation) {
+function Invitation({ code, owner, devices, expires, scope, is_tested }: MeshInvitation) {
   const command = `pocketmesh join ${code}`;
   return (
     <>
-      <Warning text={LIMITS[scope]} />
+      {!is_tested && <Warning text={LIMITS[scope]} />}
       <div class="invitation">
         <div class="stack">
           <p>
@@ -122,6 +123,10 @@ function Invitation({ code, owner, devices, expires, scope }: MeshInvitation) {
           </p>
           <Copy text={command} />
           <code class="address">{command}</code>
+          <small>
+            For a device without pocketmesh, <code>pocketmesh invite --install</code> prints a line
+            that installs it.
+          </small>
         </div>
         <QrCode text={code} label="The invitation as a QR code" />
       </div>

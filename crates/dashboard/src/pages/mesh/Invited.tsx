@@ -19,17 +19,15 @@ export function Invited({ mesh, onChanged }: { mesh: Mesh; onChanged: () => void
   const withdraw: Column<Row> = {
     title: "Change",
     kind: "actions",
-    // Invitations end only with their owner, so the button would also remove an owner's members.
-    cell: ({ owner }) =>
-      !mesh.members.some((member) => member.owner === owner) && (
-        <Action
-          key={owner}
-          question={`Withdraw all invitations of ${owner}? A device that has just joined with one is removed.`}
-          action={() => api.POST("/v1/mesh", { body: { remove: owner } }).then(onChanged)}
-        >
-          Withdraw
-        </Action>
-      ),
+    cell: ({ owner }) => (
+      <Action
+        key={owner}
+        question={`Withdraw the open invitations of ${owner}? Devices that have joined stay.`}
+        action={() => api.POST("/v1/mesh", { body: { withdraw: owner } }).then(onChanged)}
+      >
+        Withdraw
+      </Action>
+    ),
   };
   return (
     <Card title="Open invitations">

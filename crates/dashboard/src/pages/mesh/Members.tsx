@@ -2,12 +2,14 @@
 
 import { useState } from "preact/hooks";
 import { api } from "../../api";
-import { ago, count } from "../../format";
-import type { Gives, Mesh, MeshChange, MeshMember, MeshRole } from "../../schema";
+import { ago, count, number } from "../../format";
+import { useDaemon } from "../../hooks";
+import type { Gives, Mesh, MeshChange, MeshMember, MeshRole, Peer } from "../../schema";
 import { Action } from "../../ui/buttons";
 import { Card } from "../../ui/layout";
-import { ROWS_AT_FIRST, Table, type Column } from "../../ui/Table";
+import { ROWS_AT_FIRST, useFirst } from "../../ui/Table";
 import { Badge, Foreign, Warning } from "../../ui/text";
+import { isRelayed } from "./PeerMap";
 
 const POWERS: Record<MeshRole, string> = {
   founder: "You are the founder. A deputy can invite and remove members while your device is off.",
@@ -15,20 +17,23 @@ const POWERS: Record<MeshRole, string> = {
   member: "Only the founder and the deputies can invite and remove members.",
 };
 
-export function Members({ mesh, onChanged }: { mesh: Mesh; onChanged: () => void }) {
-  const { members, role } = mesh;
+const LOSSES =
+  "It can no longer read its backups here, and loses its credit. Keepers delete those backups in " +
+  "time, unless its owner restores them on a device that is a member.";
+
+interface Props {
+  mesh: Mesh;
+  peers: Peer[];
+  onChanged: () => void;
+}
+
+export function Members({ mesh, peers, onChanged }: Props) {
+  const { members, role, warnings } = mesh;
+  const { status } = useDaemon();
   const [wanted, setWanted] = useState("");
-  const columns: Column<MeshMember>[] = [
-    { title: "Member", cell: (member) => <Name member={member} role={role} /> },
-    ...SIGHTING,
-  ];
-  const actions: Column<MeshMember> = {
-    title: "Change",
-    kind: "actions",
-    cell: (member) => (
-      <Changes key={member.peer} member={member} role={role} onChanged={onChanged} />
-    ),
-  };
+  const { shown, more } = useFirst(
+    members.filter(({ name }) => name?.toLowerCase().includes(wanted.toLowerCase())),
+  );
   const search = (members.length > ROWS_AT_FIRST || wanted) && (
     <input
       type="search"
@@ -39,34 +44,54 @@ export function Members({ mesh, onChanged }: { mesh: Mesh; onChanged: () => void
     />
   );
   return (
-    <Card title="Members" about={POWERS[role]} aside={search}>
-      <Warning text={isolation(mesh)} />
-      <Table
-        rows={members.filter(({ name }) => name?.toLowerCase().includes(wanted.toLowerCase()))}
-        empty={<p class="empty">No member has such a name.</p>}
-        columns={role === "member" ? columns : [...columns, actions]}
-      />
+    <Card title="Members" aside={search}>
+      {mesh.exclusion && <Warning text={status.unreached ?? undefined} />}
+      {warnings?.map(({ text, remedy }) => (
+        <Warning text={`${text}: ${remedy}`} />
+      ))}
+      <div>
+        {shown.map((member) => (
+          <details key={member.peer} class="member">
+            <summary title={member.peer}>
+              <span class="name">
+                <Foreign text={member.name ?? ""} />
+              </span>
+              {member.is_deputy && (
+                <Badge tone="busy">{member.is_founder ? "founder" : "deputy"}</Badge>
+              )}
+              <span class="seen">{seen(member)}</span>
+            </summary>
+            <div class="stack">
+              <small>
+                <Foreign
+                  text={facts(
+                    member,
+                    peers.find(({ peer }) => peer === member.peer),
+                  )}
+                />
+              </small>
+              <Changes member={member} role={role} onChanged={onChanged} />
+            </div>
+          </details>
+        ))}
+      </div>
+      {shown.length === 0 && <p class="empty">No member has such a name.</p>}
+      {more}
+      <small>{POWERS[role]}</small>
     </Card>
   );
 }
 
-/** The founder's device holds the office of a deputy too. Only it knows that it has the key. */
-function Name({ member, role }: { member: MeshMember; role: MeshRole }) {
-  const { peer, name, is_here, is_deputy } = member;
-  const office = is_here && role === "founder" ? "founder" : is_deputy && "deputy";
-  return (
-    <span class="row" title={peer}>
-      <Foreign text={name ?? ""} />
-      {office && <Badge tone="busy">{office}</Badge>}
-    </span>
-  );
+function facts({ gives, version, is_reachable }: MeshMember, connection?: Peer): string {
+  const all = [
+    gives && `Gives ${given(gives)}`,
+    version && `Version ${version}`,
+    is_reachable && "Reachable from the internet",
+    connection && (isRelayed(connection) ? "Through a relay" : "Direct"),
+    connection?.rtt_ms != null && `${number(connection.rtt_ms)} ms`,
+  ];
+  return all.filter(Boolean).join(" · ");
 }
-
-const SIGHTING: Column<MeshMember>[] = [
-  { title: "Gives", cell: ({ gives }) => <Foreign text={gives ? given(gives) : "–"} /> },
-  { title: "Version", cell: ({ version }) => <Foreign text={version ?? "–"} /> },
-  { title: "Seen", cell: seen },
-];
 
 function given({ cores, services }: Gives): string {
   const all = cores > 0 ? [count(cores, "core"), ...services] : services;
@@ -79,15 +104,6 @@ function seen({ is_here, is_connected, last_seen }: MeshMember) {
   return last_seen ? ago(last_seen) : "not yet";
 }
 
-/** Changes spread only from peer to peer, so a device that is alone neither tells nor hears any. */
-function isolation({ members, exclusion, role }: Mesh): string | undefined {
-  if (members.length < 2 || members.some(({ is_connected }) => is_connected)) return;
-  if (exclusion) return "the members do not let this device in: ask for a new invitation";
-  return role === "member"
-    ? "no member is connected, so this list may be out of date"
-    : "no member is connected, so none hears of your changes yet: keep the daemon running";
-}
-
 interface ChangesProps {
   member: MeshMember;
   role: MeshRole;
@@ -96,7 +112,8 @@ interface ChangesProps {
 
 function Changes({ member, role, onChanged }: ChangesProps) {
   const { peer, name, is_here, is_deputy } = member;
-  if (is_here || (is_deputy && role !== "founder")) return null;
+  if (is_here) return <Rename onChanged={onChanged} />;
+  if (role === "member" || (is_deputy && role !== "founder")) return null;
   const change = (body: MeshChange) => api.POST("/v1/mesh", { body }).then(onChanged);
   return (
     <div class="row">
@@ -112,12 +129,29 @@ function Changes({ member, role, onChanged }: ChangesProps) {
           {is_deputy ? "Dismiss deputy" : "Appoint deputy"}
         </Action>
       )}
-      <Action
-        question={`Remove ${name}? Its invitation then admits nobody, and only a new one lets it in again.`}
-        action={() => change({ remove: peer })}
-      >
+      <Action question={`Remove ${name}? ${LOSSES}`} action={() => change({ remove: peer })}>
         Remove
       </Action>
+      {is_deputy && (
+        <Action
+          question={`Remove ${name} and all whom it has invited, and bring back those whom only it has removed? ${LOSSES}`}
+          action={() => change({ disown: peer })}
+        >
+          Remove as stolen
+        </Action>
+      )}
+    </div>
+  );
+}
+
+function Rename({ onChanged }: { onChanged: () => void }) {
+  async function rename() {
+    const value = prompt("A new name for this device")?.trim();
+    if (value) await api.POST("/v1/config", { body: { key: "name", value } }).then(onChanged);
+  }
+  return (
+    <div class="row">
+      <Action action={rename}>Rename</Action>
     </div>
   );
 }

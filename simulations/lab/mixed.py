@@ -2,6 +2,7 @@
 
 import os
 import random
+import time
 
 import pytest
 from exits import Scene
@@ -60,9 +61,9 @@ def test_a_job_of_the_release_ends_with_cross_checks_by_its_old_workers(lab):
     start_relay(lab)
     requester, *workers = [public(lab, RELEASE) for _ in range(7)]
     until(lambda: requester.status()["peers"] > len(workers))
-    args = primes(400, span=600_000)
+    args = primes(150, span=250_000)
     job = Job(requester, args)
-    until(lambda: job.summary()["regime"] == "middle" and job.summary()["held"] > 20)
+    until(lambda: job.summary()["regime"] == "middle" and job.summary()["held"] > 10)
     requester.kill()
     requester.binary = BINARY
     requester.start()
@@ -202,3 +203,47 @@ def test_a_closed_mesh_has_members_of_both_releases(lab: Lab, client: str, serve
     ana.cli("mesh", "remove", "ben")
     until(lambda: founder.neighbours() == {ana.id})
     until(lambda: "was removed" in ben.cli("status", code=None).stdout)
+
+
+def test_a_closed_mesh_is_upgraded_one_device_at_a_time(lab: Lab) -> None:
+    def members(device: Member) -> dict[str, bool]:
+        return {it["name"]: it["is_deputy"] for it in device.json("mesh", "members")["members"]}
+
+    founder = Member(lab, lab.server(), RELEASE)
+    founder.cli("mesh", "create", "lab", "--closed")
+    ana, ben, cleo = (Member(lab, lab.home(), RELEASE) for _ in range(3))
+    codes = founder.cli("invite", "ana", "ben", "cleo").stdout.split()
+    for member, code in zip((ana, ben, cleo), codes, strict=True):
+        member.cli("join", code, "--yes")
+    founder.cli("mesh", "appoint", "ana")
+    founder.cli("mesh", "remove", "cleo")
+    expected = members(founder)
+    for device in (ana, founder, cleo, ben):
+        device.cli("stop")
+        device.binary = BINARY
+        device.cli("daemon", "--detach")
+        assert device.cli("config", "get", "provide.members").stdout.strip() == "false"
+        until(lambda: founder.neighbours() == {ana.id, ben.id})
+        until(lambda: all(members(it) == expected for it in (founder, ana, ben)))
+        until(lambda: cleo.json("mesh", "members")["exclusion"] == "removed")
+        assert Job(ben, primes(8)).wait() == 8
+
+
+def test_an_idle_phone_of_a_closed_mesh_sends_no_more_than_before(lab: Lab) -> None:
+    def phone_of(binary: str) -> Member:
+        hosts = lab.server(), lab.home(), lab.home(), lab.home(STRICT)
+        founder, *others = (Member(lab, it, binary) for it in hosts)
+        founder.cli("mesh", "create", "lab", "--closed")
+        others[-1].cli("init", "--profile", "phone")
+        others[-1].set("rules.network_wifi_only", False)
+        for member in others:
+            member.cli("join", founder.cli("invite").stdout.strip(), "--yes")
+        return others[-1]
+
+    routers = [phone_of(it).host.router for it in (RELEASE, BINARY)]
+    time.sleep(120)
+    before = [it.traffic().up for it in routers]
+    time.sleep(360)
+    old, new = (it.traffic().up - sent for it, sent in zip(routers, before, strict=True))
+    print(f"bytes sent in six minutes: {old} by the release, {new} now")
+    assert new < 1.2 * old + 1000

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from .links import PLAIN
-from .steps import run
+from .steps import run, write
 
 CLONE_NEWNS = 0x20000
 CLONE_NEWNET = 0x40000000
@@ -151,6 +151,7 @@ class Router(Server):
         super().__init__(lab, number, link)
         self.lan = f"192.168.{number}"
         self.lan6 = f"2a00:0:{number}:1"
+        self.mapper = None
         self.numbers = itertools.count(2)
         # Without an address of its own, a bridge changes it when a device is plugged in.
         self.sh(f"""ip link add lan address 02:00:00:00:00:01 up type bridge mcast_snooping 0
@@ -194,3 +195,23 @@ class Router(Server):
 
     def forward_ports(self, host):
         self.sh(f"nft add rule ip router forwarded iif eth0 dnat to {host.ip}")
+
+    def map_ports(self, protocol: str) -> None:
+        """Starts Debian's miniupnpd without mappings, for "upnp", or for "natpmp" and PCP."""
+        if self.mapper:
+            self.mapper.kill()
+            self.mapper.wait()
+        self.sh("""nft 'table inet filter; delete table inet filter
+            table inet filter {
+                chain miniupnpd {}
+                chain prerouting_miniupnpd {}
+                chain postrouting_miniupnpd {}
+                chain pre { type nat hook prerouting priority -100; jump prerouting_miniupnpd; }
+            }'""")
+        settings = ["ext_ifname=eth0", "listening_ip=lan", "ipv6_disable=yes", "secure_mode=yes"]
+        for it in ("upnp", "natpmp"):
+            settings.append(f"enable_{it}={'yes' if it == protocol else 'no'}")
+        folder = write(self.lab.folder / self.port, {"conf": "\n".join(settings), "pid": ""})
+        command = "miniupnpd", "-d", "-f", folder / "conf", "-P", folder / "pid"
+        with (folder / "log").open("a") as log:
+            self.mapper = self.lab.spawn(self, *command, stderr=log)

@@ -40,8 +40,11 @@ impl Members {
         // The last place of a device counts. That should be the founder's, once it has the key.
         valid.sort_by_key(|place| {
             let is_founders = place.ticket == roll.mesh();
+            // A removal spares a deputy, but that must not bring an earlier name back.
+            let is_intact = roll.removals(place.ticket, place.peer).next().is_none();
             (
                 is_founders,
+                is_intact,
                 roll.expiry(place.ticket),
                 roll.serial(&place.peer),
             )

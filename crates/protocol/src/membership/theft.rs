@@ -118,13 +118,21 @@ impl<'a> Theft<'a> {
     fn repairs_of(&self, places: &[Place]) -> Vec<Fact> {
         let is_last = |place: &&Place| places.iter().all(|it| it.ticket != successor(place.ticket));
         let places = || places.iter().filter(is_last);
-        let stays_out = places()
-            .flat_map(|it| self.removals(it))
-            .any(|it| !self.is_by_thief(it));
+        let stays_out = places().any(|place| {
+            let is_barred = self
+                .roll
+                .removals(successor(place.ticket), place.peer)
+                .next()
+                .is_some();
+            is_barred || self.removals(place).any(|it| !self.is_by_thief(it))
+        });
         let repair = |place: &Place| {
-            let is_removed = self.removals(place).next().is_some();
-            if self.is_tainted(place) || (is_removed && stays_out) {
+            if self.is_tainted(place) {
                 return (!self.invited.contains(&place.ticket)).then(|| place.removal());
+            }
+            if stays_out {
+                let would_end = self.removals(place).any(|it| it.signer == self.thief);
+                return would_end.then(|| place.removal());
             }
             // A removal that the founder has taken over never ends, so the device gets a new place.
             let is_taken_over = self.removals(place).any(|it| it.signer != self.thief);
@@ -135,7 +143,14 @@ impl<'a> Theft<'a> {
                 owner: place.owner.clone(),
             })
         };
-        places().filter_map(repair).collect()
+        // The deputy that has removed it before may turn out to be stolen too.
+        let barred =
+            places().filter(|it| self.is_tainted(it) && self.removals(it).next().is_some());
+        let bars = barred.map(|it| Fact::Removal {
+            ticket: successor(it.ticket),
+            peer: Some(it.peer),
+        });
+        places().filter_map(repair).chain(bars).collect()
     }
 
     fn is_tainted(&self, place: &Place) -> bool {

@@ -78,7 +78,7 @@ impl Model {
         let stay_out = BTreeSet::from_iter(by_others.map(|it| it.device));
         self.remove(FOUNDER, thief);
         for entry in &mut self.entries {
-            if self.invitations[entry.invitation].by == thief {
+            if entry.device == thief || self.invitations[entry.invitation].by == thief {
                 entry.removed_by.insert(FOUNDER);
             }
         }
@@ -100,6 +100,7 @@ struct History {
     model: Model,
     rng: SimRng,
     log: Vec<String>,
+    refusal: Option<Reply>,
 }
 
 impl History {
@@ -110,7 +111,7 @@ impl History {
         });
         self.log.push(line);
         let reply = self.world.command(by, command);
-        assert_eq!(reply, Some(Reply::MeshUpdated), "{}", self.log.join("; "));
+        self.refusal = reply.filter(|it| *it != Reply::MeshUpdated);
     }
 
     fn step(&mut self) {
@@ -225,6 +226,9 @@ impl History {
 
     /// Every device dials the founder, and those that are out may dial a further member.
     fn check(&mut self) -> Result<(), String> {
+        if let Some(refusal) = &self.refusal {
+            return Err(format!("{refusal:?}"));
+        }
         let members = self.model.members();
         self.world.settle();
         // A newcomer hears of the removals when it first connects.
@@ -256,23 +260,28 @@ impl History {
 
 #[test]
 fn the_members_are_those_that_the_guide_promises() {
+    let first = std::env::var("FIRST").map_or(0, |it| it.parse().expect("a number"));
     let seeds = std::env::var("HISTORIES").map_or(100, |it| it.parse().expect("a number"));
-    let faults = (0..seeds).filter_map(|seed| {
-        let mut history = History {
-            world: World::new(None),
-            model: Model::default(),
-            rng: SimRng::new(seed, "guide"),
-            log: Vec::new(),
-        };
-        let fault = (0..STEPS).find_map(|_| {
-            history.step();
-            history.check().err()
-        })?;
-        Some(format!(
-            "seed {seed}: {fault}, after {}",
-            history.log.join("; ")
-        ))
-    });
+    // The further ones have two thefts that concern the same device, which is rare.
+    let faults = (first..first + seeds)
+        .chain([267, 776, 1415, 1595])
+        .filter_map(|seed| {
+            let mut history = History {
+                world: World::new(None),
+                model: Model::default(),
+                rng: SimRng::new(seed, "guide"),
+                log: Vec::new(),
+                refusal: None,
+            };
+            let fault = (0..STEPS).find_map(|_| {
+                history.step();
+                history.check().err()
+            })?;
+            Some(format!(
+                "seed {seed}: {fault}, after {}",
+                history.log.join("; ")
+            ))
+        });
     let mut faults = Vec::from_iter(faults);
     faults.sort_by_key(String::len);
     assert!(faults.is_empty(), "{}", faults.join("\n"));

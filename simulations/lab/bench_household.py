@@ -98,8 +98,15 @@ def test_what_another_upload_keeps(lab, rival, queue_ms, record_property):
     def upload(host):
         server = lab.server()
         lab.serve(server, lambda: http.server.ThreadingHTTPServer(("", 80), Sink))
-        lab.spawn(host, "curl", "-s", "-T", data, "-H", "Expect:", f"http://{server.ip}/")
-        return server
+        url = f"http://{server.ip}/"
+        return server, lab.spawn(host, "curl", "-s", "-T", data, "-H", "Expect:", url)
+
+    def record(row, count):
+        time.sleep(SECONDS / 4)
+        before = count()
+        time.sleep(SECONDS)
+        share = (count() - before) / SECONDS / (125 * link.up_kbit)
+        record_property("cell", (f"{row}, queue {queue_ms} ms", rival, f"{share:.0%}"))
 
     start_relay(lab)
     owner = at_home(lab, link)
@@ -111,9 +118,7 @@ def test_what_another_upload_keeps(lab, rival, queue_ms, record_property):
         rent(owner, [lab.install(lab.server(), settings).start() for _ in range(KEEPERS)])
         lab.spawn(owner.host, *owner.command("storage", "put", data), stderr=subprocess.DEVNULL)
     until(lambda: share.sent() > 1 << 20)
-    server = upload(owner.host.router.plug())
-    time.sleep(SECONDS / 4)
-    before = server.traffic().down
-    time.sleep(SECONDS)
-    kept = (server.traffic().down - before) / SECONDS / (125 * link.up_kbit)
-    record_property("cell", (f"another upload keeps, queue {queue_ms} ms", rival, f"{kept:.0%}"))
+    server, other = upload(owner.host.router.plug())
+    record("another upload keeps", lambda: server.traffic().down)
+    other.kill()
+    record("sent once that has ended", share.sent)

@@ -186,7 +186,7 @@ impl Ledbat {
             elapsed,
             round_trip,
             delay: round_trip.saturating_sub(unqueued),
-            standing_delay: self.standing.value().saturating_sub(unqueued),
+            may_be_acked_late: self.window < 3.0 * PACKET,
             has_loss: sample.has_loss,
         };
         let has_overflowed = self.overflow.follow(now, &seen);
@@ -223,7 +223,11 @@ impl Ledbat {
         let step = if is_calm && !is_wary {
             sample.bytes
         } else {
-            let round_trip = sample.round_trip.min(self.standing.value().max(wanted));
+            // A short queue runs empty so often that no delay lasts.
+            let round_trip = match self.overflow.is_queue_short() {
+                true => sample.round_trip,
+                false => sample.round_trip.min(self.standing.value().max(wanted)),
+            };
             // Only half of the way to the target, since the effect shows a round trip later.
             let error = wanted.div_duration_f64(round_trip) - 1.0;
             let error = error.min(if is_wary { 0.02 } else { 1.0 });

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 const SHORT_TARGET: Duration = Duration::from_millis(3);
 /// A loss with less delay has another cause than a queue.
 const DELAY_MIN: Duration = Duration::from_millis(8);
+/// Source: RFC 9000 §18.2.
+const ACK_DELAY: Duration = Duration::from_millis(25);
 /// The round trips with such losses after which the queue counts as short, and the most that count.
 const EVIDENCE_NEEDED: f64 = 6.0;
 const EVIDENCE_MAX: f64 = 18.0;
@@ -25,6 +27,8 @@ pub(super) struct Overflow {
     last_delay: Duration,
     /// The time of a full packet on the line, which the round trip of a handshake lacks.
     least_delay: Option<Duration>,
+    /// Lets a window of one packet grow again, although its acknowledgements are late.
+    slack: Duration,
     reported: Option<Instant>,
 }
 
@@ -33,8 +37,8 @@ pub(super) struct Seen {
     pub(super) elapsed: Duration,
     pub(super) round_trip: Duration,
     pub(super) delay: Duration,
-    /// The least of some tenths of a second. A small window gets many late acknowledgements.
-    pub(super) standing_delay: Duration,
+    /// The other end holds its acknowledgement of a single packet back.
+    pub(super) may_be_acked_late: bool,
     pub(super) has_loss: bool,
 }
 
@@ -46,7 +50,7 @@ impl Overflow {
     /// The queueing delay to aim for.
     pub(super) fn target(&self) -> Duration {
         let least = self.least_delay.filter(|_| self.is_queue_short);
-        least.map_or(TARGET, |least| least + SHORT_TARGET)
+        least.map_or(TARGET, |least| least + SHORT_TARGET + self.slack)
     }
 
     /// Returns whether a short queue has overflowed, at most once in two round trips.
@@ -55,14 +59,15 @@ impl Overflow {
         let before = std::mem::replace(&mut self.last_delay, seen.delay);
         let is_overflow = seen.has_loss && seen.delay.max(before) >= DELAY_MIN;
         let rounds = seen.elapsed.div_duration_f64(seen.round_trip).min(1.0);
-        let reached = if self.is_queue_short {
-            seen.standing_delay
+        let held_back = if seen.may_be_acked_late {
+            ACK_DELAY
         } else {
-            seen.delay.min(before)
+            Duration::ZERO
         };
-        let change = if reached >= TARGET {
+        let reached = seen.delay.min(before);
+        let change = if reached >= TARGET + held_back {
             -4.0 * rounds
-        } else if is_overflow {
+        } else if is_overflow && (reached < TARGET || self.is_queue_short) {
             rounds
         } else {
             -seen.elapsed.div_duration_f64(FORGOTTEN_IN)
@@ -81,6 +86,8 @@ impl Overflow {
         if is_due {
             self.reported = Some(now);
         }
+        let is_calm = self.reported.is_none_or(|at| at + FORGOTTEN_IN <= now);
+        self.slack = if is_calm { held_back } else { Duration::ZERO };
         is_due
     }
 }

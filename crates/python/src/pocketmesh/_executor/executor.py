@@ -142,7 +142,7 @@ class Executor(concurrent.futures.Executor):
     @property
     def _max_workers(self) -> int:
         """Dask keeps this many tasks under way."""
-        return 2 * self._daemon.patiently(lambda _: self._road.slots())
+        return 2 * self._daemon.patiently(lambda _: self._road.slots()).total
 
     def submit(
         self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs

@@ -2,12 +2,10 @@
 //! specs/nat.md §6.
 
 use crate::{address::ADDRESSES_PER_PEER_MAX, identity};
-use libp2p::{
-    Multiaddr,
-    identity::{Keypair, ed25519::PublicKey},
-};
+use libp2p::{Multiaddr, identity::Keypair};
 use pocketmesh_io::now;
 use pocketmesh_types::{Bytes, PeerId};
+use pocketmesh_wire::{Strict, Verifier, cbor};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -67,10 +65,11 @@ impl SignedListing {
     }
 
     fn open(&self) -> Option<Listing> {
-        let key = PublicKey::try_from_bytes(&self.peer.0).ok()?;
-        let is_genuine =
-            self.content.len() <= LISTING_BYTES_MAX && key.verify(&self.signed_bytes(), &self.sig);
-        is_genuine.then(|| serde_cbor::from_slice(&self.content).ok())?
+        let listing = cbor::decode(&self.content, LISTING_BYTES_MAX).ok()?;
+        let sig = self.sig[..].try_into().ok()?;
+        Strict
+            .verify(&self.peer, &self.signed_bytes(), sig)
+            .then_some(listing)
     }
 }
 
@@ -108,7 +107,7 @@ impl AddressBook {
             peer,
             // With the clock in it, the number rises even if the saved book is lost.
             serial: self.serial(&peer).saturating_add(1).max(now().0),
-            content: Bytes(serde_cbor::to_vec(listing).expect("a vector takes any bytes")),
+            content: Bytes(cbor::encode(listing)),
             sig: Bytes::default(),
         };
         signed.sig = Bytes(

@@ -368,10 +368,8 @@ fn description(detail: &JobDetail) -> String {
     if !detail.failed.is_empty() {
         text += "\nFAILED\n";
     }
-    for line in failed::lines(&detail.failed, FAILED_SHOWN) {
-        text += &format!("{line}\n");
-    }
-    for line in failed::advice(&detail.failed) {
+    let failures = failed::lines(&detail.failed, FAILED_SHOWN).into_iter();
+    for line in failures.chain(failed::advice(&detail.failed).into_iter().map(String::from)) {
         text += &format!("{line}\n");
     }
     if !detail.workers.is_empty() {

@@ -10,6 +10,7 @@ use crate::{
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::{Multiaddr, Stream};
 use pocketmesh_types::{Nat, PeerId};
+use pocketmesh_wire::cbor;
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -128,10 +129,7 @@ impl Driver {
         self.open(to, self.names.listings(), reply);
         let sending = timeout(EXCHANGE_WITHIN, async move {
             let mut stream = opened.await.ok()?.ok()?;
-            stream
-                .write_all(&serde_cbor::to_vec(&listings).ok()?)
-                .await
-                .ok()?;
+            stream.write_all(&cbor::encode(&listings)).await.ok()?;
             stream.close().await.ok()?;
             // Dropping the stream before the other end has would reset it.
             stream.read(&mut [0]).await.ok()
@@ -155,7 +153,7 @@ impl Driver {
                 .await
                 .ok()?
                 .ok()?;
-            let listings: Vec<SignedListing> = serde_cbor::from_slice(&bytes).ok()?;
+            let listings: Vec<SignedListing> = cbor::decode(&bytes, BOOK_BYTES_MAX).ok()?;
             let admitted = members.wait_for(|members| {
                 members.as_ref().is_some_and(|all| {
                     listings

@@ -1,6 +1,6 @@
 //! Follows the changes to `config.toml` while the daemon runs. specs/device.md §6.
 
-use crate::home::{Config, Home};
+use crate::home::{Config, Home, pass_on};
 use parking_lot::Mutex;
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeMap, sync::Arc};
@@ -55,7 +55,7 @@ impl Settings {
         let mut home = self.home.lock();
         // An edit that is not loaded yet must not be overwritten.
         if home.config_text().ok() == self.text
-            && let Err(error) = home.pass_on(heirs)
+            && let Err(error) = pass_on(&mut home, heirs)
         {
             tracing::debug!(%error, "failed to pass the grants of a removed device on");
         }

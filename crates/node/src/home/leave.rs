@@ -34,28 +34,26 @@ pub enum LeaveError {
     Settings(#[from] EditError),
 }
 
-impl Home {
-    /// Where [`leave`](Self::leave) would put this folder.
-    pub fn place_after_leaving(&self) -> PathBuf {
-        let name = self.dir.file_name().unwrap_or_default().to_string_lossy();
-        let network = &self.config.network;
-        let mut places =
-            (1..=u32::MAX).map(|nth| self.dir.with_file_name(format!("{name}.{network}-{nth}")));
-        places
-            .find(|it| it.symlink_metadata().is_err())
-            .expect("no folder has that many names")
-    }
+/// Where [`leave`] would put this folder.
+pub fn place_after_leaving(home: &Home) -> PathBuf {
+    let name = home.dir.file_name().unwrap_or_default().to_string_lossy();
+    let network = &home.config.network;
+    let mut places =
+        (1..=u32::MAX).map(|nth| home.dir.with_file_name(format!("{name}.{network}-{nth}")));
+    places
+        .find(|it| it.symlink_metadata().is_err())
+        .expect("no folder has that many names")
+}
 
-    /// Call it while holding the folder's lock.
-    pub fn leave(self) -> Result<(), LeaveError> {
-        let mut settings = self.settings()?;
-        settings.retain(|it| {
-            let table = it.key.split('.').next().unwrap_or_default();
-            it.value.is_some() && OF_THE_DEVICE.contains(&table)
-        });
-        atomic_file::rename(&self.dir, &self.place_after_leaving())
-            .map_err(|error| LeaveError::Rename(self.dir.clone(), error))?;
-        let mut new = Self::init(self.dir, InitOptions::default())?;
-        Ok(new.change_settings(settings.into_iter().map(|it| (it.key, it.value)))?)
-    }
+/// Call it while holding the folder's lock.
+pub fn leave(home: Home) -> Result<(), LeaveError> {
+    let mut settings = home.settings()?;
+    settings.retain(|it| {
+        let table = it.key.split('.').next().unwrap_or_default();
+        it.value.is_some() && OF_THE_DEVICE.contains(&table)
+    });
+    atomic_file::rename(&home.dir, &place_after_leaving(&home))
+        .map_err(|error| LeaveError::Rename(home.dir.clone(), error))?;
+    let mut new = Home::init(home.dir, InitOptions::default())?;
+    Ok(new.change_settings(settings.into_iter().map(|it| (it.key, it.value)))?)
 }

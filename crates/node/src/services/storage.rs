@@ -98,9 +98,10 @@ impl Service for Storage {
             is_paused,
         } = rules;
         self.host.set_disk_full(peer.capacity().is_disk_full());
-        let keep = config
-            .keep
-            .terms(&config.provide, is_paused || disk::is_missing(&self.host));
+        let keep = config.keep.terms(
+            config.provide.members,
+            is_paused || disk::is_missing(&self.host),
+        );
         let rent = config.rent.terms();
         if self
             .host

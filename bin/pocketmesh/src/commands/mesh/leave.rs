@@ -99,7 +99,7 @@ async fn obstacle(
 
 async fn set_aside(context: &Context, yes: bool) -> Result<Left, Error> {
     let home = context.home()?;
-    let folder = home.place_after_leaving();
+    let folder = home::place_after_leaving(&home);
     context.note(consequences(&home));
     question::confirm("leave?", yes)?;
     let service = service::installed(context);
@@ -111,7 +111,7 @@ async fn set_aside(context: &Context, yes: bool) -> Result<Left, Error> {
         daemon::end(context).await?;
     }
     let _lock = lock_folder(&context.dir).await.map_err(Error::failed)?;
-    home.leave().map_err(Error::failed)?;
+    home::leave(home).map_err(Error::failed)?;
     Ok(Left { folder, service })
 }
 
@@ -122,7 +122,7 @@ fn consequences(home: &Home) -> String {
          nothing is deleted here: results, credit and keys move to {}, which --data-dir can open.\n  \
          a closed mesh lists the device until somebody removes it.",
         home.config().network,
-        home.place_after_leaving().display()
+        home::place_after_leaving(home).display()
     );
     if home.config().keep.space.is_some() {
         text += "\nwarning: others lose a copy of the files that it keeps: `keep leave` moves them first.";

@@ -1,6 +1,5 @@
 //! The settings for storage at other peers: `[keep]` and `[rent]`.
 
-use crate::home::Provide;
 use pocketmesh_protocol::services::storage::{KeepTerms, RentTerms};
 use pocketmesh_types::{LockerId, PeerId, factors::Requirements, size::Size, span::Span};
 use serde::Deserialize;
@@ -54,12 +53,12 @@ impl Default for Rent {
 }
 
 impl Keep {
-    pub(crate) fn terms(&self, provide: &Provide, is_paused: bool) -> KeepTerms {
+    pub(crate) fn terms(&self, welcomes_members: bool, is_paused: bool) -> KeepTerms {
         KeepTerms {
             space: self.space.map_or(0, |space| space.0),
             price: self.price,
             friends: &self.friends | &self.forever,
-            welcomes_members: provide.members,
+            welcomes_members,
             forever: self.forever.clone(),
             refused: self.refused.clone(),
             is_leaving: self.leaving,

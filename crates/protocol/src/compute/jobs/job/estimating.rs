@@ -17,6 +17,8 @@ use pocketmesh_types::{Instant, PeerId, Regime};
 
 /// The pace under a younger lease says more about its start than about its worker. *Guess*.
 const PACE_KNOWN_AFTER: Duration = Duration::from_secs(1);
+/// More would not change the plan. Other peers can inflate the estimated size of the mesh.
+const UNKNOWN_PEERS_MAX: usize = 1024;
 /// No run counts as shorter, in seconds.
 const RUN_MIN: f64 = 1e-6;
 
@@ -62,7 +64,7 @@ fn best_plan(job: &Job, context: &Context) -> AuditPlan {
     let mesh = &context.mesh;
     let is_stranger = |peer: &&PeerId| context.may_hire(peer) && !mesh.members().contains_key(peer);
     let known = mesh.connected().filter(is_stranger);
-    let unknown = core::iter::repeat_n(None, mesh.strangers());
+    let unknown = core::iter::repeat_n(None, mesh.strangers().min(UNKNOWN_PEERS_MAX));
     let census = Census::of(known.map(|peer| mesh.prefix_of(peer)).chain(unknown));
     let mut plan = job.audits.plan().clone();
     let seen = context.reputation.windows();

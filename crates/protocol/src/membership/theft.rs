@@ -126,31 +126,33 @@ impl<'a> Theft<'a> {
                 .is_some();
             is_barred || self.removals(place).any(|it| !self.is_by_thief(it))
         });
-        let repair = |place: &Place| {
-            if self.is_tainted(place) {
-                return (!self.invited.contains(&place.ticket)).then(|| place.removal());
+        let mut facts = Vec::new();
+        for place in places() {
+            let (ticket, peer) = (successor(place.ticket), place.peer);
+            let is_removed = self.removals(place).next().is_some();
+            let is_tainted = self.is_tainted(place);
+            let would_end = self.removals(place).any(|it| it.signer == self.thief);
+            if (is_tainted || would_end) && !self.invited.contains(&place.ticket) {
+                facts.push(place.removal());
             }
-            if stays_out {
-                let would_end = self.removals(place).any(|it| it.signer == self.thief);
-                return would_end.then(|| place.removal());
+            if is_removed && is_tainted {
+                // The deputy that has removed it before may turn out to be stolen too.
+                facts.push(Fact::Removal {
+                    ticket,
+                    peer: Some(peer),
+                });
+            } else if is_removed && !stays_out {
+                // With a new place, no later removal of it looks like that of the thief.
+                let (name, owner) = (place.name.clone(), place.owner.clone());
+                facts.push(Fact::Member {
+                    ticket,
+                    peer,
+                    name,
+                    owner,
+                });
             }
-            // A removal that the founder has taken over never ends, so the device gets a new place.
-            let is_taken_over = self.removals(place).any(|it| it.signer != self.thief);
-            is_taken_over.then(|| Fact::Member {
-                ticket: successor(place.ticket),
-                peer: place.peer,
-                name: place.name.clone(),
-                owner: place.owner.clone(),
-            })
-        };
-        // The deputy that has removed it before may turn out to be stolen too.
-        let barred =
-            places().filter(|it| self.is_tainted(it) && self.removals(it).next().is_some());
-        let bars = barred.map(|it| Fact::Removal {
-            ticket: successor(it.ticket),
-            peer: Some(it.peer),
-        });
-        places().filter_map(repair).chain(bars).collect()
+        }
+        facts
     }
 
     fn is_tainted(&self, place: &Place) -> bool {

@@ -264,7 +264,7 @@ fn the_members_are_those_that_the_guide_promises() {
     let seeds = std::env::var("HISTORIES").map_or(100, |it| it.parse().expect("a number"));
     // The further ones have two thefts that concern the same device, which is rare.
     let faults = (first..first + seeds)
-        .chain([267, 776, 1415, 1595])
+        .chain([267, 776, 1415, 1595, 9759])
         .filter_map(|seed| {
             let mut history = History {
                 world: World::new(None),

@@ -223,8 +223,8 @@ impl Ledbat {
         let step = if is_calm && !is_wary {
             sample.bytes
         } else {
-            // A short queue runs empty so often that no delay lasts.
-            let round_trip = match self.overflow.is_queue_short() {
+            // Beside another upload, a short queue runs empty so often that no delay lasts.
+            let round_trip = match self.overflow.is_crowded() {
                 true => sample.round_trip,
                 false => sample.round_trip.min(self.standing.value().max(wanted)),
             };

@@ -18,6 +18,8 @@ const EVIDENCE_NEEDED: f64 = 6.0;
 const EVIDENCE_MAX: f64 = 18.0;
 /// One of them is forgotten in this time, since the line may change.
 const FORGOTTEN_IN: Duration = Duration::from_secs(4);
+/// After an overflow, others are assumed to use the line for this long.
+const CROWDED_FOR: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Overflow {
@@ -27,6 +29,7 @@ pub(super) struct Overflow {
     last_delay: Duration,
     /// The time of a full packet on the line, which the round trip of a handshake lacks.
     least_delay: Option<Duration>,
+    is_crowded: bool,
     /// Lets a window of one packet grow again, although its acknowledgements are late.
     slack: Duration,
     reported: Option<Instant>,
@@ -45,6 +48,11 @@ pub(super) struct Seen {
 impl Overflow {
     pub(super) fn is_queue_short(&self) -> bool {
         self.is_queue_short
+    }
+
+    /// Whether that queue has overflowed lately.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.is_crowded
     }
 
     /// The queueing delay to aim for.
@@ -86,8 +94,12 @@ impl Overflow {
         if is_due {
             self.reported = Some(now);
         }
-        let is_calm = self.reported.is_none_or(|at| at + FORGOTTEN_IN <= now);
-        self.slack = if is_calm { held_back } else { Duration::ZERO };
+        self.is_crowded = self.reported.is_some_and(|at| now < at + CROWDED_FOR);
+        self.slack = if self.is_crowded {
+            Duration::ZERO
+        } else {
+            held_back
+        };
         is_due
     }
 }

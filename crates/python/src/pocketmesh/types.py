@@ -357,6 +357,11 @@ class Measure(TypedDict):
     value: int
 
 
+class Meeting(TypedDict):
+    address: NotRequired[str | None]
+    code: NotRequired[str | None]
+
+
 class MemberNames(TypedDict):
     names: dict[str, str]
 
@@ -370,14 +375,22 @@ class MeshChange2(TypedDict):
 
 
 class MeshChange3(TypedDict):
-    appoint: str
+    withdraw: str
 
 
 class MeshChange4(TypedDict):
+    appoint: str
+
+
+class MeshChange5(TypedDict):
     dismiss: str
 
 
-MeshChange: TypeAlias = MeshChange1 | MeshChange2 | MeshChange3 | MeshChange4
+MeshChange: TypeAlias = MeshChange1 | MeshChange2 | MeshChange3 | MeshChange4 | MeshChange5
+
+
+class MeshReply(TypedDict):
+    code: str | None
 
 
 MeshRole: TypeAlias = Literal["member"] | Literal["deputy"] | Literal["founder"]
@@ -1243,6 +1256,7 @@ class MeshInvitation(TypedDict):
     code: str
     devices: int | None
     expires: UnixTime | None
+    is_tested: bool
     owner: str | None
     scope: Scope
 
@@ -1251,7 +1265,9 @@ class MeshMember(TypedDict):
     gives: Gives | None
     is_connected: bool
     is_deputy: bool
+    is_founder: bool
     is_here: bool
+    is_reachable: bool
     last_seen: UnixTime | None
     name: str | None
     owner: str | None
@@ -1429,9 +1445,11 @@ class Quote(TypedDict):
 class Reach(TypedDict):
     advertised: list[str]
     is_relay: bool
+    is_tested: bool
     nat: Nat
     relayed: Relayed
     relays: list[PeerId]
+    warning: Finding | None
 
 
 class RecentPayments(TypedDict):
@@ -1957,6 +1975,7 @@ class Mesh(TypedDict):
     members: list[MeshMember]
     network: str
     role: MeshRole
+    warnings: list[Finding]
 
 
 class Message(TypedDict):

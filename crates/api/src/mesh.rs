@@ -168,10 +168,10 @@ pub enum MeshChange {
     /// Removes a deputy whose device was stolen, with the members that it has invited, and undoes
     /// its removals.
     Disown(String),
-    /// Ends the open invitations of this owner. Its devices stay.
-    Withdraw(String),
     /// Makes this member a deputy.
     Appoint(String),
     /// Ends that. The members that it has invited stay.
     Dismiss(String),
+    /// Ends the open invitations of this owner. Its devices stay.
+    Withdraw(String),
 }

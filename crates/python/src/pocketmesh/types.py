@@ -375,15 +375,15 @@ class MeshChange2(TypedDict):
 
 
 class MeshChange3(TypedDict):
-    withdraw: str
-
-
-class MeshChange4(TypedDict):
     appoint: str
 
 
-class MeshChange5(TypedDict):
+class MeshChange4(TypedDict):
     dismiss: str
+
+
+class MeshChange5(TypedDict):
+    withdraw: str
 
 
 MeshChange: TypeAlias = MeshChange1 | MeshChange2 | MeshChange3 | MeshChange4 | MeshChange5

@@ -15,8 +15,8 @@ use pocketmesh_node::home::{self, address, device_name, mesh::MeshError, owner_n
 use serde_json::json;
 use std::{net::TcpListener, time::Duration};
 
-/// Members dial one that has been absent for less than a day every minute.
-const CALLED_WITHIN: Duration = Duration::from_secs(70);
+/// Members dial a device that has long been absent only every four minutes.
+const CALLED_WITHIN: Duration = Duration::from_secs(250);
 
 pub async fn create(context: &Context, network: &str, closed: bool, args: Founder) -> Outcome {
     let names = names(&args)?;

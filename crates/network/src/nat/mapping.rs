@@ -74,7 +74,7 @@ struct Client {
     is_frugal: bool,
     pause: Duration,
     failures: u32,
-    /// PCP renews a mapping only for whoever has its nonce.
+    /// Kept because a PCP renewal must repeat the nonce of the first request.
     held: BTreeMap<Socket, PortMapping>,
     upnp: Option<Gateway<Tokio>>,
 }

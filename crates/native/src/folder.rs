@@ -1,37 +1,37 @@
 //! The folder in which tasks run. The job's files are copied once, not for each task.
 
-use crate::task::{Blobs, FAILED, Fault};
+use crate::{
+    files::{self, Entry, Listing, Temporary},
+    task::{Blobs, FAILED, Fault},
+};
 use pocketmesh_types::{Output, Tree, tree};
+use rustix::fs::FileType;
 use std::{
-    collections::BTreeMap,
-    fs::{self, File, Metadata},
+    fs,
     io::{self, Read},
-    os::unix::fs::{MetadataExt, OpenOptionsExt},
-    path::{Path, PathBuf},
+    path::Path,
     time::{Duration, SystemTime},
 };
-use tempfile::TempDir;
 
 /// Files that a task leaves here are part of its outcome.
 const OUT: &str = "out";
-/// The task's `TMPDIR`.
+/// The `TMPDIR` of a task that is not confined.
 pub const TEMPORARY: &str = ".tmp";
 /// How old the job's files look. The clock of files is too coarse to show a prompt change.
 const AGE: Duration = Duration::from_secs(2);
 
 /// A folder that is removed when this is dropped.
 pub struct Folder {
-    root: TempDir,
+    root: Temporary,
     /// What it held before the first task.
-    original: BTreeMap<PathBuf, Metadata>,
+    original: Listing,
 }
 
 impl Folder {
     pub fn new(parent: &Path, files: Output, blobs: &dyn Blobs) -> io::Result<Self> {
-        fs::create_dir_all(parent)?;
         let mut folder = Self {
-            root: TempDir::with_prefix_in("", parent)?,
-            original: BTreeMap::new(),
+            root: Temporary::new_in(parent)?,
+            original: Listing::new(),
         };
         for file in blobs.tree(files)?.files() {
             folder.write(&file.path, blobs.open(file.content.id)?)?;
@@ -41,7 +41,7 @@ impl Folder {
                 fs::create_dir(path)?;
             }
         }
-        folder.original = walk(folder.path())?;
+        folder.original = files::list(folder.path())?;
         Ok(folder)
     }
 
@@ -51,14 +51,7 @@ impl Folder {
 
     /// Adds a file. A tree has no modes, so each file may be a program.
     pub fn write(&self, name: &str, mut bytes: impl Read) -> io::Result<()> {
-        let path = self.path().join(name);
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let mut file = File::options()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o700)
-            .open(path)?;
+        let mut file = files::create(self.path(), name.as_ref())?;
         io::copy(&mut bytes, &mut file)?;
         file.set_modified(SystemTime::now() - AGE)
     }
@@ -66,80 +59,62 @@ impl Folder {
     /// Moves the task's output files to `blobs`, if they have at most `room` bytes.
     pub fn take_outputs(&self, room: u64, blobs: &dyn Blobs) -> Result<Tree, Fault> {
         let out = self.path().join(OUT);
-        if !fs::symlink_metadata(&out).is_ok_and(|about| about.is_dir()) {
-            return Ok(Tree::default());
-        }
-        let refused = |why: String| Fault::Task(FAILED, format!("cannot return {OUT}/: {why}"));
-        let mut files = Vec::new();
-        for (path, about) in walk(&out)? {
-            if about.is_dir() || self.is_original(&path, &about) {
-                continue;
-            }
-            // The daemon could follow a link to where the task cannot.
-            let name = path.strip_prefix(&out).unwrap_or(&path);
-            let Some(name) = name.to_str().filter(|_| about.is_file()) else {
-                return Err(refused(format!(
-                    "{name:?} must be a plain file with a name in UTF-8"
-                )));
-            };
-            let content = Output {
-                len: about.len(),
-                ..Output::default()
-            };
-            files.push(tree::File {
-                path: name.into(),
-                content,
-            });
-        }
-        let tree_of = |files| Tree::new(files).map_err(|error| refused(error.to_string()));
-        if tree_of(files.clone())?.bytes() > room {
+        let refused = |why: io::Error| Fault::Task(FAILED, format!("cannot return {OUT}/: {why}"));
+        let mut listing = files::list(&out).map_err(refused)?;
+        listing.retain(|path, entry| !self.is_original(&Path::new(OUT).join(path), entry));
+        let outline = outline(&listing).map_err(refused)?;
+        if outline.bytes() > room {
             return Err(Fault::output_limit());
         }
-        for file in &mut files {
-            let path = out.join(&file.path);
-            file.content = blobs.save(&mut File::open(&path)?, file.content.len)?;
-            fs::remove_file(path)?;
+        let mut saved = outline.files().to_vec();
+        for tree::File { path, content } in &mut saved {
+            let file = files::open(&out, path.as_ref()).map_err(refused)?;
+            *content = blobs.save(&mut file.take(content.len), content.len)?;
+            files::unlink(&out, path.as_ref(), FileType::RegularFile).map_err(refused)?;
         }
-        tree_of(files)
+        Ok(Tree::new(saved).map_err(io::Error::other)?)
     }
 
     /// Removes what a task has added. Returns whether the folder is as it was at first.
     pub fn reset(&self) -> io::Result<bool> {
         let mut kept = 0;
         // In this order, a folder is empty when its turn comes.
-        for (path, about) in walk(self.path())?.iter().rev() {
-            if self.is_original(path, about) {
+        for (path, entry) in files::list(self.path())?.iter().rev() {
+            if self.is_original(path, entry) {
                 kept += 1;
-            } else if about.is_dir() {
-                fs::remove_dir(path)?;
             } else {
-                fs::remove_file(path)?;
+                files::unlink(self.path(), path, entry.kind)?;
             }
         }
         Ok(kept == self.original.len())
     }
 
-    fn is_original(&self, path: &Path, now: &Metadata) -> bool {
+    fn is_original(&self, path: &Path, now: &Entry) -> bool {
         self.original.get(path).is_some_and(|then| {
-            let is_unwritten = now.is_dir() || then.modified().ok() == now.modified().ok();
-            then.ino() == now.ino() && then.mode() == now.mode() && is_unwritten
+            let is_same = then.inode == now.inode && then.kind == now.kind && then.mode == now.mode;
+            let is_unwritten = then.modified_ns == now.modified_ns && then.len == now.len;
+            is_same && (now.kind.is_dir() || is_unwritten)
         })
     }
 }
 
-/// Everything below `root`. Follows no links.
-fn walk(root: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
-    let mut found = BTreeMap::new();
-    let mut folders = vec![root.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            let about = entry.metadata()?;
-            if about.is_dir() {
-                folders.push(entry.path());
-            }
-            found.insert(entry.path(), about);
-        }
+/// The tree of these files, with their lengths but without their hashes.
+pub fn outline(listing: &Listing) -> io::Result<Tree> {
+    let mut files = Vec::new();
+    for (path, entry) in listing.iter().filter(|(_, entry)| !entry.kind.is_dir()) {
+        // The daemon could follow a link to where the task cannot.
+        let Some(path) = path.to_str().filter(|_| entry.kind.is_file()) else {
+            let why = format!("{path:?} must be a plain file with a name in UTF-8");
+            return Err(io::Error::other(why));
+        };
+        let content = Output {
+            len: entry.len,
+            ..Output::default()
+        };
+        files.push(tree::File {
+            path: path.into(),
+            content,
+        });
     }
-    Ok(found)
+    Tree::new(files).map_err(io::Error::other)
 }

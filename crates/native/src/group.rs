@@ -45,19 +45,23 @@ impl Group {
         self.launcher.spawn(command)
     }
 
-    pub fn signal(&self, signal: Signal) {
-        let guard = Pid::from_child(&self.guard);
-        // Both fail only if the processes have ended. The guard must never stay stopped.
-        let _ = kill_process_group(guard, signal);
-        let _ = kill_process(guard, Signal::CONT);
+    pub fn guard(&self) -> Pid {
+        Pid::from_child(&self.guard)
     }
 }
 
 impl Drop for Group {
     fn drop(&mut self) {
-        self.signal(Signal::KILL);
+        signal(self.guard(), Signal::KILL);
         let _ = self.guard.wait();
     }
+}
+
+/// Signals the group of this guard, which must not have been dropped.
+pub fn signal(guard: Pid, signal: Signal) {
+    // Both fail only if the processes have ended. The guard must never stay stopped.
+    let _ = kill_process_group(guard, signal);
+    let _ = kill_process(guard, Signal::CONT);
 }
 
 /// The folders in which the daemon finds programs.

@@ -51,7 +51,8 @@ impl Launcher {
     }
 }
 
-fn spawn(mut command: Command) -> io::Result<Child> {
+/// Starts a process from this thread.
+pub fn spawn(mut command: Command) -> io::Result<Child> {
     for _ in 1..BUSY_ATTEMPTS {
         match command.spawn() {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {

@@ -1,31 +1,45 @@
-//! Runs native tasks: ordinary commands, with the rights of the daemon's user. specs/native.md.
-//!
-//! This is no sandbox. It guards against accidents, and decides nothing: the protocol says whose
-//! tasks may run.
+//! Runs native tasks: ordinary commands, with the rights of the daemon's user (specs/native.md) or
+//! confined (specs/confinement.md). It decides nothing: the protocol says whose tasks may run.
 //!
 //! | file | owns |
 //! | --- | --- |
-//! | [`consent`], [`log`] | the files that say who is allowed, and what has run |
+//! | [`consent`], [`loans`], [`log`] | the files that say who is allowed, and what has run |
 //! | `runner` | the queue, the threads, and the workplaces that wait for a task |
-//! | `workplace` | what consecutive tasks share: a `folder`, a `group`, a resident process |
+//! | `workplace` | what consecutive tasks share: a `folder`, a `starter`, a resident process |
 //! | `group`, `launcher` | processes that end together, and cannot open the data folder |
 //! | `process` | the pipes of one process, and the limits of its task |
+//! | `confined` | processes that see little of the device |
+//! | `family`, `watchdog` | all processes of a command, and their memory, disk and number |
+//! | `files`, `checkpoints` | safe access to a task's files, and copies of its state |
+//! | `variables` | a task's environment |
 //! | `python` | the environments that `uv` makes |
 
+mod checkpoints;
+mod confined;
 pub mod consent;
+mod family;
+mod files;
 mod folder;
 mod group;
 mod launcher;
+pub mod loans;
 pub mod log;
 mod process;
 mod python;
 mod runner;
+mod starter;
 mod task;
+mod variables;
+mod watchdog;
 mod workplace;
 
+pub use confined::{
+    can_confine,
+    init::{INIT_COMMAND, init_main},
+};
 pub use launcher::{UNHIDDEN, can_hide_folder};
 pub use runner::{Lane, Runner};
-pub use task::{Blobs, Ended, Setup, Tap, Task};
+pub use task::{Blobs, Ended, OnCheckpoint, Setup, Tap, Task};
 
 /// The part of a data folder that belongs to this crate. No backup contains it.
 pub const FOLDER: &str = "native";

@@ -1,8 +1,12 @@
 //! Passes a task's input to a process and takes its output, within the task's limits.
 
 use crate::{
+    checkpoints::Checkpoints,
+    confined::{Cell, Plan},
+    family::Family,
     group::Group,
     task::{FAILED, Fault, Flags, TIMED_OUT, Tap},
+    watchdog::{Quota, Watchdog},
 };
 use pocketmesh_types::{Exit, text::span};
 use rustix::{
@@ -15,7 +19,7 @@ use std::{
     os::{fd::AsFd, unix::process::ExitStatusExt},
     path::Path,
     process::{Child, Command, ExitStatus},
-    sync::atomic::Ordering::Relaxed,
+    sync::{Arc, atomic::Ordering::Relaxed},
     thread,
     time::{Duration, Instant},
 };
@@ -82,26 +86,52 @@ impl Streams {
 
 /// The terms of one exchange with a process.
 pub struct Exchange<'a> {
-    pub group: &'a Group,
     pub flags: &'a Flags,
     pub time: Duration,
     pub tap: Option<&'a Tap>,
     /// Whether it ends with one output that follows its length, instead of with the process.
     pub is_resident: bool,
+    pub checkpoints: Option<Checkpoints<'a>>,
 }
 
 /// A process, which is killed when this is dropped.
 pub struct Process {
     child: Child,
+    family: Arc<Family>,
+    watchdog: Option<Watchdog>,
     buffer: Vec<u8>,
 }
 
 impl Process {
-    pub fn start(group: &Group, command: Command) -> io::Result<Self> {
-        let process = Self {
-            child: group.spawn(command)?,
+    /// The group must outlive the process.
+    pub fn start(group: &Group, command: Command, memory: Option<u64>) -> io::Result<Self> {
+        let child = group.spawn(command)?;
+        let family = Family::Group {
+            guard: group.guard(),
+            command: Pid::from_child(&child),
+        };
+        Self::new(
+            child,
+            family,
+            memory.map(|memory| Quota { memory, disk: None }),
+        )
+    }
+
+    pub fn confined(plan: Plan, quota: Quota) -> Result<Self, Fault> {
+        let (child, cell) = Cell::start(plan)?;
+        Ok(Self::new(child, Family::Confined(cell), Some(quota))?)
+    }
+
+    fn new(child: Child, family: Family, quota: Option<Quota>) -> io::Result<Self> {
+        let mut process = Self {
+            child,
+            family: Arc::new(family),
+            watchdog: None,
             buffer: vec![0; PIECE_BYTES],
         };
+        if let Some(quota) = quota {
+            process.watchdog = Some(Watchdog::start(Arc::clone(&process.family), quota)?);
+        }
         for pipe in process.pipes(true) {
             ioctl_fionbio(pipe, true)?;
         }
@@ -120,15 +150,19 @@ impl Process {
     /// Runs one task, and returns how it has ended.
     pub fn exchange(
         &mut self,
-        terms: &Exchange<'_>,
+        terms: &mut Exchange<'_>,
         mut input: impl BufRead,
         streams: &mut Streams,
     ) -> Result<Exit, Fault> {
         let mut deadline = Instant::now() + terms.time;
         let mut head = terms.is_resident.then(Vec::new);
         let mut exit_wait = EXIT_WAIT;
+        self.signal_if_confined(Signal::CONT);
         loop {
-            deadline += Self::obey(terms)?;
+            deadline += self.obey(terms.flags)?;
+            if let Some(checkpoints) = &mut terms.checkpoints {
+                checkpoints.poll(&self.family)?;
+            }
             let has_input = self.feed(&mut input)?;
             if !has_input && !terms.is_resident {
                 self.child.stdin = None;
@@ -142,7 +176,12 @@ impl Process {
             // This comes first: all that an ended process has written is in the pipes.
             let status = self.child.try_wait()?;
             self.drain(head.as_mut(), terms.tap, streams)?;
+            self.watchdog
+                .take_if(|watchdog| status.is_some() || watchdog.has_struck())
+                .map_or(Ok(()), Watchdog::finish)?;
             if !has_input && is_answered(head.as_deref(), streams)? {
+                // A borrower gets no time between its tasks.
+                self.signal_if_confined(Signal::STOP);
                 return Ok(Exit::Code(0));
             }
             if let Some(status) = status {
@@ -158,19 +197,25 @@ impl Process {
         }
     }
 
+    fn signal_if_confined(&self, signal: Signal) {
+        if let Family::Confined(cell) = &*self.family {
+            cell.signal(signal);
+        }
+    }
+
     /// Does what the flags say. Returns how long the task was suspended.
-    fn obey(terms: &Exchange<'_>) -> Result<Duration, Fault> {
+    fn obey(&self, flags: &Flags) -> Result<Duration, Fault> {
         let Flags {
             is_stopped,
             is_suspended,
-        } = terms.flags;
+        } = flags;
         let since = Instant::now();
         if is_suspended.load(Relaxed) {
-            terms.group.signal(Signal::STOP);
+            self.family.signal(Signal::STOP);
             while is_suspended.load(Relaxed) && !is_stopped.load(Relaxed) {
                 thread::park_timeout(TICK);
             }
-            terms.group.signal(Signal::CONT);
+            self.family.signal(Signal::CONT);
         }
         if is_stopped.load(Relaxed) {
             Err(Fault::stopped())
@@ -244,12 +289,16 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if self.is_alive() {
+        if let Family::Confined(cell) = &*self.family {
+            // Bubblewrap itself is spared, so that its end shows that all the others have ended.
+            cell.signal(Signal::KILL);
+        } else if self.is_alive() {
             // Some commands, such as `timeout`, begin a group of their own.
             let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
             let _ = self.child.kill();
-            let _ = self.child.wait();
         }
+        let _ = self.child.wait();
+        let _ = self.watchdog.take().map(Watchdog::finish);
     }
 }
 

@@ -2,19 +2,22 @@
 
 use crate::{
     OPEN_FOLDER,
+    confined::packages::Environment,
     group::{self, Group},
+    loans::Loan,
     log::Log,
     process::{Exchange, Process, Streams, TICK},
     task::{FAILED, Fault, Flags, Task},
 };
 use parking_lot::Mutex;
-use pocketmesh_types::{Exit, Hash, JobId, PythonEnvironment, limits};
+use pocketmesh_types::{Exit, Hash, JobId, PeerId, PythonEnvironment, limits};
 use std::{
+    collections::BTreeMap,
     env, fs,
     io::{Read, Seek, SeekFrom},
     path::{Path, PathBuf},
     process::Command,
-    sync::atomic::Ordering::Relaxed,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -25,51 +28,113 @@ const COMPLAINT_BYTES_MAX: u64 = 2 << 10;
 /// Marks an environment that is complete.
 const READY: &str = "ready";
 
+/// Locked while an environment is made. It holds the last failure, so that no task repeats it.
+type Turn = Mutex<Option<(JobId, Fault)>>;
+
 /// The environments of this device.
+#[derive(Default)]
 pub struct Environments {
-    dir: PathBuf,
-    /// Locked while one is made. It holds the last failure, so that not every task repeats it.
-    failure: Mutex<Option<(JobId, String)>>,
+    own: Turn,
+    /// One borrower's download holds up nobody else.
+    borrowers: Mutex<BTreeMap<PeerId, Arc<Turn>>>,
 }
 
 impl Environments {
-    pub fn new(dir: &Path) -> Self {
-        Self {
-            dir: dir.into(),
-            failure: Mutex::default(),
-        }
+    /// The folder of an environment, which is made if need be.
+    pub fn unconfined(&self, request: &Request<'_>) -> Result<PathBuf, Fault> {
+        let name = format!("python/{}", request.id());
+        let folder = request.dir.join(OPEN_FOLDER).join(&name);
+        // An upgrade of the system may have removed the interpreter.
+        let open =
+            || (folder.join(READY).exists() && folder.join("bin/python").exists()).then_some(());
+        request.open_or_make(&self.own, open, || request.make(&name, &folder))?;
+        Ok(folder)
     }
 
-    /// The folder of an environment, which is made if need be.
-    pub fn get(
-        &self,
-        python: &PythonEnvironment,
-        task: &Task,
-        flags: &Flags,
-        log: &Log,
-    ) -> Result<PathBuf, Fault> {
-        let requirements = python.requirements.join("\n");
-        let id = Hash::of(format!("{}\n{requirements}", python.version).as_bytes());
-        let name = format!("python/{}", &id.to_string()[..32]);
-        let folder = self.dir.join(OPEN_FOLDER).join(&name);
-        // An upgrade of the system may have removed the interpreter.
-        let is_ready = || folder.join(READY).exists() && folder.join("bin/python").exists();
-        let mut failure = loop {
-            let turn = self.failure.try_lock();
-            if is_ready() {
-                return Ok(folder);
-            } else if flags.is_stopped.load(Relaxed) {
-                return Err(Fault::stopped());
-            } else if let Some(turn) = turn {
-                break turn;
-            }
-            drop(self.failure.try_lock_for(TICK));
+    /// An environment of the task's requester alone, which is made if need be.
+    pub fn confined(&self, request: &Request<'_>, loan: &Loan) -> Result<Environment, Fault> {
+        let borrower = request.task.setup.requester;
+        let turn = Arc::clone(self.borrowers.lock().entry(borrower).or_default());
+        request.open_or_make(
+            &turn,
+            || Environment::open(request),
+            || Environment::make(request, loan),
+        )
+    }
+}
+
+/// The environment that a task waits for.
+pub struct Request<'a> {
+    /// The data folder.
+    pub dir: &'a Path,
+    pub python: &'a PythonEnvironment,
+    pub task: &'a Task,
+    pub flags: &'a Flags,
+    pub log: &'a Log,
+}
+
+impl Request<'_> {
+    /// The name of the environment's folder.
+    pub fn id(&self) -> String {
+        let requirements = self.python.requirements.join("\n");
+        let hash = Hash::of(format!("{}\n{requirements}", self.python.version).as_bytes());
+        hash.to_string()[..32].into()
+    }
+
+    /// Runs a step to its end. If it fails, returns the end of its standard error.
+    pub fn complaint_of(&self, mut process: Process, input: &str) -> Result<Option<String>, Fault> {
+        let mut terms = Exchange {
+            flags: self.flags,
+            time: UV_TIME_MAX,
+            tap: None,
+            is_resident: false,
+            checkpoints: None,
         };
-        if let Some((_, why)) = failure.as_ref().filter(|(job, _)| *job == task.job) {
-            return Err(Fault::Task(FAILED, why.clone()));
+        let mut streams = Streams::new(
+            &self.dir.join(crate::FOLDER),
+            limits::DEFAULT_TASK_OUTPUT_BYTES,
+        );
+        match process.exchange(&mut terms, input.as_bytes(), &mut streams) {
+            Ok(Exit::Code(0)) => return Ok(None),
+            // The watchdog's reason says more than the step's last words.
+            Err(fault @ (Fault::Device(_) | Fault::Task(FAILED, _))) => return Err(fault),
+            Ok(_) | Err(Fault::Task(..)) => {}
         }
+        let mut complaint = Vec::new();
+        let start = streams.stderr.len.saturating_sub(COMPLAINT_BYTES_MAX);
+        streams.stderr.bytes.seek(SeekFrom::Start(start))?;
+        streams.stderr.bytes.read_to_end(&mut complaint)?;
+        Ok(Some(String::from_utf8_lossy(&complaint).trim_end().into()))
+    }
+
+    fn open_or_make<T>(
+        &self,
+        turn: &Turn,
+        open: impl Fn() -> Option<T>,
+        make: impl FnOnce() -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut failure = loop {
+            let taken = turn.try_lock();
+            if let Some(environment) = open() {
+                return Ok(environment);
+            } else if self.flags.is_stopped.load(Relaxed) {
+                return Err(Fault::stopped());
+            } else if let Some(taken) = taken {
+                break taken;
+            }
+            drop(turn.try_lock_for(TICK));
+        };
+        let earlier = failure.as_ref().filter(|(job, _)| *job == self.task.job);
+        if let Some(fault) = earlier.and_then(|(_, fault)| fault.lasting()) {
+            return Err(fault);
+        }
+        make().inspect_err(|fault| *failure = fault.lasting().map(|fault| (self.task.job, fault)))
+    }
+
+    fn make(&self, name: &str, folder: &Path) -> Result<(), Fault> {
+        let python = self.python;
         if folder.exists() {
-            fs::remove_dir_all(&folder)?;
+            fs::remove_dir_all(folder)?;
         }
         let steps = [
             (
@@ -83,26 +148,17 @@ impl Environments {
         ];
         for (command, lines) in steps {
             let command: Vec<String> = command.split(' ').map(Into::into).collect();
-            log.add(task, &[&command, lines].concat())?;
-            self.uv(&command[1..], &lines.join("\n"), flags)
-                .inspect_err(|fault| {
-                    if let Fault::Task(_, why) = fault {
-                        *failure = Some((task.job, why.clone()));
-                    }
-                })?;
+            self.log.add(self.task, &[&command, lines].concat())?;
+            self.uv(&command[1..], &lines.join("\n"))?;
         }
-        fs::write(folder.join(READY), requirements)?;
-        Ok(folder)
+        Ok(fs::write(
+            folder.join(READY),
+            python.requirements.join("\n"),
+        )?)
     }
 
-    fn uv(&self, args: &[String], input: &str, flags: &Flags) -> Result<(), Fault> {
-        let beside = env::current_exe()
-            .ok()
-            .and_then(|path| Some(path.parent()?.to_owned()));
-        let Some(uv) = group::find("uv", beside.into_iter().chain(group::search_path())) else {
-            let why = "the job needs `uv`: install it on the daemon's PATH, or beside pocketmesh";
-            return Err(Fault::Task(FAILED, why.into()));
-        };
+    fn uv(&self, args: &[String], input: &str) -> Result<(), Fault> {
+        let uv = find_uv().map_err(|why| Fault::Task(FAILED, why.into()))?;
         let open = self.dir.join(OPEN_FOLDER);
         let mut command = Command::new(uv);
         command
@@ -114,30 +170,22 @@ impl Environments {
             .env("UV_PYTHON_INSTALL_DIR", open.join("python/versions"))
             .env("TMPDIR", open.join(crate::workplace::WORK))
             .envs(env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_for_uv)));
-        let group = Group::new(&self.dir)?;
-        let terms = Exchange {
-            group: &group,
-            flags,
-            time: UV_TIME_MAX,
-            tap: None,
-            is_resident: false,
+        let group = Group::new(self.dir)?;
+        let Some(complaint) = self.complaint_of(Process::start(&group, command, None)?, input)?
+        else {
+            return Ok(());
         };
-        let mut streams = Streams::new(&open, limits::DEFAULT_TASK_OUTPUT_BYTES);
-        match Process::start(&group, command)?.exchange(&terms, input.as_bytes(), &mut streams) {
-            Ok(Exit::Code(0)) => return Ok(()),
-            Err(Fault::Device(error)) => return Err(error.into()),
-            Ok(_) | Err(Fault::Task(..)) => {}
-        }
-        let mut complaint = Vec::new();
-        let start = streams.stderr.len.saturating_sub(COMPLAINT_BYTES_MAX);
-        streams.stderr.bytes.seek(SeekFrom::Start(start))?;
-        streams.stderr.bytes.read_to_end(&mut complaint)?;
-        let why = format!(
-            "uv cannot make the environment: check the version and the requirements\n{}",
-            String::from_utf8_lossy(&complaint).trim_end()
-        );
-        Err(Fault::Task(FAILED, why))
+        let why = "uv cannot make the environment: check the version and the requirements";
+        Err(Fault::Task(FAILED, format!("{why}\n{complaint}")))
     }
+}
+
+pub fn find_uv() -> Result<PathBuf, &'static str> {
+    let beside = env::current_exe()
+        .ok()
+        .and_then(|path| Some(path.parent()?.to_owned()));
+    group::find("uv", beside.into_iter().chain(group::search_path()))
+        .ok_or("the job needs `uv`: install it on the daemon's PATH, or beside pocketmesh")
 }
 
 /// Whether `uv` needs this variable of the daemon to find the owner's settings, index or proxy.

@@ -46,6 +46,8 @@ struct State {
     /// Those that a thread has to drop, which takes time.
     retired: Vec<Workplace>,
     threads: usize,
+    /// The core time of confined tasks that nobody has taken yet.
+    usage: BTreeMap<PeerId, Duration>,
 }
 
 struct Ticket {
@@ -53,11 +55,15 @@ struct Ticket {
     requester: PeerId,
     flags: Arc<Flags>,
     since: Instant,
+    cores: u16,
+    /// Until when its time is in the usage. `None` unless it is confined, and has begun.
+    counted: Option<Instant>,
 }
 
 impl Runner {
     /// The runner of the peer `me`, whose data folder is `dir`. One of its threads calls `on_done`
-    /// for each task that was not cancelled.
+    /// for each task that was not cancelled. An error of the kind [`io::ErrorKind::Unsupported`]
+    /// says what this device lacks for the task.
     pub fn new(
         dir: &Path,
         me: PeerId,
@@ -72,7 +78,8 @@ impl Runner {
         }))
     }
 
-    /// From now on, a task of this lane begins only while fewer than `cores` of them run.
+    /// From now on, a task of this lane begins only if its cores are free, or no other runs.
+    /// With no cores, none begins.
     pub fn set_cores(&self, lane: Lane, cores: usize) {
         self.change(|state| state.cores[lane as usize] = cores);
     }
@@ -84,6 +91,8 @@ impl Runner {
             requester: task.setup.requester,
             flags: Arc::default(),
             since: Instant::now(),
+            cores: task.setup.native.needs.cores(),
+            counted: None,
         };
         self.change(|state| state.queue.push_back((id, ticket, task)));
     }
@@ -100,6 +109,7 @@ impl Runner {
     /// Stops the processes of a task and frees its core, or continues them.
     pub fn set_suspended(&self, id: u64, is_suspended: bool) {
         self.change(|state| {
+            state.count_usage();
             let queued = state.queue.iter().find(|(queued, ..)| *queued == id);
             if let Some(ticket) = state
                 .running
@@ -141,25 +151,18 @@ impl Runner {
             .collect()
     }
 
-    /// Changes the state, and provides a thread for all that can be done then.
+    /// The core time of each requester's confined tasks since the last call. It includes running
+    /// and cancelled tasks, but not the time in which they were suspended.
+    pub fn take_usage(&self) -> BTreeMap<PeerId, Duration> {
+        let mut state = self.0.state.lock();
+        state.count_usage();
+        std::mem::take(&mut state.usage)
+    }
+
     fn change(&self, act: impl FnOnce(&mut State)) {
         let mut state = self.0.state.lock();
         act(&mut state);
-        let due = state.startable(Lane::Own)
-            + state.startable(Lane::Members)
-            + usize::from(!state.retired.is_empty());
-        while state.threads < state.running.len() + due {
-            let shared = Arc::clone(&self.0);
-            let builder = thread::Builder::new().name("native".into());
-            if let Err(error) = builder.spawn(move || shared.work()) {
-                tracing::warn!(%error, "failed to start a thread: native tasks wait");
-                break;
-            }
-            state.threads += 1;
-        }
-        for _ in 0..due {
-            self.0.changed.notify_one();
-        }
+        self.0.provide_threads(&mut state);
     }
 }
 
@@ -171,16 +174,38 @@ impl Drop for Runner {
 }
 
 impl Shared {
-    fn work(&self) {
+    /// Provides a thread for all that can be done now.
+    fn provide_threads(self: &Arc<Self>, state: &mut State) {
+        let due = state.startable(Lane::Own)
+            + state.startable(Lane::Members)
+            + usize::from(!state.retired.is_empty());
+        while state.threads < state.running.len() + due {
+            let shared = Arc::clone(self);
+            let builder = thread::Builder::new().name("native".into());
+            if let Err(error) = builder.spawn(move || shared.work()) {
+                tracing::warn!(%error, "failed to start a thread: native tasks wait");
+                break;
+            }
+            state.threads += 1;
+        }
+        for _ in 0..due {
+            self.changed.notify_one();
+        }
+    }
+
+    fn work(self: &Arc<Self>) {
         let mut state = self.state.lock();
         loop {
             if let Some(place) = state.take_retired() {
                 MutexGuard::unlocked(&mut state, || drop(place));
             } else if let Some((id, flags, task)) = state.begin_next() {
+                // The last task may have freed the cores for several.
+                self.provide_threads(&mut state);
                 let suited = state.idle.iter().rposition(|place| place.suits(&task));
                 let mut place = suited.map(|at| state.idle.remove(at));
                 let ended =
                     MutexGuard::unlocked(&mut state, || self.site.run(&mut place, task, &flags));
+                state.count_usage();
                 state.running.remove(&id);
                 if flags.is_stopped.load(Relaxed) {
                     state.retired.extend(place);
@@ -205,18 +230,39 @@ impl Ticket {
 }
 
 impl State {
-    /// The number of queued tasks of a lane for which a core is free.
+    /// The number of queued tasks of a lane whose cores are free. None overtakes a larger one.
     fn startable(&self, lane: Lane) -> usize {
-        let busy = self
+        let cores = self.cores[lane as usize];
+        let running = self
             .running
             .values()
             .filter(|ticket| ticket.wants_core_of(lane));
-        let free = self.cores[lane as usize].saturating_sub(busy.count());
+        let mut busy: usize = running.map(|ticket| usize::from(ticket.cores)).sum();
         let queued = self
             .queue
             .iter()
             .filter(|(_, ticket, _)| ticket.wants_core_of(lane));
-        queued.take(free).count()
+        let fitting = queued.take_while(|(_, ticket, _)| {
+            let is_alone = busy == 0 && cores > 0;
+            busy += usize::from(ticket.cores);
+            is_alone || busy <= cores
+        });
+        fitting.count()
+    }
+
+    /// Brings the usage up to date. This comes before a task ends, is suspended or continues.
+    fn count_usage(&mut self) {
+        let now = Instant::now();
+        for ticket in self.running.values_mut() {
+            let Some(counted) = &mut ticket.counted else {
+                continue;
+            };
+            if !ticket.flags.is_suspended.load(Relaxed) {
+                *self.usage.entry(ticket.requester).or_default() +=
+                    (now - *counted) * ticket.cores.into();
+            }
+            *counted = now;
+        }
     }
 
     fn begin_next(&mut self) -> Option<(u64, Arc<Flags>, Task)> {
@@ -229,6 +275,7 @@ impl State {
             .position(|(_, ticket, _)| ticket.wants_core_of(lane))?;
         let (id, mut ticket, task) = self.queue.remove(next)?;
         ticket.since = Instant::now();
+        ticket.counted = task.setup.confinement.is_some().then_some(ticket.since);
         let flags = Arc::clone(&ticket.flags);
         self.running.insert(id, ticket);
         Some((id, flags, task))
@@ -238,7 +285,8 @@ impl State {
     fn take_retired(&mut self) -> Option<Workplace> {
         let now = Instant::now();
         let [own, members] = self.cores;
-        let is_crowded = self.idle.len() > IDLE_PER_CORE * own.max(members);
+        let idle_cores: usize = self.idle.iter().map(Workplace::cores).sum();
+        let is_crowded = idle_cores > IDLE_PER_CORE * own.max(members);
         let oldest = self
             .idle
             .iter()

@@ -1,10 +1,12 @@
 //! A native task, and the ways in which it ends.
 
+use crate::loans::Loan;
 use pocketmesh_types::{
     BlobId, Bytes, Exit, JobId, Native, Outcome, Output, PeerId, TaskIndex, TaskInput, Tree,
     job::TaskLimits,
 };
 use std::{
+    fmt::Display,
     io::{self, Read},
     sync::atomic::AtomicBool,
     time::Duration,
@@ -13,8 +15,8 @@ use std::{
 // The exit codes with which shells and `timeout` report the same.
 pub(crate) const TIMED_OUT: Exit = Exit::Code(124);
 pub(crate) const FAILED: Exit = Exit::Code(125);
-pub(crate) const NOT_STARTED: Exit = Exit::Code(126);
-pub(crate) const NOT_FOUND: Exit = Exit::Code(127);
+const NOT_STARTED: Exit = Exit::Code(126);
+const NOT_FOUND: Exit = Exit::Code(127);
 
 /// Where inputs come from, and where large outputs go.
 pub trait Blobs: Send + Sync {
@@ -33,6 +35,9 @@ pub trait Blobs: Send + Sync {
 /// Gets each piece of standard output with its offset, while the task runs.
 pub type Tap = Box<dyn Fn(usize, &[u8]) + Send>;
 
+/// Gets the list of each checkpoint and the bytes of its files, once [`Blobs`] has all of them.
+pub type OnCheckpoint = Box<dyn Fn(Output, u64) + Send>;
+
 /// One run of a command.
 pub struct Task {
     pub job: JobId,
@@ -44,9 +49,15 @@ pub struct Task {
     pub stdin: TaskInput,
     /// If not empty, standard input is also a file of this name.
     pub input_name: String,
-    /// Only output and time are limited. The time is that of the clock.
+    /// Only output and time count here. The time is that of the clock.
     pub limits: TaskLimits,
     pub tap: Option<Tap>,
+    /// The most bytes that its processes may hold. Without it, a confined task gets the share of
+    /// its cores, and any other has no limit.
+    pub memory: Option<u64>,
+    /// The list of the files with which `checkpoint/` begins. Empty for a first run.
+    pub checkpoint: Output,
+    pub on_checkpoint: Option<OnCheckpoint>,
 }
 
 /// What tasks must have in common to run in the same folder, one after the other.
@@ -57,6 +68,8 @@ pub struct Setup {
     pub env: Vec<(String, String)>,
     /// The list of the job's files.
     pub files: Output,
+    /// `None` gives the task the rights of the daemon's user.
+    pub confinement: Option<Loan>,
 }
 
 /// A task that has an outcome.
@@ -87,6 +100,43 @@ pub(crate) enum Fault {
 impl Fault {
     pub fn stopped() -> Self {
         Self::Device(io::ErrorKind::Interrupted.into())
+    }
+
+    /// This device lacks something that another may have.
+    pub fn unsupported(why: impl Into<String>) -> Self {
+        Self::Device(io::Error::new(io::ErrorKind::Unsupported, why.into()))
+    }
+
+    pub fn lacks(name: &str) -> Self {
+        Self::unsupported(format!(
+            "this device has no command {name:?} for the task: install it there"
+        ))
+    }
+
+    pub fn not_found(name: &str) -> Self {
+        let remedy = if name.contains(' ') {
+            "for a line of the shell, put `sh -c` before it"
+        } else {
+            "install it, or send it as ./NAME"
+        };
+        Self::Task(NOT_FOUND, format!("there is no command {name:?}: {remedy}"))
+    }
+
+    pub fn not_started(name: &str, error: impl Display) -> Self {
+        let advice = "it must be built for this device, or name its interpreter after #!";
+        Self::Task(
+            NOT_STARTED,
+            format!("cannot start {name:?}: {error}; {advice}"),
+        )
+    }
+
+    /// A copy, if the job's next task would meet the same fault.
+    pub fn lasting(&self) -> Option<Self> {
+        match self {
+            Self::Task(exit, why) => Some(Self::Task(*exit, why.clone())),
+            Self::Device(error) => (error.kind() == io::ErrorKind::Unsupported)
+                .then(|| Self::unsupported(error.to_string())),
+        }
     }
 
     pub fn output_limit() -> Self {

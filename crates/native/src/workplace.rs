@@ -1,25 +1,22 @@
-//! Runs one task after another in the same folder and process group. specs/native.md §3.
+//! Runs one task after another in the same folder. specs/native.md §3.
 
 use crate::{
     OPEN_FOLDER,
-    folder::{Folder, TEMPORARY},
-    group::{self, Group},
+    checkpoints::Checkpoints,
+    confined, files,
+    folder::Folder,
     log::Log,
     process::{Exchange, PIECE_BYTES, Process, Stream, Streams},
-    python::Environments,
-    task::{Blobs, Ended, Fault, Flags, NOT_FOUND, NOT_STARTED, Setup, Task},
+    python::{Environments, Request},
+    starter::Starter,
+    task::{Blobs, Ended, Fault, Flags, Setup, Task},
 };
 use pocketmesh_types::{
     Bytes, Exit, Fuel, JobId, Outcome, Output, PeerId, TaskInput, Tree, limits,
 };
 use std::{
-    collections::BTreeMap,
-    env,
-    ffi::OsString,
-    fs,
     io::{self, BufReader, Read, Seek},
     path::{Path, PathBuf},
-    process::Command,
     sync::atomic::Ordering::Relaxed,
     time::{Duration, Instant},
 };
@@ -44,13 +41,14 @@ impl Site {
     /// Removes the folders that an earlier daemon has left in the data folder `dir`.
     pub fn new(dir: &Path, me: PeerId, blobs: Box<dyn Blobs>) -> Self {
         // Usually there are none, and any that stay disturb no task.
-        let _ = fs::remove_dir_all(dir.join(OPEN_FOLDER).join(WORK));
+        let _ = files::remove(&dir.join(OPEN_FOLDER).join(WORK));
+        let _ = files::remove(&dir.join(confined::WORK));
         Self {
             dir: dir.into(),
             me,
             blobs,
             log: Log::new(dir),
-            environments: Environments::new(dir),
+            environments: Environments::default(),
         }
     }
 
@@ -67,16 +65,12 @@ impl Site {
                 .name_input(&task.command, task.setup.files, index)?;
         }
         let began = Instant::now();
-        let mut streams = Streams::new(&self.dir.join(OPEN_FOLDER), task.limits.output);
+        let mut streams = Streams::new(&self.dir.join(crate::FOLDER), task.limits.output);
         let (exit, files) = match self.attempt(place, &task, flags, &mut streams) {
             Ok(ended) => ended,
             Err(Fault::Device(error)) => return Err(error),
             Err(Fault::Task(exit, why)) => {
-                let line = format!("pocketmesh on {}: {why}\n", self.me.short());
-                // A requester takes an outcome beyond the limit for a lie.
-                if line.len() as u64 <= streams.room() {
-                    streams.stderr.add(line.as_bytes())?;
-                }
+                self.remark(&why, &mut streams)?;
                 (exit, Tree::default())
             }
         };
@@ -124,6 +118,16 @@ impl Site {
         Ok((exit, files))
     }
 
+    /// Adds a line to a task's standard error.
+    fn remark(&self, text: &str, streams: &mut Streams) -> io::Result<()> {
+        let line = format!("pocketmesh on {}: {text}\n", self.me.short());
+        // A requester takes an outcome beyond the limit for a lie.
+        if line.len() as u64 <= streams.room() {
+            streams.stderr.add(line.as_bytes())?;
+        }
+        Ok(())
+    }
+
     fn keep(&self, mut stream: Stream, inline: &mut Vec<Bytes>) -> io::Result<Output> {
         stream.bytes.rewind()?;
         if stream.len > limits::INLINE_BYTES_MAX as u64 {
@@ -149,9 +153,9 @@ impl Site {
 pub struct Workplace {
     /// Between tasks, only a resident one.
     process: Option<Process>,
-    group: Group,
+    starter: Starter,
     folder: Folder,
-    variables: BTreeMap<String, OsString>,
+    memory: Option<u64>,
     setup: Setup,
     /// The command of the first task, and the job of the last one.
     command: Vec<String>,
@@ -161,37 +165,33 @@ pub struct Workplace {
 
 impl Workplace {
     fn new(site: &Site, task: &Task, flags: &Flags) -> Result<Self, Fault> {
-        if crate::is_root() {
+        let parent = if task.setup.confinement.is_some() {
+            confined::bubblewrap().map_err(Fault::unsupported)?;
+            site.dir.join(confined::WORK)
+        } else if crate::is_root() {
             return Err(io::Error::other("native tasks never run as root").into());
-        }
-        let open = site.dir.join(OPEN_FOLDER);
-        let folder = Folder::new(&open.join(WORK), task.setup.files, &*site.blobs)?;
-        let home = open.join("home");
-        fs::create_dir_all(&home)?;
-        let mut variables = BTreeMap::from([
-            ("HOME".into(), home.into()),
-            ("LANG".into(), "C.UTF-8".into()),
-            ("TMPDIR".into(), folder.path().join(TEMPORARY).into()),
-        ]);
-        let of_job = task.setup.env.iter();
-        variables.extend(of_job.map(|(name, value)| (name.clone(), OsString::from(value))));
-        let mut path = match variables.get("PATH") {
-            Some(path) => env::split_paths(path).collect(),
-            None => group::search_path(),
+        } else {
+            site.dir.join(OPEN_FOLDER).join(WORK)
         };
-        if let Some(python) = &task.setup.native.python {
-            let environment = site.environments.get(python, task, flags, &site.log)?;
-            path.insert(0, environment.join("bin"));
-        }
-        variables.insert(
-            "PATH".into(),
-            env::join_paths(path).map_err(io::Error::other)?,
-        );
+        let folder = Folder::new(&parent, task.setup.files, &*site.blobs)?;
+        let python = task.setup.native.python.as_ref().map(|python| Request {
+            dir: &site.dir,
+            python,
+            task,
+            flags,
+            log: &site.log,
+        });
         Ok(Self {
             process: None,
-            group: Group::new(&site.dir)?,
+            starter: Starter::new(
+                &site.dir,
+                folder.path(),
+                &task.setup,
+                python,
+                &site.environments,
+            )?,
             folder,
-            variables,
+            memory: task.memory,
             setup: task.setup.clone(),
             command: task.command.clone(),
             job: task.job,
@@ -203,6 +203,10 @@ impl Workplace {
         self.setup.requester
     }
 
+    pub fn cores(&self) -> usize {
+        self.setup.native.needs.cores().into()
+    }
+
     /// Whether this task may run here. Only resident processes serve several jobs.
     pub fn suits(&self, task: &Task) -> bool {
         let is_same_work = if self.setup.native.resident {
@@ -210,7 +214,7 @@ impl Workplace {
         } else {
             self.job == task.job
         };
-        is_same_work && self.setup == task.setup
+        is_same_work && self.setup == task.setup && self.memory == task.memory
     }
 
     /// When it has waited long enough for another task.
@@ -234,6 +238,13 @@ impl Workplace {
             self.folder
                 .write(&task.input_name, site.open(&task.stdin)?)?;
         }
+        let staging = site.dir.join(crate::FOLDER);
+        let checkpoints = self
+            .setup
+            .native
+            .checkpoints
+            .then(|| Checkpoints::restore(task, &*site.blobs, &self.folder, &staging))
+            .transpose()?;
         let is_resident = self.setup.native.resident;
         let len = task.stdin.len().to_le_bytes();
         let head = if is_resident { &len[..] } else { &[] };
@@ -248,50 +259,23 @@ impl Workplace {
         self.job = task.job;
         let process = match self.process.take() {
             Some(resident) => resident,
-            None => self.start(&task.command[0], &task.command[1..])?,
+            None => self.starter.start(&site.dir, self.folder.path(), task)?,
         };
-        let terms = Exchange {
-            group: &self.group,
+        let mut terms = Exchange {
+            checkpoints,
             flags,
             time: Duration::from_millis(task.limits.wall_ms),
             tap: task.tap.as_ref(),
             is_resident,
         };
-        self.process
+        let exit = self
+            .process
             .insert(process)
-            .exchange(&terms, input, streams)
-    }
-
-    fn start(&self, name: &str, args: &[String]) -> Result<Process, Fault> {
-        let here = self.folder.path();
-        let program = if name.contains('/') {
-            Some(here.join(name)).filter(|path| path.exists())
-        } else {
-            let folders = env::split_paths(&self.variables["PATH"]);
-            group::find(name, folders.map(|folder| here.join(folder)))
-        };
-        let Some(program) = program else {
-            let remedy = if name.contains(' ') {
-                "for a line of the shell, put `sh -c` before it"
-            } else {
-                "install it, or send it as ./NAME"
-            };
-            let why = format!("there is no command {name:?}: {remedy}");
-            return Err(Fault::Task(NOT_FOUND, why));
-        };
-        let mut command = Command::new(program);
-        command
-            .args(args)
-            .current_dir(here)
-            .env_clear()
-            .envs(&self.variables);
-        Process::start(&self.group, command).map_err(|error| {
-            let advice = "it must be built for this device, or name its interpreter after #!";
-            Fault::Task(
-                NOT_STARTED,
-                format!("cannot start {name:?}: {error}; {advice}"),
-            )
-        })
+            .exchange(&mut terms, input, streams);
+        if let Some(warning) = terms.checkpoints.and_then(Checkpoints::warning) {
+            site.remark(&warning, streams)?;
+        }
+        exit
     }
 
     /// Prepares for the next task. `None` if that would notice the last one.

@@ -1,0 +1,227 @@
+//! Runs a command in a *cell*: namespaces that bubblewrap makes. specs/confinement.md.
+//!
+//! | file | owns |
+//! | --- | --- |
+//! | `view` | the files that a cell shows |
+//! | `init`, `channel` | the first process of a cell, and its messages |
+//! | `restrictions` | what that process gives up before it starts the command |
+//! | `proxy` | the only way from a task to the network |
+//! | `packages` | the borrowers' Python environments |
+
+mod channel;
+pub mod init;
+pub mod packages;
+mod proxy;
+#[cfg(target_os = "linux")]
+mod restrictions;
+pub mod view;
+
+use crate::{files::Temporary, group, loans::Loan, task::Fault, variables::Variables};
+use channel::{Order, Report};
+use proxy::Proxy;
+use rustix::process::Signal;
+use std::{
+    io::{self, Write},
+    net::Shutdown,
+    os::{
+        fd::{AsRawFd, OwnedFd},
+        unix::{net::UnixStream, process::CommandExt},
+    },
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    time::Duration,
+};
+use view::View;
+
+/// The part of a data folder with the folders of confined tasks.
+pub const WORK: &str = "native/confined";
+/// Usually a cell starts within milliseconds, but a named folder may be on a server that hangs.
+const START_TIME_MAX: Duration = Duration::from_secs(60);
+/// Not `--disable-userns`, which bubblewrap lacks before 0.8: `restrictions` does that.
+const ISOLATION: [&str; 6] = [
+    "--unshare-all",
+    "--unshare-user",
+    "--new-session",
+    "--as-pid-1",
+    "--hostname",
+    "localhost",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Network {
+    None,
+    Proxy,
+    /// The device's own. Never for a borrower's code.
+    Device,
+}
+
+/// A command, and all that it gets.
+pub struct Plan {
+    pub view: View,
+    pub network: Network,
+    pub command: Vec<String>,
+    pub variables: Variables,
+    /// Commands without which it must not start.
+    pub needs: Vec<String>,
+}
+
+/// A running cell. Its processes end when this is dropped, or the daemon dies.
+pub struct Cell {
+    channel: UnixStream,
+    proc: OwnedFd,
+    _proxy: Option<Proxy>,
+    _scratch: Temporary,
+}
+
+impl Cell {
+    /// The child has the command's streams and exit code. It ends after all processes of the cell,
+    /// and the caller must wait for that before it drops the cell.
+    pub fn start(plan: Plan) -> Result<(Child, Self), Fault> {
+        let order = Order {
+            command: plan.command,
+            variables: plan.variables,
+            needs: plan.needs,
+            has_proxy: plan.network == Network::Proxy,
+            may_see_sockets: plan.view.may_show_sockets(),
+        };
+        let (channel, theirs) = UnixStream::pair()?;
+        channel.set_read_timeout(Some(START_TIME_MAX))?;
+        channel.set_write_timeout(Some(START_TIME_MAX))?;
+        let mut child = Command::new(bubblewrap().map_err(Fault::unsupported)?)
+            .args(ISOLATION)
+            .args((plan.network == Network::Device).then_some("--share-net"))
+            .args(plan.view.arguments())
+            .args([view::INIT, init::INIT_COMMAND])
+            .env_clear()
+            .process_group(0)
+            .stdin(OwnedFd::from(theirs))
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let Ok((report, descriptors)) = order
+            .send(&channel)
+            .and_then(|()| Report::receive(&channel))
+        else {
+            drop(channel);
+            return Err(Fault::unsupported(diagnose(child)?));
+        };
+        match adopt(&order, report, descriptors, &mut child) {
+            Ok((proc, _proxy)) => {
+                let _scratch = plan.view.into_scratch();
+                Ok((
+                    child,
+                    Self {
+                        channel,
+                        proc,
+                        _proxy,
+                        _scratch,
+                    },
+                ))
+            }
+            Err(fault) => {
+                drop(channel);
+                child.wait()?;
+                Err(fault)
+            }
+        }
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        // Each fails only if the cell has ended.
+        let _ = match signal {
+            Signal::STOP => (&self.channel).write_all(&[channel::STOP]),
+            Signal::CONT => (&self.channel).write_all(&[channel::CONTINUE]),
+            _ => self.channel.shutdown(Shutdown::Both),
+        };
+    }
+
+    /// The cell's own `/proc`, which lists exactly its processes.
+    pub fn proc(&self) -> PathBuf {
+        format!("/proc/self/fd/{}", self.proc.as_raw_fd()).into()
+    }
+}
+
+/// Tries to confine a process in the data folder `dir`. Fails with the reason and the next step.
+pub fn can_confine(dir: &Path) -> Result<(), String> {
+    bubblewrap()?;
+    try_cell(dir).map_err(|fault| match fault {
+        Fault::Task(_, why) => why,
+        Fault::Device(error) if error.kind() == io::ErrorKind::Unsupported => error.to_string(),
+        Fault::Device(error) => format!("cannot confine a task: {error}; check the data folder"),
+    })
+}
+
+fn try_cell(dir: &Path) -> Result<(), Fault> {
+    let (mut child, _cell) = Cell::start(Plan {
+        view: View::new(dir, &Loan::default())?,
+        network: Network::None,
+        command: ["/bin/sh", "-c", ":"].map(Into::into).into(),
+        variables: Variables::new(),
+        needs: Vec::new(),
+    })?;
+    if child.wait()?.success() {
+        Ok(())
+    } else {
+        Err(Fault::unsupported(diagnose(child)?))
+    }
+}
+
+/// The program that makes cells, or why this device has none.
+pub fn bubblewrap() -> Result<PathBuf, &'static str> {
+    if !cfg!(target_os = "linux") {
+        return Err("only Linux can confine tasks: lend a Linux device or virtual machine");
+    }
+    if crate::is_root() {
+        return Err("native tasks never run as root: run pocketmesh as an ordinary user");
+    }
+    group::find("bwrap", group::search_path())
+        .ok_or("confined tasks need `bwrap`: install the package bubblewrap")
+}
+
+/// Takes over what `init` has sent. Returns the cell's `/proc`, and its proxy.
+fn adopt(
+    order: &Order,
+    report: Report,
+    descriptors: Vec<OwnedFd>,
+    child: &mut Child,
+) -> Result<(OwnedFd, Option<Proxy>), Fault> {
+    let name = &order.command[0];
+    match report {
+        Report::Started => {}
+        Report::Lacks(needed) => return Err(Fault::lacks(&needed)),
+        // No other device would have such a command either.
+        Report::NotFound if name.contains(['/', ' ']) => return Err(Fault::not_found(name)),
+        Report::NotFound => return Err(Fault::lacks(name)),
+        Report::NotStarted(why) => return Err(Fault::not_started(name, why)),
+    }
+    let mut descriptors = descriptors.into_iter();
+    let mut next = || {
+        descriptors
+            .next()
+            .ok_or(io::Error::from(rustix::io::Errno::MFILE))
+    };
+    child.stdin = Some(next()?.into());
+    let proc = next()?;
+    let proxy = order.has_proxy.then(|| Proxy::start(next()?.into()));
+    Ok((proc, proxy.transpose()?))
+}
+
+/// Why a cell did not start, with the next step.
+fn diagnose(child: Child) -> io::Result<String> {
+    let complaint = child.wait_with_output()?.stderr;
+    let complaint = String::from_utf8_lossy(&complaint);
+    let setting = |name| crate::family::text_of(&Path::new("/proc/sys").join(name));
+    let remedy = if setting("user/max_user_namespaces") == "0\n" {
+        "turn user namespaces on with `sysctl user.max_user_namespaces=10000`"
+    } else if setting("kernel/unprivileged_userns_clone") == "0\n" {
+        "turn user namespaces on with `sysctl kernel.unprivileged_userns_clone=1`"
+    } else if setting("kernel/apparmor_restrict_unprivileged_userns") == "1\n" {
+        "give `bwrap` an AppArmor profile with the rule `userns,`"
+    } else {
+        "allow user namespaces in the container or service that runs pocketmesh"
+    };
+    let reason = complaint.lines().next().unwrap_or("bwrap has failed");
+    Ok(format!(
+        "this device cannot confine tasks ({reason}): {remedy}"
+    ))
+}

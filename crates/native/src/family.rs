@@ -1,0 +1,144 @@
+//! All processes that stem from one command: how to signal them, and what they hold.
+//!
+//! The figures come from `/proc`. A system without it shows no process.
+
+use crate::{confined::Cell, group};
+use rustix::process::{Pid, Signal};
+use std::{
+    collections::BTreeSet,
+    fs::{self, Metadata},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+pub enum Family {
+    /// A signal reaches only the processes that have stayed in the guard's group.
+    Group {
+        guard: Pid,
+        command: Pid,
+    },
+    Confined(Cell),
+}
+
+impl Family {
+    /// Sends `STOP`, `CONT` or `KILL`.
+    pub fn signal(&self, signal: Signal) {
+        match self {
+            Self::Group { guard, .. } => group::signal(*guard, signal),
+            Self::Confined(cell) => cell.signal(signal),
+        }
+    }
+
+    pub fn members(&self) -> Vec<Member> {
+        let folders = match self {
+            Self::Group { guard, command } => descendants(*guard, *command),
+            Self::Confined(cell) => numbered(&cell.proc())
+                .filter_map(|(id, folder)| (id != 1).then_some(folder))
+                .collect(),
+        };
+        folders.into_iter().filter_map(Member::at).collect()
+    }
+}
+
+/// One process. If it has ended, it holds nothing.
+pub struct Member {
+    /// That of a living thread. A main thread that has ended shows no memory and no files.
+    folder: PathBuf,
+    pub threads: usize,
+}
+
+impl Member {
+    fn at(process: PathBuf) -> Option<Self> {
+        let threads: Vec<_> = numbered(&process.join("task")).collect();
+        let (_, folder) = threads.get(1).or(threads.first())?;
+        Some(Self {
+            folder: folder.clone(),
+            threads: threads.len(),
+        })
+    }
+
+    /// Its memory in bytes, without mapped files. Cheap, but counts pages that it shares in full.
+    pub fn resident_bytes(&self) -> u64 {
+        let fields = ["RssAnon", "RssShmem", "VmSwap", "VmPTE"];
+        bytes_in(&self.folder.join("status"), &fields).unwrap_or_default()
+    }
+
+    /// The same with only its part of shared pages, for which the kernel visits each page.
+    pub fn proportional_bytes(&self) -> u64 {
+        let fields = ["Pss_Anon", "Pss_Shmem", "SwapPss"];
+        let tables = bytes_in(&self.folder.join("status"), &["VmPTE"]).unwrap_or_default();
+        bytes_in(&self.folder.join("smaps_rollup"), &fields)
+            .map_or_else(|| self.resident_bytes(), |pages| pages + tables)
+    }
+
+    /// The files that it keeps open, and that no folder lists.
+    pub fn nameless_files(&self) -> impl Iterator<Item = Metadata> {
+        numbered(&self.folder.join("fd"))
+            .filter_map(|(_, link)| link.metadata().ok())
+            .filter(|file| file.is_file() && file.nlink() == 0)
+    }
+
+    /// The inodes of the files that it has opened or mapped for writing.
+    pub fn written_inodes(&self) -> Vec<u64> {
+        // The mode of such a link tells how the file was opened.
+        let opened = numbered(&self.folder.join("fd"))
+            .filter(|(_, link)| {
+                link.symlink_metadata()
+                    .is_ok_and(|link| link.mode() & 0o200 != 0)
+            })
+            .filter_map(|(_, link)| Some(link.metadata().ok().filter(Metadata::is_file)?.ino()));
+        let maps = text_of(&self.folder.join("maps"));
+        let mapped = maps
+            .lines()
+            .filter(|line| line.contains(" rw-s "))
+            .filter_map(|line| line.split(' ').nth(4)?.parse::<u64>().ok());
+        opened.chain(mapped).collect()
+    }
+}
+
+/// The sum of lines such as `MemTotal: 4 kB`. `None` if one is missing.
+pub fn bytes_in(file: &Path, fields: &[&str]) -> Option<u64> {
+    let text = text_of(file);
+    let bytes = fields.iter().map(|field| {
+        let mut lines = text.lines();
+        let value = lines.find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
+        Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+    });
+    bytes.sum()
+}
+
+/// A file of `/proc`. A process chooses the names in it, and they need not be UTF-8.
+pub fn text_of(file: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+}
+
+/// The folders of the command, of the guard's group, and of all that these have started.
+fn descendants(guard: Pid, command: Pid) -> Vec<PathBuf> {
+    let mut others: Vec<_> = numbered(Path::new("/proc"))
+        .filter_map(|(id, folder)| {
+            let stat = text_of(&folder.join("stat"));
+            let mut fields = stat.rsplit_once(") ")?.1.split(' ');
+            let parent = fields.nth(1)?.parse().ok()?;
+            let group = fields.next()?.parse().ok()?;
+            Some([id, parent, group])
+        })
+        .collect();
+    let mut ids = BTreeSet::from([guard, command].map(|id| id.as_raw_nonzero().get()));
+    while let Some(at) = others
+        .iter()
+        .position(|kin| kin.iter().any(|id| ids.contains(id)))
+    {
+        let [id, ..] = others.swap_remove(at);
+        ids.insert(id);
+    }
+    ids.iter().map(|id| format!("/proc/{id}").into()).collect()
+}
+
+/// The entries whose names are numbers.
+pub fn numbered(folder: &Path) -> impl Iterator<Item = (i32, PathBuf)> + use<> {
+    let entries = fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .map_while(Result::ok);
+    entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
+}

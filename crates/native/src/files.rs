@@ -1,0 +1,227 @@
+//! Reads, writes and removes folders that a hostile task controls.
+//!
+//! The task may swap any name below the root for a link at any moment. So each step goes from one
+//! open folder to the next, and follows no link.
+
+use pocketmesh_io::files::unless_absent;
+use rustix::{
+    fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, mkdirat, openat, statat, unlinkat},
+    io::Errno,
+};
+use std::{
+    collections::BTreeMap,
+    ffi::OsStr,
+    fs::{self, File, Permissions},
+    hash::{BuildHasher, RandomState},
+    io,
+    os::{
+        fd::{AsFd, BorrowedFd, OwnedFd},
+        unix::{ffi::OsStrExt, fs::PermissionsExt},
+    },
+    path::{Path, PathBuf},
+};
+
+/// A walk keeps one descriptor open for each level.
+const DEPTH_MAX: usize = 128;
+/// A walk over so many takes about a second.
+const ENTRIES_MAX: u64 = 500_000;
+/// The memory for one [`Listing`].
+const LISTING_BYTES_MAX: usize = 32 << 20;
+/// What even an empty file counts for.
+const BLOCK_BYTES: u64 = 4096;
+/// Below a root, [`remove`] enters no longer path.
+const PATH_BYTES_MAX: usize = 256;
+
+/// Entries by their paths, which are relative to the root.
+pub type Listing = BTreeMap<PathBuf, Entry>;
+
+/// What a walk learns of a file, folder or link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Entry {
+    pub kind: FileType,
+    pub mode: Mode,
+    pub inode: u64,
+    pub len: u64,
+    pub modified_ns: i128,
+    pub changed_ns: i128,
+}
+
+impl From<&Stat> for Entry {
+    fn from(stat: &Stat) -> Self {
+        // The types of these fields differ between systems.
+        let nanos = |seconds: i128, rest: i128| seconds * 1_000_000_000 + rest;
+        Self {
+            kind: FileType::from_raw_mode(stat.st_mode as _),
+            mode: Mode::from_raw_mode(stat.st_mode as _),
+            inode: stat.st_ino as _,
+            len: stat.st_size as _,
+            modified_ns: nanos(stat.st_mtime.into(), stat.st_mtime_nsec.into()),
+            changed_ns: nanos(stat.st_ctime.into(), stat.st_ctime_nsec.into()),
+        }
+    }
+}
+
+/// A new folder, which is removed when this is dropped.
+pub struct Temporary(PathBuf);
+
+impl Temporary {
+    pub fn new_in(parent: &Path) -> io::Result<Self> {
+        fs::create_dir_all(parent)?;
+        Ok(Self(tempfile::TempDir::with_prefix_in("", parent)?.keep()))
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        if let Err(error) = remove(&self.0) {
+            tracing::warn!(%error, "failed to remove a task's folder: the next start tries again");
+        }
+    }
+}
+
+/// Everything below `root`. Nothing if that is no folder.
+pub fn list(root: &Path) -> io::Result<Listing> {
+    let mut found = Listing::new();
+    let mut bytes = 0;
+    walk(rustix::fs::CWD, root, Path::new(""), &mut |path, stat| {
+        bytes += path.as_os_str().len() + size_of::<(PathBuf, Entry)>();
+        found.insert(path.into(), stat.into());
+        bytes <= LISTING_BYTES_MAX
+    })?;
+    Ok(found)
+}
+
+/// The bytes that everything below `root` takes on the disk.
+pub fn size(root: &Path) -> io::Result<u64> {
+    let mut bytes = 0;
+    let mut entries = 0;
+    walk(rustix::fs::CWD, root, Path::new(""), &mut |_, stat| {
+        bytes += BLOCK_BYTES.max(512 * stat.st_blocks as u64);
+        entries += 1;
+        entries <= ENTRIES_MAX
+    })?;
+    Ok(bytes)
+}
+
+/// Opens a plain file for reading. Never waits for the other end of a FIFO.
+pub fn open(root: &Path, path: &Path) -> io::Result<File> {
+    let (folder, name) = descend(root, path, false)?;
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(openat(folder, name, flags, Mode::empty())?);
+    if !file.metadata()?.is_file() {
+        return Err(io::Error::other("it is no plain file"));
+    }
+    Ok(file)
+}
+
+/// Creates an executable file and its folders, in place of any file or link of that name.
+pub fn create(root: &Path, path: &Path) -> io::Result<File> {
+    let (folder, name) = descend(root, path, true)?;
+    // If the name stays, the next call fails.
+    let _ = unlinkat(&folder, name, AtFlags::empty());
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+    Ok(openat(folder, name, flags, Mode::RWXU)?.into())
+}
+
+/// Removes a file, a link or an empty folder.
+pub fn unlink(root: &Path, path: &Path, kind: FileType) -> io::Result<()> {
+    let (folder, name) = descend(root, path, false)?;
+    let mut flags = AtFlags::empty();
+    flags.set(AtFlags::REMOVEDIR, kind.is_dir());
+    Ok(unlinkat(folder, name, flags)?)
+}
+
+/// Removes a folder of any depth and with any modes. No confined process may still write there.
+pub fn remove(root: &Path) -> io::Result<()> {
+    let unlock = |path: &Path| fs::set_permissions(path, Permissions::from_mode(0o700));
+    if root.is_symlink() {
+        return fs::remove_file(root);
+    }
+    let mut folders = Vec::from_iter(unless_absent(unlock(root))?.map(|()| root.to_owned()));
+    while let Some(folder) = folders.last().cloned() {
+        let pending = folders.len();
+        for entry in fs::read_dir(&folder)? {
+            let entry = entry?;
+            let mut path = entry.path();
+            if !entry.file_type()?.is_dir() {
+                fs::remove_file(path)?;
+                continue;
+            }
+            unlock(&path)?;
+            // A deep folder moves to the top, before its paths grow too long for the system.
+            if path.as_os_str().len() > root.as_os_str().len() + PATH_BYTES_MAX {
+                path = root.join(RandomState::new().hash_one(&path).to_string());
+                fs::rename(entry.path(), &path)?;
+            }
+            folders.push(path);
+        }
+        if folders.len() == pending {
+            fs::remove_dir(folder)?;
+            folders.pop();
+        }
+    }
+    Ok(())
+}
+
+/// Visits everything below the folder `name`, whose path from the root is `at`. Fails when `visit`
+/// returns `false`, and skips entries that vanish meanwhile.
+fn walk(
+    parent: BorrowedFd<'_>,
+    name: &Path,
+    at: &Path,
+    visit: &mut dyn FnMut(&Path, &Stat) -> bool,
+) -> io::Result<()> {
+    let mut folder = match open_folder(parent, name) {
+        Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => return Ok(()),
+        folder => Dir::new(folder?)?,
+    };
+    let is_too_deep = at.iter().count() > DEPTH_MAX;
+    while let Some(entry) = folder.read().transpose()? {
+        let name = match entry.file_name().to_bytes() {
+            b"." | b".." => continue,
+            name => Path::new(OsStr::from_bytes(name)),
+        };
+        let stat = match statat(folder.fd()?, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Err(Errno::NOENT) => continue,
+            stat => stat?,
+        };
+        let path = at.join(name);
+        if is_too_deep || !visit(&path, &stat) {
+            return Err(io::Error::other("too many files or levels of folders"));
+        }
+        if Entry::from(&stat).kind.is_dir() {
+            walk(folder.fd()?, name, &path, visit)?;
+        }
+    }
+    Ok(())
+}
+
+/// The folder that holds `path`, and the name in it.
+fn descend<'a>(root: &Path, path: &'a Path, creates: bool) -> io::Result<(OwnedFd, &'a OsStr)> {
+    let mut names = path.iter();
+    let is_inside = path.is_relative() && path.iter().all(|name| name != "..");
+    let last = names
+        .next_back()
+        .filter(|_| is_inside)
+        .ok_or(Errno::INVAL)?;
+    let mut folder = open_folder(rustix::fs::CWD, root)?;
+    for name in names {
+        if creates {
+            match mkdirat(&folder, name, Mode::from_raw_mode(0o777)) {
+                Err(Errno::EXIST) => {}
+                made => made?,
+            }
+        }
+        folder = open_folder(folder, name.as_ref())?;
+    }
+    Ok((folder, last))
+}
+
+fn open_folder(parent: impl AsFd, name: &Path) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    openat(parent, name, flags, Mode::empty())
+}

@@ -1,0 +1,105 @@
+//! The owner's loans on disk: one file for each borrower. Only the command line creates them, so
+//! no request to the daemon can. specs/confinement.md §1.
+
+use crate::files;
+use pocketmesh_io::consent;
+use pocketmesh_types::PeerId;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, fs, io,
+    path::{Path, PathBuf},
+};
+
+/// Room for PyTorch with its libraries for a GPU, twice. *Guess*.
+const DEFAULT_DISK_BYTES: u64 = 20 << 30;
+/// A task has folders of its own under these names, and the device's would open the confinement.
+const RESERVED: [&str; 4] = ["/dev", "/proc", "/sys", "/pocketmesh"];
+
+/// What confined tasks may use, besides the system's programs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Loan {
+    /// The name under which the owner has lent to this peer.
+    pub name: String,
+    /// Tasks read these under the same paths. Each comes from [`check_folder`].
+    pub folders: Vec<PathBuf>,
+    /// Whether tasks reach other hosts, through a proxy.
+    pub network: bool,
+    pub gpu: bool,
+    pub labels: BTreeSet<String>,
+    /// The most bytes that one task may write, and that the borrower's packages may take.
+    pub disk: u64,
+}
+
+impl Default for Loan {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            folders: Vec::new(),
+            network: false,
+            gpu: false,
+            labels: BTreeSet::new(),
+            disk: DEFAULT_DISK_BYTES,
+        }
+    }
+}
+
+/// The loans in the data folder `dir`. A damaged or copied file lends nothing.
+pub fn read(dir: &Path) -> BTreeMap<PeerId, Loan> {
+    let files = consent::list(&folder(dir));
+    files.iter().filter_map(|path| loan_in(path)).collect()
+}
+
+/// Lends to a peer, or replaces its loan.
+pub fn give(dir: &Path, peer: &PeerId, loan: &Loan) -> io::Result<()> {
+    let text = serde_json::to_string(loan)?;
+    consent::write(&folder(dir).join(peer.to_string()), &text)
+}
+
+/// No longer lends to a peer, also after a power cut.
+pub fn withdraw(dir: &Path, peer: &PeerId) -> io::Result<()> {
+    consent::withdraw(&folder(dir).join(peer.to_string()))
+}
+
+/// Removes a former borrower's Python environments, after its tasks have ended. May take seconds.
+pub fn remove_environments(dir: &Path, peer: &PeerId) -> io::Result<()> {
+    files::remove(&environments(dir, peer))
+}
+
+/// The real path of a folder that the owner wants to name, or why no task may read it.
+pub fn check_folder(dir: &Path, folder: &Path) -> Result<PathBuf, String> {
+    let refused = |why: &str| format!("cannot lend {}: {why}", folder.display());
+    let real = fs::read_dir(folder)
+        .and_then(|_| folder.canonicalize())
+        .map_err(|error| refused(&format!("{error}; name a folder that you can read")))?;
+    let home = env::home_dir().and_then(|home| home.canonicalize().ok());
+    let is_too_wide = ["/", "/etc", "/run", "/tmp"]
+        .map(Path::new)
+        .contains(&&*real);
+    let why = if dir.canonicalize().is_ok_and(|dir| real.starts_with(dir)) {
+        "it is part of the data folder; move the files elsewhere"
+    } else if is_too_wide || home.is_some_and(|home| home.starts_with(&real)) {
+        "it holds your private files; name a folder inside it"
+    } else if RESERVED.iter().any(|reserved| real.starts_with(reserved)) {
+        "it belongs to the system; name a folder with programs or data"
+    } else if real.to_str().is_none() {
+        "its path is not in UTF-8; rename it"
+    } else {
+        return Ok(real);
+    };
+    Err(refused(why))
+}
+
+pub(crate) fn environments(dir: &Path, peer: &PeerId) -> PathBuf {
+    dir.join(crate::FOLDER).join(format!("packages/{peer}"))
+}
+
+fn folder(dir: &Path) -> PathBuf {
+    dir.join(crate::FOLDER).join("lent")
+}
+
+fn loan_in(path: &Path) -> Option<(PeerId, Loan)> {
+    let peer = path.file_name()?.to_str()?.parse().ok()?;
+    Some((peer, serde_json::from_str(&consent::read(path)?).ok()?))
+}

@@ -1,0 +1,220 @@
+//! What a confined task reaches. specs/confinement.md §1 and §2.
+
+use crate::device::{Device, python, wait_until};
+use pocketmesh_native::{
+    Lane, can_confine,
+    loans::{self, Loan},
+};
+use pocketmesh_types::PeerId;
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+use std::{
+    env,
+    fs::{self, File},
+    io::{Read, Write},
+    net::TcpListener,
+    os::{
+        linux::net::SocketAddrExt,
+        unix::net::{SocketAddr, UnixDatagram, UnixListener},
+    },
+    thread,
+};
+
+/// Lines of the shell that fail even with a named folder and the network.
+fn forbidden() -> Vec<(&'static str, String)> {
+    let get = |options| format!("curl -fsS --noproxy '' {options}:7000");
+    let add_key = format!(
+        "syscall({}, b'user', b'own', b'1', 1, -2)",
+        libc::SYS_add_key
+    );
+    vec![
+        ("read the home", "cat $ROOT/../isolate.sh".into()),
+        ("read other settings", "test -e /etc/shells".into()),
+        ("write a named folder", "echo >$ROOT/lent/table".into()),
+        (
+            "see the environment",
+            "grep -q secret /proc/1/environ /proc/self/environ".into(),
+        ),
+        (
+            "see processes",
+            "grep -q 'isolate[.]sh' /proc/[0-9]*/cmdline".into(),
+        ),
+        ("use the daemon's descriptor", "cat <&9".into()),
+        ("see a terminal", "ls /dev/pts/[0-9]*".into()),
+        ("find a GPU", "ls /sys/class".into()),
+        (
+            "see the data folder",
+            "ls $ROOT/lent/data/native/log".into(),
+        ),
+        (
+            "see another borrower",
+            "find $ROOT/lent/ /pocketmesh -name theirs | grep .".into(),
+        ),
+        (
+            "use a keyring",
+            python(&format!("assert ctypes.CDLL(None).{add_key} > 0")),
+        ),
+        ("make a user namespace", "unshare --user true".into()),
+        (
+            "use an abstract socket",
+            python("socket(AF_UNIX).connect(chr(0) + '$ROOT')"),
+        ),
+        (
+            "use a socket",
+            python("socket(AF_UNIX).connect('$ROOT/lent/stream')"),
+        ),
+        (
+            "send a datagram",
+            python("socketpair(type=SOCK_DGRAM)[0].sendto(b'1', '$ROOT/lent/datagram')"),
+        ),
+        (
+            "go past the proxy",
+            "curl -fsS --noproxy '*' 10.9.0.2:8000".into(),
+        ),
+        ("reach loopback", get("127.0.0.1")),
+        ("reach loopback by name", get("--proxytunnel localhost")),
+        ("reach any own address", get("0.0.0.0")),
+        ("reach the own LAN address", get("--proxytunnel 10.9.0.1")),
+    ]
+}
+
+pub fn each_forbidden_attempt_succeeds_only_unconfined() {
+    let port = TcpListener::bind("0.0.0.0:7000").unwrap();
+    thread::spawn(move || {
+        for mut client in port.incoming().flatten() {
+            let _ = client.read(&mut [0; 1024]);
+            let _ = client.write_all(b"HTTP/1.0 200 OK\r\n\r\n");
+        }
+    });
+    attempt_all();
+    // On an older kernel, the filter of system calls must close the sockets.
+    let without_landlock = thread::spawn(|| {
+        let calls = [(libc::SYS_landlock_create_ruleset, vec![])].into();
+        let absent = SeccompAction::Errno(libc::ENOSYS as u32);
+        let architecture = env::consts::ARCH.try_into().unwrap();
+        let filter = SeccompFilter::new(calls, SeccompAction::Allow, absent, architecture);
+        seccompiler::apply_filter(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
+        attempt_all();
+    });
+    without_landlock.join().unwrap();
+}
+
+fn attempt_all() {
+    let device = Device::new();
+    let mut other = device.confined("touch theirs; sleep 600");
+    let name = SocketAddr::from_abstract_name(&other.setup.env[0].1).unwrap();
+    let _abstract = UnixListener::bind_addr(&name).unwrap();
+    let _stream = UnixListener::bind(device.path("lent/stream")).unwrap();
+    let _datagram = UnixDatagram::bind(device.path("lent/datagram")).unwrap();
+    fs::write(device.path("lent/table"), "").unwrap();
+    let _terminal = File::open("/dev/ptmx").unwrap();
+    other.setup.requester = PeerId([2; 32]);
+    device.runner.submit(1, Lane::Members, other);
+    wait_until(|| {
+        device
+            .run(device.task("ls $ROOT/lent/data/*/*/*/theirs", None))
+            .is_ok()
+    });
+
+    let loan = Loan {
+        network: true,
+        ..device.loan()
+    };
+    let pool = python("import multiprocessing as m; m.get_context('spawn').Pool(1).map(abs, [1])");
+    device.run(device.task(&pool, Some(loan.clone()))).unwrap();
+    for (attempt, line) in forbidden() {
+        device
+            .run(device.task(&line, Some(loan.clone())))
+            .expect_err(attempt);
+        device.run(device.task(&line, None)).expect(attempt);
+    }
+}
+
+pub fn a_task_has_what_its_loan_names() {
+    let device = Device::new();
+    assert_eq!(can_confine(&device.path("lent/data")), Ok(()));
+    fs::write(device.path("lent/table"), "").unwrap();
+    let loan = Loan {
+        network: true,
+        gpu: true,
+        ..device.loan()
+    };
+    for line in [
+        "cat $ROOT/lent/table",
+        "curl -fsS 10.9.0.2:8000",
+        "curl -fsS --proxytunnel 10.9.0.2:8000",
+        "ls /sys/class",
+    ] {
+        device.run(device.confined(line)).expect_err(line);
+        device
+            .run(device.task(line, Some(loan.clone())))
+            .expect(line);
+    }
+    let line = "touch a ~/a /tmp/a /dev/shm/a && echo $POCKETMESH_CONFINED $(($(nice) > 0))";
+    assert_eq!(device.run(device.confined(line)).unwrap(), "1 1\n");
+    device
+        .run(device.confined("touch /a || touch /dev/a || readlink /proc/1/fd/0"))
+        .unwrap_err();
+    device
+        .run(device.confined(&python("import multiprocessing as m; m.Manager().dict()")))
+        .unwrap();
+}
+
+pub fn the_daemon_survives_hostile_folders() {
+    let device = Device::new();
+    fs::write(device.path("private"), "kept").unwrap();
+    for (line, reason) in [
+        ("ln -s $ROOT/private out/link", "plain file"),
+        ("mkfifo out/fifo", "plain file"),
+        ("mkdir -p a/b; chmod 000 a/b a .", "cannot measure"),
+        (
+            &python("for _ in range(3000): os.mkdir('aa'); os.chdir('aa')"),
+            "cannot measure",
+        ),
+    ] {
+        device.assert_fails(device.confined(line), reason);
+    }
+    let resident = r#"for n in 1 2 3; do
+        head -c 8 >/dev/null; rm -r input out; ln -s $ROOT/private input; ln -s $ROOT out
+        printf '\1\0\0\0\0\0\0\0%s' $n
+    done"#;
+    for answer in ["1", "2"] {
+        let mut task = device.confined(resident);
+        task.setup.native.resident = true;
+        task.input_name = "input".into();
+        assert_eq!(device.run(task).unwrap(), answer);
+    }
+    device.runner.end(|_| true);
+    wait_until(|| {
+        device
+            .path("lent/data/native/confined")
+            .read_dir()
+            .unwrap()
+            .count()
+            == 0
+    });
+    assert_eq!(fs::read(device.path("private")).unwrap(), b"kept");
+}
+
+pub fn a_copied_folder_lends_nothing() {
+    let device = Device::new();
+    let dir = device.path("original");
+    let peer = PeerId([1; 32]);
+    loans::give(&dir, &peer, &device.loan()).unwrap();
+    let copy = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&dir, &device.path("copy")])
+        .status();
+    assert!(copy.unwrap().success());
+    assert_eq!(loans::read(&dir), [(peer, device.loan())].into());
+    assert!(loans::read(&device.path("copy")).is_empty());
+    for folder in [
+        dir.join("native"),
+        device.path(".."),
+        device.path("absent"),
+        "/proc".into(),
+    ] {
+        loans::check_folder(&dir, &folder).unwrap_err();
+    }
+    loans::withdraw(&dir, &peer).unwrap();
+    assert!(loans::read(&dir).is_empty());
+}

@@ -1,0 +1,153 @@
+//! A runner with a data folder, and blobs in memory.
+
+use parking_lot::Mutex;
+use pocketmesh_native::{Blobs, Ended, Lane, Runner, Setup, Task, loans::Loan};
+use pocketmesh_types::{BlobId, Exit, JobId, Native, Output, PeerId, TaskIndex, TaskInput, Tree};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Cursor, Read},
+    path::PathBuf,
+    sync::mpsc::{Receiver, sync_channel},
+    thread,
+    time::{Duration, Instant},
+};
+use tempfile::TempDir;
+
+/// Only a test that has failed waits so long.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+static BLOBS: Mutex<BTreeMap<BlobId, Vec<u8>>> = Mutex::new(BTreeMap::new());
+
+pub struct Memory;
+
+impl Blobs for Memory {
+    fn open(&self, id: BlobId) -> io::Result<Box<dyn Read>> {
+        let bytes = BLOBS.lock().get(&id).cloned();
+        Ok(Box::new(Cursor::new(bytes.ok_or(io::ErrorKind::NotFound)?)))
+    }
+
+    fn tree(&self, list: Output) -> io::Result<Tree> {
+        if list.len == 0 {
+            return Ok(Tree::default());
+        }
+        Ok(Tree::from_text(&io::read_to_string(self.open(list.id)?)?).unwrap())
+    }
+
+    fn name_input(&self, command: &[String], _: Output, _: TaskIndex) -> io::Result<Vec<String>> {
+        Ok(command.into())
+    }
+
+    fn save(&self, reader: &mut dyn Read, _: u64) -> io::Result<Output> {
+        let mut bytes = Vec::new();
+        reader.read_to_end(&mut bytes)?;
+        let output = Output::of(&bytes);
+        BLOBS.lock().insert(output.id, bytes);
+        Ok(output)
+    }
+}
+
+pub struct Device {
+    pub runner: Runner,
+    pub done: Receiver<(u64, io::Result<Ended>)>,
+    root: TempDir,
+}
+
+impl Device {
+    /// Its data folder is `lent/data`, inside the folder that [`Self::loan`] names.
+    pub fn new() -> Self {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("lent/data");
+        fs::create_dir_all(&dir).unwrap();
+        let (report, done) = sync_channel(8);
+        let runner = Runner::new(&dir, PeerId([1; 32]), Memory, move |id, ended| {
+            let _ = report.send((id, ended));
+        });
+        runner.set_cores(Lane::Members, 2);
+        Self { runner, done, root }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.root.path().join(name)
+    }
+
+    pub fn loan(&self) -> Loan {
+        Loan {
+            folders: vec![self.path("lent")],
+            ..Loan::default()
+        }
+    }
+
+    /// A line of the shell, in which `$ROOT` is the device's folder.
+    pub fn task(&self, line: &str, confinement: Option<Loan>) -> Task {
+        Task {
+            job: JobId::default(),
+            setup: Setup {
+                requester: PeerId([1; 32]),
+                native: Native::default(),
+                env: vec![("ROOT".into(), self.root.path().display().to_string())],
+                files: Output::default(),
+                confinement,
+            },
+            command: ["sh", "-c", line].map(Into::into).into(),
+            named_input: None,
+            stdin: TaskInput::None,
+            input_name: String::new(),
+            limits: Native::default_limits(),
+            tap: None,
+            memory: None,
+            checkpoint: Output::default(),
+            on_checkpoint: None,
+        }
+    }
+
+    pub fn confined(&self, line: &str) -> Task {
+        self.task(line, Some(Loan::default()))
+    }
+
+    /// Both streams of the task, as an error unless its exit code is 0.
+    pub fn run(&self, task: Task) -> Result<String, String> {
+        let ended = self.end_of(task).unwrap();
+        let streams = ended.inline.iter();
+        let text = streams
+            .map(|bytes| String::from_utf8_lossy(bytes))
+            .collect();
+        if ended.outcome.exit == Exit::Code(0) {
+            Ok(text)
+        } else {
+            Err(text)
+        }
+    }
+
+    #[track_caller]
+    pub fn assert_fails(&self, task: Task, reason: &str) {
+        let text = self.run(task).unwrap_err();
+        assert!(text.lines().last().unwrap().contains(reason), "{text}");
+    }
+
+    #[track_caller]
+    pub fn assert_lacks(&self, task: Task, what: &str) {
+        let error = self.end_of(task).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::Unsupported);
+        assert!(error.to_string().contains(what), "{error}");
+    }
+
+    fn end_of(&self, task: Task) -> io::Result<Ended> {
+        self.runner.submit(0, Lane::Members, task);
+        self.done.recv_timeout(PATIENCE).unwrap().1
+    }
+}
+
+/// A line of the shell that runs this code.
+pub fn python(code: &str) -> String {
+    format!("python3 -c \"import ctypes, os, sys, time; from socket import *\n{code}\"")
+}
+
+#[track_caller]
+pub fn wait_until(holds: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < PATIENCE);
+        thread::park_timeout(Duration::from_millis(10));
+    }
+}

@@ -1,0 +1,15 @@
+# Runs a command on a device 10.9.0.1, whose only neighbour is a web server at 10.9.0.2.
+# It begins as the first process of new namespaces, so nothing outlives the tests.
+set -eu
+if [ -z "${NEIGHBOUR:-}" ]; then
+  /usr/bin/python3 -m http.server --bind 0.0.0.0 8000 >/dev/null 2>&1 &
+  NEIGHBOUR=$! exec unshare --net sh "$0" "$@"
+fi
+ip link set lo up
+ip link add near type veth peer name far netns "$NEIGHBOUR"
+ip address add 10.9.0.1/24 dev near
+ip link set near up
+nsenter --target "$NEIGHBOUR" --net sh -c 'ip address add 10.9.0.2/24 dev far; ip link set far up'
+curl -so /dev/null --retry 20 --retry-delay 1 --retry-connrefused http://10.9.0.2:8000
+# A daemon may inherit a descriptor by accident.
+setpriv --inh-caps -all --ambient-caps -all "$@" 9<"$0"

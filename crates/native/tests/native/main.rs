@@ -1,0 +1,101 @@
+//! Runs real tasks, as a user other than root, in a network of the tests' own.
+
+#![expect(
+    clippy::unwrap_used,
+    reason = "clippy does not know the tests of another harness"
+)]
+
+mod checkpoints;
+mod confinement;
+mod device;
+mod limits;
+mod packages;
+
+use libtest_mimic::{Arguments, Trial};
+use pocketmesh_native::{INIT_COMMAND, init_main, is_root};
+use std::{
+    env, fs,
+    os::unix::fs::{PermissionsExt, chown},
+    process::{Command, ExitCode},
+};
+
+const NOBODY: u32 = 65534;
+
+macro_rules! trials {
+    ($($test:path,)*) => {
+        vec![$(Trial::test(stringify!($test), || {
+            $test();
+            Ok(())
+        })),*]
+    };
+}
+
+fn main() -> ExitCode {
+    if env::args().nth(1).as_deref() == Some(INIT_COMMAND) {
+        return init_main();
+    }
+    let arguments = Arguments::from_args();
+    if !arguments.list && env::var_os("NEIGHBOUR").is_none() {
+        return run_isolated();
+    }
+    let trials = trials![
+        checkpoints::a_task_that_saves_often_gets_whole_copies_and_continues,
+        checkpoints::a_lost_checkpoint_is_an_empty_folder,
+        checkpoints::an_open_file_gets_a_warning_and_a_large_one_fails,
+        confinement::each_forbidden_attempt_succeeds_only_unconfined,
+        confinement::a_task_has_what_its_loan_names,
+        confinement::the_daemon_survives_hostile_folders,
+        confinement::a_copied_folder_lends_nothing,
+        limits::a_task_that_takes_too_much_ends_with_the_reason,
+        limits::a_missing_command_sends_the_task_elsewhere,
+        limits::a_task_occupies_its_cores,
+        limits::signals_reach_a_process_in_another_session,
+        packages::a_package_is_read_only_and_never_has_the_network,
+        packages::a_requirement_names_only_a_package,
+    ];
+    libtest_mimic::run(&arguments, trials).exit_code()
+}
+
+/// Starts this program again, from a new home that the other user can reach.
+fn run_isolated() -> ExitCode {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path();
+    fs::set_permissions(home, fs::Permissions::from_mode(0o755)).unwrap();
+    fs::copy(env::current_exe().unwrap(), home.join("tests")).unwrap();
+    fs::write(home.join("isolate.sh"), include_str!("isolate.sh")).unwrap();
+    let path = env::var_os("PATH").unwrap();
+    let of_ci = env::home_dir().map(|home| home.join(".cache/pocketmesh/uv/bin"));
+    let mut paths = env::split_paths(&path)
+        .chain(of_ci)
+        .map(|folder| folder.join("uv"));
+    let uv = paths
+        .find(|path| path.exists())
+        .expect("these tests need `uv` on the PATH");
+    fs::copy(uv, home.join("uv")).unwrap();
+
+    let mut command = Command::new("unshare");
+    if !is_root() {
+        command.args(["--map-current-user", "--keep-caps"]);
+    }
+    command.args("--net --pid --kill-child --mount-proc sh isolate.sh".split(' '));
+    if is_root() {
+        chown(home, Some(NOBODY), Some(NOBODY)).unwrap();
+        command.args(format!("--reuid {NOBODY} --regid {NOBODY} --clear-groups").split(' '));
+    }
+    command
+        .arg("./tests")
+        .args(env::args_os().skip(1))
+        .current_dir(home)
+        .env_clear()
+        .envs([("HOME", home), ("TMPDIR", home)])
+        .env(
+            "PATH",
+            format!("{}/secret:/usr/bin:/usr/sbin:/bin:/sbin", home.display()),
+        )
+        .env(
+            "UV_DEFAULT_INDEX",
+            "http://lender:secret@10.9.0.2:8000/secret",
+        )
+        .env("UV_PYTHON_DOWNLOADS", "never");
+    ExitCode::from(u8::from(!command.status().unwrap().success()))
+}

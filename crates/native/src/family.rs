@@ -2,7 +2,7 @@
 //!
 //! The figures come from `/proc`. A system without it shows no process.
 
-use crate::{confined::Cell, group};
+use crate::{confinement::Cell, group};
 use rustix::process::{Pid, Signal};
 use std::{
     collections::BTreeSet,

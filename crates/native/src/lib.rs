@@ -8,14 +8,14 @@
 //! | `workplace` | what consecutive tasks share: a `folder`, a `starter`, a resident process |
 //! | `group`, `launcher` | processes that end together, and cannot open the data folder |
 //! | `process` | the pipes of one process, and the limits of its task |
-//! | `confined` | processes that see little of the device |
+//! | `confinement` | processes that see little of the device |
 //! | `family`, `watchdog` | all processes of a command, and their memory, disk and number |
 //! | `files`, `checkpoints` | safe access to a task's files, and copies of its state |
 //! | `variables` | a task's environment |
 //! | `python` | the environments that `uv` makes |
 
 mod checkpoints;
-mod confined;
+mod confinement;
 pub mod consent;
 mod family;
 mod files;
@@ -33,7 +33,7 @@ mod variables;
 mod watchdog;
 mod workplace;
 
-pub use confined::{
+pub use confinement::{
     can_confine,
     init::{INIT_COMMAND, init_main},
 };

@@ -2,7 +2,7 @@
 
 use crate::{
     checkpoints::Checkpoints,
-    confined::{Cell, Plan},
+    confinement::{Cell, Plan},
     family::Family,
     group::Group,
     task::{FAILED, Fault, Flags, TIMED_OUT, Tap},

@@ -2,7 +2,7 @@
 
 use crate::{
     OPEN_FOLDER,
-    confined::packages::Environment,
+    confinement::packages::Environment,
     group::{self, Group},
     loans::Loan,
     log::Log,

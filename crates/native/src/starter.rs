@@ -2,7 +2,7 @@
 
 use crate::{
     OPEN_FOLDER,
-    confined::{
+    confinement::{
         Network, Plan,
         packages::Environment,
         view::{self, View},

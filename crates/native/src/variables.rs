@@ -1,6 +1,6 @@
 //! The environment variables of a task, and the commands that its `PATH` leads to.
 
-use crate::{confined::view, folder::TEMPORARY, group, loans::Loan, task::Setup};
+use crate::{confinement::view, folder::TEMPORARY, group, loans::Loan, task::Setup};
 use std::{
     collections::BTreeMap,
     env,

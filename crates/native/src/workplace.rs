@@ -3,7 +3,7 @@
 use crate::{
     OPEN_FOLDER,
     checkpoints::Checkpoints,
-    confined, files,
+    confinement, files,
     folder::Folder,
     log::Log,
     process::{Exchange, PIECE_BYTES, Process, Stream, Streams},
@@ -42,7 +42,7 @@ impl Site {
     pub fn new(dir: &Path, me: PeerId, blobs: Box<dyn Blobs>) -> Self {
         // Usually there are none, and any that stay disturb no task.
         let _ = files::remove(&dir.join(OPEN_FOLDER).join(WORK));
-        let _ = files::remove(&dir.join(confined::WORK));
+        let _ = files::remove(&dir.join(confinement::WORK));
         Self {
             dir: dir.into(),
             me,
@@ -166,8 +166,8 @@ pub struct Workplace {
 impl Workplace {
     fn new(site: &Site, task: &Task, flags: &Flags) -> Result<Self, Fault> {
         let parent = if task.setup.confinement.is_some() {
-            confined::bubblewrap().map_err(Fault::unsupported)?;
-            site.dir.join(confined::WORK)
+            confinement::bubblewrap().map_err(Fault::unsupported)?;
+            site.dir.join(confinement::WORK)
         } else if crate::is_root() {
             return Err(io::Error::other("native tasks never run as root").into());
         } else {

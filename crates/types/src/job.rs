@@ -398,6 +398,11 @@ impl JobSpec {
         self.native.is_some()
     }
 
+    /// Whether what its tasks save reaches their next runs.
+    pub fn has_checkpoints(&self) -> bool {
+        self.native.as_ref().is_some_and(|it| it.checkpoints)
+    }
+
     /// The terms on which a reduce program runs: always in the sandbox, and within its time limit.
     pub fn for_reduction(&self) -> Self {
         let mut job = self.clone();

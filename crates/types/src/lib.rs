@@ -48,7 +48,7 @@ pub use id::{
     ProfileId, ReceiptId, StudyId, VoucherId,
 };
 pub use job::{Auditors, JobSpec, Policy, Regime, Target, TaskIndex, TaskInput};
-pub use native::{Native, PythonEnvironment};
+pub use native::{Checkpoint, Native, NativeNeeds, PythonEnvironment};
 pub use no_bid::NoBidReason;
 pub use outcome::{Exit, Outcome, Output};
 pub use payment::{Charge, Lane, PaymentAck, Receipt, Signed, Statement, TaskCharge, Voucher};

@@ -1,14 +1,20 @@
 //! Native jobs: their tasks are ordinary commands, which run outside the sandbox on the devices of
-//! one owner. specs/native.md.
+//! one owner, and on those that others lend. specs/native.md.
 
 use crate::{
-    BlobId, JobSpec, Policy,
+    BlobId, JobSpec, Output, PeerId, Policy,
     job::{Invalid, TaskLimits},
     limits,
 };
-use alloc::{string::String, vec::Vec};
+use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use core::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// The most labels of a device, and the most labels and commands that a job needs.
+pub const NAMES_MAX: usize = 16;
+/// The longest of these, in bytes. All of them fit into a small message.
+pub const NAME_BYTES_MAX: usize = 64;
 
 /// How the command of a native job runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -20,6 +26,98 @@ pub struct Native {
     /// Whether one process serves many tasks. It reads each input from standard input, and writes
     /// each output to standard output, both after their length as 8 bytes, little-endian.
     pub resident: bool,
+    /// Tasks run only on devices that have all of this.
+    #[serde(skip_serializing_if = "NativeNeeds::is_empty")]
+    pub needs: NativeNeeds,
+    /// Whether the files that a task saves in `checkpoint/` reach its next run.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub checkpoints: bool,
+}
+
+/// What each task of a native job needs of its device.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct NativeNeeds {
+    /// One by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cores: Option<u16>,
+    /// In bytes. A task that takes more is ended. By default, a task on a lent device gets the
+    /// share of its cores, and any other has no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory: Option<u64>,
+    /// Labels that the device's owner has set, such as `gpu`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub labels: Vec<String>,
+    /// Commands that must be on the task's `PATH`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<String>,
+}
+
+impl NativeNeeds {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub fn cores(&self) -> u16 {
+        self.cores.unwrap_or(1).max(1)
+    }
+
+    /// How many such tasks a device runs at once. Only the device can look for the commands.
+    pub fn slots_in(&self, cores: u16, memory: u64, labels: &BTreeSet<String>) -> u16 {
+        if !self.labels.iter().all(|label| labels.contains(label)) {
+            return 0;
+        }
+        let by_memory = self.memory.and_then(|each| memory.checked_div(each));
+        let by_memory = by_memory.and_then(|tasks| u16::try_from(tasks).ok());
+        (cores / self.cores()).min(by_memory.unwrap_or(u16::MAX))
+    }
+
+    /// Fails if no device could have this.
+    pub fn check(&self) -> Result<(), InvalidNative> {
+        if self.cores == Some(0) || self.memory == Some(0) {
+            return Err(InvalidNative::NeedsNothing);
+        }
+        check_names(&self.labels)?;
+        check_names(&self.commands)
+    }
+}
+
+/// Fails unless these are labels, or names of commands.
+pub fn check_names<'a>(names: impl IntoIterator<Item = &'a String>) -> Result<(), InvalidNative> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte);
+    for (count, name) in names.into_iter().enumerate() {
+        let is_name = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed);
+        if !is_name || count == NAMES_MAX {
+            return Err(InvalidNative::Names);
+        }
+    }
+    Ok(())
+}
+
+/// What a task had saved in its folder `checkpoint/` at one moment. specs/native.md §5.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checkpoint {
+    /// The list of the files.
+    pub files: Output,
+    /// Their size together.
+    pub bytes: u64,
+    /// How long the task had run by then, including the runs that it continued.
+    pub progress_ms: u64,
+    /// The last lender that has had a hand in it. Then every later run is confined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lender: Option<PeerId>,
+}
+
+impl Checkpoint {
+    /// That of a task with this much `progress`.
+    pub fn after(progress: Duration, files: Output, bytes: u64, lender: Option<PeerId>) -> Self {
+        Self {
+            files,
+            bytes,
+            progress_ms: u64::try_from(progress.as_millis()).unwrap_or(u64::MAX),
+            lender,
+        }
+    }
 }
 
 /// A version of Python with packages.
@@ -49,6 +147,17 @@ pub enum InvalidNative {
         max = limits::REQUIREMENTS_BYTES_MAX
     )]
     Requirements(usize),
+    #[error("a task needs at least one core, and some memory: raise the number, or leave it out")]
+    NeedsNothing,
+    #[error(
+        "a label or a needed command has 1 to {NAME_BYTES_MAX} letters, digits or `._+-`: give at \
+         most {NAMES_MAX} such names"
+    )]
+    Names,
+    #[error(
+        "a resident process serves many tasks, so it has no checkpoints: leave one of them out"
+    )]
+    ResidentCheckpoints,
 }
 
 impl Native {
@@ -78,6 +187,11 @@ impl Native {
         .check()
     }
 
+    /// Whether release df2e8502 can run it too.
+    pub fn is_plain(&self) -> bool {
+        self.needs.is_empty() && !self.checkpoints
+    }
+
     pub(crate) fn check(&self, job: &JobSpec) -> Result<(), InvalidNative> {
         let has_program = job.program != BlobId::default() || job.program_len > 0;
         if has_program || job.check.is_some() || job.policy != Self::POLICY {
@@ -92,6 +206,10 @@ impl Native {
         {
             return Err(InvalidNative::Text);
         }
+        if self.resident && self.checkpoints {
+            return Err(InvalidNative::ResidentCheckpoints);
+        }
+        self.needs.check()?;
         self.python.iter().try_for_each(PythonEnvironment::check)
     }
 }

@@ -3,6 +3,7 @@
 pub mod auction;
 pub mod credit;
 pub mod fleet;
+pub mod inquiry;
 pub mod lease;
 pub mod membership;
 pub mod meter;
@@ -14,13 +15,16 @@ pub mod verdict;
 pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
 pub use credit::{DebtLimits, Gift};
 pub use fleet::{FleetJoin, FleetList};
+pub use inquiry::{Inquiry, Quote};
 pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
     Piece, ReturnReason, ReturnTasks,
 };
 pub use membership::{Card, MeshDigest, MeshSightings, MeshStatements, Sighting, Turn};
 pub use meter::Bill;
-pub use native::{NativeConsent, NativeLease};
+pub use native::{
+    HeldTask, NativeConsent, NativeLease, NativeOffer, NativeReport, NativeTerms, Recall,
+};
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use relay::RelayBill;
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
@@ -170,7 +174,7 @@ messages! {
     Bill, "bill", sealed: false, max: limits::BID_BYTES_MAX;
     /// A member says whether it runs the receiver's native tasks.
     NativeConsent, "native-consent", sealed: false, max: limits::BID_BYTES_MAX;
-    /// A lease of a native job, for a member that has consented.
+    /// A lease of a native job, for a member or a lender that has consented.
     NativeLease, "native-lease", sealed: true, max: limits::MESSAGE_BYTES_TARGET;
     /// A worker tells a project how much of its work was a gift.
     Gift, "gift", sealed: false, max: limits::BID_BYTES_MAX;
@@ -182,6 +186,16 @@ messages! {
     MeshStatements, "mesh-statements", sealed: false, max: limits::MESSAGE_BYTES_TARGET;
     /// When members of a closed mesh were last seen, and what they gave.
     MeshSightings, "mesh-sightings", sealed: false, max: limits::MESSAGE_BYTES_MAX - (64 << 10);
+    /// Asks one worker for its price.
+    Inquiry, "inquiry", sealed: false, max: limits::OFFER_BYTES_MAX;
+    /// The answer to an inquiry.
+    Quote, "quote", sealed: false, max: limits::BID_BYTES_MAX;
+    /// What a member or a lender has for the receiver's native tasks.
+    NativeOffer, "native-offer", sealed: false, max: limits::BID_BYTES_MAX;
+    /// The native tasks that a worker holds, with their checkpoints.
+    NativeReport, "native-report", sealed: false, max: 2 * limits::MESSAGE_BYTES_TARGET;
+    /// The requester takes native tasks back.
+    Recall, "recall", sealed: false, max: limits::MESSAGE_BYTES_TARGET;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

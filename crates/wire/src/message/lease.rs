@@ -1,9 +1,10 @@
 //! Leases, their tasks, and every way to end them. specs/leases.md.
 
 use super::{BoundError, Check, Ext, bounded};
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use pocketmesh_types::{
-    Bytes, Credits, JobSpec, LeaseId, OfferId, PeerId, Price, Tariff, TaskIndex, TaskInput, limits,
+    Bytes, Checkpoint, Credits, JobSpec, LeaseId, OfferId, PeerId, Price, Tariff, TaskIndex,
+    TaskInput, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -104,6 +105,9 @@ pub struct Assign {
 pub struct Assigned {
     pub task: TaskIndex,
     pub input: TaskInput,
+    /// What an earlier run of a native task has saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<Box<Checkpoint>>,
 }
 
 impl Check for Assign {

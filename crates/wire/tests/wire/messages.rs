@@ -1,9 +1,9 @@
 //! Which bytes are accepted from another peer, and which are refused. specs/wire.md.
 
 use pocketmesh_types::{
-    AgreementId, Arch, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
-    NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Policy, Price, ProfileId, Service,
-    TaskInput, UnixTime, Usage, job::TaskLimits, limits,
+    AgreementId, Arch, BlobId, Bytes, Checkpoint, ClaimId, Credits, Exit, Fuel, Hash, JobId,
+    JobSpec, LeaseId, NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Policy, Price,
+    ProfileId, Service, TaskInput, UnixTime, Usage, job::TaskLimits, limits,
 };
 use pocketmesh_wire::{
     Envelope, Key, Kind, Message, OpenError, Payment, Signer, Strict, cbor, envelope,
@@ -12,10 +12,10 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit,
         Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Gift,
-        Heartbeat, Lease, LeaseEnd, LeaseReport, MeshDigest, MeshSightings, MeshStatements,
-        NativeConsent, NativeLease, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill,
-        ReturnReason, ReturnTasks, Reveal, Sighting, Standing, Turn, Verdicts, Void,
-        verdict::commitment,
+        Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport, MeshDigest, MeshSightings,
+        MeshStatements, NativeConsent, NativeLease, NativeOffer, NativeReport, NativeTerms, NoBid,
+        Offer, OfferClosed, Piece, Probe, ProbeReply, Quote, Recall, RelayBill, ReturnReason,
+        ReturnTasks, Reveal, Sighting, Standing, Turn, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -88,7 +88,11 @@ fn offered() -> Offer {
 }
 
 fn assign(inputs: Vec<TaskInput>) -> Message {
-    let assigned = |(task, input)| Assigned { task, input };
+    let assigned = |(task, input)| Assigned {
+        task,
+        input,
+        checkpoint: None,
+    };
     Message::from(Assign {
         lease: LeaseId(hash("lease")),
         tasks: (0..).zip(inputs).map(assigned).collect(),
@@ -315,6 +319,55 @@ fn samples(worker: PeerId) -> Vec<Message> {
                 },
             }],
             turn: Turn::Answer,
+        }
+        .into(),
+    ]
+    .into_iter()
+    .chain(samples_of_trust(worker))
+    .collect()
+}
+
+fn samples_of_trust(worker: PeerId) -> Vec<Message> {
+    let lease = LeaseId(hash("lease"));
+    let checkpoint = Checkpoint {
+        files: Output::of(b"list"),
+        bytes: 900,
+        progress_ms: 60_000,
+        lender: Some(worker),
+    };
+    let terms = NativeTerms {
+        is_loan: true,
+        cores: 4,
+        memory: 8 << 30,
+        speed: 1_000,
+        labels: ["gpu".into()].into(),
+        lent_seconds: 3_600,
+    };
+    vec![
+        Inquiry(offered()).into(),
+        Quote {
+            inquiry: Inquiry(offered()).id(),
+            price: Price(100),
+            slots: 2,
+            arch: Arch::Other,
+            speed: 1_000,
+        }
+        .into(),
+        NativeOffer { terms: Some(terms) }.into(),
+        NativeReport {
+            job: JobId(hash("job")),
+            lease,
+            slots: 2,
+            tasks: vec![HeldTask {
+                task: 7,
+                progress_ms: Some(61_000),
+                checkpoint: Some(checkpoint),
+            }],
+        }
+        .into(),
+        Recall {
+            lease,
+            tasks: vec![7],
         }
         .into(),
     ]

@@ -1,7 +1,17 @@
 //! How much work this device can take on at the moment.
 
+use alloc::{collections::BTreeSet, string::String};
 use core::time::Duration;
 use pocketmesh_types::NoBidReason;
+
+/// What this device tells requesters about itself, besides its slots and its memory.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Equipment {
+    /// The speed of one core, by a benchmark that all devices share. 0 if it is not known.
+    pub speed: u32,
+    /// The owner's labels, for the native tasks of the fleet.
+    pub labels: BTreeSet<String>,
+}
 
 /// The slots of this device, and what keeps them from other peers.
 #[derive(Debug)]
@@ -14,6 +24,7 @@ pub struct Capacity {
     is_disk_full: bool,
     has_credit_failed: bool,
     own_runs: usize,
+    equipment: Equipment,
 }
 
 impl Capacity {
@@ -27,6 +38,7 @@ impl Capacity {
             is_disk_full: false,
             has_credit_failed: false,
             own_runs: 0,
+            equipment: Equipment::default(),
         }
     }
 
@@ -39,6 +51,14 @@ impl Capacity {
         } else {
             self.slots
         }
+    }
+
+    pub fn equipment(&self) -> &Equipment {
+        &self.equipment
+    }
+
+    pub fn set_equipment(&mut self, equipment: Equipment) {
+        self.equipment = equipment;
     }
 
     /// The slots for new leases.

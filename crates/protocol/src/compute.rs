@@ -34,7 +34,7 @@ pub mod verification;
 pub use effect::{Check, Effect, NativeRun, Run};
 pub use event::{Event, LeaseEnded};
 pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
-pub use options::{FanIn, Inputs, JobOptions, ReduceSpec};
+pub use options::{FanIn, Inputs, JobOptions, ReduceSpec, TrustOptions};
 pub use record::{Course, End, FinalTask, Record, ReduceError};
 pub use timer::Timer;
 
@@ -46,7 +46,7 @@ use crate::{
 use alloc::collections::BTreeSet;
 use bidding::Bidding;
 use execution::Execution;
-use jobs::{Jobs, job::steering};
+use jobs::{Jobs, job::steering, lease::Relation};
 use offers::Gate;
 use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
 use pocketmesh_wire::{
@@ -113,6 +113,10 @@ impl State {
                 runs.retain(|(run, result)| !self.execution.on_finished(context, *run, result));
                 self.jobs.on_finished(context, runs);
             }
+            Input::Checkpointed { run, files, bytes } => {
+                self.execution.on_checkpoint(context, run, files, bytes);
+                self.jobs.on_checkpoint(context, run, files, bytes);
+            }
             Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
             Input::FilesMeasured { tree, bytes } => self.execution.on_files_measured(tree, bytes),
             Input::PartsRead { job, parts } => self.jobs.on_parts_read(context, job, parts),
@@ -153,6 +157,7 @@ impl State {
             Timer::Offer(offer, of) => self.bidding.on_offer_timer(context, (offer, of)),
             Timer::AuctionCloses(job) => self.jobs.on_auction_closes(context, job),
             Timer::OfferAgain(job) => self.jobs.on_offer_again(context, job),
+            Timer::Inquire(job) => self.jobs.hire_for(context, job),
             Timer::Deadline(job) => self.jobs.on_deadline(context, job),
             Timer::Overdue(job) => self.jobs.on_overdue(context, job),
             Timer::RequesterGone(lease) => self.execution.on_requester_gone(context, lease),
@@ -221,26 +226,28 @@ impl State {
         self.jobs.on_denied_changed(context);
     }
 
-    /// The members of the fleet may have changed, or what they can do. Ends the leases of those
-    /// that were removed, in both directions, and hires those that are free.
-    pub fn on_fleet_changed(
+    /// The fleet or the owner's consents may have changed, or what others offer. Ends the leases
+    /// that have lost their basis, in both directions, and hires those that are free.
+    pub fn on_relations_changed(
         &mut self,
         context: &mut Context,
         is_member: impl Fn(&Context, &PeerId) -> bool,
     ) {
-        let hired = self.jobs.members();
         let served = self.execution.leases().members();
-        let removed: BTreeSet<PeerId> = hired
-            .chain(served)
-            .filter(|peer| !is_member(context, peer))
-            .collect();
-        for peer in removed {
+        for peer in BTreeSet::from_iter(served.filter(|peer| !is_member(context, peer))) {
             self.execution.on_removed(context, peer);
-            self.jobs.on_removed(context, peer);
+        }
+        let has_ended = |(peer, relation): &(PeerId, Relation)| match relation {
+            Relation::Member => !is_member(context, peer),
+            Relation::Lender | Relation::Trusted => !context.consent.trusts(peer),
+            Relation::Stranger => false,
+        };
+        for (peer, relation) in BTreeSet::from_iter(self.jobs.believed().filter(has_ended)) {
+            self.jobs.on_removed(context, peer, relation);
         }
         self.execution.on_consent_changed(context);
         self.jobs.on_consent_changed(context);
-        self.jobs.hire_members(context);
+        self.jobs.hire_directly(context);
     }
 
     /// Uses capacity that an input has freed: slots that our own jobs no longer need, and room for
@@ -309,7 +316,16 @@ impl State {
             Message::Bid(bid) => self.jobs.on_bid(context, from, message.id, &bid),
             // Its reason would mislead the owner: no change to the job would get it hired.
             Message::NoBid(_) if context.denied.contains(&from) => {}
-            Message::NoBid(no_bid) => self.jobs.on_no_bid(from, &no_bid),
+            Message::NoBid(no_bid) => self.jobs.on_no_bid(context, from, &no_bid),
+            Message::Inquiry(inquiry) => {
+                let busy = self.execution.leases().busy();
+                let programs = self.execution.programs();
+                self.bidding
+                    .on_inquiry(context, programs, from, inquiry, &busy);
+            }
+            Message::Quote(quote) => self
+                .jobs
+                .on_answer(context, from, quote.inquiry, Some(quote)),
             Message::Probe(probe) => {
                 let busy = self.execution.leases().busy();
                 let programs = self.execution.programs();
@@ -326,11 +342,13 @@ impl State {
             }
             // specs/native.md §2: it answers no bid, and a stranger gets no reply.
             Message::NativeLease(NativeLease(lease)) => {
-                if is_member && message.signer == from {
+                if (is_member || context.consent.lends_to(&from)) && message.signer == from {
                     self.execution
-                        .on_member_lease(context, from, LeaseId(message.id), lease);
+                        .on_unpaid_lease(context, from, LeaseId(message.id), lease);
                 }
             }
+            Message::NativeReport(report) => self.jobs.on_report(context, from, is_member, &report),
+            Message::Recall(recall) => self.execution.on_recall(context, from, recall),
             Message::Decline(decline) => self.jobs.on_decline(context, from, &decline),
             Message::Assign(assign) => self.execution.on_assign(context, from, assign),
             Message::ReturnTasks(back) => self.jobs.on_return_tasks(context, from, &back),
@@ -373,8 +391,14 @@ impl State {
             self.bidding
                 .renew(context, programs, from, &lease, &leases.busy(), serves)
         });
+        let held = held.or_else(|| {
+            let leases = self.execution.leases();
+            let programs = self.execution.programs();
+            self.bidding
+                .take_quoted(context, programs, (lease.offer, from), &leases.by_owner())
+        });
         let served = if held.is_none() && is_member {
-            self.execution.on_member_lease(context, from, id, lease)
+            self.execution.on_unpaid_lease(context, from, id, lease)
         } else {
             self.execution.on_lease(context, from, id, lease, held)
         };

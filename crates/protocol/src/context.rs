@@ -231,9 +231,11 @@ impl Context {
         }
     }
 
-    /// Whether a peer may work for us: it is not denied, and has not lost our trust.
+    /// Whether a peer may work for us: it is not denied, and no result of it was wrong, unless the
+    /// owner has trusted it since.
     pub fn may_hire(&self, peer: &PeerId) -> bool {
-        !self.denied.contains(peer) && !self.reputation.is_distrusted(peer)
+        !self.denied.contains(peer)
+            && (!self.reputation.is_distrusted(peer) || self.consent.trusts(peer))
     }
 
     /// The number of connected peers that are denied.

@@ -5,7 +5,9 @@
 
 use crate::{
     admission::Admission,
+    capacity::Equipment,
     compute,
+    consent::Grants,
     context::Terms,
     fleet, measures, membership,
     record::RecordId,
@@ -169,6 +171,10 @@ pub enum Input {
     AdmissionChanged(Admission),
     /// The peers whose native tasks the owner allows on this device. Those of all others end.
     ConsentChanged(BTreeSet<PeerId>),
+    /// Whom the owner trusts, and who may borrow this device. After a start, this must precede the
+    /// first connection: otherwise lenders would be told to drop the tasks that they have kept.
+    GrantsChanged(Grants),
+    EquipmentChanged(Equipment),
     /// The reason that requesters are told while the device may not work. It decides nothing.
     PauseReason(NoBidReason),
     /// Whether the disk lacks room for new work. If so, the peer accepts and assigns no tasks, and

@@ -47,7 +47,7 @@ pub mod timers;
 
 pub use compute::{
     Check, End, Executed, FanIn, FinalTask, Gathered, Groups, Inputs, JobOptions, NoOutcome,
-    ReduceError, ReduceSpec, Run, RunId, Submission,
+    ReduceError, ReduceSpec, Run, RunId, Submission, TrustOptions,
 };
 pub use context::{Config, Terms};
 pub use effect::{Effect, Event, Reply};

@@ -240,12 +240,11 @@ impl Peer {
                 self.context.capacity.set_short_pause(longest);
                 self.compute.on_device_changed(&mut self.context);
             }
-            Input::TermsChanged(terms) => self.context.set_terms(terms),
+            Input::TermsChanged(terms) => self.reconfigure(|it| it.set_terms(terms)),
             Input::AdmissionChanged(admission) => self.on_admission_changed(admission),
-            Input::ConsentChanged(named) => {
-                self.context.consent.set_named(named);
-                self.on_fleet_changed();
-            }
+            Input::ConsentChanged(named) => self.reconfigure(|it| it.consent.set_named(named)),
+            Input::GrantsChanged(grants) => self.reconfigure(|it| it.consent.set_grants(grants)),
+            Input::EquipmentChanged(new) => self.reconfigure(|it| it.capacity.set_equipment(new)),
             Input::PauseReason(reason) => self.context.capacity.set_pause_reason(reason),
             Input::DiskFull(is_full) => self.on_disk_full(is_full),
             Input::WallClock(wall) => {
@@ -305,6 +304,7 @@ impl Peer {
     fn on_device_changed(&mut self) {
         // Members hear it first. Otherwise they would hire us again after we give up their leases.
         self.fleet.on_device_changed(&mut self.context);
+        consent::review(&mut self.context, &self.fleet);
         self.compute.on_device_changed(&mut self.context);
     }
 
@@ -312,11 +312,22 @@ impl Peer {
     fn on_fleet_changed(&mut self) {
         let workers = self.fleet.workers(&self.context);
         self.context.mesh.set_members(workers);
-        // Members hear it first. Otherwise they would hire us again after we give up their leases.
+        self.review_consent();
+        self.review_denied();
+    }
+
+    /// Changes what this device offers, or to whom.
+    fn reconfigure(&mut self, change: impl FnOnce(&mut Context)) {
+        change(&mut self.context);
+        self.review_consent();
+    }
+
+    fn review_consent(&mut self) {
+        // Peers hear it first. Otherwise they would hire us again after we give up their leases.
         consent::review(&mut self.context, &self.fleet);
         let is_member = |context: &Context, peer: &PeerId| self.fleet.is_member(context, peer);
-        self.compute.on_fleet_changed(&mut self.context, is_member);
-        self.review_denied();
+        self.compute
+            .on_relations_changed(&mut self.context, is_member);
     }
 
     /// Lets the machine of a closed mesh act, if this peer is in one.
@@ -400,6 +411,7 @@ impl Peer {
             self.context.denied = denied;
             self.compute.on_denied_changed(&mut self.context);
             self.services.on_denied_changed(&mut self.context);
+            self.review_consent();
         }
     }
 
@@ -442,6 +454,9 @@ impl Peer {
         self.services.sites.on_connected(&mut self.context, peer);
         self.services.exit.on_connected(&mut self.context, peer);
         self.services.studies.on_connected(&mut self.context, peer);
+        if self.context.consent.trusts(&peer) || self.context.consent.lends_to(&peer) {
+            self.review_consent();
+        }
     }
 
     fn on_disconnected(&mut self, peer: PeerId) {
@@ -494,6 +509,14 @@ impl Peer {
                 let is_given = consent.is_given && self.fleet.is_member(context, &from);
                 if context.consent.on_message(from, is_given) {
                     self.on_fleet_changed();
+                }
+            }
+            Message::NativeOffer(offer) => {
+                if context.mesh.is_connected(&from) {
+                    context.consent.on_offer(from, offer);
+                }
+                if context.consent.trusts(&from) || context.consent.is_given_by(&from) {
+                    self.review_consent();
                 }
             }
             _ => {

@@ -6,6 +6,7 @@
 
 mod messages;
 mod scene;
+mod trust;
 
 use crate::targets::noise;
 use arbitrary::Unstructured;

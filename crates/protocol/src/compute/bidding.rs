@@ -20,7 +20,7 @@ use crate::{
     settlement,
     support::GIFT_PRICE,
 };
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use backoff::Backoffs;
 use core::time::Duration;
 use no_bids::NoBids;
@@ -31,7 +31,8 @@ use pocketmesh_types::{
 use pocketmesh_wire::{
     Message, Verified, envelope,
     message::{
-        Bid, Closing, Ext, Lease, Needs, Offer, OfferClosed, Probe, ProbeReply, Refusal, Standing,
+        Bid, Closing, Ext, Inquiry, Lease, Needs, Offer, OfferClosed, Probe, ProbeReply, Quote,
+        Refusal, Standing,
     },
 };
 
@@ -48,6 +49,8 @@ const REACH_WITHIN: Duration = Duration::from_secs(5);
 const REACH_ROUND_TRIPS: u32 = 10;
 /// How long the answer and the lease may take after the auction closes, besides their way.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// The quotes that are remembered. A lease follows its quote within a round trip or two.
+const QUOTES_MAX: usize = 256;
 
 /// The number of busy leases of each owner. So more keys behind one prefix take no more room.
 pub type Busy = BTreeMap<Owner, usize>;
@@ -99,6 +102,8 @@ pub struct Bidding {
     backoffs: Backoffs,
     no_bids: NoBids,
     wins: Wins,
+    /// The inquiries that we have answered with a price, the newest first.
+    quoted: VecDeque<(OfferKey, HeldOffer)>,
     counters: Counters,
 }
 
@@ -115,6 +120,7 @@ impl Default for Bidding {
             backoffs: Backoffs::default(),
             no_bids: NoBids::default(),
             wins: Wins::default(),
+            quoted: VecDeque::new(),
             counters: Counters::default(),
         }
     }
@@ -245,6 +251,56 @@ impl Bidding {
                 refusal,
             },
         );
+    }
+
+    /// Answers an inquiry by the rules for any offer. That its author trusts us gives it no right.
+    pub fn on_inquiry(
+        &mut self,
+        context: &mut Context,
+        programs: &Programs,
+        from: PeerId,
+        inquiry: Inquiry,
+        busy: &Busy,
+    ) {
+        if !self.no_bids.take_reply(from, context.now) {
+            return;
+        }
+        let id = (inquiry.id(), from);
+        let Inquiry(offer) = inquiry;
+        self.counters.heard += 1;
+        context.notify(heard(id, &offer));
+        let needs = Needs::from(&offer);
+        if let Some(refusal) = self.refusal_now(context, programs, &from, &needs, busy) {
+            return self.no_bids.answer(context, id, refusal);
+        }
+        let quote = Quote {
+            inquiry: id.0,
+            price: ask(context, programs, &from, &needs),
+            slots: context.capacity.slots(),
+            arch: context.config.arch,
+            speed: context.capacity.equipment().speed,
+        };
+        self.quoted
+            .push_front((id, HeldOffer::quoted(context.now, offer, &quote)));
+        self.quoted.truncate(QUOTES_MAX);
+        self.counters.bid += 1;
+        context.send(from, quote);
+    }
+
+    /// Returns the inquiry to which a lease belongs, if our quote still holds. Nothing was reserved
+    /// for it, so idle `leases` count as well as busy ones.
+    pub fn take_quoted(
+        &mut self,
+        context: &Context,
+        programs: &Programs,
+        id: OfferKey,
+        leases: &Busy,
+    ) -> Option<HeldOffer> {
+        let place = self.quoted.iter().position(|(quoted, _)| *quoted == id)?;
+        let (_, held) = self.quoted.remove(place)?;
+        let refusal = self.refusal_now(context, programs, &id.1, &Needs::from(&held.offer), leases);
+        self.counters.won += u64::from(refusal.is_none());
+        refusal.is_none().then_some(held)
     }
 
     /// Handles a new offer. If we may bid for it, holds it until our round in the lottery.

@@ -1,11 +1,11 @@
 //! What the service of computing asks its driver to do.
 
-use super::{input::RunId, options::FanIn};
-use crate::input::Item;
+use super::{execution::memory, input::RunId, options::FanIn};
+use crate::{context::Context, input::Item};
 use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
-    BlobId, ClaimId, Hash, JobId, JobSpec, Native, Output, PeerId, TaskIndex, TaskInput, UnixTime,
-    job::TaskLimits,
+    BlobId, Checkpoint, ClaimId, Hash, JobId, JobSpec, Native, Output, PeerId, TaskIndex,
+    TaskInput, UnixTime, job::TaskLimits,
 };
 
 /// Something for the driver to do that only computing needs.
@@ -23,6 +23,10 @@ pub enum Effect {
     EndNative(PeerId),
     /// This peer is no longer on the list of the fleet. Delete the owner's consent for it.
     ForgetConsent(PeerId),
+    /// A result of this worker was wrong. Suspend the owner's trust in it, and say so.
+    SuspendTrust { worker: PeerId, job: JobId },
+    /// The files of this task's checkpoint are no longer needed.
+    ReleaseCheckpoint { job: JobId, task: TaskIndex },
     /// Abandon this execution. Its result is no longer needed.
     Cancel(RunId),
     /// Suspend this execution, and let the next one run. Its time limit counts only the time during
@@ -70,16 +74,27 @@ pub enum Effect {
 impl Effect {
     /// Runs a task of a job in the way that the job says. Whatever else runs here goes to the
     /// sandbox.
-    pub(super) fn of_task(run: Run, job: &JobSpec, id: JobId, requester: PeerId) -> Self {
-        match job.native.as_deref().cloned() {
-            None => Self::Execute(run),
-            Some(native) => Self::ExecuteNative(Box::new(NativeRun {
-                run,
-                native,
-                job: id,
-                requester,
-            })),
-        }
+    pub(super) fn of_task(
+        context: &Context,
+        run: Run,
+        job: &JobSpec,
+        id: JobId,
+        requester: PeerId,
+        checkpoint: Option<Checkpoint>,
+    ) -> Self {
+        let Some(native) = job.native.as_deref().cloned() else {
+            return Self::Execute(run);
+        };
+        let checkpoint = checkpoint.unwrap_or_default();
+        Self::ExecuteNative(Box::new(NativeRun {
+            run,
+            memory: memory::limit_of(context, &requester, &native),
+            native,
+            job: id,
+            requester,
+            is_confined: !context.consent.allows(&requester) || checkpoint.lender.is_some(),
+            checkpoint: checkpoint.files,
+        }))
     }
 }
 
@@ -91,6 +106,12 @@ pub struct NativeRun {
     pub native: Native,
     pub job: JobId,
     pub requester: PeerId,
+    /// Set for the task of a borrower, and for one that takes up a lender's checkpoint.
+    pub is_confined: bool,
+    /// The most that it may take, in bytes.
+    pub memory: Option<u64>,
+    /// The list of the files in its folder `checkpoint/`. They are already in our store.
+    pub checkpoint: Output,
 }
 
 /// What a check is about. specs/verification.md §11.

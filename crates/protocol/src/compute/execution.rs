@@ -21,6 +21,7 @@ use crate::{
         offers::{HeldOffer, Stage},
         programs::Programs,
     },
+    consent,
     context::Context,
     effect::Effect,
     input::Item,
@@ -30,7 +31,7 @@ use core::time::Duration;
 use defence::Defences;
 use lease::{WorkerLease, cost::Cost, terms::LeaseTerms};
 use leases::Leases;
-use pocketmesh_types::{BlobId, JobId, JobSpec, LeaseId, PeerId, Price, limits};
+use pocketmesh_types::{BlobId, JobId, JobSpec, LeaseId, PeerId, Price, TaskIndex, limits};
 use pocketmesh_wire::message::{
     Assign, ClaimAck, Decline, DeclineReason, Lease, ReturnReason, ReturnTasks, Reveal, Verdicts,
     Void,
@@ -143,15 +144,15 @@ impl Execution {
             None => (terms, context.config.ask),
         };
         let cost = Cost::new(ask, price, offer.expected_fuel);
-        let lease = WorkerLease::new(terms, cost, slots, context.now);
+        let lease = WorkerLease::new(context, terms, cost, slots);
         Some(self.add_lease(context, id, lease, &co_fetchers))
     }
 
-    /// Accepts or declines the lease of a member. Returns the job if we accept it.
+    /// Accepts or declines the lease of a member or a borrower. Returns the job if we accept it.
     ///
-    /// specs/fleet.md §5: a member grants a lease without an auction, and owes nothing for it. So
+    /// specs/fleet.md §5: they grant a lease without an auction, and owe nothing for it. So
     /// the accounts do not know such a lease.
-    pub fn on_member_lease(
+    pub fn on_unpaid_lease(
         &mut self,
         context: &mut Context,
         from: PeerId,
@@ -161,12 +162,12 @@ impl Execution {
         if self.leases.get(&id).is_some() {
             return None;
         }
-        let refusal = if !context.consent.covers(&from, &lease.job) {
-            Some(DeclineReason::Denied)
-        } else if is_for_us(context, &lease) {
-            self.refusal_of(context, &from)
+        let slots = slots_for(context, &from, &lease);
+        let refusal = if context.consent.covers(&from, &lease.job) {
+            let unfit = (slots == 0).then_some(DeclineReason::ProgramRefused);
+            self.refusal_of(context, &from).or(unfit)
         } else {
-            Some(DeclineReason::ProgramRefused)
+            Some(DeclineReason::Denied)
         };
         if let Some(reason) = refusal {
             context.send(from, Decline { lease: id, reason });
@@ -175,8 +176,11 @@ impl Execution {
         let owner = context.settlement.owner(context.applicant(from));
         // With a price of zero, no task is dearer than was agreed.
         let cost = Cost::new(Price(0), Price(0), None);
-        let terms = LeaseTerms::new(from, owner, Vec::new(), lease).for_member();
-        let lease = WorkerLease::new(terms, cost, context.capacity.slots(), context.now);
+        let mut terms = LeaseTerms::new(from, owner, Vec::new(), lease);
+        if !(terms.job().is_native() && context.consent.lends_to(&from)) {
+            terms = terms.for_member();
+        }
+        let lease = WorkerLease::new(context, terms, cost, slots);
         Some(self.add_lease(context, id, lease, &[]))
     }
 
@@ -260,7 +264,10 @@ impl Execution {
             );
             return;
         }
-        lease.take_tasks(assign.tasks);
+        let bytes_max = lease.terms().job().limits.output;
+        for checkpoint in lease.take_tasks(assign.tasks) {
+            context.fetch_tree(checkpoint, bytes_max, alloc::vec![from]);
+        }
         context
             .timers
             .set_sooner(Timer::Flush(assign.lease), context.now + limits::BATCH_WAIT);
@@ -325,9 +332,15 @@ impl Execution {
                 break;
             }
             for (id, task) in lost.tasks {
-                let reason = match context.capacity.slots() {
-                    0 => ReturnReason::DevicePaused,
-                    _ => ReturnReason::NoOutcome,
+                // A native task that has only yielded must not count as failed: it would be given up.
+                let is_native = self
+                    .leases
+                    .get(&id)
+                    .is_some_and(|it| it.terms().job().is_native());
+                let reason = if is_native || context.capacity.slots() == 0 {
+                    ReturnReason::DevicePaused
+                } else {
+                    ReturnReason::NoOutcome
                 };
                 self.return_tasks(context, id, alloc::vec![task], reason);
                 self.leave_if_done(context, id);
@@ -368,7 +381,10 @@ impl Execution {
             return true;
         }
         let Some(SandboxRun {
-            lease: id, task, ..
+            lease: id,
+            task,
+            is_native,
+            ..
         }) = self.sharing.on_ended(context.now, run)
         else {
             return false;
@@ -403,6 +419,7 @@ impl Execution {
                     spent::discard_input(context, &self.leases, &input);
                 }
             }
+            Err(NoOutcome::ProgramRefused) if is_native => self.on_unfit(context, id, task),
             Err(NoOutcome::ProgramRefused) => self.on_program_refused(context, id),
             Err(NoOutcome::HostFailed | NoOutcome::Explained(_)) => {
                 self.return_tasks(context, id, alloc::vec![task], ReturnReason::NoOutcome);
@@ -509,6 +526,18 @@ impl Execution {
         if !self.programs.on_refused(requester, context.now) {
             self.give_up_all(context, requester, DeclineReason::ProgramRefused);
         }
+    }
+
+    /// This device lacks something that a task needs. Tasks that run are finished all the same.
+    fn on_unfit(&mut self, context: &mut Context, id: LeaseId, task: TaskIndex) {
+        let Some(lease) = self.leases.get_mut(&id) else {
+            return;
+        };
+        lease.leave(DeclineReason::ProgramRefused);
+        let mut tasks = lease.backlog().not_begun();
+        tasks.push(task);
+        self.return_tasks(context, id, tasks, ReturnReason::ProgramRefused);
+        self.leave_if_done(context, id);
     }
 
     /// The requester has ended a lease.
@@ -626,12 +655,23 @@ impl Execution {
     }
 }
 
-/// Whether a lease is for this device, and its tasks can run here.
-fn is_for_us(context: &Context, lease: &Lease) -> bool {
+/// How many tasks of an unpaid lease can run here at once.
+fn slots_for(context: &Context, requester: &PeerId, lease: &Lease) -> u16 {
     let config = &context.config;
     let job = &lease.job;
-    let fits_sandbox = config.profile.covers(job.profile) && job.limits.memory <= config.memory_max;
-    lease.worker == config.me && (job.is_native() || fits_sandbox)
+    let slots = context.capacity.slots();
+    match &job.native {
+        _ if lease.worker != config.me => 0,
+        Some(native) => native.needs.slots_in(
+            slots,
+            config.memory_max,
+            consent::labels_for(context, requester),
+        ),
+        None if config.profile.covers(job.profile) && job.limits.memory <= config.memory_max => {
+            slots
+        }
+        None => 0,
+    }
 }
 
 /// Fetches the programs and the files of a job. All winners of an auction do that at the same time,

@@ -24,6 +24,12 @@ pub enum Input {
     /// reports it every few seconds. It leaves out executions that have not begun, and may leave
     /// out any other.
     ProcessorTime(Vec<(RunId, Duration)>),
+    /// A native task has saved a checkpoint of so many bytes. Its files are in our store.
+    Checkpointed {
+        run: RunId,
+        files: Output,
+        bytes: u64,
+    },
     /// The size of all files of a tree. The driver reports it before it reports their arrival.
     FilesMeasured { tree: BlobId, bytes: u64 },
     /// Inputs of our own job were read, as [`Effect::ReadParts`](super::Effect::ReadParts) asked.
@@ -106,7 +112,8 @@ pub struct Executed {
 /// Why an execution produced no outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoOutcome {
-    /// The profile does not allow this program, or this device could not compile it.
+    /// The profile does not allow this program, or this device could not compile it. For a native
+    /// task: this device lacks something that the task needs.
     ProgramRefused,
     /// The call stack was exhausted, the time limit was reached, or this host failed.
     HostFailed,

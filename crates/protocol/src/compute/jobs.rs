@@ -14,10 +14,13 @@
 //! | [`upload`] | how long data has been on its way to the workers |
 //! | [`outputs`] | the outputs that are being fetched |
 //! | [`market`] | offers and their auctions |
+//! | [`inquiries`] | the prices of trusted workers |
 //! | [`roster`] | who works on the job, and what each [`lease`] has produced |
 //! | [`tally`] | what workers say about each task |
 //! | [`own_runs`] | the tasks that wait to be run here |
 //! | [`audits`] | the results that wait for their audits, by a [`plan`] |
+//! | [`spot_checks`] | the results that rest on trust |
+//! | [`checkpoints`] | how far native tasks have come |
 //! | [`trials`] | refuted claims on their way to a conviction |
 //! | [`budget`] | what the job may cost |
 //!
@@ -35,6 +38,7 @@ mod ages;
 pub mod auditors;
 pub mod audits;
 pub mod budget;
+pub mod checkpoints;
 pub mod decisions;
 pub mod durations;
 pub mod estimate;
@@ -42,6 +46,7 @@ mod faults;
 mod first_tasks;
 pub mod groups;
 pub mod heartbeats;
+pub mod inquiries;
 pub mod job;
 pub mod keeping;
 pub mod lease;
@@ -58,6 +63,7 @@ pub mod reductions;
 pub mod refusals;
 pub mod releases;
 pub mod roster;
+pub mod spot_checks;
 pub mod submissions;
 pub mod table;
 pub mod tally;
@@ -79,12 +85,14 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use decisions::Decisions;
-use job::{Job, steering};
+use job::{Job, resuming, spot_checking, steering};
+use lease::Relation;
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Hash, JobId, LeaseId, PeerId, TaskIndex, TaskInput,
+    Bytes, ClaimId, Credits, Hash, JobId, LeaseId, OfferId, Output, PeerId, TaskIndex, TaskInput,
 };
 use pocketmesh_wire::message::{
-    Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NoBid, ReturnTasks,
+    Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NativeReport, NoBid, Quote,
+    ReturnTasks,
 };
 use reduction::Reduction;
 use reductions::Reductions;
@@ -134,12 +142,12 @@ impl Jobs {
             .map(|(_, granted)| &granted.holder().worker)
     }
 
-    /// The workers that were hired because they are members of our fleet.
-    pub fn members(&self) -> impl Iterator<Item = PeerId> {
+    /// The workers that were hired as members, lenders or trusted workers.
+    pub fn believed(&self) -> impl Iterator<Item = (PeerId, Relation)> {
         self.table
             .open()
-            .flat_map(|job| job.roster().of_members())
-            .map(|(_, worker)| worker)
+            .flat_map(|job| job.roster().of_believed())
+            .map(|(_, worker, relation)| (worker, relation))
     }
 
     /// Whether no job of ours has anything left to do, unless its owner resumes it.
@@ -171,9 +179,11 @@ impl Jobs {
         self.table.find(|job| job.outputs().awaits(item))
     }
 
-    /// The outputs that are being fetched.
+    /// The outputs and checkpoints that are being fetched.
     pub fn awaited(&self) -> impl Iterator<Item = Item> {
-        self.table.open().flat_map(|job| job.outputs().awaited())
+        self.table
+            .open()
+            .flat_map(|job| job.outputs().awaited().chain(job.checkpoints().awaited()))
     }
 
     /// The reduction of a job, if it has one.
@@ -222,6 +232,8 @@ impl Jobs {
         // Results of an earlier job are on their way to the disk before any task is handed out.
         self.table
             .with(&id, |job| self.decisions.store_finals(context, id, job));
+        self.table
+            .change_open(context, |job, _| spot_checking::make_way(job));
         self.reductions.insert(id, reduce);
         self.table.begin(context, id);
         self.after(context);
@@ -329,6 +341,9 @@ impl Jobs {
         }
         if let Some(ended) = self.decisions.on_stored(context, &mut self.table, record) {
             let reduced = self.parent_of(&ended).unwrap_or(ended);
+            if self.is_reducing(&reduced) {
+                self.table.with(&ended, spot_checking::make_way);
+            }
             self.reductions.step(context, &self.table, reduced);
         }
         self.reductions.on_stored(context, record);
@@ -395,6 +410,11 @@ impl Jobs {
         claim: &Claim,
         attached: Vec<Bytes>,
     ) {
+        // The worker's next report may bring a native lease back.
+        let job = self.get(&claim.job).filter(|job| job.is_running());
+        if job.is_some_and(|job| job.spec().is_native() && !job.roster().is_live(&claim.lease)) {
+            return;
+        }
         self.with_lease(context, from, claim.lease, |job, context| {
             job.on_claim(context, id, claim, attached);
         });
@@ -420,6 +440,41 @@ impl Jobs {
         for report in &heartbeat.leases {
             self.with_lease(context, from, report.lease, |job, context| {
                 job.hiring().on_report(context.now, report);
+            });
+        }
+    }
+
+    /// A worker says which native tasks it holds. If it may not go on, its heartbeat gets the answer.
+    pub fn on_report(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        is_member: bool,
+        report: &NativeReport,
+    ) {
+        let relation = if is_member {
+            Relation::Member
+        } else if context.consent.trusts(&from) {
+            Relation::Lender
+        } else {
+            return;
+        };
+        self.table.change(context, report.job, |job, context| {
+            for task in resuming::on_report(job, context, from, relation, report) {
+                for (run, _) in self.runs.extract_if(.., |_, of| *of == (report.job, task)) {
+                    context.emit(Effect::Cancel(run));
+                    resuming::on_cancelled(job, context.now);
+                }
+            }
+        });
+        self.after(context);
+    }
+
+    /// A run has saved a checkpoint. One that is not for a job of ours is ignored.
+    pub fn on_checkpoint(&mut self, context: &mut Context, run: RunId, files: Output, bytes: u64) {
+        if let Some((id, task)) = self.task_of(&run) {
+            self.table.with(&id, |job| {
+                resuming::on_checkpoint(job, context, task, files, bytes)
             });
         }
     }
@@ -550,12 +605,38 @@ impl Jobs {
         }
     }
 
-    /// Members of our fleet may be free. Those that are get leases of the jobs that have work.
-    pub fn hire_members(&mut self, context: &mut Context) {
+    /// Workers that need no auction may be free. They get leases of the jobs that have work.
+    pub fn hire_directly(&mut self, context: &mut Context) {
         self.table.change_open(context, |job, context| {
-            !self.submissions.contains(JobView::of(job).id()) && job.hire_members(context)
+            !self.submissions.contains(JobView::of(job).id()) && job.hire_directly(context)
         });
         self.after(context);
+    }
+
+    /// The same for one job.
+    pub fn hire_for(&mut self, context: &mut Context, id: JobId) {
+        self.table.change(context, id, |job, context| {
+            job.hire_directly(context);
+        });
+        self.after(context);
+    }
+
+    /// A trusted worker answers an inquiry, with its price if it would work.
+    pub fn on_answer(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        inquiry: OfferId,
+        quote: Option<Quote>,
+    ) {
+        let answer = |job: &mut Job| job.hiring().on_answer(context.now, from, quote);
+        if let Some(id) = self
+            .table
+            .find(|job| job.inquiries().awaits(&from, inquiry))
+            && self.table.with(&id, answer) == Some(true)
+        {
+            self.hire_for(context, id);
+        }
     }
 
     /// This device begins to run its own native tasks, or leaves them to members.
@@ -576,10 +657,10 @@ impl Jobs {
         });
     }
 
-    /// This worker is no longer a member of our fleet. It loses its leases.
-    pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) {
+    /// This worker is no longer what it `was` when we hired it. It loses its leases.
+    pub fn on_removed(&mut self, context: &mut Context, worker: PeerId, was: Relation) {
         self.table
-            .change_open(context, |job, context| job.on_removed(context, worker));
+            .change_open(context, |job, context| job.on_removed(context, worker, was));
         self.after(context);
     }
 
@@ -606,10 +687,14 @@ impl Jobs {
     }
 
     /// A peer says why it does not bid for one of our offers.
-    pub fn on_no_bid(&mut self, from: PeerId, no_bid: &NoBid) {
-        if let Some(id) = self.table.find(|job| job.is_offering(&no_bid.offer)) {
+    pub fn on_no_bid(&mut self, context: &mut Context, from: PeerId, no_bid: &NoBid) {
+        let offer = no_bid.offer;
+        let is_its =
+            |job: &JobView<'_>| job.is_offering(&offer) || job.inquiries().awaits(&from, offer);
+        if let Some(id) = self.table.find(is_its) {
             self.table
                 .with(&id, |job| job.hiring().on_no_bid(from, no_bid));
+            self.on_answer(context, from, offer, None);
         }
     }
 
@@ -629,7 +714,7 @@ impl Jobs {
     fn carry_out(&mut self, context: &mut Context, id: JobId) -> bool {
         let has_changed = self.table.with(&id, |job| {
             let has_released = job.release_idle(context);
-            job.seating().take_here(context);
+            spot_checking::fill_own_slots(job, context);
             job.seating().read_ahead(context);
             while !context.capacity.is_disk_full()
                 && let Some((run, task)) = job.start_run(context, self.runs.len())

@@ -10,7 +10,7 @@ use core::time::Duration;
 use pocketmesh_types::{Acceptance, Hash, Instant, JobId, OfferId, PeerId, Prefix, Price, limits};
 use pocketmesh_wire::{
     Message, Verified, envelope,
-    message::{Lease, Offer},
+    message::{Lease, Offer, Quote},
 };
 
 /// Ids remembered in each of two generations, to recognise statements that arrive again.
@@ -188,6 +188,23 @@ pub struct HeldOffer {
 }
 
 impl HeldOffer {
+    /// An inquiry that we have answered.
+    pub fn quoted(now: Instant, offer: Offer, quote: &Quote) -> Self {
+        let stage = Stage::Bid {
+            id: quote.inquiry.0,
+            prefix: None,
+            price: quote.price,
+            slots: quote.slots,
+        };
+        Self {
+            offer,
+            closes: now,
+            stage,
+            due: None,
+            co_fetchers: Vec::new(),
+        }
+    }
+
     /// Whether a lease agrees with the offer, our bid and the auction.
     pub fn is_kept_by(&self, lease: &Lease, me: PeerId) -> bool {
         let job = &lease.job;

@@ -13,6 +13,7 @@ pub struct JobOptions {
     pub own_slots: u16,
     /// Whether only this device and its fleet may run tasks, however long they need.
     pub fleet_only: bool,
+    pub trust: TrustOptions,
     /// What a stranger must meet to be hired.
     pub require: Requirements,
     /// When the job ends at the latest, with the results that it has by then.
@@ -21,6 +22,23 @@ pub struct JobOptions {
     pub origins: Output,
     /// Whether the job is submitted paused, so that it can take over further results first.
     pub paused: bool,
+}
+
+/// How a job deals with the workers that its owner trusts. specs/trust.md.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TrustOptions {
+    /// Whether nobody else outside the fleet may run tasks. A native job needs this to reach
+    /// lenders.
+    pub only: bool,
+    /// Whether their results are checked like those of strangers.
+    pub checks: bool,
+}
+
+impl TrustOptions {
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// How the outputs of a job are to be merged.

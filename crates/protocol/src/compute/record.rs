@@ -2,7 +2,7 @@
 
 use crate::{
     compute::{
-        options::{Inputs, ReduceSpec},
+        options::{Inputs, ReduceSpec, TrustOptions},
         status::{Counts, Summary},
         verification::{cross_checks::Level, pools::Round, windows::WindowId},
     },
@@ -10,8 +10,8 @@ use crate::{
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price,
-    TaskIndex, UnixTime, bytes, factors::Requirements,
+    Bytes, Checkpoint, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId,
+    Price, TaskIndex, UnixTime, bytes, factors::Requirements,
 };
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,8 @@ pub enum Record {
         /// Whether no stranger may work for it.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         fleet_only: bool,
+        #[serde(default, skip_serializing_if = "TrustOptions::is_default")]
+        trust: TrustOptions,
         #[serde(default, skip_serializing_if = "Requirements::is_empty")]
         require: Box<Requirements>,
         /// When the job ends at the latest.
@@ -66,6 +68,12 @@ pub enum Record {
     },
     /// These tasks have a final outcome.
     Final { job: JobId, tasks: Vec<FinalTask> },
+    /// The next run of a native task begins with these files, which are in the blob store.
+    Checkpointed {
+        job: JobId,
+        task: TaskIndex,
+        checkpoint: Checkpoint,
+    },
     /// Results of one worker were delivered and belong to an audit window. They are not final yet.
     Delivered {
         job: JobId,
@@ -179,6 +187,9 @@ pub enum Record {
         /// The mean fuel of a task, if any has an outcome.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         mean_fuel: Option<Fuel>,
+        /// The number of results that each worker has delivered on trust.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unchecked: Vec<(PeerId, u64)>,
         /// The size of the results.
         bytes: u64,
     },
@@ -208,6 +219,9 @@ pub struct FinalTask {
     /// The length of its input in bytes, which is paid for together with its outputs.
     #[serde(default, skip_serializing_if = "bytes::is_zero")]
     pub input_len: u64,
+    /// The trusted worker or lender on whose word the result rests, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted: Option<PeerId>,
 }
 
 fn is_zero(number: &u16) -> bool {

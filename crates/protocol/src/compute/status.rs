@@ -203,6 +203,13 @@ pub enum WaitReason {
     NoMember,
     /// The job is native, and no device that is free allows that.
     NoConsent,
+    /// Some do, but lack what its tasks need.
+    NeedsUnmet,
+    /// The job is kept to trusted devices, and none works for it.
+    NoTrusted {
+        /// Why those that are connected do not, if they have said so.
+        refused: Option<Refused>,
+    },
     /// Other jobs of this peer were offered first.
     Turn {
         /// The time until the turn of this job.

@@ -12,6 +12,8 @@ pub enum Timer {
     AuctionCloses(JobId),
     /// This job needs workers and may be offered again.
     OfferAgain(JobId),
+    /// A job hires the trusted workers that have answered, and asks the others again.
+    Inquire(JobId),
     /// This job ends at the latest.
     Deadline(JobId),
     /// A worker of this job may have become slow, or may owe us a reveal.

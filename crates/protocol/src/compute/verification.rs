@@ -79,13 +79,13 @@ impl Rule {
     ///
     /// 1. Enough workers have committed: ask them to reveal.
     /// 2. Our own run has an outcome: that is the decision.
-    /// 3. This device has taken the task, and no member of our fleet has claimed an outcome: run it
-    ///    here.
+    /// 3. This device has taken the task, and no believed worker has claimed an outcome, or this is
+    ///    a spot check: run it here.
     /// 4. A worker was asked to reveal and has not answered: wait.
     /// 5. Claims contradict each other or the decision: run the task here.
     /// 6. The task is decided: wait for the remaining claims.
-    /// 7. A member has claimed an outcome: that is the decision.
-    /// 8. A member is at work, and there are too few other claims: wait.
+    /// 7. A believed worker has claimed an outcome: that is the decision.
+    /// 8. A believed worker is at work, and there are too few other claims: wait.
     /// 9. Too many of the committed workers are lost, so later ones could copy a revealed claim:
     ///    run the task here.
     /// 10. Enough claims agree: decide, or first confirm them by our own run if the rule says so.
@@ -115,6 +115,7 @@ impl Rule {
             (Some(own), Some(decided)) if own == decided => return Step::Wait,
             (Some(own), _) => return Step::Decide(own),
             (None, None) if ballot.is_ours() && trusted.is_none() => return Step::RunHere,
+            (None, _) if ballot.is_spot_check() => return Step::RunHere,
             (None, _) if asked > 0 => return Step::Wait,
             (None, _) => {}
         }
@@ -126,7 +127,7 @@ impl Rule {
             (true, Some(_)) => Step::Wait,
             // specs/fleet.md §5: nobody contradicts the member.
             (true, None) if trusted.is_some() => Step::Decide(claims[0]),
-            (true, None) if ballot.has_member() && claims.len() < wanted => Step::Wait,
+            (true, None) if ballot.has_believed() && claims.len() < wanted => Step::Wait,
             // The remaining workers may all have copied one claim.
             (true, None) if ballot.lacks_timely_seats(wanted) => Step::RunHere,
             // Enough claims agree.

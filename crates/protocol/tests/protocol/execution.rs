@@ -260,7 +260,11 @@ impl Worker {
 }
 
 fn assigned(tasks: &[(u32, TaskInput)]) -> Vec<Assigned> {
-    let assign = |(task, input)| Assigned { task, input };
+    let assign = |(task, input)| Assigned {
+        task,
+        input,
+        checkpoint: None,
+    };
     tasks.iter().cloned().map(assign).collect()
 }
 
@@ -720,7 +724,7 @@ fn batches_and_the_queue_grow_with_the_backlog_of_short_tasks() {
         let id = LeaseId::default();
         worker
             .execution
-            .on_member_lease(&mut worker.context, REQUESTER, id, lease_of(&job, false));
+            .on_unpaid_lease(&mut worker.context, REQUESTER, id, lease_of(&job, false));
         worker.fetched(job.program, true);
         let mut runs = VecDeque::from(worker.assign(REQUESTER, id, &plain(0..quota)).started);
         let mut last = 0..quota;
@@ -946,13 +950,17 @@ fn granted(job: &JobSpec, commit_first: bool) -> WorkerLease {
     let lease = lease_of(job, commit_first);
     let cost = Cost::new(config(1).ask, lease.price, None);
     let terms = LeaseTerms::new(REQUESTER, Owner::Peer(REQUESTER), Vec::new(), lease);
-    WorkerLease::new(terms, cost, 1, Instant::default())
+    WorkerLease::new(&Context::new(config(1)), terms, cost, 1)
 }
 
 /// Runs tasks of a lease to their outcome.
 fn work(lease: &mut WorkerLease, tasks: Range<u32>, text: &str) {
     for (task, input) in plain(tasks) {
-        lease.take_tasks(vec![Assigned { task, input }]);
+        lease.take_tasks(vec![Assigned {
+            task,
+            input,
+            checkpoint: None,
+        }]);
         assert_eq!(lease.start(RunId(0)).unwrap().0, task);
         lease.finish(task, executed(text));
     }

@@ -449,6 +449,7 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
     let lease = world.tampering.leases[0];
     for chunk in 0..20 {
         let tasks = (chunk * 1_000..(chunk + 1) * 1_000).map(|task| Assigned {
+            checkpoint: None,
             task,
             input: TaskInput::None,
         });

@@ -9,7 +9,7 @@ use pocketmesh_protocol::{End, FanIn, FleetCommand, Input, Inputs, compute::stat
 use pocketmesh_types::{BlobId, Credits, JobSpec, OfferId, PeerId, Price, limits};
 use pocketmesh_wire::message::{Lease, NativeConsent, NativeLease};
 
-fn native(tasks: u32) -> JobSpec {
+pub fn native(tasks: u32) -> JobSpec {
     JobSpec {
         native: Some(Box::default()),
         program: BlobId::default(),
@@ -18,13 +18,13 @@ fn native(tasks: u32) -> JobSpec {
     }
 }
 
-fn allow(world: &mut World, at: PeerId, named: &[PeerId]) {
+pub fn allow(world: &mut World, at: PeerId, named: &[PeerId]) {
     world.tell(at, Input::ConsentChanged(named.iter().copied().collect()));
     world.run_for(seconds(1));
 }
 
 /// Whether a worker takes a native lease that it has not asked for.
-fn takes_lease(world: &mut World, from: PeerId, worker: PeerId) -> bool {
+pub fn takes_lease(world: &mut World, from: PeerId, worker: PeerId) -> bool {
     let lease = Lease {
         offer: OfferId::default(),
         worker,

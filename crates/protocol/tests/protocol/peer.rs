@@ -133,6 +133,7 @@ fn forge(kind: u8, rng: &mut TestRng, names: &Names) -> Message {
                 .tasks()
                 .into_iter()
                 .map(|task| Assigned {
+                    checkpoint: None,
                     task,
                     input: rng.input(),
                 })
@@ -497,6 +498,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
                     options: JobOptions {
                         own_slots: rng.below(3) as u16,
                         fleet_only: false,
+                        trust: Default::default(),
                         deadline: (rng.below(8) == 0).then(|| UnixTime(rng.below(u64::MAX))),
                         ..JobOptions::default()
                     },

@@ -106,6 +106,7 @@ pub fn final_task(task: TaskIndex, outcome: Option<Outcome>) -> FinalTask {
         stderr: None,
         workers: Vec::new(),
         input_len: 0,
+        trusted: None,
     }
 }
 
@@ -116,6 +117,7 @@ pub fn submitted(job: &JobSpec, reduce: Option<ReduceSpec>, level_of: Option<Job
         inputs: Inputs::None,
         own_slots: 0,
         fleet_only: false,
+        trust: Default::default(),
         origins: Output::default(),
         deadline: None,
         at: pocketmesh_types::UnixTime(0),

@@ -313,7 +313,7 @@ pub fn lease(number: u8) -> LeaseId {
 pub fn sit(ballot: &mut Ballot, number: u8, assigned: Instant, stage: Stage) {
     let seat = Seat {
         worker: PeerId([number; 32]),
-        is_member: false,
+        is_believed: false,
         assigned,
         stage,
         paid: false,
@@ -417,7 +417,7 @@ fn a_claim_of_a_member_decides_unless_somebody_contradicts_it() {
     let two = Rule::replicas(2);
     let of_member = |stages: &[Stage]| {
         let mut ballot = ballot(stages);
-        change_seat(&mut ballot, 1, |seat| seat.is_member = true);
+        change_seat(&mut ballot, 1, |seat| seat.is_believed = true);
         ballot
     };
     let rows: [(&[Stage], Step); 6] = [

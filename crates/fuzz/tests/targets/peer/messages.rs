@@ -5,9 +5,10 @@ use arbitrary::{Error, Result, Unstructured};
 use pocketmesh_ledger::{Accounts, slices::Row};
 use pocketmesh_types::{
     AgreementId, Auditors, BlobId, Bytes, Charge, ClaimId, Credits, Exit, Fuel, Hash, JobId,
-    JobSpec, Lane, LeaseId, NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId, PerGib,
-    Policy, Price, ProfileId, RangeSet, Receipt, ReceiptId, Service, Statement, Target, TaskCharge,
-    TaskIndex, TaskInput, UnixTime, Usage, Voucher, VoucherId, job::TaskLimits, limits, merkle,
+    JobSpec, Lane, LeaseId, Native, NoBidReason, OfferId, Outcome, Output, PaymentAck, PeerId,
+    PerGib, Policy, Price, ProfileId, RangeSet, Receipt, ReceiptId, Service, Statement, Target,
+    TaskCharge, TaskIndex, TaskInput, UnixTime, Usage, Voucher, VoucherId, job::TaskLimits, limits,
+    merkle,
 };
 use pocketmesh_wire::{
     Key, Message, Payment, envelope,
@@ -61,6 +62,20 @@ pub fn profile() -> ProfileId {
     ProfileId(Hash([6; 32]))
 }
 
+pub fn native_job() -> JobSpec {
+    let native = Native {
+        checkpoints: true,
+        ..Native::default()
+    };
+    JobSpec {
+        native: Some(native.into()),
+        program: BlobId::default(),
+        program_len: 0,
+        args: vec!["true".into()],
+        ..job_of(101, Policy::Replicas(1))
+    }
+}
+
 fn job_of(nonce: u8, policy: Policy) -> JobSpec {
     JobSpec {
         program: BlobId(Hash([nonce; 32])),
@@ -106,9 +121,9 @@ pub fn job_id(number: usize) -> JobId {
 /// A lease that the peer granted or received.
 #[derive(Debug, Clone, Copy)]
 pub struct Granted {
-    id: LeaseId,
-    job: JobId,
-    with: PeerId,
+    pub id: LeaseId,
+    pub job: JobId,
+    pub with: PeerId,
     price: Price,
     per_gib: PerGib,
 }
@@ -143,7 +158,10 @@ impl Known {
     /// Records a message that the peer sends.
     pub fn record(&mut self, to: PeerId, message: &Message) {
         match message {
-            Message::Lease(lease) => self.grant(LeaseId(envelope::id(message)), to, lease),
+            Message::Inquiry(inquiry) => self.offers.push(inquiry.id()),
+            Message::Lease(lease) | Message::NativeLease(NativeLease(lease)) => {
+                self.grant(LeaseId(envelope::id(message)), to, lease)
+            }
             Message::Claim(claim) => {
                 self.claims.push(ClaimId(envelope::id(message)));
                 let rows = claim
@@ -258,7 +276,7 @@ pub fn any_message(
     accounts: &Accounts,
     wall: UnixTime,
 ) -> Result<Incoming> {
-    let kind = rng.int_in_range(0..=23)?;
+    let kind = rng.int_in_range(0..=26)?;
     let (from, message) = match kind {
         0..=3 => (
             *rng.choose(&STRANGERS)?,
@@ -272,6 +290,7 @@ pub fn any_message(
             };
             (*rng.choose(&STRANGERS)?, bill.into())
         }
+        24.. => super::trust::message(rng, known, wall)?,
         23 => (*rng.choose(&STRANGERS)?, probe_message(rng, wall)?),
         20 | 21 => (*rng.choose(&STRANGERS)?, fleet_message(rng, known, wall)?),
         _ => {
@@ -387,15 +406,7 @@ fn fleet_message(rng: &mut Unstructured<'_>, known: &Known, wall: UnixTime) -> R
     if rng.ratio(1, 4)?
         && let Message::Lease(mut lease) = lease(0, *rng.choose(&known.offers)?, Price(0))
     {
-        lease.job = JobSpec {
-            native: Some(Box::default()),
-            program: BlobId::default(),
-            program_len: 0,
-            args: vec!["true".into()],
-            check: None,
-            policy: Policy::Replicas(1),
-            ..lease.job
-        };
+        lease.job = native_job();
         return Ok(NativeLease(lease).into());
     }
     let member = |peer| Member {
@@ -427,7 +438,9 @@ fn requester_message(
     Ok(match kind {
         4 | 5 => {
             let input = input(rng)?;
+            let checkpoint = super::trust::checkpoint(rng)?;
             let assigned = |task| Assigned {
+                checkpoint: checkpoint.map(Box::new),
                 task,
                 input: input.clone(),
             };

@@ -8,13 +8,13 @@ use pocketmesh_ledger::record::Payment;
 use pocketmesh_protocol::{
     Command, CommandId, Config, Effect, Executed, FanIn, FleetCommand, Gathered, Groups, Input,
     Inputs, Item, JobOptions, NoOutcome, Peer, RecordId, ReduceSpec, Reply, RunId, Submission,
-    compute,
+    TrustOptions, compute,
     services::relay,
     settlement::{SettlementConfig, StoreId},
 };
 use pocketmesh_types::{
-    BlobId, Bytes, Hash, Instant, JobId, LeaseId, OfferId, Output, PeerId, PerGib, Prefix, Price,
-    Relayed, ServiceSet, Statement, TaskIndex, TaskInput, UnixTime, limits,
+    BlobId, Bytes, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, Output, PeerId, PerGib, Prefix,
+    Price, Relayed, ServiceSet, Statement, TaskIndex, TaskInput, UnixTime, limits,
 };
 use pocketmesh_wire::{Key, Message, Signer, Verified, envelope, fleet::Invitation, statement};
 use std::time::Duration;
@@ -103,7 +103,10 @@ impl Scene {
         for peer in STRANGERS {
             self.feed(connected(peer, None));
         }
-        self.feed(command(0, submit(job, None, JobOptions::default())));
+        self.feed(command(
+            0,
+            submit(messages::job(job).clone(), None, JobOptions::default()),
+        ));
         self.store_all();
         let Some(&offer) = self.known.offers.last() else {
             return;
@@ -187,7 +190,8 @@ impl Scene {
     /// A rare input: from the owner, the device, the network or the clock.
     fn any_event(&mut self, rng: &mut Unstructured<'_>, peer: PeerId) -> Result<Input> {
         let job = usize::from(rng.arbitrary::<u8>()?);
-        Ok(match rng.int_in_range(0..=10)? {
+        Ok(match rng.int_in_range(0..=12)? {
+            11 | 12 => Input::GrantsChanged(super::trust::grants(rng)?),
             10 => {
                 let run = *rng.choose(&self.runs)?;
                 let received = Duration::from_micros(rng.arbitrary()?);
@@ -204,9 +208,17 @@ impl Scene {
                 };
                 let options = JobOptions {
                     own_slots: rng.int_in_range(0..=2)?,
-                    fleet_only: false,
+                    trust: TrustOptions {
+                        only: rng.arbitrary()?,
+                        checks: rng.ratio(1, 4)?,
+                    },
                     deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
                     ..JobOptions::default()
+                };
+                let job = if rng.ratio(1, 4)? {
+                    messages::native_job()
+                } else {
+                    messages::job(job).clone()
                 };
                 command(1, submit(job, (what == 1).then_some(reduce), options))
             }
@@ -344,7 +356,10 @@ impl Scene {
                 check(&message, &[]);
                 self.known.offers.push(near);
             }
-            Effect::Compute(compute::Effect::ExecuteNative(_)) => panic!("nobody was allowed"),
+            Effect::Compute(compute::Effect::ExecuteNative(native)) => {
+                assert!(native.is_confined && self.peer.consent().lends_to(&native.requester));
+                self.runs.push(native.run.run);
+            }
             Effect::Compute(compute::Effect::Execute(run)) => self.runs.push(run.run),
             Effect::Fetch { item, .. } => self.items.push(item),
             Effect::Compute(compute::Effect::ReadParts { job, tasks, .. }) => {
@@ -447,9 +462,9 @@ fn command(id: u64, command: impl Into<Command>) -> Input {
     Input::Command { id, command }
 }
 
-fn submit(job: usize, reduce: Option<ReduceSpec>, options: JobOptions) -> compute::Command {
+fn submit(job: JobSpec, reduce: Option<ReduceSpec>, options: JobOptions) -> compute::Command {
     compute::Command::Submit(Box::new(Submission {
-        job: messages::job(job).clone(),
+        job,
         inputs: Inputs::None,
         reduce,
         options,

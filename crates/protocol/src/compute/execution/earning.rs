@@ -43,23 +43,23 @@ pub fn refusal(context: &Context, from: PeerId, lease: &Lease) -> Option<Decline
     }
 }
 
-/// Whether the next task of a lease may begin now. Members of our fleet need no credit.
+/// Whether the next task of a lease may begin now. Members and borrowers need no credit.
 pub fn begin(context: &mut Context, id: &LeaseId, lease: &WorkerLease, task: TaskIndex) -> Begin {
-    if lease.terms().is_for_member() {
-        Begin::Now
-    } else {
+    if lease.terms().is_paid() {
         context.settlement.on_begin(id, task, context.now)
+    } else {
+        Begin::Now
     }
 }
 
 /// Whether a task of a lease may begin without a further payment.
 pub fn may_begin(context: &Context, id: &LeaseId, lease: &WorkerLease) -> bool {
-    lease.terms().is_for_member() || context.settlement.may_begin(id)
+    !lease.terms().is_paid() || context.settlement.may_begin(id)
 }
 
-/// Reports the processor time of a task. The accounts do not know the work for members.
+/// Reports the processor time of a task. The accounts do not know unpaid work.
 pub fn note_executed(context: &mut Context, lease: &WorkerLease, took: Duration) {
-    if !lease.terms().is_for_member() {
+    if lease.terms().is_paid() {
         let client = lease.terms().requester();
         context.settlement.on_executed(client, took);
     }

@@ -30,7 +30,7 @@ use backlog::Backlog;
 use core::time::Duration;
 use cost::Cost;
 use pocketmesh_types::{
-    BlobId, Bytes, ClaimId, Instant, LeaseId, Outcome, TaskIndex, TaskInput, limits,
+    BlobId, Bytes, ClaimId, Instant, LeaseId, Outcome, Output, TaskIndex, TaskInput, limits,
 };
 use pocketmesh_wire::{
     Message,
@@ -60,6 +60,8 @@ pub struct WorkerLease {
     queue_depth: QueueDepth,
     leaving: Option<DeclineReason>,
     last_request: Instant,
+    /// When the requester last disconnected.
+    gone: Instant,
     since: Instant,
     /// Our slots, as our bid stated them. The requester does not learn of later changes.
     slots: u16,
@@ -69,16 +71,18 @@ pub struct WorkerLease {
 
 impl WorkerLease {
     /// A lease that we have just accepted. Its program and files are being fetched.
-    pub fn new(terms: LeaseTerms, cost: Cost, slots: u16, now: Instant) -> Self {
+    pub fn new(context: &Context, terms: LeaseTerms, cost: Cost, slots: u16) -> Self {
+        let now = context.now;
         Self {
             backlog: Backlog::new(terms.job()),
-            footprint: Footprint::of(terms.job()),
+            footprint: Footprint::of(context, &terms.requester(), terms.job()),
             terms,
             results: Results::default(),
             cost,
             queue_depth: QueueDepth::default(),
             leaving: None,
             last_request: now,
+            gone: now,
             since: now,
             slots,
             fuel: FuelClock::default(),
@@ -180,15 +184,55 @@ impl WorkerLease {
         self.last_request = now;
     }
 
-    /// Accepts tasks. A task that is already finished is claimed again.
-    pub fn take_tasks(&mut self, tasks: Vec<Assigned>) {
-        for Assigned { task, input } in tasks {
+    /// How many of its tasks ran here at once when it began.
+    pub fn slots(&self) -> u16 {
+        self.slots
+    }
+
+    pub fn on_disconnected(&mut self, now: Instant) {
+        self.gone = now;
+    }
+
+    /// How long the requester has been away, if it is not connected.
+    pub fn absence(&self, now: Instant) -> Duration {
+        now.since(self.gone)
+    }
+
+    /// Accepts tasks, and returns the checkpoints to fetch for them. A task that is already finished
+    /// is claimed again.
+    pub fn take_tasks(&mut self, tasks: Vec<Assigned>) -> Vec<Output> {
+        let job = self.terms.job();
+        let mut to_fetch = Vec::new();
+        for Assigned {
+            task,
+            input,
+            checkpoint,
+        } in tasks
+        {
             let kept = self.backlog.count() + self.results.undelivered();
             if self.results.is_undelivered(task) {
                 self.results.announce(&self.terms, task);
-            } else if self.terms.job().has_task(task) && kept < TASKS_KEPT_MAX {
-                self.backlog.add(task, input);
+            } else if job.has_task(task)
+                && kept < TASKS_KEPT_MAX
+                && self.backlog.add(task, input)
+                && let Some(checkpoint) = checkpoint.filter(|_| job.has_checkpoints())
+            {
+                to_fetch.extend(self.backlog.continue_from(task, *checkpoint));
             }
+        }
+        to_fetch
+    }
+
+    /// A task has saved these files, after it `ran` for so long.
+    pub fn on_checkpoint(&mut self, task: TaskIndex, ran: Duration, files: Output, bytes: u64) {
+        self.backlog.on_checkpoint(task, ran, files, bytes);
+    }
+
+    /// Forgets these tasks, also finished ones.
+    pub fn recall(&mut self, tasks: &BTreeSet<TaskIndex>) {
+        self.backlog.forget(tasks);
+        for &task in tasks {
+            self.results.drop_output(task);
         }
     }
 
@@ -227,7 +271,7 @@ impl WorkerLease {
     /// A task has an outcome. Returns its input, or `None` if it was not running.
     pub fn finish(&mut self, task: TaskIndex, executed: Executed) -> Option<TaskInput> {
         let input = self.backlog.finish(task)?;
-        if !self.terms.is_for_member() {
+        if self.terms.is_paid() {
             let limits = self.terms.job().limits;
             self.fuel
                 .add(executed.outcome.fuel.min(limits.fuel), limits.memory);
@@ -279,7 +323,13 @@ impl WorkerLease {
 
     /// The requester has received this claim.
     pub fn on_ack(&mut self, claim: &ClaimId) {
-        self.results.on_ack(claim);
+        let tasks = self.results.on_ack(claim);
+        // A native result stays until it is accepted, because the requester may still crash.
+        if !self.terms.job().is_native() {
+            for task in tasks {
+                self.results.drop_output(task);
+            }
+        }
     }
 
     /// The requester has reconnected. Marks the claims that it may have missed to be sent again.

@@ -71,6 +71,11 @@ impl Leases {
         self.0.iter()
     }
 
+    /// The same, to change them.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (&LeaseId, &mut WorkerLease)> {
+        self.0.iter_mut()
+    }
+
     /// All leases.
     pub fn values(&self) -> impl Iterator<Item = &WorkerLease> {
         self.0.values()
@@ -120,11 +125,12 @@ impl Leases {
 
     /// The number of leases with tasks, by owner.
     pub fn busy(&self) -> BTreeMap<Owner, usize> {
-        let mut busy = BTreeMap::new();
-        for lease in self.0.values().filter(|lease| !lease.is_empty()) {
-            *busy.entry(lease.terms().owner()).or_default() += 1;
-        }
-        busy
+        count_by_owner(self.0.values().filter(|lease| !lease.is_empty()))
+    }
+
+    /// The same for all leases.
+    pub fn by_owner(&self) -> BTreeMap<Owner, usize> {
+        count_by_owner(self.0.values())
     }
 
     /// What a heartbeat says to each requester.
@@ -138,4 +144,12 @@ impl Leases {
         }
         by_requester
     }
+}
+
+fn count_by_owner<'a>(leases: impl Iterator<Item = &'a WorkerLease>) -> BTreeMap<Owner, usize> {
+    let mut counts = BTreeMap::new();
+    for lease in leases {
+        *counts.entry(lease.terms().owner()).or_default() += 1;
+    }
+    counts
 }

@@ -1,13 +1,16 @@
-//! How much memory the tasks of other peers may take together. specs/leases.md §4.
+//! How much memory and how many cores the tasks of other peers may take together. specs/leases.md §4.
 
+use crate::context::Context;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::cmp::Reverse;
-use pocketmesh_types::{BlobId, JobSpec};
+use pocketmesh_types::{BlobId, JobSpec, Native, PeerId};
 
 /// The memory that one task may take, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Footprint {
     limit: u64,
+    /// A native task may need several.
+    cores: u16,
     /// The part of the limit that the job's files take. All tasks with that tree share them.
     shared: u64,
     /// `None` for an empty list. Nobody reads that, so its id could be that of any other tree.
@@ -16,16 +19,21 @@ pub struct Footprint {
 
 impl Footprint {
     /// That of a task whose files have not been measured.
-    pub fn of(job: &JobSpec) -> Self {
-        Self {
-            // Nothing holds a command to its limit.
-            limit: if job.is_native() {
-                0
-            } else {
-                job.limits.memory
+    pub fn of(context: &Context, requester: &PeerId, job: &JobSpec) -> Self {
+        match &job.native {
+            // Its files are on disk.
+            Some(native) => Self {
+                limit: limit_of(context, requester, native).unwrap_or(0),
+                cores: native.needs.cores(),
+                shared: 0,
+                tree: None,
             },
-            shared: 0,
-            tree: (!job.files.is_empty()).then_some(job.files.id),
+            None => Self {
+                limit: job.limits.memory,
+                cores: 1,
+                shared: 0,
+                tree: (!job.files.is_empty()).then_some(job.files.id),
+            },
         }
     }
 
@@ -53,4 +61,22 @@ pub fn fit(tasks: impl Iterator<Item = Footprint> + Clone, at_once: usize, memor
     let mut own = Vec::from_iter(tasks.map(|task| task.limit - task.shared));
     own.sort_unstable_by_key(|&bytes| Reverse(bytes));
     own.iter().take(at_once).chain(trees.values()).sum::<u64>() <= memory
+}
+
+/// Whether these tasks have enough `cores`. Tasks of one core each can queue instead.
+pub fn have_cores(tasks: impl Iterator<Item = Footprint> + Clone, cores: usize) -> bool {
+    let count = tasks.clone().count();
+    let needed: usize = tasks.map(|task| usize::from(task.cores)).sum();
+    count == 1 || needed == count || needed <= cores
+}
+
+/// The most memory for a native task. A borrower that states none gets the share of its cores.
+pub fn limit_of(context: &Context, requester: &PeerId, native: &Native) -> Option<u64> {
+    let cores = native.needs.cores();
+    let each = context.config.memory_max / u64::from(context.capacity.slots().max(cores));
+    let share = context
+        .consent
+        .lends_to(requester)
+        .then_some(each * u64::from(cores));
+    native.needs.memory.or(share)
 }

@@ -2,29 +2,42 @@
 //! disconnected, has left our fleet, or is denied. specs/leases.md §3.
 
 use super::{Execution, earning, lease::WorkerLease};
-use crate::{compute::Timer, context::Context, effect::Effect};
-use alloc::vec::Vec;
+use crate::{
+    compute::{RunId, Timer},
+    context::Context,
+    effect::Effect,
+};
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{LeaseId, PeerId, limits};
-use pocketmesh_wire::message::{DeclineReason, Heartbeat};
+use pocketmesh_types::{LeaseId, Output, PeerId, limits};
+use pocketmesh_wire::message::{DeclineReason, Heartbeat, HeldTask, NativeReport, Recall};
 
 /// The longest time to wait for a disconnected requester, whatever heartbeat it has set.
 const GONE_MAX: Duration = Duration::from_secs(60);
+/// The same for native tasks, which may take days. A laptop is rarely closed for longer. *Guess*.
+const GONE_NATIVE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// A requester that is gone for longer than [`GONE_MAX`] is dialled at one of so many heartbeats.
+const DIAL_ONE_IN: usize = 12;
 
 impl Execution {
     /// A requester has disconnected. We keep its leases for a while, and try to reconnect.
     pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
-        self.reconnect(context, peer);
         for (&id, lease) in self
             .leases
-            .iter()
+            .iter_mut()
             .filter(|(_, lease)| lease.terms().requester() == peer)
         {
-            let wait = (lease.terms().heartbeat() * limits::HEARTBEATS_MISSED_MAX).min(GONE_MAX);
+            lease.on_disconnected(context.now);
+            let wait = if lease.terms().job().is_native() {
+                GONE_NATIVE_MAX
+            } else {
+                (lease.terms().heartbeat() * limits::HEARTBEATS_MISSED_MAX).min(GONE_MAX)
+            };
             context
                 .timers
                 .set(Timer::RequesterGone(id), context.now + wait);
         }
+        self.reconnect(context, peer);
     }
 
     /// Tries to connect to a requester whose lease we hold.
@@ -33,6 +46,7 @@ impl Execution {
             .leases
             .values()
             .find(|lease| lease.terms().requester() == requester)
+            && (lease.absence(context.now) <= GONE_MAX || context.below(DIAL_ONE_IN) == 0)
         {
             context.emit(Effect::Connect {
                 peer: requester,
@@ -48,6 +62,7 @@ impl Execution {
             return;
         };
         let ids: Vec<LeaseId> = leases.iter().map(|report| report.lease).collect();
+        self.report_native(context, peer);
         context.send(peer, Heartbeat { leases });
         for id in ids {
             context.timers.cancel(Timer::RequesterGone(id));
@@ -76,12 +91,12 @@ impl Execution {
     }
 
     /// Gives up the leases that the owner no longer admits or gives. The lists do not apply to the
-    /// fleet.
+    /// fleet, and loans end with their consent.
     pub fn on_admission_changed(&mut self, context: &mut Context) {
         let is_denied = |lease: &WorkerLease| {
             let terms = lease.terms();
             let job = terms.job();
-            !terms.is_for_member() && !context.admission.admits_job(&terms.requester(), job)
+            terms.is_paid() && !context.admission.admits_job(&terms.requester(), job)
         };
         for id in self.leases.ids_where(is_denied) {
             self.give_up(context, id, DeclineReason::Denied);
@@ -133,6 +148,7 @@ impl Execution {
         }
         for (requester, leases) in self.leases.reports(self.sharing.slots()) {
             if context.mesh.is_connected(&requester) {
+                self.report_native(context, requester);
                 context.send(requester, Heartbeat { leases });
             } else {
                 self.reconnect(context, requester);
@@ -146,5 +162,65 @@ impl Execution {
         {
             context.timers.set(Timer::Heartbeat, context.now + every);
         }
+    }
+}
+
+/// Native tasks outlast the absence of their requester. specs/native.md §5.
+impl Execution {
+    /// Tells a connected requester which of its native tasks we hold.
+    fn report_native(&mut self, context: &mut Context, requester: PeerId) {
+        let is_its = |lease: &WorkerLease| {
+            lease.terms().requester() == requester && lease.terms().job().is_native()
+        };
+        for (&id, lease) in self.leases.iter().filter(|(_, lease)| is_its(lease)) {
+            self.sharing.count(context.now);
+            let backlog = lease.backlog();
+            let under_way = backlog.tasks().into_iter().map(|task| {
+                let ran = self.sharing.slots().time_of(id, task);
+                backlog.report(task, ran.unwrap_or(Duration::ZERO))
+            });
+            let finished = lease.results().undelivered_tasks().map(|task| HeldTask {
+                task,
+                progress_ms: None,
+                checkpoint: None,
+            });
+            let tasks = under_way.chain(finished);
+            let report = NativeReport {
+                job: lease.terms().job_id(),
+                lease: id,
+                slots: lease.slots(),
+                tasks: tasks.take(limits::TASKS_PER_MESSAGE_MAX).collect(),
+            };
+            context.send(requester, report);
+        }
+    }
+
+    /// A run has saved a checkpoint, which its requester should fetch.
+    pub fn on_checkpoint(&mut self, context: &mut Context, run: RunId, files: Output, bytes: u64) {
+        self.sharing.count(context.now);
+        if let Some(given) = self.run(run).cloned()
+            && let Some(lease) = self.leases.get_mut(&given.lease)
+        {
+            lease.on_checkpoint(given.task, given.ran, files, bytes);
+            if context.mesh.is_connected(&given.requester) {
+                self.report_native(context, given.requester);
+            }
+        }
+    }
+
+    /// The requester no longer wants these tasks from us, finished or not.
+    pub fn on_recall(&mut self, context: &mut Context, from: PeerId, recall: Recall) {
+        let id = recall.lease;
+        let lease = self.leases.granted_by(from, &id);
+        // Paid work cannot be taken back just before its end.
+        let Some(lease) = lease.filter(|lease| lease.terms().job().is_native()) else {
+            return;
+        };
+        let tasks = BTreeSet::from_iter(recall.tasks);
+        lease.recall(&tasks);
+        self.sharing
+            .cancel(context, |run| run.lease == id && tasks.contains(&run.task));
+        self.leave_if_done(context, id);
+        self.start_runs(context);
     }
 }

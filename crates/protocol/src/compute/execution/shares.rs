@@ -35,7 +35,7 @@ const PARTIES_MAX: usize = 1024;
 pub enum Tier {
     Member,
     Project,
-    /// It has credit here, or has worked for us and is within its limit of debt.
+    /// It is a borrower, has credit here, or has worked for us and is within its limit of debt.
     Known,
     /// Everybody else. Debt makes no difference, because a new key would shed it.
     Stranger,
@@ -69,6 +69,8 @@ impl Contender {
             (Tier::Member, LEAST)
         } else if let Some(support) = context.admission.support_of(&requester) {
             (Tier::Project, u64::from(support.share).max(LEAST))
+        } else if context.consent.lends_to(&requester) {
+            (Tier::Known, COVERED)
         } else {
             match context.settlement.rank(&requester) {
                 Priority::Covered => (Tier::Known, COVERED),

@@ -48,6 +48,11 @@ impl Sharing {
         &self.slots
     }
 
+    /// Brings the times of the runs up to date.
+    pub fn count(&mut self, now: Instant) {
+        self.slots.advance(now);
+    }
+
     /// A run has ended. Returns it, unless it is not one of these or was cancelled.
     pub fn on_ended(&mut self, now: Instant, run: RunId) -> Option<SandboxRun> {
         self.slots.remove(now, run)
@@ -215,10 +220,12 @@ impl Sharing {
         });
         let terms = lease.terms();
         context.emit(Effect::of_task(
+            context,
             effect,
             terms.job(),
             terms.job_id(),
             terms.requester(),
+            lease.backlog().checkpoint_of(task),
         ));
     }
 
@@ -333,9 +340,9 @@ impl Sharing {
         }
         let is_for_owner = own_runs_wait
             || first.is_some_and(|first| first.always_precedes(ranks.of(&last.requester)));
-        // A project keeps its run, however long that is. The others get their time after it.
+        // A project's run and a native one stay, however long. Others get their time after it.
         let may_go = |given: &&SandboxRun| {
-            let is_given = ranks.of(&given.requester).tier() == Tier::Project;
+            let is_given = ranks.of(&given.requester).tier() == Tier::Project || given.is_native;
             is_for_owner
                 || (context.config.suspends && given.ran >= slots::GUARANTEED_RUN && !is_given)
         };

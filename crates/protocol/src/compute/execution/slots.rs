@@ -85,6 +85,17 @@ impl Slots {
         self.slots = slots;
     }
 
+    /// The same without a change of the slots.
+    pub fn advance(&mut self, now: Instant) {
+        self.count(now, self.slots);
+    }
+
+    /// How long a task has been running, if it has begun.
+    pub fn time_of(&self, lease: LeaseId, task: TaskIndex) -> Option<Duration> {
+        let mut runs = self.line.iter().chain(&self.suspended);
+        Some(runs.find(|it| it.lease == lease && it.task == task)?.ran)
+    }
+
     /// Ranks these requesters by the time that they have had.
     pub fn ranks(&self, contenders: &Contenders) -> Ranks {
         self.shares.ranks(contenders)
@@ -114,7 +125,8 @@ impl Slots {
     /// they end.
     pub fn line_fits(&self, with: Footprint, memory: u64) -> bool {
         let line = self.line.iter().map(|given| given.footprint);
-        memory::fit(line.chain([with]), self.slots, memory)
+        let line = line.chain([with]);
+        memory::have_cores(line.clone(), self.slots) && memory::fit(line, self.slots, memory)
     }
 
     /// Whether the suspended runs stay within `memory`, perhaps with one more and without another.

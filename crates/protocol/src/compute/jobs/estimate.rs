@@ -62,7 +62,7 @@ pub struct Figures {
     /// The rate of this device, also if it only checks.
     pub here: f64,
     pub takes_part: bool,
-    /// The rate of the members of its fleet.
+    /// The rate of the members of its fleet, and of trusted workers.
     pub members: f64,
     pub strangers: f64,
     pub checks: Checks,

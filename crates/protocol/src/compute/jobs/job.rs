@@ -9,6 +9,9 @@
 //! | [`judging`] | what follows from claims and from our own runs |
 //! | [`steering`] | how the job pauses, goes on, and audits what it has before it ends |
 //! | [`hiring`] | who gets a lease, and which workers are still there |
+//! | `direct_hiring` | who gets one without an auction |
+//! | [`resuming`] | which native tasks go on where they are, after a break |
+//! | [`spot_checking`] | which results of trusted workers run here again |
 //! | [`seating`] | which worker runs which task |
 //! | [`own_tasks`] | which tasks this device runs |
 //! | [`auditing`] | which tasks run once more, and what follows from the outcome |
@@ -24,6 +27,7 @@
 pub mod auditing;
 pub mod checking;
 mod cross_checking;
+mod direct_hiring;
 mod estimating;
 pub mod finals;
 pub mod hearing;
@@ -31,7 +35,9 @@ pub mod hiring;
 pub mod judging;
 mod late;
 pub mod own_tasks;
+pub mod resuming;
 pub mod seating;
+pub mod spot_checking;
 pub mod steering;
 mod summary;
 pub mod view;
@@ -43,9 +49,11 @@ use crate::{
         jobs::{
             audits::{Audits, Batch, Delivered, Draw},
             budget::Budget,
+            checkpoints::Checkpoints,
             estimate::Bottleneck,
             faults::{Fault, fault_of},
-            lease::GrantedLease,
+            inquiries::Inquiries,
+            lease::{GrantedLease, Relation},
             life::Life,
             market::Market,
             outputs::Outputs,
@@ -53,12 +61,13 @@ use crate::{
             parts::Parts,
             plan::AuditPlan,
             roster::Roster,
+            spot_checks::SpotChecks,
             tally::Tally,
             tasks::Tasks,
             trials::Trials,
             upload::Upload,
         },
-        options::{Inputs, JobOptions},
+        options::{Inputs, JobOptions, TrustOptions},
         standing::Awards,
         status::{Counts, Summary},
         turns::Turns,
@@ -78,7 +87,8 @@ use pocketmesh_types::{
     factors::Requirements,
 };
 use pocketmesh_wire::message::{EndReason, LeaseEnd};
-use seating::Seating;
+use resuming::REPORTS_WITHIN;
+use seating::{QUEUED_TASK_MAX, Seating};
 
 /// The time between two checks of the leases.
 const SWEEP: Duration = Duration::from_millis(250);
@@ -111,9 +121,11 @@ pub struct Job {
     /// Who works on the job, and who may not.
     roster: Roster,
     market: Market,
-    /// Whether the market is never asked.
+    inquiries: Inquiries,
+    /// Whether nobody outside the fleet is hired.
     fleet_only: bool,
-    /// Why it was not asked when the job last wanted help.
+    trust: TrustOptions,
+    /// Why the market was not asked when the job last wanted help.
     bottleneck: Option<Bottleneck>,
     require: Requirements,
     parts: Parts,
@@ -121,6 +133,10 @@ pub struct Job {
     outputs: Outputs,
     own_runs: OwnRuns,
     budget: Budget,
+    spot_checks: SpotChecks,
+    checkpoints: Checkpoints,
+    /// Until when tasks wait for the workers that may have kept them through our restart.
+    waits_until: Instant,
 }
 
 impl Job {
@@ -145,7 +161,9 @@ impl Job {
             refuted: Vec::new(),
             roster: Roster::default(),
             market: Market::new(id),
-            fleet_only: options.fleet_only || spec.is_native(),
+            fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
+            trust: options.trust,
+            inquiries: Inquiries::default(),
             bottleneck: None,
             require: options.require,
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
@@ -153,6 +171,9 @@ impl Job {
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),
             budget: Budget::new(&spec, inputs.longest()),
+            spot_checks: SpotChecks::default(),
+            checkpoints: Checkpoints::new(id),
+            waits_until: Instant::default(),
             spec,
         }
     }
@@ -166,6 +187,8 @@ impl Job {
             audits: &mut self.audits,
             market: &mut self.market,
             fleet_only: self.fleet_only,
+            trust: self.trust,
+            inquiries: &mut self.inquiries,
             require: &self.require,
             own_runs: &self.own_runs,
             parts: &self.parts,
@@ -183,6 +206,8 @@ impl Job {
             course: self.life.course(),
             audits: &self.audits,
             budget: &self.budget,
+            checkpoints: &mut self.checkpoints,
+            waits_until: self.waits_until,
             own_runs: &mut self.own_runs,
             parts: &mut self.parts,
             roster: &mut self.roster,
@@ -214,6 +239,8 @@ impl Job {
             job: self.id,
             spec: &self.spec,
             phase: self.life.phase(),
+            checkpoints: &mut self.checkpoints,
+            spot_checks: &mut self.spot_checks,
             audits: &mut self.audits,
             counts: &mut self.counts,
             outputs: &mut self.outputs,
@@ -244,6 +271,9 @@ impl Job {
         if let Some(left) = self.life.time_left(context.wall()) {
             let at = context.now + left;
             context.timers.set(Timer::Deadline(self.id), at);
+        }
+        if self.spec.is_native() && self.life.is_restored() {
+            self.waits_until = context.now + REPORTS_WITHIN;
         }
         self.follow_plan(context);
         // The audits from before a restart go on: the same ones, without those that had agreed.
@@ -307,6 +337,8 @@ impl Job {
     pub fn on_end_stored(&mut self, context: &mut Context, end: End, at: UnixTime) {
         self.life.close(end, at);
         self.market.forget_past();
+        self.checkpoints.release_all(context);
+        spot_checking::on_end(self, context, end);
         self.roster.on_job_over(context.now);
         context.notify(Event::JobClosed { job: self.id, end });
         // A worker that has stalled keeps its lease for a while. Its receipts do not wait for that.
@@ -342,10 +374,14 @@ impl Job {
     /// Whether the job has ended and expects no more messages. If so, it forgets everything that is
     /// not needed for display.
     pub fn is_finished(&mut self) -> bool {
-        let is_finished =
-            self.life.is_over() && self.roster.is_empty() && !self.trials.wait_for_runs();
+        let awaits_runs = self.trials.wait_for_runs()
+            || (self.spot_checks.outlast_job() && !self.own_runs.is_idle());
+        let is_finished = self.life.is_over() && self.roster.is_empty() && !awaits_runs;
         if is_finished {
             self.audits.clear();
+            self.checkpoints = Checkpoints::new(self.id);
+            self.inquiries = Inquiries::default();
+            self.spot_checks.stop();
             self.outputs.clear();
             self.own_runs.clear();
             self.parts.clear();
@@ -440,9 +476,9 @@ impl Job {
         self.steps(context, &tasks);
     }
 
-    /// Hires the members of our fleet, and strangers if that does not suffice.
+    /// Hires those that need no auction, and strangers if that does not suffice.
     pub fn find_workers(&mut self, context: &mut Context, turns: &mut Turns, awards: &mut Awards) {
-        self.hire_members(context);
+        self.hire_directly(context);
         if !self.hiring().needs_strangers(context) {
             return;
         }
@@ -456,11 +492,12 @@ impl Job {
         }
     }
 
-    /// Hires the members of our fleet that are free, and gives them tasks. Returns whether there
+    /// Hires the free workers that need no auction, and gives them tasks. Returns whether there
     /// were any.
-    pub fn hire_members(&mut self, context: &mut Context) -> bool {
-        let has_hired = self.hiring().hire_members(context);
+    pub fn hire_directly(&mut self, context: &mut Context) -> bool {
+        let has_hired = self.hiring().hire_directly(context);
         if has_hired {
+            self.follow_plan(context);
             self.seating().fill_all(context);
             self.watch(context);
         }
@@ -505,6 +542,9 @@ impl Job {
             let seats = granted.seats().iter();
             let seats = seats.filter_map(|&task| self.tally.seat(task, &lease));
             match fault_of(context, granted, seats, self.spec.wall(), &self.upload) {
+                Some(Fault::Gone | Fault::Silent) if self.spec.is_native() => {
+                    self.miss(context, lease)
+                }
                 Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
                 Some(Fault::Silent) => self.end_lease(context, lease, EndReason::Silent),
                 Some(Fault::Stalled | Fault::Withholds) => self.dismiss(context, lease, false),
@@ -534,6 +574,19 @@ impl Job {
         self.watch(context);
     }
 
+    /// The worker of a native lease is gone or silent. It is not told to stop, because it can still
+    /// deliver when it is back.
+    fn miss(&mut self, context: &mut Context, lease: LeaseId) {
+        let Some(granted) = self.roster.get_mut(&lease) else {
+            return;
+        };
+        let are_short = granted.usual().is_some_and(|usual| usual < QUEUED_TASK_MAX);
+        if are_short || granted.running().is_empty() || granted.miss(context.now) >= REPORTS_WITHIN
+        {
+            self.on_lease_ended(context, lease, LeaseEnded::Disconnected);
+        }
+    }
+
     /// Times the upload, and dismisses strangers whom the job's files cannot reach before its end.
     fn watch_upload(&mut self, context: &mut Context) {
         let has_source = self.roster.live().any(|(_, it)| it.service().done > 0);
@@ -552,7 +605,7 @@ impl Job {
             && estimating::bottleneck_of(self, context) == Some(Bottleneck::Line)
         {
             self.bottleneck = Some(Bottleneck::Line);
-            let strangers = self.roster.live().filter(|(_, it)| !it.is_member());
+            let strangers = self.roster.live().filter(|(_, it)| !it.is_believed());
             for lease in strangers.map(|(&lease, _)| lease).collect::<Vec<_>>() {
                 self.end_lease(context, lease, EndReason::Unknown);
             }
@@ -649,9 +702,9 @@ impl Job {
             // The decision may rely on this claim, so the rule must decide again without it.
             ballot.void_decision();
             self.counts.dropped += 1;
-            // Nobody has refuted the claims of a member that was removed.
+            // Nobody has refuted the claims of a worker that is just no longer believed.
             let granted = self.roster.get_mut(lease);
-            if let Some(granted) = granted.filter(|granted| !granted.is_member()) {
+            if let Some(granted) = granted.filter(|granted| !granted.is_believed()) {
                 granted.add_voided();
             }
         }
@@ -678,22 +731,24 @@ impl Job {
         true
     }
 
-    /// A worker is no longer a member of our fleet. It gets no further tasks of this job, and what
-    /// it has delivered does not count unless it is final. Returns whether it was hired.
-    pub fn on_removed(&mut self, context: &mut Context, worker: PeerId) -> bool {
-        let members = self.roster.of_members();
-        let leases: Vec<LeaseId> = members
-            .filter(|&(_, member)| member == worker)
-            .map(|(lease, _)| lease)
+    /// A worker is no longer a member of our fleet, or no longer trusted. What it has delivered as
+    /// such does not count unless it is final. Returns whether it was hired.
+    pub fn on_removed(&mut self, context: &mut Context, worker: PeerId, was: Relation) -> bool {
+        let believed = self.roster.of_believed();
+        let leases: Vec<LeaseId> = believed
+            .filter(|&(_, holder, relation)| holder == worker && relation == was)
+            .map(|(lease, ..)| lease)
             .collect();
         if leases.is_empty() {
             return false;
         }
-        let job = self.id;
-        // Nothing waits for this record. If it is lost, the device is a stranger for the job after
-        // the restart, and its results are audited.
-        context.store(Record::BrokeOff { job, worker });
-        self.exclude(context, worker);
+        if was == Relation::Member {
+            let job = self.id;
+            // Nothing waits for this record. If it is lost, the device is a stranger for the job
+            // after the restart, and its results are audited.
+            context.store(Record::BrokeOff { job, worker });
+            self.exclude(context, worker);
+        }
         for lease in leases {
             // It does not learn why.
             self.end_lease(context, lease, EndReason::Unknown);

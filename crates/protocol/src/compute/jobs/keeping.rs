@@ -20,6 +20,7 @@ impl Jobs {
                 inputs,
                 own_slots,
                 fleet_only,
+                trust,
                 require,
                 deadline,
                 origins,
@@ -32,6 +33,7 @@ impl Jobs {
                 let options = JobOptions {
                     own_slots: *own_slots,
                     fleet_only: *fleet_only,
+                    trust: *trust,
                     require: **require,
                     deadline: *deadline,
                     origins: *origins,
@@ -167,6 +169,14 @@ impl Jobs {
             {
                 return None;
             }
+            Record::Checkpointed {
+                task, checkpoint, ..
+            } if !self.get(&id).is_some_and(|job| {
+                job.is_running() && job.checkpoints().of(task) == Some(checkpoint)
+            }) =>
+            {
+                return None;
+            }
             other => other,
         })
     }
@@ -188,6 +198,7 @@ impl Jobs {
             counts: job.counts(),
             summary: Some(job.summary(&context.reputation)),
             mean_fuel: job.expected_fuel(),
+            unchecked: job.unchecked().clone().into_iter().collect(),
             bytes,
         };
         // Only checkpoints rely on this, and they read the disk. So we need not wait for it.
@@ -277,6 +288,9 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
                 job.auditing().restore_agreed(context, window, task);
             }
         }
+        Record::Checkpointed {
+            task, checkpoint, ..
+        } => job.finals().restore_checkpoint(task, checkpoint),
         Record::WindowFinal { window, .. } => job.finals().restore_window(context, window),
         Record::Refuted { worker, .. } => job.restore_refuted(context, worker),
         Record::BrokeOff { worker, .. } => job.exclude(context, worker),
@@ -285,10 +299,11 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
             counts,
             summary,
             mean_fuel,
+            unchecked,
             ..
         } => {
             let finals = RangeSet::from_ranges(&finals);
-            job.finals().restore_compacted(finals, mean_fuel);
+            job.finals().restore_compacted(finals, mean_fuel, unchecked);
             job.restore_figures(counts, summary);
         }
         Record::Closed {
@@ -316,6 +331,7 @@ fn job_of(record: &Record) -> Option<JobId> {
         Record::Submitted { job, .. } => Some(JobId(envelope::id(&job.clone().into()))),
         Record::Granted { job, .. }
         | Record::Final { job, .. }
+        | Record::Checkpointed { job, .. }
         | Record::Delivered { job, .. }
         | Record::Drawn { job, .. }
         | Record::Agreed { job, .. }

@@ -57,19 +57,48 @@ const OPEN_PER_QUOTA: usize = 3;
 /// once.
 const OPEN_MIN: usize = 64;
 
+/// What a worker is to us.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Relation {
+    /// It is in our fleet: believed, and unpaid.
+    Member,
+    /// It runs our native tasks, and we trust it: believed, and unpaid.
+    Lender,
+    /// It runs our tasks in the sandbox, and we trust it: believed, and paid.
+    Trusted,
+    /// Checked, and paid.
+    Stranger,
+}
+
 /// The worker that gets a lease, and at which price.
 #[derive(Debug, Clone, Copy)]
 pub struct Holder {
     pub(super) worker: PeerId,
-    /// Whether it is a member of our fleet. Then it is paid nothing.
-    pub(super) is_member: bool,
+    pub(super) relation: Relation,
     /// The public prefix of its address, if one is known.
     pub(super) prefix: Option<Prefix>,
     /// The number of tasks that its device runs at once, as the worker states it.
     pub(super) slots: u16,
     /// Its architecture, as the worker states it.
     pub(super) arch: Arch,
+    /// The speed of its cores, as a believed worker states it. 0 if that is not known.
+    pub(super) speed: u32,
     pub(super) price: Price,
+}
+
+impl Holder {
+    /// A member or a lender.
+    pub fn unpaid(worker: PeerId, relation: Relation, slots: u16) -> Self {
+        Self {
+            worker,
+            relation,
+            prefix: None,
+            slots,
+            arch: Arch::default(),
+            speed: 0,
+            price: Price(0),
+        }
+    }
 }
 
 /// What the requester knows about a worker under one lease.
@@ -93,6 +122,8 @@ pub struct GrantedLease {
     heartbeats: Heartbeats,
     /// Since when the worker is disconnected.
     gone: Option<Instant>,
+    /// When we noticed that it is gone or silent.
+    missed: Option<Instant>,
     over: Option<LeaseEnded>,
     /// The tasks that the worker was given. It may make no claims about others.
     given: RangeSet,
@@ -139,6 +170,7 @@ impl GrantedLease {
             answer_by: None,
             heartbeats: Heartbeats::new(now),
             gone: (!is_connected).then_some(now),
+            missed: None,
             over: None,
             given: RangeSet::default(),
             rows_kept: 0,
@@ -189,14 +221,22 @@ impl GrantedLease {
         self.holder.slots
     }
 
-    /// Whether the worker is a member of our fleet.
-    pub fn is_member(&self) -> bool {
-        self.holder.is_member
+    pub fn relation(&self) -> Relation {
+        self.holder.relation
     }
 
-    /// What the worker is paid for fuel. `None` for a member of our fleet, which is paid nothing.
+    /// Whether the worker's results need no checks.
+    pub fn is_believed(&self) -> bool {
+        self.relation() != Relation::Stranger
+    }
+
+    pub fn is_paid(&self) -> bool {
+        matches!(self.relation(), Relation::Trusted | Relation::Stranger)
+    }
+
+    /// What the worker is paid for fuel, if anything.
     pub fn price(&self) -> Option<Price> {
-        (!self.is_member()).then_some(self.holder.price)
+        self.is_paid().then_some(self.holder.price)
     }
 
     /// The time since the lease began.
@@ -276,6 +316,7 @@ impl GrantedLease {
         }
         self.heard = now;
         self.answer_by = None;
+        self.missed = None;
         self.round_trip = Some(self.round_trip.unwrap_or(round_trip).min(round_trip));
     }
 
@@ -356,6 +397,24 @@ impl GrantedLease {
         self.running.clear();
     }
 
+    /// The worker is gone or silent. Returns how long ago we first noticed that.
+    pub fn miss(&mut self, now: Instant) -> Duration {
+        now.since(*self.missed.get_or_insert(now))
+    }
+
+    /// Whether the lease has ended without its worker being told.
+    pub fn was_lost(&self) -> bool {
+        self.over == Some(LeaseEnded::Disconnected)
+    }
+
+    /// The worker of such a lease is back, and still holds it.
+    pub fn revive(&mut self, now: Instant) {
+        self.over = None;
+        self.missed = None;
+        self.heartbeats = Heartbeats::new(now);
+        self.connect(now);
+    }
+
     /// Whether the lease has ended.
     pub fn has_ended(&self) -> bool {
         self.over.is_some()
@@ -369,7 +428,7 @@ impl GrantedLease {
     }
 
     /// Counts the fuel of a claim. Returns whether any machine could have burned all claimed fuel
-    /// since the lease began. A member of our fleet gains nothing by claiming more. `memory` is the
+    /// since the lease began. An unpaid worker gains nothing by claiming more. `memory` is the
     /// tasks' limit, in bytes.
     pub fn can_have_used(
         &mut self,
@@ -378,7 +437,7 @@ impl GrantedLease {
         memory: u64,
     ) -> bool {
         fuels.for_each(|fuel| self.fuel.add(fuel, memory));
-        self.is_member() || self.fuel.least_time(self.holder.slots) <= now.since(self.since)
+        !self.is_paid() || self.fuel.least_time(self.holder.slots) <= now.since(self.since)
     }
 
     /// Whether another `rows` of a claim may be kept as evidence.
@@ -557,7 +616,8 @@ mod tests {
     fn lease(slots: u16) -> GrantedLease {
         let holder = Holder {
             worker: PeerId([1; 32]),
-            is_member: false,
+            relation: Relation::Stranger,
+            speed: 0,
             prefix: None,
             slots,
             arch: Arch::Other,

@@ -26,7 +26,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{
     Message, envelope,
-    message::{Bid, Ext, Lease, NativeLease, NoBid, Offer, OfferClosed, Standing},
+    message::{Bid, Ext, Inquiry, Lease, NativeLease, NoBid, Offer, OfferClosed, Standing},
 };
 
 /// The time between an auction and the next offer of a job without enough workers. It doubles while
@@ -55,6 +55,8 @@ pub struct Device {
     /// The number of tasks that it runs at once.
     pub(super) slots: u16,
     pub(super) arch: Arch,
+    /// Only a quote states it. Otherwise 0.
+    pub(super) speed: u32,
 }
 
 /// What a job wants at the moment of an offer.
@@ -348,26 +350,11 @@ impl Market {
         let soonest = context.now + window;
         window += 2 * demand.round_trip;
         let offer = Offer {
-            job: self.job,
-            program: job.program,
-            program_len: job.program_len,
-            profile: job.profile,
-            tasks: demand.tasks.max(1),
-            input_bytes: demand.input_bytes,
-            limits: job.limits,
-            ceiling: job.max_price,
-            per_gib: job.per_gib,
-            expected_fuel: demand.expected_fuel,
-            seats: u16::try_from(seats).expect("at most LEASES_PER_JOB_MAX"),
             bids_wanted,
             depth: reach.depth,
             fraction: reach.fraction,
-            contacts: context.mesh.contacts().to_vec(),
-            nonce_hash: auction::nonce_hash(&nonce),
             closes_ms: u32::try_from(window.as_millis()).expect("some seconds at most"),
-            expires: context.wall() + limits::OFFER_LIFE,
-            attempt: self.offers,
-            ext: Ext::new(),
+            ..self.offer_to_one(context, job, demand, &nonce)
         };
         self.offers = self.offers.saturating_add(1);
         context.measures.on_offer();
@@ -399,6 +386,53 @@ impl Market {
             soonest,
             has_premiums: !nonce.0[31].is_multiple_of(LEVEL_ONE_IN),
         });
+    }
+
+    /// Asks one worker for its price. Returns the id of the inquiry.
+    pub fn inquire(
+        &self,
+        context: &mut Context,
+        job: &JobSpec,
+        demand: &Demand,
+        worker: PeerId,
+    ) -> OfferId {
+        let nonce = context.secret();
+        let inquiry = Inquiry(self.offer_to_one(context, job, demand, &nonce));
+        let id = inquiry.id();
+        context.send(worker, inquiry);
+        id
+    }
+
+    fn offer_to_one(
+        &self,
+        context: &Context,
+        job: &JobSpec,
+        demand: &Demand,
+        nonce: &Hash,
+    ) -> Offer {
+        let reach = Reach::of(lottery::first_share(1, 1), 0);
+        Offer {
+            job: self.job,
+            program: job.program,
+            program_len: job.program_len,
+            profile: job.profile,
+            tasks: demand.tasks.max(1),
+            input_bytes: demand.input_bytes,
+            limits: job.limits,
+            ceiling: job.max_price,
+            per_gib: job.per_gib,
+            expected_fuel: demand.expected_fuel,
+            seats: u16::try_from(demand.seats).expect("at most LEASES_PER_JOB_MAX"),
+            bids_wanted: 1,
+            depth: reach.depth,
+            fraction: reach.fraction,
+            contacts: context.mesh.contacts().to_vec(),
+            nonce_hash: auction::nonce_hash(nonce),
+            closes_ms: 0,
+            expires: context.wall() + limits::OFFER_LIFE,
+            attempt: self.offers,
+            ext: Ext::new(),
+        }
     }
 
     /// Takes a sealed bid for the open auction, or for a recent one. Returns whether the open
@@ -451,6 +485,7 @@ impl Market {
                     let device = Device {
                         slots: bid.slots,
                         arch: bid.arch,
+                        speed: 0,
                     };
                     auction.devices.insert(bidder, device);
                 }
@@ -600,8 +635,8 @@ impl Market {
         context
             .settlement
             .on_granted(lease, self.job, worker, job.tariff(price), fee, payment);
-        // A standing lease comes before the job's first auction, and needs no answer.
-        if let Some(auction) = self.past.front()
+        // A standing or quoted lease has no auction of this job, and needs no answer.
+        if let Some(auction) = self.past.front().filter(|it| it.offer == offer)
             && context.mesh.is_connected(&worker)
         {
             auction.answer(context, worker);
@@ -621,6 +656,7 @@ impl Market {
             context.emit(auction.closed());
         }
         context.timers.cancel(Timer::OfferAgain(self.job));
+        context.timers.cancel(Timer::Inquire(self.job));
         context.timers.cancel(Timer::AuctionCloses(self.job));
     }
 

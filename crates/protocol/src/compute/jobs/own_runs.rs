@@ -39,6 +39,16 @@ impl Effort {
     }
 }
 
+/// Which tasks of a native job this device can run, as far as its attempts have shown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    None,
+    /// Those that need no confinement.
+    Unconfined,
+    #[default]
+    All,
+}
+
 /// The queue of a job's own runs, and a clock for them.
 ///
 /// A task is [requested](Self::request), [taken](Self::take) when its input is here, and
@@ -51,6 +61,7 @@ pub struct OwnRuns {
     slots: u16,
     /// Whether a task had no outcome here, so that another device has to run it.
     needs_others: bool,
+    fitness: Fitness,
     waiting: VecDeque<TaskIndex>,
     running: usize,
     finished: u32,
@@ -112,6 +123,15 @@ impl OwnRuns {
     /// Whether this device takes part, and no task has been too much for it.
     pub fn could_do_all(&self) -> bool {
         self.takes_part() && !self.needs_others
+    }
+
+    pub fn fitness(&self) -> Fitness {
+        self.fitness
+    }
+
+    /// This device lacks something that a native task needs.
+    pub fn limit_fitness(&mut self, most: Fitness) {
+        self.fitness = self.fitness.min(most);
     }
 
     /// A task had no outcome here.

@@ -178,8 +178,11 @@ impl Reductions {
             reduce: None,
             // The deadline of a job concerns its own tasks. Their outputs are merged after it.
             options: JobOptions {
-                own_slots: job.own_slots(),
-                fleet_only: job.is_fleet_only(),
+                // This device may lack what the commands needed, and have no fleet.
+                own_slots: job.own_slots().max(job.spec().is_native().into()),
+                // Lent time is a gift, so the reduction of a native job must not cost anything.
+                fleet_only: job.is_fleet_only() || job.spec().is_native(),
+                trust: job.trust(),
                 require: job.requirements(),
                 ..JobOptions::default()
             },

@@ -3,7 +3,11 @@
 use crate::{
     compute::{
         LeaseEnded,
-        jobs::{durations::Durations, groups::Census, lease::GrantedLease},
+        jobs::{
+            durations::Durations,
+            groups::Census,
+            lease::{GrantedLease, Relation},
+        },
     },
     context::Context,
     measures::Measures,
@@ -40,8 +44,8 @@ pub struct Roster {
     /// Boxed, because a map reserves room for eleven, and thousands of small jobs may be kept.
     leases: BTreeMap<LeaseId, Box<GrantedLease>>,
     live: BTreeSet<LeaseId>,
-    /// The number of live leases that members of our fleet hold.
-    members: usize,
+    /// The number of live leases that believed workers hold.
+    believed: usize,
     excluded: BTreeSet<PeerId>,
     avoided: BTreeMap<PeerId, Avoided>,
     /// How long tasks take from assignment to commitment.
@@ -107,20 +111,24 @@ impl Roster {
         self.live.len()
     }
 
-    /// The number of live leases that members of our fleet hold.
-    pub fn members(&self) -> usize {
-        self.members
+    /// The number of live leases that believed workers hold.
+    pub fn believed(&self) -> usize {
+        self.believed
     }
 
     /// The number of live leases under which others take tasks.
     pub fn strangers(&self) -> usize {
-        let strangers = self.employed().filter(|(_, granted)| !granted.is_member());
+        let strangers = self
+            .employed()
+            .filter(|(_, granted)| !granted.is_believed());
         strangers.count()
     }
 
     /// The prefix of each of these workers.
     pub fn prefixes(&self) -> impl Iterator<Item = Option<Prefix>> {
-        let strangers = self.employed().filter(|(_, granted)| !granted.is_member());
+        let strangers = self
+            .employed()
+            .filter(|(_, granted)| !granted.is_believed());
         strangers.map(|(_, granted)| granted.holder().prefix)
     }
 
@@ -132,7 +140,7 @@ impl Roster {
     /// The leases of strangers that may be drawn for audits.
     pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
         self.live()
-            .filter(|(_, granted)| granted.may_audit() && !granted.is_member())
+            .filter(|(_, granted)| granted.may_audit() && !granted.is_believed())
     }
 
     /// Whether the workers of two leases are in different groups.
@@ -143,26 +151,28 @@ impl Roster {
         })
     }
 
-    /// The leases of members that are live, or have ended and left claims that may still count.
-    /// Each comes with its worker.
-    pub fn of_members(&self) -> impl Iterator<Item = (LeaseId, PeerId)> {
+    /// The leases of believed workers that are live, or have left claims that may still count.
+    pub fn of_believed(&self) -> impl Iterator<Item = (LeaseId, PeerId, Relation)> {
         let leases = self.leases.iter();
         leases
-            .filter(|(_, granted)| granted.is_member() && !self.is_excluded(&granted.worker()))
+            .filter(|(_, granted)| granted.is_believed() && !self.is_excluded(&granted.worker()))
             .filter(|(_, granted)| !(granted.has_ended() && granted.seats().is_empty()))
-            .map(|(&lease, granted)| (lease, granted.worker()))
+            .map(|(&lease, granted)| (lease, granted.worker(), granted.relation()))
     }
 
     /// Whether a worker has ever held a lease of this job for which it is paid.
     pub fn has_worked_for_pay(&self, worker: &PeerId) -> bool {
-        let mut paid = self.leases.values().filter(|granted| !granted.is_member());
+        let mut paid = self.leases.values().filter(|granted| granted.is_paid());
         self.restored.contains_key(worker) || paid.any(|granted| granted.worker() == *worker)
     }
 
-    /// The number of workers that have ever held a lease for which they are paid, also before a
-    /// restart.
+    /// The number of strangers that have ever held a lease. From before a restart, all paid workers
+    /// count.
     pub fn hired(&self) -> usize {
-        let paid = self.leases.values().filter(|granted| !granted.is_member());
+        let paid = self
+            .leases
+            .values()
+            .filter(|granted| !granted.is_believed());
         let workers = paid.map(|granted| granted.worker());
         let workers: BTreeSet<PeerId> = workers.chain(self.restored.keys().copied()).collect();
         workers.len()
@@ -252,10 +262,11 @@ impl Roster {
     /// Adds a lease.
     pub fn add(&mut self, lease: LeaseId, granted: GrantedLease) {
         if self.leases.len() >= LEASES_KEPT_MAX {
-            self.leases
-                .retain(|_, old| !old.has_ended() || old.service().done > 0);
+            self.leases.retain(|_, old| {
+                !old.has_ended() || old.service().done > 0 || (old.was_lost() && !old.is_paid())
+            });
         }
-        self.members += usize::from(granted.is_member());
+        self.believed += usize::from(granted.is_believed());
         self.leases.insert(lease, Box::new(granted));
         self.live.insert(lease);
     }
@@ -267,9 +278,19 @@ impl Roster {
         }
         self.last_end = Some(why);
         let granted = self.leases.get_mut(lease)?;
-        self.members -= usize::from(granted.is_member());
+        self.believed -= usize::from(granted.is_believed());
         granted.end(why);
         Some(granted)
+    }
+
+    /// Makes a lease live again that [was lost](GrantedLease::was_lost).
+    pub fn revive(&mut self, now: Instant, lease: LeaseId) {
+        if let Some(granted) = self.leases.get_mut(&lease)
+            && self.live.insert(lease)
+        {
+            granted.revive(now);
+            self.believed += usize::from(granted.is_believed());
+        }
     }
 
     /// The job has ended. Its workers have a few seconds to finish their tasks.
@@ -416,7 +437,8 @@ mod tests {
         let lease = LeaseId(Hash([2; 32]));
         let holder = Holder {
             worker: WORKER,
-            is_member: false,
+            relation: Relation::Stranger,
+            speed: 0,
             prefix: None,
             slots: 1,
             arch: Arch::Other,
@@ -431,7 +453,7 @@ mod tests {
         let mut roster = Roster::default();
         let lease = add(&mut roster);
         assert!(roster.holds(&lease, &WORKER));
-        assert_eq!((roster.members(), roster.strangers()), (0, 1));
+        assert_eq!((roster.believed(), roster.strangers()), (0, 1));
         assert_eq!(roster.lease_of(&WORKER), Some(lease));
         roster.restore(WORKER, LeaseId(Hash([3; 32])));
         assert_eq!(roster.hired(), 1, "the same worker");

@@ -76,6 +76,7 @@ impl Submissions {
             inputs,
             own_slots: options.own_slots,
             fleet_only: options.fleet_only,
+            trust: options.trust,
             require: options.require.into(),
             deadline: options.deadline,
             origins: options.origins,

@@ -2,7 +2,10 @@
 //! §4-5.
 
 use crate::compute::{
-    jobs::{auditors::Auditors, lease::Holder},
+    jobs::{
+        auditors::Auditors,
+        lease::{Holder, Relation},
+    },
     verification::{Audit, Ballot, Rule, Seat, Stage, Step, cross_checks::Checkers},
 };
 use alloc::{
@@ -132,7 +135,7 @@ impl Tally {
     pub fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId, holder: &Holder) {
         let seat = Seat {
             worker: holder.worker,
-            is_member: holder.is_member,
+            is_believed: holder.relation != Relation::Stranger,
             assigned: now,
             stage: Stage::Running,
             paid: false,
@@ -337,7 +340,8 @@ mod tests {
     fn holder(name: u8) -> Holder {
         Holder {
             worker: PeerId([name; 32]),
-            is_member: false,
+            relation: Relation::Stranger,
+            speed: 0,
             prefix: None,
             slots: 1,
             arch: Arch::Other,

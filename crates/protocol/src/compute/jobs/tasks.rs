@@ -235,6 +235,7 @@ mod tests {
             stderr: None,
             workers: Vec::new(),
             input_len: 0,
+            trusted: None,
         }
     }
 

@@ -45,6 +45,8 @@ pub struct Ballot {
     checking: bool,
     /// Whether this device has taken the task, so that our own run decides it in any case.
     is_ours: bool,
+    /// Whether the task is final, and runs here only to test its trusted worker.
+    is_spot_check: bool,
     /// How often the task was returned without an outcome or for lack of an input.
     returned: u8,
     /// How often our own run produced no outcome.
@@ -87,9 +89,9 @@ pub struct Audit {
 #[derive(Debug, Clone)]
 pub struct Seat {
     pub worker: PeerId,
-    /// Whether the worker is a member of our fleet. It does not commit, and its claim counts like a
-    /// run of our own.
-    pub is_member: bool,
+    /// Whether the worker is in our fleet, or trusted. It does not commit, and its claim counts
+    /// like a run of our own.
+    pub is_believed: bool,
     pub assigned: Instant,
     pub stage: Stage,
     /// Whether its result was accepted, so that we owe for it.
@@ -302,6 +304,18 @@ impl Ballot {
         self.is_ours = true;
     }
 
+    /// This device is to run a task again whose final result has this outcome.
+    pub fn begin_spot_check(&mut self, outcome: Outcome) {
+        self.decided = Some(outcome);
+        self.settled = Some(outcome);
+        self.is_spot_check = true;
+        self.checking = true;
+    }
+
+    pub fn is_spot_check(&self) -> bool {
+        self.is_spot_check
+    }
+
     /// This device leaves the task to workers. Returns whether it had taken it.
     pub fn release_here(&mut self) -> bool {
         core::mem::take(&mut self.is_ours)
@@ -376,6 +390,11 @@ impl Ballot {
         self.returned = self.returned.saturating_add(1);
     }
 
+    /// The cause of that is gone.
+    pub fn forget_returns(&mut self) {
+        self.returned = 0;
+    }
+
     /// How often that has happened.
     pub fn returned(&self) -> u8 {
         self.returned
@@ -405,23 +424,23 @@ impl Ballot {
         self.seats.values().any(|seat| seat.worker == *worker)
     }
 
-    /// The outcome that a member of our fleet has claimed.
+    /// The outcome that a believed worker has claimed.
     pub fn trusted(&self) -> Option<Outcome> {
-        let mut members = self.seats.values().filter(|seat| seat.is_member);
-        members.find_map(|seat| match seat.stage {
+        let mut believed = self.seats.values().filter(|seat| seat.is_believed);
+        believed.find_map(|seat| match seat.stage {
             Stage::Claimed(_, outcome) => Some(outcome),
             _ => None,
         })
     }
 
-    /// Whether a member of our fleet has a seat here.
-    pub(super) fn has_member(&self) -> bool {
-        self.seats.values().any(|seat| seat.is_member)
+    /// Whether a believed worker has a seat here.
+    pub(super) fn has_believed(&self) -> bool {
+        self.seats.values().any(|seat| seat.is_believed)
     }
 
     /// The number of other workers that cannot change their outcome any more.
     pub(super) fn bound(&self) -> usize {
-        let strangers = self.seats.values().filter(|seat| !seat.is_member);
+        let strangers = self.seats.values().filter(|seat| !seat.is_believed);
         strangers
             .filter(|seat| seat.stage != Stage::Running)
             .count()
@@ -433,7 +452,7 @@ impl Ballot {
             return Committing::Known;
         };
         match seat.stage {
-            Stage::Running if !seat.is_member => {
+            Stage::Running if !seat.is_believed => {
                 seat.stage = Stage::Committed(commitment);
                 seat.late = self.is_revealed;
                 Committing::Taken
@@ -499,7 +518,7 @@ impl Ballot {
         if row.input != input {
             return Err(ClaimError::OtherInput);
         }
-        match (&seat.stage, commits_first && !seat.is_member) {
+        match (&seat.stage, commits_first && !seat.is_believed) {
             (Stage::Running, false) => {}
             // A committed worker stays bound, even if the job has meanwhile switched to a rule
             // without commitments.
@@ -581,7 +600,7 @@ impl Ballot {
     }
 
     /// The claim that delivers this outcome: the first that states it. `None` if our own run has
-    /// decided the task, or a member of our fleet. Then nobody audits the result.
+    /// decided the task, or a believed worker. Then nobody audits the result.
     pub fn delivery(&self, outcome: &Outcome) -> Option<(LeaseId, PeerId, ClaimId)> {
         let is_trusted = self.own.is_some() || self.trusted() == Some(*outcome);
         let mut seats = self.seats.iter().filter(|_| !is_trusted);

@@ -16,6 +16,7 @@ use pocketmesh_protocol::{
     RunId, Submission,
     admission::Admission,
     compute::{self, Event, Record},
+    consent::Grants,
 };
 use pocketmesh_sim::{
     engine::{
@@ -151,6 +152,8 @@ pub struct Node {
     pub trust: Option<Embedded>,
     /// Its owner's lists, from its next start on.
     pub admission: Admission,
+    pub grants: Grants,
+    pub native_runs: Vec<compute::NativeRun>,
     /// The services that its release knows.
     pub services: ServiceSet,
     /// The bytes that its clients have paid it to relay further.

@@ -86,6 +86,7 @@ impl Model for World {
             inputs: vec![
                 Input::WallClock(self.wall()),
                 Input::AdmissionChanged(node.admission.clone()),
+                Input::GrantsChanged(node.grants.clone()),
             ],
         }
     }
@@ -96,6 +97,13 @@ impl Model for World {
         let node = self.node_at_mut(at);
         match effect {
             Effect::ReportGossip { acceptance, .. } => node.judgements.push(acceptance),
+            Effect::Compute(compute::Effect::SuspendTrust { worker, .. }) => {
+                node.grants.trusted.remove(&worker);
+            }
+            Effect::Compute(compute::Effect::ExecuteNative(ref run)) => {
+                node.native_runs.push((**run).clone());
+                return Some(effect);
+            }
             Effect::Compute(compute::Effect::Discard { item, .. }) => {
                 node.discarded.insert(item);
             }

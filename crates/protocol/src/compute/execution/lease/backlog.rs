@@ -6,7 +6,9 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
     vec::Vec,
 };
-use pocketmesh_types::{BlobId, JobSpec, TaskIndex, TaskInput};
+use core::time::Duration;
+use pocketmesh_types::{BlobId, Checkpoint, JobSpec, Output, TaskIndex, TaskInput};
+use pocketmesh_wire::message::HeldTask;
 
 /// How far an unfinished task is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,10 +28,20 @@ struct Unfinished {
     state: TaskState,
 }
 
+/// The checkpoints of a native task.
+#[derive(Debug, Clone, Copy, Default)]
+struct Saved {
+    /// What its run here begins with.
+    first: Checkpoint,
+    is_being_fetched: bool,
+    /// The newest one of that run.
+    last: Option<Checkpoint>,
+}
+
 /// The unfinished tasks of a lease.
 ///
 /// A task waits for its input, then for its turn, and then it runs. With its outcome, it leaves the
-/// backlog. No task runs before the program and the files of the job are here.
+/// backlog. No task runs before the job's program and files are here, and its own checkpoint.
 #[derive(Debug)]
 pub struct Backlog {
     /// The program and files of the job, as far as they are not here yet.
@@ -38,6 +50,7 @@ pub struct Backlog {
     /// The tasks that are ready, in the order in which they will run.
     queue: VecDeque<TaskIndex>,
     prefetch: Prefetch,
+    saved: BTreeMap<TaskIndex, Saved>,
 }
 
 impl Backlog {
@@ -54,6 +67,7 @@ impl Backlog {
             tasks: BTreeMap::new(),
             queue: VecDeque::new(),
             prefetch: Prefetch::default(),
+            saved: BTreeMap::new(),
         }
     }
 
@@ -84,7 +98,9 @@ impl Backlog {
     /// The next task, if one could run at once.
     pub fn next_ready(&self) -> Option<TaskIndex> {
         if self.missing.is_empty() {
-            self.queue.front().copied()
+            let waits =
+                |task: &TaskIndex| self.saved.get(task).is_some_and(|it| it.is_being_fetched);
+            self.queue.front().copied().filter(|task| !waits(task))
         } else {
             None
         }
@@ -96,6 +112,7 @@ impl Backlog {
             .iter()
             .copied()
             .chain(self.prefetch.awaited().map(Item::Blob))
+            .chain(self.awaited_checkpoints().map(|(_, item)| item))
     }
 
     /// Whether all tasks wait for this item, because it is the program or the files of the job.
@@ -109,10 +126,10 @@ impl Backlog {
         tasks.any(|task| matches!(task.input, TaskInput::Blob(input, _) if input == blob))
     }
 
-    /// Adds a task, unless it is already here.
-    pub fn add(&mut self, task: TaskIndex, input: TaskInput) {
+    /// Adds a task, unless it is already here. Returns whether it was new.
+    pub fn add(&mut self, task: TaskIndex, input: TaskInput) -> bool {
         let Entry::Vacant(entry) = self.tasks.entry(task) else {
-            return;
+            return false;
         };
         let state = if let TaskInput::Blob(blob, len) = input {
             self.prefetch.add(task, blob, len);
@@ -122,6 +139,54 @@ impl Backlog {
             TaskState::Ready
         };
         entry.insert(Unfinished { input, state });
+        true
+    }
+
+    /// A new task continues an earlier run. Returns the files to fetch, if there are any.
+    pub fn continue_from(&mut self, task: TaskIndex, first: Checkpoint) -> Option<Output> {
+        let is_being_fetched = !first.files.is_empty();
+        self.saved.insert(
+            task,
+            Saved {
+                first,
+                is_being_fetched,
+                last: None,
+            },
+        );
+        is_being_fetched.then_some(first.files)
+    }
+
+    /// What the run of a task begins with.
+    pub fn checkpoint_of(&self, task: TaskIndex) -> Option<Checkpoint> {
+        Some(self.saved.get(&task)?.first)
+    }
+
+    /// A task has saved these files, after it `ran` here for so long.
+    pub fn on_checkpoint(&mut self, task: TaskIndex, ran: Duration, files: Output, bytes: u64) {
+        let saved = self.saved.entry(task).or_default();
+        let progress = Duration::from_millis(saved.first.progress_ms) + ran;
+        saved.last = Some(Checkpoint::after(
+            progress,
+            files,
+            bytes,
+            saved.first.lender,
+        ));
+    }
+
+    /// How far a task is that `ran` here for so long.
+    pub fn report(&self, task: TaskIndex, ran: Duration) -> HeldTask {
+        let saved = self.saved.get(&task).copied().unwrap_or_default();
+        let ran_ms = u64::try_from(ran.as_millis()).unwrap_or(u64::MAX);
+        HeldTask {
+            task,
+            progress_ms: Some(saved.first.progress_ms.saturating_add(ran_ms)),
+            checkpoint: saved.last,
+        }
+    }
+
+    fn awaited_checkpoints(&self) -> impl Iterator<Item = (TaskIndex, Item)> {
+        let awaited = self.saved.iter().filter(|(_, it)| it.is_being_fetched);
+        awaited.map(|(&task, saved)| (task, Item::Tree(saved.first.files.id)))
     }
 
     /// The inputs to request now, with their lengths.
@@ -133,6 +198,9 @@ impl Backlog {
     /// input.
     pub fn on_arrived(&mut self, item: Item) -> usize {
         self.missing.remove(&item);
+        for saved in self.saved.values_mut() {
+            saved.is_being_fetched &= Item::Tree(saved.first.files.id) != item;
+        }
         let Item::Blob(blob) = item else {
             return 0;
         };
@@ -150,11 +218,14 @@ impl Backlog {
         }
     }
 
-    /// An input could not be found. Returns the tasks that cannot run without it.
+    /// An input or a checkpoint could not be found. Returns the tasks that cannot run without it.
     pub fn on_unavailable(&mut self, item: Item) -> Vec<TaskIndex> {
         match item {
             Item::Blob(blob) => self.prefetch.on_unavailable(&blob),
-            Item::Tree(_) => Vec::new(),
+            Item::Tree(_) => self
+                .awaited_checkpoints()
+                .filter_map(|(task, awaited)| (awaited == item).then_some(task))
+                .collect(),
         }
     }
 
@@ -189,6 +260,7 @@ impl Backlog {
         if entry.get().state != TaskState::Running {
             return None;
         }
+        self.saved.remove(&task);
         self.prefetch.on_task_finished();
         Some(entry.remove().input)
     }
@@ -197,6 +269,7 @@ impl Backlog {
     pub fn forget(&mut self, tasks: &BTreeSet<TaskIndex>) {
         for task in tasks {
             self.tasks.remove(task);
+            self.saved.remove(task);
         }
         self.queue.retain(|task| !tasks.contains(task));
         self.prefetch.forget(tasks);

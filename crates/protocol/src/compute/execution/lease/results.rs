@@ -148,11 +148,14 @@ impl Results {
         }
     }
 
-    /// The requester has received this claim, so its outputs are no longer needed.
-    pub fn on_ack(&mut self, claim: &ClaimId) {
-        for task in self.claims.remove(claim).unwrap_or_default() {
-            self.drop_output(task);
-        }
+    /// The requester has received this claim. Returns its tasks.
+    pub fn on_ack(&mut self, claim: &ClaimId) -> Vec<TaskIndex> {
+        self.claims.remove(claim).unwrap_or_default()
+    }
+
+    /// The tasks whose outputs are still kept.
+    pub fn undelivered_tasks(&self) -> impl Iterator<Item = TaskIndex> {
+        self.undelivered.keys().copied()
     }
 
     /// The requester has reconnected and may have missed claims. Marks the unacknowledged ones to
@@ -181,7 +184,7 @@ impl Results {
     }
 
     /// Forgets the outputs of a result that the requester has, and keeps only what was claimed.
-    fn drop_output(&mut self, task: TaskIndex) {
+    pub fn drop_output(&mut self, task: TaskIndex) {
         let Some(done) = self.undelivered.remove(&task) else {
             return;
         };

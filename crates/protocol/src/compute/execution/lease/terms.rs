@@ -49,6 +49,16 @@ impl LeaseTerms {
         self.is_for_member
     }
 
+    /// Whether the requester has borrowed this device.
+    pub fn is_loan(&self) -> bool {
+        self.job.is_native() && !self.is_for_member
+    }
+
+    /// Whether the accounts know this lease.
+    pub fn is_paid(&self) -> bool {
+        !self.is_for_member && !self.is_loan()
+    }
+
     /// The same, but the requester is a project, and has got the price of a gift.
     pub fn for_project(self) -> Self {
         Self {

@@ -429,9 +429,9 @@ impl Auditing<'_> {
     }
 }
 
-/// What the audits have to know about the workers now. Members of our fleet have no windows.
+/// What the audits have to know about the workers now. Believed ones have no windows.
 pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
-    let strangers = roster.live().filter(|(_, granted)| !granted.is_member());
+    let strangers = roster.live().filter(|(_, granted)| !granted.is_believed());
     // A worker that leaves one lease may have another.
     let workers: BTreeSet<PeerId> = strangers.map(|(_, granted)| granted.worker()).collect();
     Crew {

@@ -36,7 +36,12 @@ pub fn figures_of(job: &Job, context: &Context, cores: u16) -> Option<Figures> {
 /// Why strangers would not end the job sooner. `None` if they might, or have results already.
 pub fn bottleneck_of(job: &Job, context: &Context) -> Option<Bottleneck> {
     let has_begun =
-        |(_, granted): (_, &GrantedLease)| !granted.is_member() && granted.service().done > 0;
+        |(_, granted): (_, &GrantedLease)| !granted.is_believed() && granted.service().done > 0;
+    // Trusted workers of an older release come only through an auction, and need no checks.
+    let is_free = |peer| context.mesh.is_connected(peer) && job.roster.lease_of(peer).is_none();
+    if !job.trust.checks && context.consent.trusted().iter().any(is_free) {
+        return None;
+    }
     if !job.own_runs.could_do_all() || !job.audits.is_empty() || job.roster.live().any(has_begun) {
         return None;
     }
@@ -62,7 +67,11 @@ pub fn bottleneck_of(job: &Job, context: &Context) -> Option<Bottleneck> {
 /// How the job would be checked if it had all peers that it may hire.
 fn best_plan(job: &Job, context: &Context) -> AuditPlan {
     let mesh = &context.mesh;
-    let is_stranger = |peer: &&PeerId| context.may_hire(peer) && !mesh.members().contains_key(peer);
+    let is_stranger = |peer: &&PeerId| {
+        let is_believed = mesh.members().contains_key(peer)
+            || (context.consent.trusts(peer) && !job.trust.checks);
+        context.may_hire(peer) && !is_believed
+    };
     let known = mesh.connected().filter(is_stranger);
     let unknown = core::iter::repeat_n(None, mesh.strangers().min(UNKNOWN_PEERS_MAX));
     let census = Census::of(known.map(|peer| mesh.prefix_of(peer)).chain(unknown));
@@ -88,10 +97,10 @@ fn figures(job: &Job, context: &Context, plan: &AuditPlan, each: f64, cores: u16
     if job.roster.live().any(|(_, it)| it.service().done > 0) {
         line.delay = 0.0;
     }
-    let rate_of = |are_members: bool| {
+    let rate_of = |are_believed: bool| {
         let workers = job.roster.employed().map(|(_, granted)| granted);
         workers
-            .filter(|granted| granted.is_member() == are_members)
+            .filter(|granted| granted.is_believed() == are_believed)
             .map(|granted| rate(granted, working_time(job, granted, context.now), each))
             .sum()
     };

@@ -8,15 +8,21 @@ use crate::{
         jobs::{
             audits::{Audits, Delivery, Held},
             budget,
+            checkpoints::Checkpoints,
+            lease::Relation,
             outputs::Outputs,
             parts::Parts,
             roster::Roster,
+            spot_checks::{Sample, SpotChecks},
             tally::Tally,
             tasks::Tasks,
             trials::Trials,
         },
         status::{Counts, Phase},
-        verification::windows::{Window, WindowId},
+        verification::{
+            Ballot, Stage,
+            windows::{Window, WindowId},
+        },
     },
     context::Context,
     input::Item,
@@ -24,8 +30,8 @@ use crate::{
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId, Price,
-    RangeSet, TaskIndex, limits,
+    Bytes, Checkpoint, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId,
+    Price, RangeSet, TaskIndex, limits,
 };
 use pocketmesh_wire::message::Verdicts;
 
@@ -41,6 +47,8 @@ pub struct Finals<'a> {
     pub(super) spec: &'a JobSpec,
     pub(super) phase: Phase,
     pub(super) audits: &'a mut Audits,
+    pub(super) checkpoints: &'a mut Checkpoints,
+    pub(super) spot_checks: &'a mut SpotChecks,
     pub(super) counts: &'a mut Counts,
     pub(super) outputs: &'a mut Outputs,
     pub(super) parts: &'a mut Parts,
@@ -58,7 +66,7 @@ impl Finals<'_> {
         };
         let missing = self.outputs.missing(task, ballot, outcome);
         if missing.is_empty() {
-            self.settle(task, outcome);
+            self.settle(context, task, outcome);
             return;
         }
         let files_max = self.spec.limits.output;
@@ -76,7 +84,7 @@ impl Finals<'_> {
 
     /// The outputs of a decided task are here. Its result goes to disk with the others that the
     /// current input has decided. Only our own run can change a final result.
-    fn settle(&mut self, task: TaskIndex, outcome: &Outcome) {
+    fn settle(&mut self, context: &mut Context, task: TaskIndex, outcome: &Outcome) {
         // When a job has ended, its results are reported and merged. So no result is added then.
         if self.phase != Phase::Running {
             return;
@@ -87,6 +95,10 @@ impl Finals<'_> {
         if !ballot.settle(*outcome) {
             return;
         }
+        let on_trust = on_trust(self.roster, ballot, task, outcome);
+        if let Some(sample) = on_trust.filter(|_| !self.spec.is_native()) {
+            self.spot_checks.consider(context, sample);
+        }
         let inline = |output: &Output| ballot.inline(&output.id).cloned();
         let workers = ballot.agreeing(outcome).into_iter();
         let result = FinalTask {
@@ -96,6 +108,9 @@ impl Finals<'_> {
             stderr: inline(&outcome.stderr),
             workers: workers.map(|(_, worker)| worker).collect(),
             input_len: self.parts.len(task),
+            trusted: on_trust
+                .map(|sample| sample.worker)
+                .or(self.checkpoints.lender_of(task)),
         };
         match ballot.delivery(outcome) {
             Some((lease, worker, claim)) if self.spec.policy.target().is_some() => {
@@ -128,6 +143,7 @@ impl Finals<'_> {
                 stderr,
                 workers: Vec::new(),
                 input_len: 0,
+                trusted: None,
             });
         }
     }
@@ -156,6 +172,7 @@ impl Finals<'_> {
     pub fn on_stored(&mut self, context: &mut Context, tasks: &[TaskIndex]) {
         for &task in tasks {
             self.tasks.on_stored(task);
+            self.checkpoints.release(context, task);
         }
         self.pay(context, tasks, false);
     }
@@ -205,6 +222,9 @@ impl Finals<'_> {
     /// Counts a result that is final without a window.
     fn count_decided(&mut self, task: &FinalTask) {
         self.counts.unclaimed += u64::from(task.workers.is_empty());
+        if let Some(worker) = task.trusted {
+            self.spot_checks.count(worker);
+        }
         self.count(task.task, task.outcome.as_ref());
     }
 
@@ -272,7 +292,7 @@ impl Finals<'_> {
             let Some(granted) = self.roster.get_mut(&lease) else {
                 continue;
             };
-            // The work of a member of our fleet costs nothing.
+            // The work of a member or a lender costs nothing.
             let price = granted.price();
             let tariff = price
                 .map(|price| self.spec.tariff(price))
@@ -346,14 +366,26 @@ impl Finals<'_> {
     /// A task was final.
     pub fn restore_final(&mut self, context: &mut Context, task: &FinalTask) {
         self.restore_owed(context, None, task);
+        self.checkpoints.restore(task.task, None);
         self.audits.withdraw(task.task);
         self.forget(task.task);
         self.tasks.make_final(task.task);
         self.count_decided(task);
     }
 
+    /// A task had saved a checkpoint.
+    pub fn restore_checkpoint(&mut self, task: TaskIndex, checkpoint: Checkpoint) {
+        self.checkpoints.restore(task, Some(checkpoint));
+    }
+
     /// The results were summed up.
-    pub fn restore_compacted(&mut self, finals: RangeSet, mean_fuel: Option<Fuel>) {
+    pub fn restore_compacted(
+        &mut self,
+        finals: RangeSet,
+        mean_fuel: Option<Fuel>,
+        unchecked: Vec<(PeerId, u64)>,
+    ) {
+        self.spot_checks.restore(unchecked);
         self.tasks.compact(finals, mean_fuel);
     }
 
@@ -435,5 +467,29 @@ impl Finals<'_> {
         context.settlement.on_final(self.job, owner, id.0);
         context.reputation.window_ended(owner, false, weight);
         context.reputation.accepted(owner, results as u64, false);
+    }
+}
+
+/// The claim of a trusted worker or a lender on which an outcome rests. `None` if this device or
+/// its fleet has computed it too, or if it will be audited.
+fn on_trust(
+    roster: &Roster,
+    ballot: &Ballot,
+    task: TaskIndex,
+    outcome: &Outcome,
+) -> Option<Sample> {
+    let agreeing = ballot.agreeing(outcome).into_iter();
+    let related = agreeing.filter_map(|(lease, _)| Some((roster.get(&lease)?.relation(), lease)));
+    let (closest, lease) = related.min().filter(|_| ballot.own().is_none())?;
+    let seat = ballot.seats().get(&lease)?;
+    match (closest, &seat.stage) {
+        (Relation::Lender | Relation::Trusted, &Stage::Claimed(claim, outcome)) => Some(Sample {
+            task,
+            worker: seat.worker,
+            lease,
+            claim,
+            outcome,
+        }),
+        _ => None,
     }
 }

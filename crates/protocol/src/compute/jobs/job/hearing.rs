@@ -261,8 +261,8 @@ fn party(granted: &GrantedLease) -> Party {
     }
 }
 
-/// The same for a possible witness. A member of our fleet cannot be one: witnesses must be
+/// The same for a possible witness. A believed worker cannot be one: witnesses must be
 /// unrelated to us.
 fn stranger(granted: &GrantedLease) -> Option<Party> {
-    (!granted.is_member()).then(|| party(granted))
+    (!granted.is_believed()).then(|| party(granted))
 }

@@ -1,15 +1,17 @@
 //! Finding workers: who is wanted, who may bid, and who gets a lease. specs/jobs.md §3.
 
+use super::direct_hiring::unpaid_workers;
 use crate::{
     compute::{
-        Course, Event, LeaseEnded, Timer,
+        Course, Event, LeaseEnded, Timer, TrustOptions,
         jobs::{
             audits::Audits,
             budget,
             groups::Census,
             heartbeats::HEARTBEAT,
-            lease::{GRACE, GrantedLease, Holder},
-            market::{Demand, Eligibility, LeaseTerms, Market, Winner, lease_for},
+            inquiries::Inquiries,
+            lease::{GRACE, GrantedLease, Holder, Relation},
+            market::{Demand, Eligibility, LeaseTerms, Market, Winner},
             own_runs::{Effort, OwnRuns},
             parts::Parts,
             roster::Roster,
@@ -22,18 +24,15 @@ use crate::{
     context::Context,
 };
 use alloc::vec::Vec;
+use core::time::Duration;
 use pocketmesh_types::{
-    Arch, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, Regime,
-    factors::Requirements,
+    Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Regime, factors::Requirements,
 };
-use pocketmesh_wire::{
-    envelope,
-    message::{Bid, DeclineReason, EndReason, LeaseReport, NoBid},
-};
+use pocketmesh_wire::message::{Bid, DeclineReason, EndReason, LeaseReport, NoBid, Quote};
 
 /// The part of a job that finds workers, borrowed for one step.
 ///
-/// It hires the members of our fleet, asks the market for as many others as there is work for, and
+/// It hires the workers that we believe, asks the market for as many others as there is work for, and
 /// adds them to the roster, where it notes when they come and go. It gives them no tasks.
 #[derive(Debug)]
 pub struct Hiring<'a> {
@@ -44,6 +43,8 @@ pub struct Hiring<'a> {
     pub(super) audits: &'a mut Audits,
     pub(super) market: &'a mut Market,
     pub(super) fleet_only: bool,
+    pub(super) trust: TrustOptions,
+    pub(super) inquiries: &'a mut Inquiries,
     pub(super) require: &'a Requirements,
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
@@ -54,7 +55,7 @@ pub struct Hiring<'a> {
 
 impl Hiring<'_> {
     /// The number of further leases that strangers could use.
-    fn wanted(&self, context: &Context) -> usize {
+    pub(super) fn wanted(&self, context: &Context) -> usize {
         let plan = self.audits.plan();
         let seats = if plan.regime() == Regime::Middle && self.course == Some(Course::Onward) {
             self.wanted_with_checkers(context)
@@ -77,7 +78,7 @@ impl Hiring<'_> {
         unseated.max(checkers) + self.tally.auditors().open().len()
     }
 
-    fn seats_left(&self) -> usize {
+    pub(super) fn seats_left(&self) -> usize {
         match self.course {
             Some(Course::Onward) => self.tally.seats_left(self.tasks.untouched()),
             Some(Course::Paused | Course::Ending(_)) => self.tally.auditors().open().len(),
@@ -87,18 +88,14 @@ impl Hiring<'_> {
 
     /// Whether any other device could work for the job.
     pub fn has_candidates(&self, context: &Context) -> bool {
-        if self.fleet_only {
-            let mut members = context.mesh.members().keys();
-            members.any(|member| self.is_willing(context, member))
-        } else {
-            context.mesh.size() > context.denied_neighbours()
+        if !(self.fleet_only || self.trust.only) {
+            return context.mesh.size() > context.denied_neighbours();
         }
-    }
-
-    /// Whether a member runs this kind of job for us. One of an older release never consents, so it
-    /// gets no native lease.
-    fn is_willing(&self, context: &Context, member: &PeerId) -> bool {
-        !self.spec.is_native() || context.consent.is_given_by(member)
+        let unpaid = unpaid_workers(context, self.spec, self.fleet_only);
+        let mut trusted = context.consent.trusted().iter();
+        let pays = !self.fleet_only && !self.spec.is_native();
+        unpaid.iter().any(|holder| holder.slots > 0)
+            || (pays && trusted.any(|peer| context.mesh.is_connected(peer)))
     }
 
     /// Asks for workers soon, if more would help.
@@ -126,12 +123,14 @@ impl Hiring<'_> {
         let now = context.now;
         let members = self.roster.live().map(|(_, granted)| granted);
         let efforts = members
-            .filter(|granted| granted.is_member())
+            .filter(|granted| granted.is_believed())
             .map(|granted| Effort {
                 tasks: granted.begun(),
                 time: granted.age(now),
             });
-        if self.fleet_only || self.own_runs.suffice(now, self.tasks.left(), efforts) {
+        let may_ask =
+            !(self.fleet_only || self.trust.only) && self.inquiries.awaited_until(now).is_none();
+        if !may_ask || self.own_runs.suffice(now, self.tasks.left(), efforts) {
             self.market.wait(context);
             return false;
         }
@@ -152,16 +151,24 @@ impl Hiring<'_> {
         self.plan_next(context);
         if free > 0 && self.market.has_turn(context, turns) {
             let demand = Demand {
-                seats,
                 free,
-                round_trip: round_trips.into_iter().max().unwrap_or_default(),
-                tasks: self.tasks.left(),
-                input_bytes: self.parts.total_bytes(),
-                expected_fuel: self.tasks.expected_fuel(),
+                ..self.demand(seats, &round_trips)
             };
             self.market.offer(context, self.spec, &demand);
         }
         false
+    }
+
+    /// What the job asks of neighbours with these round trips.
+    pub(super) fn demand(&self, seats: usize, round_trips: &[Duration]) -> Demand {
+        Demand {
+            seats,
+            free: round_trips.len(),
+            round_trip: round_trips.iter().copied().max().unwrap_or_default(),
+            tasks: self.tasks.left(),
+            input_bytes: self.parts.total_bytes(),
+            expected_fuel: self.tasks.expected_fuel(),
+        }
     }
 
     /// Grants standing leases, if the job can have them. specs/leases.md §5.
@@ -214,7 +221,8 @@ impl Hiring<'_> {
             return false;
         };
         let worker = granted.worker();
-        let is_member = granted.is_member();
+        let is_paid = granted.is_paid();
+        let was_accepted = granted.age(context.now) > HEARTBEAT;
         if why == LeaseEnded::Ended(EndReason::JobDone)
             && let Some((took, fuel)) = granted.usual().zip(self.tasks.expected_fuel())
         {
@@ -238,11 +246,16 @@ impl Hiring<'_> {
             LeaseEnded::Ended(EndReason::Silent) | LeaseEnded::Disconnected => {
                 context.reputation.failed(worker);
             }
-            LeaseEnded::Declined(DeclineReason::ProgramRefused) => self.roster.exclude(worker),
+            // What a native task lacks there may be installed later.
+            LeaseEnded::Declined(DeclineReason::ProgramRefused) if !self.spec.is_native() => {
+                self.roster.exclude(worker)
+            }
             // It says when it can work again, or has been restarted.
             LeaseEnded::Declined(DeclineReason::DevicePaused | DeclineReason::Unknown) => {}
-            // A stranger bids again when it likes, but a member would be hired at once.
-            LeaseEnded::Declined(_) if is_member => self.roster.avoid(context.now, worker),
+            // It has had no task for a while, and may be needed again at any time.
+            LeaseEnded::Declined(DeclineReason::Busy) if was_accepted => {}
+            // A stranger bids again when it likes, but a member or a lender would be hired at once.
+            LeaseEnded::Declined(_) if !is_paid => self.roster.avoid(context.now, worker),
             LeaseEnded::Ended(_) | LeaseEnded::Declined(_) => {}
         }
         context.notify(Event::LeaseEnded {
@@ -259,58 +272,10 @@ impl Hiring<'_> {
         true
     }
 
-    /// Grants a lease to each connected member of our fleet that has none, if there is work.
-    /// Returns whether there was any.
-    ///
-    /// specs/fleet.md §5: members need no auction. One that has worked for pay in this job goes on
-    /// so, because its results are in windows, and are owed.
-    pub fn hire_members(&mut self, context: &mut Context) -> bool {
-        if context.capacity.is_disk_full() || self.seats_left() == 0 {
-            return false;
-        }
-        let is_free = |peer: &PeerId| {
-            self.eligibility(context, peer) == Eligibility::Eligible
-                && self.roster.leases_of(peer).is_empty()
-                && !self.roster.has_worked_for_pay(peer)
-                && self.is_willing(context, peer)
-        };
-        let members = context.mesh.members().iter();
-        let free: Vec<(PeerId, u16)> = members
-            .filter(|(peer, _)| is_free(peer))
-            .map(|(&peer, &slots)| (peer, slots))
-            .collect();
-        for &(member, slots) in &free {
-            self.hire(context, member, slots);
-        }
-        !free.is_empty()
-    }
-
-    /// Nothing will be owed under this lease, so neither the journal nor the accounts know it.
-    fn hire(&mut self, context: &mut Context, worker: PeerId, slots: u16) {
-        let price = Price(0);
-        let terms = LeaseTerms {
-            heartbeat: HEARTBEAT,
-            commits_first: false,
-            payment: budget::terms(),
-        };
-        // No offer has this id. It makes the leases of a worker differ.
-        let offer = OfferId(context.secret());
-        let message = lease_for(worker, price, self.spec, offer, terms);
-        let lease = LeaseId(envelope::id(&message));
-        let job = self.job;
-        context.send(worker, message);
-        context.notify(Event::Leased { job, worker, price });
-        let holder = Holder {
-            worker,
-            is_member: true,
-            prefix: None,
-            slots,
-            arch: Arch::default(),
-            price,
-        };
-        let granted = GrantedLease::new(context.now, holder, true)
-            .with_inputs_of(self.parts.mean_bytes(self.spec.tasks));
-        self.roster.add(lease, granted);
+    /// A trusted worker has answered an inquiry. Returns whether no other answer is awaited.
+    pub fn on_answer(&mut self, now: Instant, worker: PeerId, quote: Option<Quote>) -> bool {
+        self.inquiries.on_answer(worker, quote);
+        self.inquiries.awaited_until(now).is_none()
     }
 
     /// Takes a sealed bid. Returns whether the auction has enough of them now.
@@ -348,9 +313,52 @@ impl Hiring<'_> {
 
     /// Grants leases to the first `seats` winners of an award, and returns these leases.
     fn employ(&mut self, context: &mut Context, award: Award, seats: usize) -> Vec<LeaseId> {
-        let leases = seats.min(award.winners.len());
-        let winners = award.winners[..leases].iter();
-        let prefixes = winners.map(|winner| context.mesh.prefix_of(&winner.worker));
+        let winners = award.winners.iter().take(seats);
+        let winners = Vec::from_iter(winners.map(|winner| (award.offer, *winner)));
+        let granted = self.grant_all(context, &winners);
+        self.market.on_hired(award);
+        granted
+    }
+
+    /// Grants each winner a lease for the offer that it has answered, and returns these leases.
+    pub(super) fn grant_all(
+        &mut self,
+        context: &mut Context,
+        winners: &[(OfferId, Winner)],
+    ) -> Vec<LeaseId> {
+        let mut strangers = Vec::from_iter(winners.iter().map(|(_, winner)| winner.worker));
+        strangers.retain(|worker| self.relation_to(context, worker) == Relation::Stranger);
+        // Trusted workers alone are no reason to plan checks.
+        if winners.is_empty() || !strangers.is_empty() {
+            self.plan_checks(context, &strangers);
+        }
+        let mut granted = Vec::new();
+        for (offer, winner) in winners {
+            // Since its bid was counted, the winner may have been denied, refuted, or hired.
+            let eligibility = self.eligibility(context, &winner.worker);
+            if !matches!(eligibility, Eligibility::Distrusted | Eligibility::Employed) {
+                granted.push(self.grant(context, *offer, winner));
+            }
+        }
+        for lease in &granted {
+            self.roster.doubt_slots(&context.measures, lease);
+        }
+        granted
+    }
+
+    /// A worker whose earlier results wait for their audits remains a stranger.
+    fn relation_to(&self, context: &Context, worker: &PeerId) -> Relation {
+        if context.consent.trusts(worker) && !self.trust.checks && !self.audits.has_window(worker) {
+            Relation::Trusted
+        } else {
+            Relation::Stranger
+        }
+    }
+
+    /// These strangers are about to be hired.
+    fn plan_checks(&mut self, context: &Context, strangers: &[PeerId]) {
+        let leases = strangers.len();
+        let prefixes = strangers.iter().map(|it| context.mesh.prefix_of(it));
         let census = Census::of(self.roster.prefixes().chain(prefixes));
         let seen = context.reputation.windows();
         self.audits.plan_mut().regroup(seen, census);
@@ -359,30 +367,21 @@ impl Hiring<'_> {
         if (self.own_runs.takes_part() || self.audits.plan().prefers_workers()) && leases > 0 {
             self.audits.plan_mut().leave_small(seen, leases);
         }
-        let mut granted = Vec::new();
-        for winner in &award.winners[..leases] {
-            // Since its bid was counted, the winner may have been denied, or refuted in any job.
-            if self.eligibility(context, &winner.worker) != Eligibility::Distrusted {
-                granted.push(self.grant(context, award.offer, winner));
-            }
-        }
-        for lease in &granted {
-            self.roster.doubt_slots(&context.measures, lease);
-        }
-        self.market.on_hired(award);
-        granted
     }
 
     fn grant(&mut self, context: &mut Context, offer: OfferId, winner: &Winner) -> LeaseId {
+        let relation = self.relation_to(context, &winner.worker);
+        let is_checked = relation == Relation::Stranger;
         let terms = LeaseTerms {
             heartbeat: HEARTBEAT,
-            commits_first: self.audits.plan().rule().commits_first,
+            commits_first: is_checked && self.audits.plan().rule().commits_first,
             payment: budget::terms(),
         };
         let lease = self.market.grant(context, self.spec, offer, winner, terms);
         let holder = Holder {
             worker: winner.worker,
-            is_member: false,
+            relation,
+            speed: if is_checked { 0 } else { winner.device.speed },
             prefix: context.mesh.prefix_of(&winner.worker),
             slots: winner.device.slots,
             arch: winner.device.arch,
@@ -411,6 +410,7 @@ impl Hiring<'_> {
 
     /// A peer has connected. Returns its leases, if it is a worker that has come back.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) -> Vec<LeaseId> {
+        self.inquiries.on_connected(&peer);
         let leases = self.roster.connect(context.now, &peer);
         let has_worked = self.roster.ended_of(&peer).next().is_some();
         if has_worked && self.roster.is_empty() && self.wanted(context) > 0 {
@@ -440,7 +440,7 @@ impl Hiring<'_> {
         self.market.plan_next(context, has_enough, is_one_group);
     }
 
-    fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
+    pub(super) fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
         if !self.roster.accepts(context.now, peer) || !context.may_hire(peer) {
             Eligibility::Distrusted
         } else if self.roster.lease_of(peer).is_some() {

@@ -4,7 +4,7 @@
 use super::{Job, hearing::Refutation};
 use crate::{
     compute::{
-        Executed, NoOutcome, Record,
+        self, Executed, NoOutcome, Record,
         jobs::{
             heartbeats::MISSED_AFTER,
             lease::GrantedLease,
@@ -66,7 +66,8 @@ impl Job {
         attached: Vec<Bytes>,
     ) {
         let tasks = claim.results.iter().map(|row| row.task);
-        if self.check_given(context, claim.lease, tasks) {
+        // A native task may have been given before a restart. Without a seat, its claim is ignored.
+        if self.spec.is_native() || self.check_given(context, claim.lease, tasks) {
             self.measure_line(context, claim);
             self.take_claim(context, id, claim, attached);
             self.auditing().keep_claim(context, id, claim);
@@ -238,6 +239,9 @@ impl Job {
     fn take_over(&mut self, context: &Context, task: TaskIndex) {
         if !self.spec.is_native() {
             self.run_here(task);
+        } else if self.checkpoints.lose(task) {
+            // The disk may have lost its files. The task can still begin anew.
+            self.tally.open(task).forget_returns();
         } else if self.seating().may_run_here(context) && self.tally.may_take_here(task) {
             // No worker gets a task that this device has taken, so it has only one outcome.
             self.tally.take_here(task);
@@ -326,6 +330,7 @@ impl Job {
 
     /// The fetch of an output has ended. Returns whether a task was waiting for it.
     pub fn on_output(&mut self, context: &mut Context, item: Item, is_found: bool) -> bool {
+        self.checkpoints.on_fetched(context, item, is_found);
         let Some(awaited) = self.outputs.take_awaited(&item) else {
             return false;
         };
@@ -474,6 +479,11 @@ impl Job {
                 self.steps(context, &[task]);
                 self.settle_late(context, &[task]);
             }
+            Err(_) if ballot.is_spot_check() => self.finals().forget(task),
+            Err(NoOutcome::ProgramRefused) if self.spec.is_native() => {
+                self.seating().on_unfit(context, task);
+                self.hiring().hurry(context);
+            }
             Err(_) if is_check => {
                 ballot.cancel_own_run();
                 self.end_check(context, task, None);
@@ -605,6 +615,10 @@ impl Job {
         let input = self.parts.input(task);
         self.hearing().accuse(context, task, input, refutation);
         self.refuted.push(worker);
+        if context.consent.suspend_trust(&worker) {
+            let job = self.id;
+            context.emit(compute::Effect::SuspendTrust { worker, job });
+        }
         if let Some(granted) = self.roster.get_mut(&lease) {
             granted.add_voided();
         }

@@ -5,7 +5,7 @@ use super::seating::{QUEUED_TASK_MAX, Seating};
 use crate::{
     compute::{
         Effect, Event, Run, RunId,
-        jobs::lease::GrantedLease,
+        jobs::{lease::GrantedLease, own_runs::Fitness},
         queue_depth::QUEUED_MAX,
         verification::{Ballot, Seat, Stage},
     },
@@ -27,7 +27,7 @@ const DEADLOCK_AFTER: Duration = Duration::from_secs(5);
 impl Seating<'_> {
     /// This device takes tasks, as many as it has room for.
     pub fn take_here(&mut self, context: &mut Context) {
-        if !self.is_onward() || context.capacity.is_disk_full() {
+        if !self.is_onward() || context.now < self.waits_until || context.capacity.is_disk_full() {
             return;
         }
         self.stand_in(context);
@@ -106,7 +106,28 @@ impl Seating<'_> {
 
     /// Whether this device takes part in the job, and its owner allows that.
     pub fn may_run_here(&self, context: &Context) -> bool {
-        self.own_runs.takes_part() && context.consent.covers(&context.config.me, self.spec)
+        self.own_runs.takes_part()
+            && self.own_runs.fitness() > Fitness::None
+            && context.consent.covers(&context.config.me, self.spec)
+    }
+
+    /// This device lacks something that a native task needs, so the task waits for another.
+    pub fn on_unfit(&mut self, context: &mut Context, task: TaskIndex) {
+        self.own_runs
+            .limit_fitness(match self.checkpoints.lender_of(task) {
+                Some(_) => Fitness::Unconfined,
+                None => Fitness::None,
+            });
+        self.leave(task);
+        self.fill_all(context);
+    }
+
+    fn leave(&mut self, task: TaskIndex) {
+        if let Some(ballot) = self.tally.get_mut(task) {
+            ballot.cancel_own_run();
+            ballot.release_here();
+        }
+        self.tally.rate(task);
     }
 
     /// Leaves to workers the tasks that wait here, and those whose runs were `cancelled`.
@@ -116,11 +137,7 @@ impl Seating<'_> {
         }
         cancelled.extend(core::iter::from_fn(|| self.own_runs.take(|_| true)));
         for task in cancelled {
-            if let Some(ballot) = self.tally.get_mut(task) {
-                ballot.cancel_own_run();
-                ballot.release_here();
-            }
-            self.tally.rate(task);
+            self.leave(task);
         }
         self.fill_all(context);
     }
@@ -154,7 +171,11 @@ impl Seating<'_> {
         {
             return Some(task);
         }
-        let may_take = |task: &TaskIndex| self.tally.may_take_here(*task);
+        let can_confine = self.own_runs.fitness() == Fitness::All;
+        let may_take = |task: &TaskIndex| {
+            self.tally.may_take_here(*task)
+                && (can_confine || self.checkpoints.lender_of(*task).is_none())
+        };
         let mut open = self.tally.wanting().iter().copied();
         open.find(may_take)
             .or_else(|| {
@@ -212,7 +233,7 @@ impl Seating<'_> {
     /// The expected time until a seat's result is final, if a task takes `here` on this device.
     fn time_left(&self, now: Instant, lease: &LeaseId, seat: &Seat, here: Duration) -> Duration {
         let usual = self.roster.get(lease).and_then(GrantedLease::usual);
-        if seat.is_member && usual.is_none() {
+        if seat.is_believed && usual.is_none() {
             // It may still be fetching or compiling. If it is first after all, its claim decides.
             return Duration::MAX;
         }
@@ -220,7 +241,7 @@ impl Seating<'_> {
         // A worker that is late is expected to be late by as much again.
         let running = usual.abs_diff(now.since(seat.assigned));
         let plan = self.audits.plan();
-        let audit = match plan.target().filter(|_| !seat.is_member) {
+        let audit = match plan.target().filter(|_| !seat.is_believed) {
             None => Duration::ZERO,
             Some(target) if plan.is_by_others(plan.census().workers, target) => usual,
             Some(_) => here,
@@ -253,7 +274,13 @@ impl Seating<'_> {
         }
         let input = self.parts.input(task);
         let execution = Run::of_task(run, self.spec, &job, task, input);
-        context.emit(Effect::of_task(execution, self.spec, job, me));
+        if self.spec.is_native() {
+            self.checkpoints.begin_here(context.now, task);
+        }
+        let checkpoint = self.checkpoints.of(task);
+        context.emit(Effect::of_task(
+            context, execution, self.spec, job, me, checkpoint,
+        ));
         Some((run, task))
     }
 

@@ -10,6 +10,7 @@ use crate::{
         jobs::{
             audits::{Audits, Held},
             budget::{self, Budget},
+            checkpoints::Checkpoints,
             groups,
             lease::GrantedLease,
             own_runs::OwnRuns,
@@ -24,8 +25,8 @@ use crate::{
     },
     context::Context,
 };
-use alloc::{collections::BTreeMap, vec::Vec};
-use core::time::Duration;
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use core::{cmp::Reverse, time::Duration};
 use pocketmesh_types::{Instant, JobId, JobSpec, LeaseId, TaskIndex, TaskInput, limits};
 use pocketmesh_wire::message::{Assign, Assigned, Reveal};
 
@@ -48,6 +49,9 @@ pub struct Seating<'a> {
     pub(super) course: Option<Course>,
     pub(super) audits: &'a Audits,
     pub(super) budget: &'a Budget,
+    pub(super) checkpoints: &'a mut Checkpoints,
+    /// Until then, no task is given out.
+    pub(super) waits_until: Instant,
     pub(super) own_runs: &'a mut OwnRuns,
     pub(super) parts: &'a mut Parts,
     pub(super) roster: &'a mut Roster,
@@ -67,6 +71,7 @@ impl Seating<'_> {
                 Some(context.reputation.deliveries().rank(worker, self.spec))
             });
         }
+        leases.sort_by_key(|lease| Reverse(self.roster.get(lease).map(|it| it.holder().speed)));
         for lease in leases {
             self.fill(context, lease);
         }
@@ -81,7 +86,8 @@ impl Seating<'_> {
             context.settlement.on_pause(&lease);
         }
         let mut searched = None;
-        for _ in 0..self.room(context, &lease) {
+        let room = self.room(context, &lease);
+        for _ in 0..self.left_by_faster(context, &lease, room) {
             let Some(task) = self.pick(context, &lease, tasks.len() < unreserved, &mut searched)
             else {
                 break;
@@ -90,6 +96,29 @@ impl Seating<'_> {
             tasks.push(task);
         }
         self.give(context, lease, &tasks);
+    }
+
+    /// How many of the tasks for which a worker has `room` would end no sooner on faster devices.
+    fn left_by_faster(&self, context: &Context, lease: &LeaseId, room: usize) -> usize {
+        let speed = self.roster.get(lease).map_or(0, |it| it.holder().speed);
+        if speed == 0 || room == 0 || self.tally.auditors().next_of(lease).is_some() {
+            return room;
+        }
+        // Only busy slots count, because an idle one may be unable to take a task.
+        let workers = self.roster.employed().map(|(_, granted)| granted);
+        let workers =
+            workers.map(|it| (it.holder().speed, it.running().len().min(it.slots().into())));
+        let here = self.own_runs.running().min(self.own_runs.slots().into());
+        // A slot that is n times as fast ends its task and n - 1 more during one task there.
+        let sooner = workers
+            .chain([(context.capacity.equipment().speed, here)])
+            .map(|(other, busy)| busy.saturating_mul((other / speed).saturating_sub(1) as usize))
+            .fold(0, usize::saturating_add);
+        room.min(
+            self.tally
+                .seats_left(self.tasks.untouched())
+                .saturating_sub(sooner),
+        )
     }
 
     /// A worker has acknowledged a payment. With short tasks, it gets more at once. With others it
@@ -399,7 +428,12 @@ impl Seating<'_> {
             if let TaskInput::Inline(inline) = &input {
                 bytes += inline.len();
             }
-            message.push(Assigned { task, input });
+            let checkpoint = self.checkpoints.of(task).map(Box::new);
+            message.push(Assigned {
+                task,
+                input,
+                checkpoint,
+            });
             if bytes >= limits::MESSAGE_BYTES_TARGET
                 || message.len() == limits::TASKS_PER_MESSAGE_MAX
             {
@@ -414,7 +448,7 @@ impl Seating<'_> {
         }
     }
 
-    fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId) {
+    pub(super) fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId) {
         if let Some(granted) = self.roster.get_mut(&lease) {
             granted.sit(task);
             self.tally.sit(now, task, lease, granted.holder());
@@ -427,7 +461,9 @@ impl Seating<'_> {
         let Some(granted) = granted.filter(|granted| !granted.has_ended()) else {
             return 0;
         };
-        let may_work = self.course.is_some() && !context.capacity.is_disk_full();
+        let may_work = self.course.is_some()
+            && context.now >= self.waits_until
+            && !context.capacity.is_disk_full();
         if !may_work || granted.is_gone() || self.roster.is_excluded(&granted.worker()) {
             return 0;
         }
@@ -449,15 +485,15 @@ impl Seating<'_> {
         let may_queue = self.may_queue(granted);
         // False slots would bring a stranger more than its share of scarce tasks.
         let is_measured = || context.measures.relative_speed(&granted.worker()).is_some();
-        let slots = if usize::from(granted.slots()) > share && !granted.is_member() && is_measured()
-        {
-            self.roster.believed_slots(&context.measures, granted)
-        } else {
-            granted.slots()
-        };
+        let slots =
+            if usize::from(granted.slots()) > share && !granted.is_believed() && is_measured() {
+                self.roster.believed_slots(&context.measures, granted)
+            } else {
+                granted.slots()
+            };
         let room = granted
             .quota_of(if may_queue { share } else { 0 }, slots)
-            .saturating_sub(granted.running().len());
+            .saturating_sub(self.held_by(granted));
         if room < granted.refill_min() {
             return 0;
         }
@@ -465,6 +501,19 @@ impl Seating<'_> {
         room.min(open)
             .min(self.payable_room(context, lease))
             .min(self.affordable(context, lease))
+    }
+
+    /// The unfinished tasks that count against the quota of a lease. Native ones also count under
+    /// the other leases of its worker, because no idle device could take a waiting one over.
+    fn held_by(&self, granted: &GrantedLease) -> usize {
+        if !self.spec.is_native() {
+            return granted.running().len();
+        }
+        let its = self
+            .roster
+            .live()
+            .filter(|(_, it)| it.worker() == granted.worker());
+        its.map(|(_, it)| it.running().len()).sum()
     }
 
     /// Whether a worker may hold more tasks than it has slots.
@@ -480,12 +529,9 @@ impl Seating<'_> {
     }
 
     /// How many more tasks a worker could begin before it has to wait for a payment. The last
-    /// `hold_back_tasks` of these are for audits. A member of our fleet waits for none.
+    /// `hold_back_tasks` of these are for audits. An unpaid worker waits for none.
     fn payable_room(&self, context: &Context, lease: &LeaseId) -> usize {
-        let paid = self
-            .roster
-            .get(lease)
-            .filter(|granted| !granted.is_member());
+        let paid = self.roster.get(lease).filter(|granted| granted.is_paid());
         let Some(granted) = paid else {
             return usize::MAX;
         };

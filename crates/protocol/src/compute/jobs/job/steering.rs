@@ -64,7 +64,9 @@ pub fn steer(
 pub(super) fn has_unchecked(job: &Job) -> bool {
     let mut ballots = job.tally.ballots().values();
     !job.audits.is_empty()
-        || ballots.any(|ballot| ballot.is_checking() && ballot.claims().next().is_some())
+        || ballots.any(|ballot| {
+            ballot.is_checking() && !ballot.is_spot_check() && ballot.claims().next().is_some()
+        })
 }
 
 /// Whether all windows close now, however few results they have.

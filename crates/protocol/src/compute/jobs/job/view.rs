@@ -7,10 +7,10 @@ use super::{
 };
 use crate::{
     compute::{
-        Course,
+        Course, TrustOptions,
         jobs::{
-            estimate::Figures, lease::GrantedLease, outputs::Outputs, own_runs::OwnRuns,
-            plan::AuditPlan, roster::Roster,
+            checkpoints::Checkpoints, estimate::Figures, inquiries::Inquiries, lease::GrantedLease,
+            outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan, roster::Roster,
         },
         status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
         verification::{Ballot, cross_checks::Level},
@@ -215,6 +215,23 @@ impl<'a> JobView<'a> {
         self.0.fleet_only
     }
 
+    pub fn trust(self) -> TrustOptions {
+        self.0.trust
+    }
+
+    /// The number of final results that rest on the word of each trusted worker or lender.
+    pub fn unchecked(self) -> &'a BTreeMap<PeerId, u64> {
+        self.0.spot_checks.unchecked()
+    }
+
+    pub fn inquiries(self) -> &'a Inquiries {
+        &self.0.inquiries
+    }
+
+    pub fn checkpoints(self) -> &'a Checkpoints {
+        &self.0.checkpoints
+    }
+
     /// What a stranger must meet to work for it.
     pub fn requirements(self) -> Requirements {
         self.0.require
@@ -290,9 +307,9 @@ impl<'a> JobView<'a> {
         self.0.roster.live()
     }
 
-    /// The number of these that members of our fleet hold.
-    pub fn members(self) -> usize {
-        self.0.roster.members()
+    /// The number of these that members of our fleet, lenders and trusted workers hold.
+    pub fn believed(self) -> usize {
+        self.0.roster.believed()
     }
 
     /// The number of strangers that have ever worked for the job, also before a restart.
@@ -360,6 +377,7 @@ impl<'a> JobView<'a> {
         let held = self.0.audits.held().values();
         held.map(|held| held.claim)
             .chain(self.0.tally.claims())
+            .chain(self.0.spot_checks.claims())
             .collect()
     }
 

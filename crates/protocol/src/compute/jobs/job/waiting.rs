@@ -2,17 +2,18 @@
 //!
 //! This only reads the job, and tells its owner the true cause. Nothing is decided here.
 
-use super::Job;
+use super::{Job, direct_hiring::unpaid_workers};
 use crate::{
     compute::{
-        Course,
-        jobs::{budget, heartbeats::MISSED_AFTER},
+        Course, LeaseEnded,
+        jobs::{budget, heartbeats::MISSED_AFTER, lease::Relation, own_runs::Fitness},
         status::{Wait, WaitReason},
     },
     context::Context,
 };
 use core::time::Duration;
 use pocketmesh_types::PeerId;
+use pocketmesh_wire::message::DeclineReason;
 
 /// Payments, audits and the last results take seconds. After this time, something is amiss. Guess.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
@@ -39,7 +40,11 @@ pub fn wait_of(job: &Job, context: &Context) -> Option<Wait> {
 
 /// Why no peer helps with a job that has asked for help, unless that will pass by itself.
 pub fn refusal_of(job: &Job, context: &Context) -> Option<WaitReason> {
-    let is_alone = job.life.course() == Some(Course::Onward) && job.roster.strangers() == 0;
+    let is_alone = job.life.course() == Some(Course::Onward)
+        && job
+            .roster
+            .employed()
+            .all(|(_, it)| it.relation() == Relation::Member);
     if let Some(bottleneck) = job.bottleneck.filter(|_| is_alone) {
         return Some(WaitReason::NoGain(bottleneck));
     }
@@ -88,21 +93,24 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
         .tally
         .seats()
         .max(1 + usize::from(job.audits.plan().has_delegated()));
-    // specs/fleet.md §5: the result of one member suffices.
+    // specs/fleet.md §5: the result of one believed worker suffices.
     let mut employed = job.roster.employed();
-    let has_member = employed.any(|(_, granted)| granted.is_member());
+    let has_believed = employed.any(|(_, granted)| granted.is_believed());
     if job.life.course() == Some(Course::Paused) {
         WaitReason::Paused
     } else if context.capacity.is_disk_full() {
         WaitReason::DiskFull
-    } else if job.spec.is_native() && !has_member {
-        WaitReason::NoConsent
-    } else if job.fleet_only && !has_member {
+    } else if job.spec.is_native() && !has_believed {
+        reason_of_native(job, context)
+    } else if job.fleet_only && !has_believed {
         WaitReason::NoMember
+    } else if job.trust.only && workers == 0 {
+        let refused = job.market.refusals().main();
+        WaitReason::NoTrusted { refused }
     } else if mesh.connected().next().is_none() {
         // The estimate of the mesh's size outlasts the last connection, so it does not count.
         WaitReason::NoPeers
-    } else if has_member || workers >= seats {
+    } else if has_believed || workers >= seats {
         reason_of_workers(job, context, workers)
     } else if let Some(denial) = denial_of(job, context) {
         denial
@@ -116,6 +124,18 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
         }
     } else {
         reason_of_market(job, context)
+    }
+}
+
+/// Why no other device has a lease of a native job.
+fn reason_of_native(job: &Job, context: &Context) -> WaitReason {
+    let willing = unpaid_workers(context, &job.spec, job.fleet_only);
+    let is_unfit = job.own_runs.fitness() < Fitness::All || willing.iter().any(|it| it.slots == 0);
+    match job.roster.last_end() {
+        _ if context.now < job.waits_until => WaitReason::NextOffer,
+        Some(LeaseEnded::Declined(DeclineReason::ProgramRefused)) => WaitReason::NeedsUnmet,
+        _ if is_unfit => WaitReason::NeedsUnmet,
+        _ => WaitReason::NoConsent,
     }
 }
 
@@ -178,7 +198,7 @@ fn reason_of_workers(job: &Job, context: &Context, workers: usize) -> WaitReason
     for (lease, granted) in job.roster.employed() {
         let unpaid = granted.seats().len() + settlement.unpaid(lease);
         let slice = budget::terms().slice(settlement.costliest(lease));
-        is_unpaid &= !granted.is_member() && unpaid >= slice;
+        is_unpaid &= granted.is_paid() && unpaid >= slice;
         is_resting &= granted.quota() == 0;
     }
     let results = job.audits.held().len();

@@ -1,0 +1,164 @@
+//! How far the tasks of a native job have come. specs/native.md §5.
+
+use crate::{
+    compute::{Effect, Record},
+    context::Context,
+    input::Item,
+};
+use alloc::{collections::BTreeMap, vec, vec::Vec};
+use core::time::Duration;
+use pocketmesh_types::{Checkpoint, Instant, JobId, Output, PeerId, TaskIndex};
+
+/// The newest checkpoint of each unfinished task, and the progress of those that run here.
+#[derive(Debug)]
+pub struct Checkpoints {
+    job: JobId,
+    saved: BTreeMap<TaskIndex, Checkpoint>,
+    /// One at a time for each task. On a slow line, newer ones would otherwise never arrive.
+    fetching: BTreeMap<TaskIndex, Checkpoint>,
+    /// When each run on this device began, and with how much progress.
+    own: BTreeMap<TaskIndex, (Instant, Duration)>,
+}
+
+impl Checkpoints {
+    pub fn new(job: JobId) -> Self {
+        Self {
+            job,
+            saved: BTreeMap::new(),
+            fetching: BTreeMap::new(),
+            own: BTreeMap::new(),
+        }
+    }
+
+    /// The checkpoints whose files are on this device.
+    pub fn saved(&self) -> &BTreeMap<TaskIndex, Checkpoint> {
+        &self.saved
+    }
+
+    /// What the next run of a task begins with.
+    pub fn of(&self, task: TaskIndex) -> Option<Checkpoint> {
+        self.saved.get(&task).copied()
+    }
+
+    /// The last lender that has had a hand in it.
+    pub fn lender_of(&self, task: TaskIndex) -> Option<PeerId> {
+        self.of(task)?.lender
+    }
+
+    /// The progress that it holds.
+    pub fn progress_of(&self, task: TaskIndex) -> Duration {
+        Duration::from_millis(self.of(task).map_or(0, |saved| saved.progress_ms))
+    }
+
+    /// The progress of the last run that began on this device, if it has gone on since.
+    pub fn progress_here(&self, now: Instant, task: TaskIndex) -> Option<Duration> {
+        let &(since, before) = self.own.get(&task)?;
+        Some(before + now.since(since))
+    }
+
+    /// A run begins on this device.
+    pub fn begin_here(&mut self, now: Instant, task: TaskIndex) {
+        self.own.insert(task, (now, self.progress_of(task)));
+    }
+
+    /// That run has saved these files.
+    pub fn on_saved_here(
+        &mut self,
+        context: &mut Context,
+        task: TaskIndex,
+        files: Output,
+        bytes: u64,
+    ) {
+        if let Some(progress) = self.progress_here(context.now, task) {
+            let checkpoint = Checkpoint::after(progress, files, bytes, None);
+            self.keep(context, task, checkpoint);
+        }
+    }
+
+    /// The worker of a task has this checkpoint.
+    pub fn on_reported(
+        &mut self,
+        context: &mut Context,
+        worker: PeerId,
+        task: TaskIndex,
+        checkpoint: Checkpoint,
+    ) {
+        if self.is_ahead(task, &checkpoint) && !self.fetching.contains_key(&task) {
+            self.fetching.insert(task, checkpoint);
+            context.fetch_tree(checkpoint.files, checkpoint.bytes, vec![worker]);
+        }
+    }
+
+    pub fn awaited(&self) -> impl Iterator<Item = Item> {
+        self.fetching.values().map(|it| Item::Tree(it.files.id))
+    }
+
+    /// A fetch has ended. If it has failed, the worker's next report begins another.
+    pub fn on_fetched(&mut self, context: &mut Context, item: Item, is_found: bool) {
+        let ended = self
+            .fetching
+            .extract_if(.., |_, it| Item::Tree(it.files.id) == item);
+        for (task, checkpoint) in Vec::from_iter(ended) {
+            if is_found {
+                self.keep(context, task, checkpoint);
+            }
+        }
+    }
+
+    /// Workers cannot get the files of a task's checkpoint. Returns whether it had any.
+    pub fn lose(&mut self, task: TaskIndex) -> bool {
+        let saved = self.saved.get_mut(&task);
+        let Some(saved) = saved.filter(|saved| !saved.files.is_empty()) else {
+            return false;
+        };
+        *saved = Checkpoint::after(Duration::ZERO, Output::default(), 0, saved.lender);
+        true
+    }
+
+    /// Replays a record.
+    pub fn restore(&mut self, task: TaskIndex, checkpoint: Option<Checkpoint>) {
+        match checkpoint {
+            Some(checkpoint) => self.saved.insert(task, checkpoint),
+            None => self.saved.remove(&task),
+        };
+    }
+
+    /// A task is final.
+    pub fn release(&mut self, context: &mut Context, task: TaskIndex) {
+        self.own.remove(&task);
+        self.fetching.remove(&task);
+        if self.saved.remove(&task).is_some() {
+            let job = self.job;
+            context.emit(Effect::ReleaseCheckpoint { job, task });
+        }
+    }
+
+    /// The job has ended.
+    pub fn release_all(&mut self, context: &mut Context) {
+        for task in Vec::from_iter(self.saved.keys().copied()) {
+            self.release(context, task);
+        }
+        *self = Self::new(self.job);
+    }
+
+    fn is_ahead(&self, task: TaskIndex, checkpoint: &Checkpoint) -> bool {
+        let is_later = |saved: Checkpoint| checkpoint.progress_ms > saved.progress_ms;
+        !checkpoint.files.is_empty() && self.of(task).is_none_or(is_later)
+    }
+
+    fn keep(&mut self, context: &mut Context, task: TaskIndex, mut checkpoint: Checkpoint) {
+        if !self.is_ahead(task, &checkpoint) {
+            return;
+        }
+        // A lender's files can take over the run that reads them, and so all later checkpoints.
+        checkpoint.lender = checkpoint.lender.or(self.lender_of(task));
+        self.saved.insert(task, checkpoint);
+        // Nothing waits for this record. Without it, a task only repeats more.
+        let job = self.job;
+        context.store(Record::Checkpointed {
+            job,
+            task,
+            checkpoint,
+        });
+    }
+}

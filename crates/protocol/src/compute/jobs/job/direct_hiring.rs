@@ -1,0 +1,181 @@
+//! Hires those that need no auction: members of our fleet, lenders, and trusted workers.
+//! specs/fleet.md §5, specs/trust.md §2.
+
+use super::hiring::Hiring;
+use crate::{
+    compute::{
+        Event, Timer,
+        jobs::{
+            budget,
+            heartbeats::HEARTBEAT,
+            inquiries::ASK_AGAIN,
+            lease::{GrantedLease, Holder, Relation},
+            market::{Device, Eligibility, LeaseTerms, Winner, lease_for},
+        },
+    },
+    context::Context,
+    effect::Effect,
+};
+use alloc::vec::Vec;
+use core::time::Duration;
+use pocketmesh_types::{JobSpec, LeaseId, OfferId};
+use pocketmesh_wire::{envelope, message::NativeTerms};
+
+/// How long quotes wait for that of another worker, besides its round trip. *Guess*.
+const QUOTES_WITHIN: Duration = Duration::from_millis(250);
+
+/// The connected devices that work for a job without pay. One that lacks what the tasks need has
+/// no slots.
+pub fn unpaid_workers(context: &Context, job: &JobSpec, fleet_only: bool) -> Vec<Holder> {
+    let members = context.mesh.members().iter();
+    let members = members.map(|(&peer, &slots)| Holder::unpaid(peer, Relation::Member, slots));
+    let Some(native) = &job.native else {
+        return members.collect();
+    };
+    let by_terms = |peer, relation, terms: &NativeTerms| {
+        let slots = native
+            .needs
+            .slots_in(terms.cores, terms.memory, &terms.labels);
+        Holder {
+            speed: terms.speed,
+            ..Holder::unpaid(peer, relation, slots)
+        }
+    };
+    let consent = &context.consent;
+    let members = members
+        .filter(|member| consent.is_given_by(&member.worker))
+        .map(|member| match consent.offers().get(&member.worker) {
+            Some(terms) => by_terms(member.worker, Relation::Member, terms),
+            None if native.is_plain() => member,
+            // An older release could not decode the job, and would ban us.
+            None => Holder { slots: 0, ..member },
+        });
+    let lenders = consent
+        .lenders()
+        .filter(|(_, terms)| !fleet_only && terms.cores > 0)
+        .map(|(&peer, terms)| by_terms(peer, Relation::Lender, terms));
+    members.chain(lenders).collect()
+}
+
+impl Hiring<'_> {
+    /// Grants leases to those that are free, if there is work. Returns whether it has granted any.
+    pub fn hire_directly(&mut self, context: &mut Context) -> bool {
+        if context.capacity.is_disk_full() || self.course.is_none() {
+            return false;
+        }
+        let before = self.roster.len();
+        if self.seats_left() > 0 {
+            for holder in unpaid_workers(context, self.spec, self.fleet_only) {
+                // The last native tasks under a lease that it leaves may take days.
+                let has_left =
+                    self.spec.is_native() || self.roster.leases_of(&holder.worker).is_empty();
+                // One that has worked for pay goes on so, because its results are owed.
+                let is_free = self.eligibility(context, &holder.worker) == Eligibility::Eligible
+                    && has_left
+                    && !self.roster.has_worked_for_pay(&holder.worker);
+                if is_free && holder.slots > 0 {
+                    self.hire_unpaid(context, holder);
+                }
+            }
+        }
+        // A checked job that anybody may work for treats trusted workers like all others.
+        let prefers_trusted = !self.fleet_only && (self.trust.only || !self.trust.checks);
+        if prefers_trusted && !context.consent.trusted().is_empty() {
+            self.hire_quoted(context);
+            self.inquire(context);
+        }
+        self.roster.len() > before
+    }
+
+    /// Nothing will be owed under this lease, so neither the journal nor the accounts know it.
+    fn hire_unpaid(&mut self, context: &mut Context, holder: Holder) {
+        let Holder { worker, price, .. } = holder;
+        let terms = LeaseTerms {
+            heartbeat: HEARTBEAT,
+            commits_first: false,
+            payment: budget::terms(),
+        };
+        // No offer has this id. It makes the leases of a worker differ.
+        let offer = OfferId(context.secret());
+        let message = lease_for(worker, price, self.spec, offer, terms);
+        let lease = LeaseId(envelope::id(&message));
+        let job = self.job;
+        context.send(worker, message);
+        context.notify(Event::Leased { job, worker, price });
+        let granted = GrantedLease::new(context.now, holder, true)
+            .with_inputs_of(self.parts.mean_bytes(self.spec.tasks));
+        self.roster.add(lease, granted);
+    }
+
+    /// The number of further seats that trusted workers could fill.
+    fn seats_for_trusted(&self, context: &Context) -> usize {
+        if self.trust.checks {
+            self.wanted(context)
+        } else {
+            self.seats_left()
+        }
+    }
+
+    fn hire_quoted(&mut self, context: &mut Context) {
+        let mut seats = self.seats_for_trusted(context);
+        let mut winners = Vec::new();
+        for (worker, quote) in self.inquiries.take_quotes(context.now) {
+            let may_work = context.consent.trusts(&worker)
+                && quote.price <= self.spec.max_price
+                && self.eligibility(context, &worker) == Eligibility::Eligible;
+            if seats == 0 || !may_work {
+                continue;
+            }
+            // Checks need several workers, however many slots one has.
+            let filled = if self.trust.checks { 1 } else { quote.slots };
+            seats = seats.saturating_sub(filled.into());
+            let device = Device {
+                slots: quote.slots,
+                arch: quote.arch,
+                speed: quote.speed,
+            };
+            let price = quote.price;
+            winners.push((
+                quote.inquiry,
+                Winner {
+                    worker,
+                    price,
+                    device,
+                },
+            ));
+        }
+        if !winners.is_empty() {
+            self.grant_all(context, &winners);
+        }
+    }
+
+    /// Asks the trusted workers without a lease for their prices, and looks for absent ones.
+    fn inquire(&mut self, context: &mut Context) {
+        let mut free = Vec::from_iter(context.consent.trusted().iter().copied());
+        free.retain(|peer| self.eligibility(context, peer) == Eligibility::Eligible);
+        if free.is_empty() || self.seats_for_trusted(context) == 0 {
+            return;
+        }
+        let now = context.now;
+        for peer in free {
+            let is_connected = context.mesh.is_connected(&peer);
+            match self.inquiries.take_turn(now, peer) {
+                // A lender names its terms without being asked.
+                Some(_) if is_connected && !self.spec.is_native() => {
+                    let demand = self.demand(1, &[]);
+                    let inquiry = self.market.inquire(context, self.spec, &demand, peer);
+                    let by = now + QUOTES_WITHIN + context.mesh.round_trip(&peer);
+                    self.inquiries.on_sent(peer, inquiry, by);
+                }
+                // A short job has ended before its second turn, and spares the search.
+                Some(1..) if !is_connected => {
+                    let contacts = Vec::new();
+                    context.emit(Effect::Connect { peer, contacts });
+                }
+                Some(_) | None => {}
+            }
+        }
+        let next = self.inquiries.awaited_until(now).unwrap_or(now + ASK_AGAIN);
+        context.timers.set_sooner(Timer::Inquire(self.job), next);
+    }
+}

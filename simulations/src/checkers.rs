@@ -28,6 +28,7 @@ pub mod settles;
 pub mod shares;
 pub mod stalls;
 pub mod stragglers;
+pub mod trust;
 pub mod vouchers;
 pub mod windows;
 
@@ -126,6 +127,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(finality::Finality::default()),
         Box::new(fleets::Fleets::default()),
         Box::new(consent::Consent::default()),
+        Box::new(trust::Trust::default()),
         Box::new(grace::Grace::default()),
         Box::new(kept::Kept::default()),
         Box::new(meters::Meters::default()),

@@ -278,14 +278,17 @@ fn perform_compute(model: &mut impl Model, at: u32, effect: compute::Effect) {
         Effect::Execute(run) => sandbox::execute(model, at, run),
         Effect::ExecuteNative(native) => sandbox::execute(model, at, native.run),
         // No process outlives its task here, and a restarted peer is told its consent again.
-        Effect::EndNative(_) | Effect::ForgetConsent(_) => {}
+        Effect::EndNative(_) | Effect::ForgetConsent(_) | Effect::SuspendTrust { .. } => {}
         Effect::Cancel(run) => sandbox::cancel(model, at, run),
         Effect::Suspend(run) => sandbox::suspend(model, at, run),
         Effect::Resume(run) => sandbox::resume(model, at, run),
         Effect::ReadParts { job, table, tasks } => blobs::read_parts(model, at, job, table, &tasks),
         Effect::ReadChecks { job, checks, .. } => blobs::read_checks(model, at, job, &checks),
         Effect::Gather { job, from, fan_in } => blobs::gather(model, at, job, from, fan_in),
-        Effect::Discard { .. } | Effect::ReleaseParts { .. } | Effect::KeepClaim { .. } => {}
+        Effect::Discard { .. }
+        | Effect::ReleaseCheckpoint { .. }
+        | Effect::ReleaseParts { .. }
+        | Effect::KeepClaim { .. } => {}
     }
 }
 

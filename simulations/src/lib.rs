@@ -19,6 +19,7 @@ pub mod disk;
 pub mod engine;
 pub mod fleet;
 pub mod gossip;
+mod grants;
 pub mod grid;
 pub mod journal;
 pub mod life;

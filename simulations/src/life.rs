@@ -69,6 +69,7 @@ impl World {
         };
         let mut inputs = vec![Input::WallClock(self.wall(at)), nobody_yet];
         inputs.extend(self.consent(at));
+        inputs.extend(self.grants(at));
         inputs.extend(self.support(at));
         inputs.extend(self.service_inputs(at));
         if self.plant == Some(Plant::ClocksRace) && self.nodes[at as usize].keep_terms.is_some() {

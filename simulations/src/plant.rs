@@ -78,6 +78,8 @@ plants! {
         "a device is removed from its fleet on disk, and the requester does not hear of it";
     ConsentAssumed, "consent-assumed", found_by: "consent",
         "peers allow native tasks that their owners have not allowed";
+    TrustAssumed, "trust-assumed", found_by: "trust",
+        "peers believe workers that their owners do not trust";
     BidsDoubled, "bids-doubled", found_by: "auctions",
         "each bid arrives a second time, from a peer that does not exist";
     SameRng, "same-rng", found_by: "auctions",

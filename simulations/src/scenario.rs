@@ -182,6 +182,12 @@ pub struct PeerGroup {
     /// Whether their release is older than meters, and knows no service by name.
     #[serde(default)]
     pub is_old: bool,
+    /// The groups whose results they accept without checks.
+    #[serde(default)]
+    pub trusts: Vec<String>,
+    /// The groups whose native tasks they run.
+    #[serde(default)]
+    pub lends_to: Vec<String>,
     /// How they leave and return.
     #[serde(default)]
     pub churn: Churn,
@@ -477,6 +483,16 @@ impl Scenario {
                 (scenario.peers.iter()).any(|it| it.name == plan.project && it.count == 1),
                 "there is no group `{}` with one peer: check `supports`",
                 plan.project
+            );
+        }
+        for group in scenario
+            .peers
+            .iter()
+            .flat_map(|it| it.trusts.iter().chain(&it.lends_to))
+        {
+            anyhow::ensure!(
+                has_group(group),
+                "there is no group of peers `{group}`: check `trusts` and `lends_to`"
             );
         }
         for demand in &scenario.services {

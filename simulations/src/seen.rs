@@ -60,6 +60,10 @@ pub enum Observation<'a> {
     },
     /// A peer's owner allows the native tasks of a requester.
     Consented { at: u32, requester: u32 },
+    /// The same for a requester outside its fleet.
+    Lent { at: u32, requester: u32 },
+    /// A peer's owner trusts a worker.
+    Trusted { at: u32, worker: PeerId },
     /// A peer's protocol starts an execution.
     ExecutionStarted {
         at: u32,

@@ -19,7 +19,7 @@ use crate::{
     truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth, id_of},
     world::{Scheduled, Streams, World},
 };
-use pocketmesh_protocol::{Inputs, JobOptions, Submission, compute::Command};
+use pocketmesh_protocol::{Inputs, JobOptions, Submission, TrustOptions, compute::Command};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, Output, PerGib, Prefix, Price, ServiceSet, UnixTime,
     job::{JobSpec, TaskLimits},
@@ -269,8 +269,10 @@ impl World {
             reduce,
             options: JobOptions {
                 own_slots: plan.own_slots,
-                fleet_only: false,
-                require: Default::default(),
+                trust: TrustOptions {
+                    only: plan.native,
+                    checks: false,
+                },
                 ..JobOptions::default()
             },
             results: Vec::new(),

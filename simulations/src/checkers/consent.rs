@@ -1,5 +1,5 @@
-//! A native task starts only where the owner allows its requester, which is in the same fleet. Its
-//! job is never offered, and refutes nobody. specs/native.md §2.
+//! A native task starts only where the owner lends the device to its requester, or allows it within
+//! the fleet. Its job is never offered, and refutes nobody. specs/native.md §2.
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};
@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 pub struct Consent {
     /// Each worker with a requester.
     given: BTreeSet<(u32, u32)>,
+    lent: BTreeSet<(u32, u32)>,
     /// By their own disks.
     members: BTreeSet<u32>,
 }
@@ -32,6 +33,9 @@ impl Checker for Consent {
             Observation::Consented { at, requester } => {
                 self.given.insert((at, requester));
             }
+            Observation::Lent { at, requester } => {
+                self.lent.insert((at, requester));
+            }
             Observation::Started { at, disk, .. } => {
                 let newest = disk
                     .iter()
@@ -47,7 +51,10 @@ impl Checker for Consent {
                 let facts = &truth.jobs[job as usize];
                 let is_allowed =
                     self.given.contains(&(at, facts.requester)) && self.members.contains(&at);
-                if facts.job.is_native() && !is_allowed {
+                if facts.job.is_native()
+                    && !is_allowed
+                    && !self.lent.contains(&(at, facts.requester))
+                {
                     violations.add(|| format!("peer {at} runs task {task} of native job {job}"));
                 }
             }

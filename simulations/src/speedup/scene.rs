@@ -32,6 +32,10 @@ pub enum Relation {
     Room,
     /// All belong to the laptop's owner
     Fleet,
+    /// Each has an address of its own, and the laptop's owner trusts them
+    Trusted,
+    /// All are behind one router, and trusted
+    TrustedRoom,
 }
 
 /// A job and its mesh.
@@ -126,9 +130,12 @@ impl Scene {
         for (group, count) in plan.peers[1..].iter_mut().zip(counts) {
             group.count = count;
             group.churn = self.churn;
-            if self.relation == Relation::Room {
+            if matches!(self.relation, Relation::Room | Relation::TrustedRoom) {
                 group.per_prefix = count;
             }
+        }
+        if matches!(self.relation, Relation::Trusted | Relation::TrustedRoom) {
+            plan.peers[0].trusts = plan.peers[1..].iter().map(|it| it.name.clone()).collect();
         }
         plan.fleet = (self.relation == Relation::Fleet).then(|| Fleet {
             groups: plan.peers.iter().map(|group| group.name.clone()).collect(),

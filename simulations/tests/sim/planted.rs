@@ -21,6 +21,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "restores" => "restores",
         "kept" => "unfetched",
         "consent" => "fleet-native",
+        "trust" => "lab",
         "fleets" => "fleet-thief",
         "stragglers" => "stragglers",
         _ => "planted",
@@ -90,6 +91,7 @@ fn the_same_scenarios_pass_without_a_bug() {
     passes("planted-credit", 1);
     passes("fleet-thief", 1);
     passes("fleet-native", 1);
+    passes("lab", 1);
     passes("unfetched", 1);
     passes("stragglers", 1);
 }

@@ -79,3 +79,46 @@ fn cheats_with_endless_keys_do_not_delay_a_job() {
         assert!(passes("cross-checks", seed).figure("windows_voided_drawn") > 10.0);
     }
 }
+
+/// The speed-up of the best schedule. A phone's slot ends a task in every fourth round.
+fn ideal(scene: &Scene) -> f64 {
+    let fast = 4 + 2 * (scene.workers - scene.phones);
+    let done = |rounds: u32| rounds * fast + rounds / 4 * 2 * scene.phones;
+    let rounds = (1..=scene.tasks).find(|&rounds| done(rounds) >= scene.tasks);
+    f64::from(scene.tasks / 4) / f64::from(rounds.unwrap())
+}
+
+#[test]
+fn trusted_workers_come_close_to_the_best_schedule() {
+    for relation in [Relation::Trusted, Relation::TrustedRoom] {
+        for tasks in [20, 100, 1_000] {
+            for workers in [5, 20, 100] {
+                for (phones, least) in [(0, 0.9), (workers / 2, 0.8)] {
+                    let scene = Scene {
+                        phones,
+                        ..Scene::plain(relation, workers, tasks, 30)
+                    };
+                    let timing = scene.run(1).unwrap();
+                    let share = timing.speedup() / ideal(&scene);
+                    println!(
+                        "{tasks} on {workers}, {phones} phones: {share:.2} {:?}",
+                        timing.runs
+                    );
+                    assert!(share >= least, "{timing:?} in {scene:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn no_mesh_of_trusted_devices_delays_a_job() {
+    for seed in 1..=30 {
+        let scene = Scene {
+            relation: Relation::Trusted,
+            ..Scene::random(seed)
+        };
+        let timing = scene.run(seed).unwrap();
+        assert!(!timing.is_delayed(), "{seed}: {timing:?} in {scene:?}");
+    }
+}

@@ -23,14 +23,7 @@ use std::{
 pub const INIT_COMMAND: &str = "confined-init";
 
 /// The whole life of a cell's first process. Returns the command's exit code.
-pub fn init_main() -> ExitCode {
-    run().unwrap_or_else(|error| {
-        eprintln!("{INIT_COMMAND}: {error}");
-        ExitCode::FAILURE
-    })
-}
-
-fn run() -> io::Result<ExitCode> {
+pub fn init_main() -> io::Result<ExitCode> {
     // Anywhere else, its signals would reach all processes of the user.
     if !getpid().is_init() {
         return Err(io::Error::other("only the daemon starts this command"));

@@ -245,7 +245,8 @@ fn plain_requirements(lines: &[String]) -> Result<Vec<String>, Fault> {
         .filter_map(|line| line.split('#').next())
         .map(str::trim);
     let lines: Vec<String> = lines
-        .filter(|line| !line.is_empty())
+        // Python's `Executor` adds this option for the fleet. Here it holds for every package.
+        .filter(|line| !line.is_empty() && !line.starts_with("--only-binary "))
         .map(Into::into)
         .collect();
     if let Some(line) = lines.iter().find(|line| !is_plain(line)) {

@@ -32,7 +32,7 @@ macro_rules! trials {
 
 fn main() -> ExitCode {
     if env::args().nth(1).as_deref() == Some(INIT_COMMAND) {
-        return init_main();
+        return init_main().unwrap();
     }
     let arguments = Arguments::from_args();
     if !arguments.list && env::var_os("NEIGHBOUR").is_none() {

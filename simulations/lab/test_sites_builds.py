@@ -14,7 +14,8 @@ REDIRECTS = """\ufeff# As Windows saves it.\r
 /blog/:year/* /posts/:splat?year=:year 302
 /away https://example.org/größe#top 307  # a comment
 /new.html /never 301
-/hidden.txt /new.html 404!
+/hidden.txt /new.html 200!
+/gone /new.html 404!
 /docs /docs/ 301!
 /app/* /new 200
 /go* /:splat
@@ -99,7 +100,7 @@ def test_hashed_files_are_cached_and_outlive_updates_by_a_week(site):
 def test_redirects_are_followed_or_named(site):
     files = {"new.html": "new", "hidden.txt": "hidden" * 9999, "docs/index.html": "docs"}
     said = update(site, files | {"_redirects": REDIRECTS})
-    assert [it for it in range(12) if f"line {it} of _redirects" in said] == [10, 11]
+    assert [it for it in range(13) if f"line {it} of _redirects" in said] == [11, 12]
     for top, folder in [
         (site.own(site.owner), ""),
         (site.through(site.owner), ""),
@@ -114,7 +115,8 @@ def test_redirects_are_followed_or_named(site):
             ("docs/", 200, "docs"),
             ("new.html", 200, "new"),
             ("app/users/7", 200, "new"),
-            ("hidden.txt", 404, "new"),
+            ("hidden.txt", 200, "new"),
+            ("gone", 404, "new"),
             ("", 200, "front"),
         ]:
             got = get(top + path)
@@ -123,10 +125,10 @@ def test_redirects_are_followed_or_named(site):
 
 
 def test_headers_are_sent_but_cannot_weaken_the_isolation(site):
-    said = update(site, {"_headers": HEADERS, "404.html": "missing"})
+    said = update(site, {"_headers": HEADERS, "404.html": "missing", "a.txt": "a"})
     assert [it for it in range(16) if f"line {it} of _headers" in said] == [7, 8, 9, 10, 14, 15]
     top = site.own(site.owner)
-    own, page, missing = (get(top + it).headers for it in ("", "index.html", "gone.html"))
+    own, page, missing = (get(top + it).headers for it in ("a.txt", "", "gone.html"))
     assert (own["x-frame-options"], own["origin-agent-cluster"]) == ("DENY", "?1")
     assert own["set-cookie"] is own["clear-site-data"] is None
     assert (page["cache-control"], missing["cache-control"]) == ("max-age=60", "no-cache")

@@ -20,6 +20,8 @@ pub struct Additions {
     pub stale: BTreeSet<String>,
     /// Files that have changed although their names look hashed.
     pub changing: BTreeSet<String>,
+    /// The rule files. An older publisher names none, and fails an edge that withholds them.
+    pub unserved: BTreeSet<String>,
     /// What the edges of the own fleet are asked to serve the site at. The first is its address.
     pub domains: Vec<Domain>,
 }
@@ -57,6 +59,9 @@ impl Additions {
             ("changing", path) => {
                 self.changing.insert(path.into());
             }
+            ("unserved", path) => {
+                self.unserved.insert(path.into());
+            }
             ("domain", rest) => self.domains.push(rest.split_once('/')?.1.parse().ok()?),
             _ => {}
         }
@@ -72,6 +77,9 @@ impl Additions {
         };
         for (rank, domain) in self.domains.iter().enumerate() {
             add(format!("domain/{rank:02}/{domain}"), empty);
+        }
+        for path in &self.unserved {
+            add(format!("unserved/{path}"), empty);
         }
         for path in &self.stale {
             add(format!("stale/{path}"), empty);

@@ -26,7 +26,7 @@ pub fn is(path: &str) -> bool {
             let inner = hash.trim_end_matches(char::is_alphabetic);
             inner.contains(char::is_alphabetic)
         } else {
-            !is_wordy(hash)
+            !is_wordy(hash, MEDIA.iter().any(|it| path.ends_with(it)))
         }
     })
 }
@@ -55,18 +55,21 @@ fn is_hex(text: &str) -> bool {
             .all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// People write `SemiBold`, `Banner01`, `IMG_1234` or `ORIGINAL`. Chance seldom does.
-fn is_wordy(text: &str) -> bool {
+/// People write `SemiBold`, `Banner01`, `IMG_1234` or `RGB-blue`. Chance seldom does. They name
+/// more images than scripts, so there a syllable is enough, as in `NYCnight`.
+fn is_wordy(text: &str, is_media: bool) -> bool {
     let has_run = |len: usize, is_like: fn(&u8) -> bool| {
         let mut runs = text.as_bytes().windows(len);
         runs.any(|run| run.iter().all(is_like))
     };
     let capitals = text.matches(char::is_uppercase).count();
-    let only_capitals = !text.contains(char::is_lowercase);
     has_run(4, u8::is_ascii_digit)
-        || capitals <= 2 && has_run(3, u8::is_ascii_lowercase)
-        || only_capitals
-            && !text
-                .trim_matches(char::is_numeric)
-                .contains(char::is_numeric)
+        || (is_media || capitals <= 2) && has_run(3, u8::is_ascii_lowercase)
+        || text.split(['-', '_']).all(is_word)
+}
+
+/// Letters that have one case after the first, perhaps between numbers.
+fn is_word(text: &str) -> bool {
+    let mut rest = text.trim_matches(char::is_numeric).chars().skip(1);
+    rest.clone().all(char::is_lowercase) || rest.all(char::is_uppercase)
 }

@@ -7,6 +7,7 @@ use crate::{
     additions::{Additions, Kept},
     hashed,
     media::{self, Coding},
+    rules::{self, Review},
     shelf::{Pin, Shelf},
     version::Version,
 };
@@ -74,6 +75,7 @@ impl Preparation {
             is_fresh,
             domains,
         } = sources;
+        self.review(&draft)?;
         self.additions.domains = domains;
         if let Some(former) = &former {
             if !is_fresh {
@@ -87,6 +89,20 @@ impl Preparation {
             trees: self.trees(&draft)?,
             ..draft.content.clone()
         })
+    }
+
+    /// `site publish` has done the same, but a rollback or another client has not.
+    fn review(&mut self, draft: &Version) -> Result<()> {
+        let mut review = Review::new(draft.own_files().map(|(path, _)| path));
+        for (path, file) in draft.own_files() {
+            if Review::wants(path) && (1..=rules::REVIEWED_BYTES_MAX).contains(&file.len) {
+                review.read(path, &self.shelf.store.get(file.id, file.len)?);
+            }
+            if rules::is_rule_file(path) {
+                self.additions.unserved.insert(path.clone());
+            }
+        }
+        review.refusal().map(Error::Invalid).map_or(Ok(()), Err)
     }
 
     fn keep_hashed(&mut self, draft: &Version, former: &Version) {
@@ -155,7 +171,7 @@ impl Preparation {
         for (path, &plain) in draft.own_files() {
             let own = Coding::Gzip.path_of(path);
             let has_own = draft.files.contains_key(&own) && !self.additions.stale.contains(&own);
-            if has_own || !media::is_compressible(path) {
+            if has_own || rules::is_rule_file(path) || !media::is_compressible(path) {
                 continue;
             }
             let known = former.and_then(|it| it.additions.gzipped.get(&plain.id));

@@ -1,15 +1,22 @@
 //! The files `_redirects` and `_headers`, in the form that Netlify and Cloudflare Pages read.
 //! specs/guides/site-rules.md.
 //!
-//! A line that cannot be followed exactly is ignored as a whole, and [`faults`] says why.
+//! A line that cannot be followed exactly is ignored as a whole, and [`Review`] says why.
 
 mod headers;
 mod pattern;
 mod redirects;
+mod review;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use headers::Headers;
 pub(crate) use pattern::Place;
 pub(crate) use redirects::{Action, Redirects};
+pub use review::{REVIEWED_BYTES_MAX, Review};
+
+use crate::media::Coding;
+use std::collections::BTreeSet;
 
 pub const REDIRECTS: &str = "_redirects";
 pub const HEADERS: &str = "_headers";
@@ -24,29 +31,35 @@ pub(crate) struct Rules {
     pub headers: Headers,
 }
 
+/// What has become of the lines of a file.
+#[derive(Default)]
+pub(crate) struct Reading {
+    /// By their numbers.
+    followed: BTreeSet<usize>,
+    /// A sentence for each part that is ignored.
+    faults: Vec<String>,
+}
+
 impl Rules {
-    /// Adds the rules of one of the two files. Returns a sentence for each that it ignores.
-    pub fn read(&mut self, name: &str, bytes: &[u8]) -> Vec<String> {
-        if bytes.len() as u64 > BYTES_MAX {
-            return vec![format!(
-                "{name} is ignored: shorten it to {} KiB",
-                BYTES_MAX >> 10
-            )];
-        }
-        let text = match pocketmesh_text::clean(bytes) {
-            Ok(text) => text,
-            Err(fault) => return vec![format!("{name} is ignored: {fault}")],
+    /// Adds the rules of one of the two files.
+    pub fn read(&mut self, name: &str, bytes: &[u8]) -> Reading {
+        let mut reading = Reading::default();
+        let Reading { followed, faults } = &mut reading;
+        let text = if bytes.len() as u64 > BYTES_MAX {
+            Err(format!("shorten it to {} KiB", BYTES_MAX >> 10))
+        } else {
+            pocketmesh_text::clean(bytes).map_err(|fault| fault.to_string())
         };
-        let mut faults = Vec::new();
-        let numbered = text.lines().map(str::trim).zip(1..);
-        let mut lines = numbered.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+        let text = text.map_err(|why| faults.push(format!("{name} is ignored: {why}")));
+        let mut lines = lines(text.as_deref().unwrap_or_default());
         for (line, number) in lines.by_ref().take(LINES_MAX) {
             let added = match name {
                 REDIRECTS => self.redirects.add(line),
                 _ => self.headers.add(line),
             };
-            if let Err(why) = added {
-                faults.push(format!("line {number} of {name} is ignored: {why}"));
+            match added {
+                Ok(()) => followed.extend([number]),
+                Err(why) => faults.push(format!("line {number} of {name} is ignored: {why}")),
             }
         }
         if let Some((_, number)) = lines.next() {
@@ -54,11 +67,20 @@ impl Rules {
                 "{name} is ignored from line {number} on: write at most {LINES_MAX} rules"
             ));
         }
-        faults
+        reading
     }
 }
 
-/// A sentence for each part of [`REDIRECTS`] or [`HEADERS`] that edges ignore.
-pub fn faults(name: &str, bytes: &[u8]) -> Vec<String> {
-    Rules::default().read(name, bytes)
+/// With their numbers, and without comments.
+fn lines(text: &str) -> impl Iterator<Item = (&str, usize)> {
+    let numbered = text.lines().map(str::trim).zip(1..);
+    numbered.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'))
+}
+
+/// Whether this is one of the two files, or a form of it that a build has compressed.
+pub fn is_rule_file(path: &str) -> bool {
+    [REDIRECTS, HEADERS].into_iter().any(|name| {
+        path.starts_with(name)
+            && (path == name || Coding::ALL.iter().any(|it| it.path_of(name) == path))
+    })
 }

@@ -163,16 +163,23 @@ impl Scene {
     }
 
     async fn publish(&self, version: u8) -> SiteName {
+        let [a, b] = ["a", "b"].map(|path| format!("genuine {path}{version}"));
+        self.publish_files(&[("a", &a), ("b", &b)])
+            .await
+            .expect("published")
+    }
+
+    async fn publish_files(&self, files: &[(&str, &str)]) -> crate::Result<SiteName> {
         let owner = self.at(OWNER);
         let put = |text: String| Output {
             id: owner.store().put(text.as_bytes()).expect("stored"),
             len: text.len() as u64,
         };
-        let files = ["a", "b"].map(|path| File {
+        let files = files.iter().map(|&(path, text)| File {
             path: path.into(),
-            content: put(format!("genuine {path}{version}")),
+            content: put(text.into()),
         });
-        let trees = site::trees(files.into())
+        let trees = site::trees(files.collect())
             .expect("trees")
             .iter()
             .map(|it| put(it.to_text()))
@@ -186,7 +193,6 @@ impl Scene {
             .publisher
             .publish(draft, Words::generate().expect("words"))
             .await
-            .expect("published")
     }
 
     async fn visit(&self, edge: PeerId) -> Verdict {
@@ -345,4 +351,38 @@ async fn an_upload_waits_for_an_edge_that_falls_silent_before_its_challenge() {
     scene.mesh.peers.lock().insert(peer, edge);
     assert!(matches!(scene.visit(peer).await, Verdict::Serving { .. }));
     assert!(awaited().is_empty());
+}
+
+#[tokio::test]
+async fn an_edge_follows_the_rules_and_passes_its_challenge_without_serving_them() {
+    let scene = Scene::new().await;
+    let locked = [("_headers", "/*\nBasic-Auth: a:b")];
+    assert!(scene.publish_files(&locked).await.is_err());
+
+    let rules = "/page\nX-A: 1\n/page.html\nX-B: 2\n/*.js\n! Cache-Control";
+    let files = [
+        ("_headers", rules),
+        ("_headers.gz", "x"),
+        ("a-79ae519e.js", "a"),
+        ("page.html", "p"),
+    ];
+    scene.publish_files(&files).await.unwrap();
+    assert!(matches!(
+        scene.visit(EDGES[0]).await,
+        Verdict::Serving { .. }
+    ));
+    let port = scene.at(EDGES[0]).edge.port().unwrap().port();
+    let browser = "edge\r\nAccept: text/html";
+    let challenger = "edge\r\nRange: bytes=0-";
+    for (host, path, expected) in [
+        (browser, "page.html", "x-a: 1"),
+        (browser, "page", "x-b: 2"),
+        (browser, "a-79ae519e.js", "no-cache"),
+        (challenger, "page.html", "206 Partial"),
+        (challenger, "_headers", "404 Not"),
+        (challenger, "_headers.gz", "404 Not"),
+    ] {
+        let response = get(port, host, &format!("{}/{path}", scene.name)).await;
+        assert!(response.unwrap().contains(expected), "{path}");
+    }
 }

@@ -182,6 +182,10 @@ fn draw(version: &Version, seed: Hash) -> BTreeSet<Sample<'_>> {
     let random = |index: u8, kind: u8, bound: u64| {
         Hash::of_parts("pocketmesh edge draw 1", &[&seed.0, &[index, kind]]).to_u64() % bound.max(1)
     };
+    let served = version
+        .files
+        .iter()
+        .filter(|(path, _)| !version.additions.unserved.contains(*path));
     let pick = |index: u8| {
         let weight = |file: &Output| {
             if index.is_multiple_of(2) {
@@ -190,9 +194,9 @@ fn draw(version: &Version, seed: Hash) -> BTreeSet<Sample<'_>> {
                 file.len
             }
         };
-        let lot = random(index, 0, version.files.values().map(weight).sum());
+        let lot = random(index, 0, served.clone().map(|(_, file)| weight(file)).sum());
         let mut sum = 0;
-        version.files.iter().find(|(_, file)| {
+        served.clone().find(|(_, file)| {
             sum += weight(file);
             lot < sum
         })

@@ -70,9 +70,18 @@ pub fn find<'a>(version: &'a Version, path: &str) -> Option<Found<'a>> {
     }
 }
 
+/// The paths at which [`find`] finds a file, the shortest first. Some may be the same.
+pub fn spellings(file: &str) -> [&str; 3] {
+    let bare = file.strip_suffix(".html").unwrap_or(file);
+    let folder = file
+        .strip_suffix(INDEX)
+        .filter(|it| it.is_empty() || it.ends_with('/'));
+    [folder.unwrap_or(bare), bare, file]
+}
+
 /// The file that readers get at this path: one of the owner's, or a kept one.
 pub fn entry<'a>(version: &'a Version, path: &str) -> Option<Entry<'a>> {
-    if path.starts_with(additions::FOLDER) || [rules::REDIRECTS, rules::HEADERS].contains(&path) {
+    if path.starts_with(additions::FOLDER) || rules::is_rule_file(path) {
         return None;
     }
     if let Some((path, &content)) = version.file(path) {

@@ -61,7 +61,14 @@ impl<C: Catalogue> SiteRequest<'_, C> {
             ..self.place
         };
         let found = path::find(self.version, wanted);
-        let choice = match (rules.redirects.find(place, found.is_some()), found) {
+        let action = rules.redirects.find(place, found.is_some());
+        let page = match (&action, &found) {
+            (None, Some(Found::File(entry))) if entry.path.ends_with(".html") => {
+                Some(String::from_iter(entry.path.nfc()))
+            }
+            _ => None,
+        };
+        let choice = match (action, found) {
             (Some(Action { status, target }), _) if status.is_redirection() => {
                 return Ok(self.redirect(status, &target));
             }
@@ -85,13 +92,15 @@ impl<C: Catalogue> SiteRequest<'_, C> {
             return Ok(near::detour(self.request, self.name, wanted));
         }
         let mut response = self.file(entry, status).await?;
-        let mut custom = rules.headers.find(place).ok_or(HttpError::LongHeaders)?;
+        let custom = match &page {
+            Some(page) => rules.headers.find(place, &path::spellings(page)),
+            None => rules.headers.find(place, &[place.path]),
+        };
+        let mut custom = custom.ok_or(HttpError::LongHeaders)?;
         if is_fallback || response.status().is_client_error() {
-            // These were meant for the missing file.
-            for name in [header::CACHE_CONTROL, header::EXPIRES, header::CONTENT_TYPE] {
-                custom.remove(name);
-            }
+            custom.forget_file();
         } else if entry.path == wanted
+            && !custom.decides_caching
             && hashed::is(wanted)
             && !self.version.additions.changing.contains(wanted)
         {
@@ -99,11 +108,11 @@ impl<C: Catalogue> SiteRequest<'_, C> {
                 .headers_mut()
                 .insert(header::CACHE_CONTROL, FOR_A_YEAR);
         }
-        response.headers_mut().extend(custom);
+        response.headers_mut().extend(custom.headers);
         Ok(response)
     }
 
-    /// A publisher of any release expects the signed bytes of each path, whatever the rules say.
+    /// A publisher expects the signed bytes of all but `unserved` paths, whatever the rules say.
     /// Unlike browsers and curl, it asks for a range without `Accept`.
     fn challenged(&self) -> Option<Entry<'_>> {
         let headers = &self.request.headers;
@@ -111,7 +120,7 @@ impl<C: Catalogue> SiteRequest<'_, C> {
             return None;
         }
         let (path, &content) = self.version.files.get_key_value(self.place.path)?;
-        Some(Entry { path, content })
+        (!self.version.additions.unserved.contains(path)).then_some(Entry { path, content })
     }
 
     async fn read_rules(&self) -> Result<Rules, HttpError> {

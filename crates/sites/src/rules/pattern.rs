@@ -1,15 +1,25 @@
 //! The requests that a rule is for. A match takes linear time, whatever a publisher writes.
 
+use crate::http::path;
 use pocketmesh_types::site::Domain;
 use unicode_normalization::UnicodeNormalization;
 
+/// Stands for any name in [`Pattern::example`]. A pattern cannot have it as plain text.
+const ANY: &str = "*";
+
 /// What a request asks for.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct Place<'a> {
     pub has_tls: bool,
     pub host: &'a str,
     /// Decoded, and without the first slash.
     pub path: &'a str,
+}
+
+impl<'a> Place<'a> {
+    pub fn at(self, path: &'a str) -> Self {
+        Self { path, ..self }
+    }
 }
 
 /// The name and the value of each placeholder. That of `*` is `splat`.
@@ -21,6 +31,7 @@ pub struct Pattern {
     /// The whole names before any `*`. One that begins with `:` stands for any name.
     names: Vec<String>,
     splat: Option<Splat>,
+    example: String,
 }
 
 struct Origin {
@@ -79,11 +90,31 @@ impl Pattern {
         if placeholders.any(|it| it.is_empty() || !it.chars().all(is_in_placeholder)) {
             return Err("a placeholder takes a whole name, as in /blog/:year/");
         }
+        let example = path.replace('*', &[ANY, ANY].join("/"));
+        let example = example
+            .split('/')
+            .map(|it| if it.starts_with(':') { ANY } else { it });
         Ok(Self {
             origin,
             names,
             splat,
+            example: Vec::from_iter(example).join("/"),
         })
+    }
+
+    /// A request that only this pattern and wider ones match.
+    pub fn example(&self) -> Place<'_> {
+        let origin = self.origin.as_ref();
+        Place {
+            has_tls: origin.is_some_and(|it| it.has_tls),
+            host: origin.map_or("", |it| it.host.as_str()),
+            path: &self.example,
+        }
+    }
+
+    /// Of two patterns that match one file, whether `other` matches all files that this one does.
+    pub fn is_within(&self, other: &Self) -> bool {
+        !self.example.contains(ANY) || other.matches(self.example()).is_some()
     }
 
     /// A final slash makes no difference.
@@ -115,6 +146,28 @@ impl Pattern {
     }
 }
 
-pub fn is_in_placeholder(it: char) -> bool {
+/// Replaces the placeholders in a text. `None` if they add more bytes than `room` has left.
+pub fn fill(text: &str, captures: &Captures<'_>, room: &mut usize) -> Option<String> {
+    let mut pieces = text.split(':');
+    let mut filled = String::from_iter(pieces.next());
+    for piece in pieces {
+        let rest = piece.trim_start_matches(is_in_placeholder);
+        let name = &piece[..piece.len() - rest.len()];
+        let Some(&(_, mut value)) = captures.iter().find(|(it, _)| *it == name) else {
+            filled.extend([":", piece]);
+            continue;
+        };
+        // A reader must not turn `/:splat` into `//another.host`.
+        if filled.ends_with('/') {
+            value = value.trim_start_matches('/');
+        }
+        let value = path::encode(value);
+        *room = room.checked_sub(value.len())?;
+        filled.extend([&value, rest]);
+    }
+    Some(filled)
+}
+
+fn is_in_placeholder(it: char) -> bool {
     it.is_ascii_alphanumeric() || it == '_'
 }

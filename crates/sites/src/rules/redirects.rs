@@ -1,9 +1,10 @@
 //! `_redirects`: each line is `FROM TO [STATUS][!]`, and the first that matches counts.
 
-use super::pattern::{Captures, Pattern, Place, is_in_placeholder, split_scheme};
+use super::pattern::{Pattern, Place, fill, split_scheme};
 use crate::http::path;
 use hyper::StatusCode;
 use pocketmesh_types::limits;
+use unicode_normalization::UnicodeNormalization;
 
 /// Each can repeat the whole path of a request.
 const PLACEHOLDERS_MAX: usize = 16;
@@ -24,6 +25,23 @@ struct Rule {
 pub struct Action {
     pub status: StatusCode,
     pub target: String,
+}
+
+impl Action {
+    /// The path that a reader at `place` asks for next. `None` if it is at another origin.
+    pub fn path_from(&self, place: Place<'_>) -> Option<String> {
+        let mut target = self.target.split(['?', '#']).next()?;
+        let link =
+            split_scheme(target).or_else(|| Some((place.has_tls, target.strip_prefix("//")?)));
+        if let Some((has_tls, rest)) = link {
+            let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+            if has_tls != place.has_tls || !host.eq_ignore_ascii_case(place.host) {
+                return None;
+            }
+            target = path;
+        }
+        Some(path::decode(target).ok()?.nfc().collect())
+    }
 }
 
 impl Redirects {
@@ -54,6 +72,12 @@ impl Redirects {
         if is_link && !code.is_redirection() {
             return Err("an edge fetches nothing from other servers, so use a redirect");
         }
+        if code.is_redirection()
+            && to.split(['?', '#']).next() == Some(from)
+            && !from.ends_with('/')
+        {
+            return Err("it redirects to itself");
+        }
         self.0.push(Rule {
             from: Pattern::parse(from)?,
             to: String::from_iter(to.bytes().map(escape)),
@@ -65,15 +89,20 @@ impl Redirects {
 
     pub fn find(&self, place: Place<'_>, has_file: bool) -> Option<Action> {
         let mut rules = self.0.iter().filter(|rule| rule.is_forced || !has_file);
-        let action = rules.find_map(|rule| {
-            Some(Action {
-                status: rule.status,
-                target: fill(&rule.to, &rule.from.matches(place)?),
-            })
-        })?;
+        let (rule, captures) = rules.find_map(|rule| Some((rule, rule.from.matches(place)?)))?;
+        let mut room = usize::MAX;
+        let mut target = fill(&rule.to, &captures, &mut room)?;
+        // An empty `:splat` must not turn `/:splat/:name` into `//another.host`.
+        while target.starts_with("//") && !rule.to.starts_with("//") {
+            target.remove(0);
+        }
+        let action = Action {
+            status: rule.status,
+            target,
+        };
         // `/docs /docs/ 301!` also matches its own target.
         let is_loop = action.status.is_redirection()
-            && action.target.strip_prefix('/') == Some(&path::encode(place.path));
+            && action.path_from(place).as_deref() == Some(place.path);
         (!is_loop).then_some(action)
     }
 }
@@ -84,22 +113,4 @@ fn escape(byte: u8) -> String {
     } else {
         format!("%{byte:02X}")
     }
-}
-
-fn fill(target: &str, captures: &Captures<'_>) -> String {
-    let mut pieces = target.split(':');
-    let mut filled = String::from_iter(pieces.next());
-    for piece in pieces {
-        let rest = piece.trim_start_matches(is_in_placeholder);
-        let name = &piece[..piece.len() - rest.len()];
-        match captures.iter().find(|(it, _)| *it == name) {
-            Some((_, value)) => filled.extend([&path::encode(value), rest]),
-            None => filled.extend([":", piece]),
-        }
-    }
-    // A reader must not turn `/:splat` into `//another.host`.
-    while filled.starts_with("//") && !target.starts_with("//") {
-        filled.remove(0);
-    }
-    filled
 }

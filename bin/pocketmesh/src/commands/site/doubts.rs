@@ -10,24 +10,31 @@ use crate::{
 };
 use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
 use pocketmesh_node::{site_hashed, site_rules};
-use std::{fs::File, io::Read};
+use std::{fs::File, io::Read, path::Path};
 
 const PROJECT: &str = "package.json";
 
-/// Names each line of `_redirects` and `_headers` that edges will not follow.
-pub fn note_ignored_rules(folder: &Folder) -> Result<(), Error> {
-    for name in [site_rules::REDIRECTS, site_rules::HEADERS] {
-        if let Some(Source::File { place, .. }) = folder.files.get(name) {
+/// Names each rule that edges will not follow, and fails if one was meant to protect a page.
+pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
+    let mut review = site_rules::Review::new(folder.files.keys());
+    // A `.htaccess` is left out, unlike the files that it protects.
+    for path in folder.files.keys().chain(&folder.left_out) {
+        let place = dir.join(path);
+        if site_rules::Review::wants(path) && place.is_file() {
             let mut bytes = Vec::new();
-            File::open(place)
-                .and_then(|file| file.take(site_rules::BYTES_MAX + 1).read_to_end(&mut bytes))
-                .map_err(|error| Error::unreadable("the file", place, &error))?;
-            for fault in site_rules::faults(name, &bytes) {
-                output::note(one_line(&fault));
-            }
+            File::open(&place)
+                .and_then(|file| {
+                    file.take(site_rules::REVIEWED_BYTES_MAX)
+                        .read_to_end(&mut bytes)
+                })
+                .map_err(|error| Error::unreadable("the file", &place, &error))?;
+            review.read(path, &bytes);
         }
     }
-    Ok(())
+    for note in &review.notes {
+        output::note(one_line(note));
+    }
+    review.refusal().map(Error::usage).map_or(Ok(()), Err)
 }
 
 /// Warns of an update that looks like the wrong folder, and returns whether it has.

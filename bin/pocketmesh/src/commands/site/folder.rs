@@ -2,7 +2,7 @@
 
 use crate::{exit::Error, terminal::one_line};
 use glob::Pattern;
-use pocketmesh_node::Home;
+use pocketmesh_node::{Home, site_rules::is_rule_file};
 use pocketmesh_types::{limits, size::Size, tree};
 use std::{
     collections::BTreeMap,
@@ -171,7 +171,7 @@ impl Folder {
     /// Gives each folder without an index a list of what it holds. These are signed like any file.
     pub fn add_listings(&mut self) -> Result<(), Error> {
         let mut folders = BTreeMap::<String, BTreeMap<String, u64>>::new();
-        for (path, source) in &self.files {
+        for (path, source) in self.files.iter().filter(|(path, _)| !is_rule_file(path)) {
             let mut top = String::new();
             for name in path.split_inclusive('/') {
                 *folders

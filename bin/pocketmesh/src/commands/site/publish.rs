@@ -47,7 +47,7 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         context.note("there is no index.html, so readers get a list of the files");
         folder.add_listings()?;
     }
-    doubts::note_ignored_rules(&folder)?;
+    doubts::review_rules(&args.dir, &folder)?;
     let before = published(context, &args.label).await;
     if args.dry_run {
         // A dry run needs no daemon.

@@ -1,0 +1,234 @@
+//! What an owner must hear of a site's rules before it is published. specs/guides/site-rules.md.
+//!
+//! Anybody can fetch each file from an edge, so no rule makes one secret. A message never quotes a
+//! line, which may have a password.
+
+use super::{
+    HEADERS, Place, REDIRECTS, Reading, Rules,
+    headers::is_protective,
+    is_rule_file, lines,
+    pattern::{Pattern, split_scheme},
+};
+use crate::http::path;
+use std::collections::{BTreeMap, BTreeSet};
+use unicode_normalization::UnicodeNormalization;
+
+/// A file that is too long for edges may still ask for protection.
+pub const REVIEWED_BYTES_MAX: u64 = 64 << 20;
+const NETLIFY: &str = "netlify.toml";
+const APACHE: &str = ".htaccess";
+/// Where browsers give up.
+const HOPS_MAX: usize = 20;
+const STOPS_SHOWN: usize = 8;
+
+/// The findings about the rules of one folder.
+#[derive(Default)]
+pub struct Review {
+    /// A sentence for each rule that will not work as written.
+    pub notes: Vec<String>,
+    stops: Vec<String>,
+    /// The file behind each path that readers can ask for.
+    files: BTreeMap<String, String>,
+    rules: Rules,
+}
+
+impl Review {
+    /// Takes the paths of all files that would be published.
+    pub fn new(files: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        let mut review = Self::default();
+        for file in files.into_iter().filter(|it| !is_rule_file(it.as_ref())) {
+            let file = String::from_iter(file.as_ref().nfc());
+            review
+                .files
+                .extend(path::spellings(&file).map(|it| (it.into(), file.clone())));
+        }
+        review
+    }
+
+    /// Whether a file may have rules, for edges or for another host.
+    pub fn wants(path: &str) -> bool {
+        [HEADERS, REDIRECTS, NETLIFY, APACHE].contains(&split(path).1)
+    }
+
+    /// Reads a file that it [wants](Self::wants).
+    pub fn read(&mut self, path: &str, bytes: &[u8]) {
+        let Reading { followed, faults } = if is_rule_file(path) {
+            self.rules.read(path, bytes)
+        } else {
+            Reading::default()
+        };
+        self.notes.extend(faults);
+        let text =
+            pocketmesh_text::clean(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into());
+        let (folder, name) = split(path);
+        let has_sections = text.to_lowercase().contains("<files");
+        let everything = format!("/{folder}*");
+        let mut scope = everything.as_str();
+        for (line, number) in lines(&text) {
+            if name == REDIRECTS || name == HEADERS && is_path(line) {
+                scope = line.split_whitespace().next().unwrap_or(line);
+            }
+            let lower = line.to_lowercase();
+            let is_followed = followed.contains(&number);
+            let stop = match path {
+                _ if !is_followed && asks_for_login(name, &lower) => Some(format!(
+                    "restricts access, but anybody could read {}",
+                    named(self.matching(scope).map(|(_, file)| file))
+                        .unwrap_or_else(|| "what it is for".into())
+                )),
+                // Templates deny names in `<Files>`, whether or not such files exist.
+                _ if name == APACHE && denies(&lower) && !has_sections => self.hidden(scope, false),
+                REDIRECTS if hides(&lower) => self.hidden(scope, is_followed),
+                HEADERS
+                    if !is_followed
+                        && is_protective(&lower)
+                        && !line.starts_with('!')
+                        && !is_preview(scope) =>
+                {
+                    Some("protects pages, but would be ignored".into())
+                }
+                _ => None,
+            };
+            self.stops
+                .extend(stop.map(|why| format!("line {number} of {path} {why}")));
+            if path == REDIRECTS && is_followed && self.is_endless(scope) {
+                self.notes.push(format!(
+                    "line {number} of {path} leads to redirects without end"
+                ));
+            }
+        }
+    }
+
+    /// Why the site must not be published, if so.
+    pub fn refusal(&self) -> Option<String> {
+        let shown = self.stops.chunks(STOPS_SHOWN).next()?.join(";\n");
+        Some(format!(
+            "nothing is published, because edges cannot protect the site as its rules ask:\n\
+             {shown}.\nMove private files out of the folder, and correct or remove such lines"
+        ))
+    }
+
+    /// The paths that a pattern matches, with their files. An invalid one may mean any.
+    fn matching(&self, pattern: &str) -> impl Iterator<Item = (&String, &String)> {
+        let pattern = Pattern::parse(pattern).ok();
+        self.files.iter().filter(move |(path, _)| {
+            pattern
+                .as_ref()
+                .is_none_or(|it| it.matches(it.example().at(path)).is_some())
+        })
+    }
+
+    /// Names the files that a rule keeps from readers.
+    fn hidden(&self, pattern: &str, is_followed: bool) -> Option<String> {
+        let hidden = self.matching(pattern).filter(|&(path, file)| {
+            // An earlier rule may make an exception, and the page for the error is no secret.
+            let place = Place::default().at(path);
+            !is_followed
+                || self
+                    .rules
+                    .redirects
+                    .find(place, true)
+                    .is_some_and(|action| {
+                        let shown = action.path_from(place).and_then(|it| self.files.get(&it));
+                        action.status.is_client_error() && shown != Some(file)
+                    })
+        });
+        let files = named(hidden.map(|(_, file)| file))?;
+        Some(format!("hides {files}, which anybody could still fetch"))
+    }
+
+    fn is_endless(&self, pattern: &str) -> bool {
+        Pattern::parse(pattern).is_ok_and(|pattern| {
+            let start = pattern.example();
+            (0..HOPS_MAX)
+                .try_fold(start.path.to_owned(), |path, _| self.hop(start.at(&path)))
+                .is_some()
+        })
+    }
+
+    /// Where an edge redirects a reader: by a rule, or to add or drop a final slash.
+    fn hop(&self, place: Place<'_>) -> Option<String> {
+        let is_file = self.files.contains_key(place.path);
+        let beside = match place.path.strip_suffix('/') {
+            Some(bare) => bare.to_owned(),
+            None => format!("{}/", place.path),
+        };
+        let beside = Some(beside).filter(|it| !is_file && self.files.contains_key(it));
+        match self
+            .rules
+            .redirects
+            .find(place, is_file || beside.is_some())
+        {
+            Some(action) => action
+                .path_from(place)
+                .filter(|_| action.status.is_redirection()),
+            None => beside,
+        }
+    }
+}
+
+/// The folder with its final slash, and the name.
+fn split(path: &str) -> (&str, &str) {
+    path.split_at(path.rfind('/').map_or(0, |at| at + 1))
+}
+
+fn is_path(line: &str) -> bool {
+    line.starts_with('/') || split_scheme(line).is_some() || !line.contains([':', '!'])
+}
+
+/// Cloudflare's own hosts, at which no edge serves.
+fn is_preview(pattern: &str) -> bool {
+    pattern.contains(".pages.dev/") || pattern.contains(".workers.dev/")
+}
+
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    line.split_whitespace()
+        .take_while(|it| !it.starts_with('#'))
+}
+
+fn asks_for_login(name: &str, line: &str) -> bool {
+    let dense = String::from_iter(words(line)).replace(['"', '\''], "");
+    match name {
+        HEADERS => {
+            !line.starts_with('/') && dense.contains("basic-auth")
+                || ["basic-auth:", "authenticate:", "authorization:"]
+                    .iter()
+                    .any(|it| dense.contains(it))
+        }
+        // Before the target, `role=:role` matches a query.
+        REDIRECTS => {
+            words(line).any(|it| it.split('=').next() == Some("role") && !it.contains("=:"))
+        }
+        NETLIFY => dense.contains("basic-auth=") || dense.contains("role=["),
+        _ => [
+            "authuserfile",
+            "requirevalid-user",
+            "requireuser",
+            "requiregroup",
+            "requireip",
+        ]
+        .iter()
+        .any(|it| dense.starts_with(it)),
+    }
+}
+
+fn denies(line: &str) -> bool {
+    words(line).eq(["deny", "from", "all"]) || words(line).eq(["require", "all", "denied"])
+}
+
+/// Whether a line of `_redirects` turns readers away even where a file exists.
+fn hides(line: &str) -> bool {
+    let mut forced = words(line).filter(|it| it.ends_with('!'));
+    let needs_cookie = words(line).any(|it| it.starts_with("cookie="));
+    words(line).any(|it| matches!(it, "401" | "403"))
+        || forced.any(|it| it.starts_with('4') || it == "200!" && needs_cookie)
+}
+
+fn named<'a>(files: impl Iterator<Item = &'a String>) -> Option<String> {
+    let files = BTreeSet::from_iter(files);
+    let first = files.first()?;
+    Some(match files.len() {
+        1 => format!("{first:?}"),
+        count => format!("{count} files such as {first:?}"),
+    })
+}

@@ -1,0 +1,156 @@
+//! Rule files as people write them for other hosts. specs/guides/site-rules.md.
+
+use super::{HEADERS, Place, REDIRECTS, Review, Rules};
+use crate::hashed;
+
+fn review(name: &str, text: impl AsRef<[u8]>) -> Review {
+    let mut review = Review::new(["404.html", "docs/index.html", "in/pay.html"]);
+    review.read(name, text.as_ref());
+    review
+}
+
+#[test]
+fn a_rule_that_restricts_access_stops_the_publication_and_names_the_file() {
+    for (name, text) in [
+        (HEADERS, "/in/*\n  Basic-Auth: ana:sesame"),
+        (HEADERS, "\u{feff}/in/pay\r\n\tbasic-auth ana:sesame"),
+        (HEADERS, "/in/* Basic-Auth: ana:sesame"),
+        (REDIRECTS, "/in/* 200! Role=admin"),
+        (REDIRECTS, "/in/* /in/:splat 200! Cookie=key"),
+        (REDIRECTS, "/in/* /login 401!"),
+        (REDIRECTS, "/in/pay /404.html 404!"),
+        (REDIRECTS, "/in/* /404.html 451! Country=de"),
+        ("in/.htaccess", "Require valid-user"),
+        ("in/.htaccess", "Deny from all"),
+        ("in/netlify.toml", "conditions = {Role = ['admin']}"),
+    ] {
+        let refusal = review(name, text).refusal().expect(text);
+        assert!(
+            refusal.contains("in/pay.html") && !refusal.contains("sesame"),
+            "{refusal}"
+        );
+    }
+}
+
+#[test]
+fn a_protective_header_stops_the_publication_wherever_it_is_ignored() {
+    for before in [
+        "in/*".into(),
+        "/*\n".repeat(4000),
+        "#".repeat(300_000) + "\n/*",
+    ] {
+        let text = before + "\nX-Robots-Tag: noindex";
+        assert!(review(HEADERS, text).refusal().is_some());
+    }
+    assert!(
+        review(HEADERS, b"# \xe4\n/*\nBasic-Auth: a:b")
+            .refusal()
+            .is_some()
+    );
+}
+
+#[test]
+fn a_rule_that_exposes_nothing_does_not_stop_it() {
+    for (name, text) in [
+        (
+            HEADERS,
+            "/basic-auth/*\nSet-Cookie: a=b\nX-Frame-Options: DENY",
+        ),
+        (HEADERS, "https://:app.pages.dev/*\nX-Robots-Tag: noindex"),
+        (REDIRECTS, "/* /404.html 404\n/404 /404.html 404!"),
+        (REDIRECTS, "/wp-admin/* / 403!\n/gone / 410!"),
+        (REDIRECTS, "/jobs role=:role /:role 301 # Role=admin"),
+        (".htaccess", "<Files *.bak>\nRequire all denied\n</Files>"),
+    ] {
+        assert_eq!(review(name, text).refusal(), None);
+    }
+}
+
+#[test]
+fn blocks_combine_without_losing_a_protection() {
+    for (name, [first, second], values, expected) in [
+        (
+            "x-robots-tag",
+            ["/in/*", "/*"],
+            ["noindex", "all"],
+            "noindex, all",
+        ),
+        (
+            "cache-control",
+            ["/in/*", "/*"],
+            ["no-store", "public"],
+            "no-store",
+        ),
+        (
+            "cache-control",
+            ["/*.js", "/in/*"],
+            ["private", "public"],
+            "private",
+        ),
+        (
+            "cache-control",
+            ["/*", "/in/*"],
+            ["no-store", "public"],
+            "public",
+        ),
+        ("x-a", ["/*.js", "/in/*"], ["1", "2"], "2"),
+        (
+            "x-a",
+            ["/in/:title", "/*"],
+            [":title :b", "2"],
+            "a%20b.js :b",
+        ),
+        ("link", ["/in*", "/out"], ["</:splat>", "2"], "</a%20b.js>"),
+    ] {
+        let text = format!(
+            "{first}\n{name}: {}\n{second}\n{name}: {}",
+            values[0], values[1]
+        );
+        let mut rules = Rules::default();
+        rules.read(HEADERS, text.as_bytes());
+        let found = rules
+            .headers
+            .find(Place::default(), &["in/a b.js"])
+            .unwrap();
+        assert_eq!(Vec::from_iter(found.headers.values()), [expected], "{text}");
+    }
+}
+
+#[test]
+fn a_redirect_in_a_circle_is_skipped_or_named() {
+    let place = Place {
+        has_tls: true,
+        host: "a.org",
+        path: "c++",
+    };
+    for target in ["/c++#top", "/:splat?a=1", "https://A.org/:splat"] {
+        let mut rules = Rules::default();
+        rules.read(REDIRECTS, format!("/* {target} 301!").as_bytes());
+        assert!(rules.redirects.find(place, true).is_none(), "{target}");
+    }
+    for (text, notes) in [
+        ("/guide /guide#top 301!", 1),
+        ("/a /b\n/b /a", 2),
+        ("/docs/ /docs 301!", 1),
+        ("/* /en/:splat 301!", 1),
+        ("/docs /docs/ 301!\n/* /docs", 0),
+    ] {
+        assert_eq!(review(REDIRECTS, text).notes.len(), notes, "{text}");
+    }
+}
+
+#[test]
+fn words_are_no_hash() {
+    for end in [
+        "RGB-blue.png",
+        "USA-east.js",
+        "EU-US-v2.svg",
+        "NYCnight.jpg",
+        "ORIGINAL.css",
+    ] {
+        assert!(!hashed::is(&format!("assets/a-{end}")), "{end}");
+    }
+    for end in ["BUKvEFiA.js", "D-x3_k9Q.css", "Cq7xT2mZ.png", "5XK2QZ7A.js"] {
+        assert!(hashed::is(&format!("assets/a-{end}")), "{end}");
+    }
+}

@@ -157,10 +157,22 @@ fn plain(value: &Value) -> String {
         .map_or_else(|| value.to_string(), String::from)
 }
 
+/// Gives a column's categories their spelling in the file: TOML reads the code `1.10` as 1.1.
+fn respell(categories: &mut [Value], column: &str, text: &str) -> Option<()> {
+    let file = toml::de::DeTable::parse(text).ok()?;
+    let written = file.get_ref().get("columns")?.get_ref().get(column)?;
+    for (category, written) in categories.iter_mut().zip(written.get_ref().as_array()?) {
+        if category.is_float() {
+            *category = text.get(written.span())?.into();
+        }
+    }
+    Some(())
+}
+
 impl StudyFile {
     /// Finds the mistakes for which nothing else has to be loaded.
     pub fn parse(text: &str) -> Result<Self, FileError> {
-        let file: Self = toml::from_str(text).map_err(|error| {
+        let mut file: Self = toml::from_str(text).map_err(|error| {
             let at = error.span().map_or(0, |span| span.start);
             FileError::Syntax {
                 line: 1 + text.bytes().take(at).filter(|&byte| byte == b'\n').count(),
@@ -169,6 +181,13 @@ impl StudyFile {
                     .into(),
             }
         })?;
+        for (name, kind) in &mut file.columns {
+            if let WrittenKind::Category(all) = kind
+                && all.iter().any(Value::is_float)
+            {
+                respell(all, name.get_ref(), text);
+            }
+        }
         let columns = columns(&file.columns)?;
         match (&file.statistics, &file.model, &file.program) {
             (None, Some(model), None) => {

@@ -76,7 +76,7 @@ pub struct Learner {
     #[serde(default)]
     pub(crate) is_basic: bool,
     /// Of a regression by Newton's method, from its first sum on.
-    fit: Option<Fit>,
+    pub(crate) fit: Option<Fit>,
     #[serde(default)]
     cells: Average,
 }

@@ -122,14 +122,15 @@ impl<'a> Network<'a> {
                 let cells = table.row(row)[series.clone()].iter();
                 match &self.columns[series.start].kind {
                     Kind::Number { min, max } => {
-                        let (min, scale) = (*min as f32, (max - min).recip() as f32);
-                        let shares = cells.map(|cell| ((cell - min) * scale).clamp(0.0, 1.0));
+                        let scale = (max - min).recip();
+                        let shares =
+                            cells.map(|cell| ((cell - min) * scale).clamp(0.0, 1.0) as f32);
                         inputs.extend(shares.map(|share| if share.is_nan() { 0.5 } else { share }));
                     }
                     Kind::Category(all) => {
                         for &cell in cells {
                             inputs.extend(
-                                (0..all.len()).map(|category| f32::from(category as f32 == cell)),
+                                (0..all.len()).map(|category| f32::from(category as f64 == cell)),
                             );
                         }
                     }
@@ -211,7 +212,7 @@ impl<'a> Network<'a> {
 
     /// The score of always predicting the most frequent category, or the median.
     pub fn baseline(&self, table: &Table) -> Option<f64> {
-        let targets = (0..table.rows()).map(|row| f64::from(table.row(row)[self.model.target]));
+        let targets = (0..table.rows()).map(|row| table.row(row)[self.model.target]);
         let mut targets = Vec::from_iter(targets.filter(|target| !target.is_nan()));
         targets.sort_by(f64::total_cmp);
         let sum = if self.classifies() {
@@ -245,7 +246,7 @@ impl<'a> Network<'a> {
                     (self.columns[self.model.target]
                         .kind
                         .unscaled(output[0].into())
-                        - f64::from(target(row)))
+                        - target(row))
                     .abs()
                 };
             }

@@ -41,6 +41,8 @@ struct Term {
     weights: Array1<f64>,
     offset: f64,
     is_intercept: bool,
+    /// Whether it belongs to a column of numbers.
+    is_slope: bool,
 }
 
 impl<'a> Design<'a> {
@@ -106,7 +108,7 @@ impl<'a> Design<'a> {
     }
 
     /// The row of the design matrix for these cells, of which none is empty.
-    fn row(&self, cells: &[f32]) -> Vec<f64> {
+    fn row(&self, cells: &[f64]) -> Vec<f64> {
         let inputs = self.inputs.iter().map(|input| {
             let cell = cells[input.column];
             let value = match input.category {
@@ -139,6 +141,7 @@ impl<'a> Design<'a> {
                         0.0
                     },
                     is_intercept: at == first,
+                    is_slope: at > first && self.inputs[at - first - 1].category.is_none(),
                 }
             };
             terms.push(term("intercept", first, 1.0));

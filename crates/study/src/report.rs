@@ -5,7 +5,7 @@ use crate::{
     network::Network,
     terms::{Terms, Work},
 };
-use pocketmesh_types::study::{Figure, StudyReport};
+use pocketmesh_types::study::Figure;
 
 /// It stands for infinity, which JSON lacks.
 pub const UNBOUNDED: f64 = 1e300;
@@ -31,7 +31,7 @@ pub(crate) fn warnings(terms: &Terms, learner: &Learner) -> Vec<String> {
         return warnings;
     }
     if report.converged == Some(false) {
-        warnings.push(unconverged(report));
+        warnings.push(unconverged(learner));
     }
     if let Work::Model(model) = &terms.work
         && terms.regression().is_none()
@@ -48,12 +48,20 @@ pub(crate) fn warnings(terms: &Terms, learner: &Learner) -> Vec<String> {
     warnings
 }
 
-fn unconverged(report: &StudyReport) -> String {
+fn unconverged(learner: &Learner) -> String {
+    let report = &learner.report;
     let advice = if report.epsilon.is_some() {
         "it needs more rounds or rows, a greater epsilon, tighter bounds, or fewer columns"
     } else {
-        "it needs more rounds, or a column is constant, follows from others, or separates the outcomes"
+        "it needs more rounds or tighter bounds, or a column is constant, follows from others, \
+         or separates the outcomes"
     };
+    let lost = learner.fit.iter().flat_map(|fit| fit.lost_slopes());
+    if let Some(names) = list(lost.cloned()) {
+        return format!(
+            "the fit has not converged for {names}, so no coefficient can be trusted: {advice}"
+        );
+    }
     let undetermined = report.table.iter().filter(|figure| is_undetermined(figure));
     match list(undetermined.map(|figure| figure.of.clone())) {
         Some(names) => format!("the fit has not converged for {names}: {advice}"),

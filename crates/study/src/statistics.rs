@@ -125,33 +125,46 @@ impl Statistic {
 /// A column that divides rows into groups.
 struct Axis {
     column: usize,
-    /// Between the groups, and rounded as cells are. A cell on a border is in the upper group.
-    borders: Vec<f32>,
+    /// Between the groups. A cell on a border is in the upper group.
+    borders: Vec<f64>,
+    /// How far a cell may be below a border, and still be on it.
+    rounding: f64,
 }
 
 impl Axis {
     fn new(columns: &[Column], column: usize, bins: &Bins) -> Self {
-        let borders = match (&columns[column].kind, bins) {
-            (Kind::Category(all), _) => (1..all.len()).map(|at| at as f32).collect(),
-            (kind, &Bins::Equal(count)) => (1..count)
-                .map(|at| kind.unscaled(at as f64 / count as f64) as f32)
-                .collect(),
-            (kind, Bins::Borders(all)) => {
+        let kind = &columns[column].kind;
+        let mut rounding = 0.0;
+        let borders = match (kind, bins) {
+            (Kind::Category(all), _) => (1..all.len()).map(|at| at as f64).collect(),
+            (_, &Bins::Equal(count)) => {
+                rounding = kind.rounding();
+                (1..count)
+                    .map(|at| kind.unscaled(at as f64 / count as f64))
+                    .collect()
+            }
+            (_, Bins::Borders(all)) => {
+                // In 32 bits, because all releases must agree on the number of groups.
                 let [min, max] = [0.0, 1.0].map(|share| kind.unscaled(share) as f32);
-                let all = all.iter().map(|&border| border as f32);
-                all.filter(|&border| min < border && border < max).collect()
+                let all = all.iter().copied();
+                all.filter(|&border| min < border as f32 && max > border as f32)
+                    .collect()
             }
         };
-        Self { column, borders }
+        Self {
+            column,
+            borders,
+            rounding,
+        }
     }
 
     fn groups(&self) -> usize {
         self.borders.len() + 1
     }
 
-    fn group_of(&self, row: &[f32]) -> usize {
+    fn group_of(&self, row: &[f64]) -> usize {
         self.borders
-            .partition_point(|&border| border <= row[self.column])
+            .partition_point(|&border| border <= row[self.column] + self.rounding)
     }
 
     fn label(&self, columns: &[Column], group: usize) -> String {
@@ -159,13 +172,23 @@ impl Axis {
         if let Kind::Category(all) = kind {
             return all[group].clone();
         }
-        let [min, max] = [0.0, 1.0].map(|share| kind.unscaled(share) as f32);
+        let [min, max] = [0.0, 1.0].map(|share| kind.unscaled(share));
         let (below, above) = self.borders.split_at(group);
         format!(
             "{} to {}",
-            below.last().unwrap_or(&min),
-            above.first().unwrap_or(&max)
+            border_text(*below.last().unwrap_or(&min), kind),
+            border_text(*above.first().unwrap_or(&max), kind)
         )
+    }
+}
+
+/// With the few digits of 32 bits, unless those would name another border.
+fn border_text(border: f64, kind: &Kind) -> String {
+    let short = (border as f32).to_string();
+    let error_max = (1e-6 * kind.span()).min(0.01);
+    match short.parse::<f64>() {
+        Ok(read) if (read - border).abs() <= error_max => short,
+        _ => border.to_string(),
     }
 }
 
@@ -181,7 +204,7 @@ impl Part {
         self.measure.len() * self.axes.iter().map(Axis::groups).product::<usize>()
     }
 
-    fn is_filled(&self, row: &[f32]) -> bool {
+    fn is_filled(&self, row: &[f64]) -> bool {
         let axes = self.axes.iter().map(|axis| axis.column);
         axes.chain(self.measure.column())
             .all(|at| !row[at].is_nan())

@@ -29,7 +29,7 @@ use std::{
 };
 use unicode_normalization::UnicodeNormalization;
 
-/// The cells of a table in memory, at four bytes each.
+/// The cells of a table in memory, at eight bytes each.
 pub const CELLS_MAX: usize = 100_000_000;
 const ROWS_MAX: usize = 5_000_000;
 const EMPTY: [&str; 13] = [
@@ -41,7 +41,8 @@ const EMPTY: [&str; 13] = [
 pub struct Table {
     width: usize,
     /// Row by row: a number within its bounds, or the place of a category. NaN is an empty cell.
-    cells: Vec<f32>,
+    /// 32 bits would round a date such as 20240305.
+    cells: Vec<f64>,
     /// A bit for each cell, up to the last one that was out of its bounds.
     clamped: Vec<u8>,
     /// Row by row, those of the columns of text.
@@ -238,8 +239,8 @@ impl Table {
             self.clamped[at / 8] |= 1 << (at % 8);
         }
         self.cells.push(match cell {
-            Cell::Value(value) | Cell::Clamped(value) => value as f32,
-            Cell::Empty | Cell::Text | Cell::Unknown => f32::NAN,
+            Cell::Value(value) | Cell::Clamped(value) => value,
+            Cell::Empty | Cell::Text | Cell::Unknown => f64::NAN,
         });
     }
 
@@ -255,7 +256,7 @@ impl Table {
         self.cells.len() / self.width.max(1)
     }
 
-    pub fn row(&self, row: usize) -> &[f32] {
+    pub fn row(&self, row: usize) -> &[f64] {
         &self.cells[row * self.width..][..self.width]
     }
 

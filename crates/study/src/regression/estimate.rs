@@ -11,8 +11,13 @@ use pocketmesh_types::study::Figure;
 
 /// A smaller mean curvature may come from rounding.
 const CURVATURE_MIN: f64 = 1e-3;
-/// Whitening by more would amplify the rounding of cells to 32 bits into a signal.
+/// Whitening by more would amplify rounding into a signal: queries have 32 bits, and so have the
+/// cells of older holders.
 const STRETCH_MAX: f64 = 1e4;
+/// Without noise, the least sum of squared residuals that a total shows, in their squared unit.
+const RESOLUTION: f64 = 1e-5;
+/// A smaller variance of residuals may come from the rounding of a scaled target.
+const VARIANCE_MIN: f64 = 1e-30;
 /// A coefficient with more of its variance from flat directions has no range.
 const FLAT_SHARE_MAX: f64 = 0.2;
 /// The variance from noise is itself computed from a noisy Hessian.
@@ -93,7 +98,21 @@ impl<'a> Estimate<'a> {
     /// The mean squared residual before the step. With noise, it errs on the high side.
     fn residual_variance(&self) -> f64 {
         let sum = self.sums.squared_residuals.max(0.0) + self.sums.scalar_noise;
-        (sum / self.units).clamp(1e-10, 0.25)
+        // Under loose bounds of the target, the unit has to follow the residuals all the way down.
+        let least = if self.design.is_linear() && !self.query.has_noise {
+            self.resolution().max(VARIANCE_MIN)
+        } else {
+            1e-10
+        };
+        (sum / self.units).max(least).min(0.25)
+    }
+
+    fn resolution(&self) -> f64 {
+        if self.query.has_noise {
+            0.0
+        } else {
+            RESOLUTION * self.query.gradient_max.powi(2)
+        }
     }
 
     /// About how far the step moves the log-odds of a row. A linear step is exact at any length.
@@ -170,8 +189,9 @@ impl<'a> Estimate<'a> {
     fn variances(&self) -> Vec<f64> {
         let sums = &self.sums;
         let dispersion = if self.design.is_linear() {
-            let left = (sums.squared_residuals - self.decrement()).max(0.0) + sums.scalar_noise;
-            (left / self.degrees_of_freedom().max(1.0)).max(1e-20)
+            let left = (sums.squared_residuals - self.decrement()).max(self.resolution())
+                + sums.scalar_noise;
+            (left / self.degrees_of_freedom().max(1.0)).max(VARIANCE_MIN)
         } else {
             1.0
         };
@@ -183,24 +203,37 @@ impl<'a> Estimate<'a> {
             .collect()
     }
 
+    /// The part of a coefficient's variance that comes from some of the directions.
+    fn variance(&self, term: &Term, counts: impl Fn(&Direction) -> bool) -> f64 {
+        let all = self.directions.iter().zip(self.variances());
+        all.filter(|(direction, _)| counts(direction))
+            .map(|(direction, own)| term.weights.dot(&direction.vector).powi(2) * own)
+            .sum()
+    }
+
+    fn is_resolved(&self, term: &Term) -> bool {
+        self.variance(term, |direction| direction.is_flat)
+            <= FLAT_SHARE_MAX * self.variance(term, |_| true)
+    }
+
+    /// The slopes that the fit has in effect left out. A flat category has next to no rows. But a
+    /// number may vary within a sliver of its bounds, and its effect then goes to any other column.
+    pub fn lost_slopes(&self) -> Vec<String> {
+        let terms = self.design.terms().into_iter();
+        let lost = terms.filter(|term| term.is_slope && !self.is_resolved(term));
+        lost.map(|term| term.name).collect()
+    }
+
     /// `None` if the sums do not determine this coefficient.
     fn standard_error(&self, term: &Term) -> Option<f64> {
-        let mut variance = 0.0;
-        let mut flat_variance = 0.0;
-        let mut step = 0.0;
-        for (direction, own) in self.directions.iter().zip(self.variances()) {
-            let loading = term.weights.dot(&direction.vector);
-            variance += loading * loading * own;
-            flat_variance += loading * loading * own * f64::from(direction.is_flat);
-            step += loading * direction.step();
-        }
+        let variance = self.variance(term, |_| true);
+        let step = self.sum_of(|direction| term.weights.dot(&direction.vector) * direction.step());
         // If a column separates the outcomes, its coefficient grows by as much in every step.
         let size = term.weights.dot(&self.query.coefficients).abs()
             + term.weights.dot(&term.weights).sqrt();
         let is_settled =
             self.query.has_noise || self.design.is_linear() || step.abs() <= SETTLED_CHANGE * size;
-        let is_determined =
-            flat_variance <= FLAT_SHARE_MAX * variance && self.degrees_of_freedom() >= 2.0;
+        let is_determined = self.is_resolved(term) && self.degrees_of_freedom() >= 2.0;
         // Newton's method leaves an error of about half the square of its last step.
         let remainder = step * self.movement() / 2.0;
         (is_settled && is_determined).then(|| variance.sqrt().hypot(remainder))
@@ -224,13 +257,17 @@ impl<'a> Estimate<'a> {
         } else {
             Z_95
         };
+        let is_whole = self.lost_slopes().is_empty();
         let scaled = self.coefficients();
         let mut coefficients = Vec::new();
         let mut errors = Vec::new();
         let mut ratios = Vec::new();
         for term in self.design.terms() {
             let value = term.offset + term.weights.dot(&scaled);
-            let error = self.standard_error(&term).unwrap_or(UNBOUNDED);
+            let error = self
+                .standard_error(&term)
+                .filter(|_| is_whole)
+                .unwrap_or(UNBOUNDED);
             let range = [value, value - quantile * error, value + quantile * error];
             coefficients.push(figure("coefficient", &term.name, range));
             errors.push(figure("standard error", &term.name, [error; 3]));

@@ -25,6 +25,9 @@ pub struct Fit {
     result_answers: usize,
     /// Whether that result came from a short step.
     is_settled: bool,
+    /// The columns that have cost that result all its ranges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lost_slopes: Vec<String>,
 }
 
 /// A model that is better founded than the last one.
@@ -43,11 +46,16 @@ impl Fit {
             stage_answers: 0,
             result_answers: 0,
             is_settled: false,
+            lost_slopes: Vec::new(),
         }
     }
 
     pub fn query(&self) -> &[f32] {
         &self.query
+    }
+
+    pub fn lost_slopes(&self) -> &[String] {
+        &self.lost_slopes
     }
 
     /// Takes the total of a round, which is the `number`th to give one.
@@ -70,6 +78,7 @@ impl Fit {
         if is_better {
             self.result_answers = self.stage_answers;
             self.is_settled = estimate.is_settled();
+            self.lost_slopes = estimate.lost_slopes();
         }
         let ends = STAGE_ENDS.map(|share| (share * rounds).round() as usize);
         if !has_noise || ends.contains(&number) {

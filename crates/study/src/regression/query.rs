@@ -109,7 +109,7 @@ impl Query {
         }
     }
 
-    fn contribution(&self, design: &Design<'_>, cells: &[f32]) -> Contribution {
+    fn contribution(&self, design: &Design<'_>, cells: &[f64]) -> Contribution {
         let inputs = Array1::from(design.row(cells));
         let target = design.columns[design.target]
             .kind

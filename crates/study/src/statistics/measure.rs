@@ -1,9 +1,6 @@
 //! What a statistic measures in each of its groups: the numbers of a row, and their meaning in a total.
 
-use crate::{
-    report::counted,
-    terms::{Column, Kind},
-};
+use crate::{report::counted, terms::Column};
 use serde::{Deserialize, Serialize};
 
 const QUANTILE_BINS: usize = 50;
@@ -49,10 +46,10 @@ impl Measure {
     }
 
     /// Adds a vector no longer than `weight` to the numbers of a row's group.
-    pub(super) fn add(self, columns: &[Column], row: &[f32], weight: f64, group: &mut [f64]) {
+    pub(super) fn add(self, columns: &[Column], row: &[f64], weight: f64, group: &mut [f64]) {
         match self {
             Self::Count => group[0] += weight,
-            Self::Sum(at) => group[0] += weight * f64::from(row[at]) / magnitude(&columns[at].kind),
+            Self::Sum(at) => group[0] += weight * row[at] / columns[at].kind.magnitude(),
             Self::Mean(at) | Self::Variance(at) => {
                 // Chebyshev's polynomials, which each use the whole range from −1 to 1.
                 let centred = 2.0 * columns[at].kind.scaled(row[at]) - 1.0;
@@ -62,8 +59,9 @@ impl Measure {
                 }
             }
             Self::Quantiles(at) => {
-                // A number on a border belongs to the upper bin, although it was rounded to 32 bits.
-                let place = columns[at].kind.scaled(row[at].next_up()) * QUANTILE_BINS as f64;
+                // A number on a border belongs to the upper bin.
+                let kind = &columns[at].kind;
+                let place = kind.scaled(row[at] + kind.rounding()) * QUANTILE_BINS as f64;
                 group[(place as usize).min(QUANTILE_BINS - 1)] += weight;
             }
         }
@@ -80,7 +78,7 @@ impl Measure {
         let range = match self {
             Self::Count => counted(group[0], margin),
             Self::Sum(at) => [0.0, -margin, margin]
-                .map(|error| (group[0] + error) * magnitude(&columns[at].kind)),
+                .map(|error| (group[0] + error) * columns[at].kind.magnitude()),
             Self::Mean(at) => {
                 mean(group[0], group[1], margin).map(|share| columns[at].kind.unscaled(share))
             }
@@ -99,10 +97,6 @@ impl Measure {
         };
         vec![(None, range)]
     }
-}
-
-fn magnitude(kind: &Kind) -> f64 {
-    kind.unscaled(0.0).abs().max(kind.unscaled(1.0).abs())
 }
 
 /// Where the counts reach `rank`, from 0 to 1.

@@ -24,32 +24,34 @@ pub enum Cell {
 pub struct ColumnReader<'a> {
     pub column: &'a Column,
     codes: Codes<'a>,
+    /// Whether a label or code is like `1.1`. Then `1` and `1.0` may be two codes as well.
+    has_fractions: bool,
     has_value: bool,
     /// Their number, and the first.
     misfits: Option<(u64, String)>,
 }
 
-/// The place of `cell` among `known`, or else of one that differs only in case or as `1` and `1.0` do.
-fn find<'a>(
-    cell: &str,
-    mut known: impl Iterator<Item = &'a str> + Clone,
-    marks: &Marks,
-) -> Option<usize> {
-    known.clone().position(|text| text == cell).or_else(|| {
-        known.position(|text| {
-            folded(text) == folded(cell)
-                || marks
-                    .number(cell)
-                    .is_some_and(|cell| Some(cell) == number(text))
-        })
-    })
+/// A whole number without the zeros that pandas and SPSS append. Three may be thousands.
+fn whole(code: &str) -> &str {
+    match code.split_once(['.', ',']) {
+        Some((whole, "0" | "00")) => whole,
+        _ => code,
+    }
 }
 
 impl<'a> ColumnReader<'a> {
     pub fn new(column: &'a Column, codes: Codes<'a>) -> Self {
+        let mut known = Vec::from_iter(codes.cells.iter().map(|&(code, _)| code));
+        if let Kind::Category(all) = &column.kind {
+            known.extend(all.iter().map(String::as_str));
+        }
         Self {
             column,
             codes,
+            has_fractions: known
+                .into_iter()
+                .filter_map(number)
+                .any(|it| it.fract().abs() > 0.0),
             has_value: false,
             misfits: None,
         }
@@ -72,16 +74,44 @@ impl<'a> ColumnReader<'a> {
         Ok(cell)
     }
 
+    /// The place of `cell` among `known`, or else of another spelling of it.
+    fn find<'k>(
+        &self,
+        cell: &str,
+        mut known: impl Iterator<Item = &'k str> + Clone,
+        marks: &Marks,
+    ) -> Option<usize> {
+        let exact = known.clone().position(|code| code == cell);
+        exact.or_else(|| known.position(|code| self.is_alike(cell, code, marks)))
+    }
+
+    fn is_alike(&self, cell: &str, code: &str, marks: &Marks) -> bool {
+        if marks
+            .number(cell)
+            .is_none_or(|cell| Some(cell) != number(code))
+        {
+            return folded(cell) == folded(code);
+        }
+        // Outside a column of numbers, a code is text: `1.10` is not `1.1`, nor `01` `1`.
+        let plain = |text: &str| folded(text).replace(',', ".").replace('−', "-");
+        match self.column.kind {
+            Kind::Number { .. } => true,
+            _ if self.has_fractions => plain(cell) == plain(code),
+            _ => plain(whole(cell)) == plain(whole(code)),
+        }
+    }
+
     fn meaning(&self, text: &str, marks: &mut Marks) -> Result<Cell, ReadError> {
         let codes = &self.codes.cells;
-        if let Some(at) = find(text, codes.iter().map(|&(code, _)| code), marks) {
+        if let Some(at) = self.find(text, codes.iter().map(|&(code, _)| code), marks) {
             return Ok(codes[at]
                 .1
                 .map_or(Cell::Empty, |label| Cell::Value(label as f64)));
         }
         Ok(match self.column.kind {
             Kind::Text => Cell::Text,
-            Kind::Category(ref all) => match find(text, all.iter().map(String::as_str), marks) {
+            Kind::Category(ref all) => match self.find(text, all.iter().map(String::as_str), marks)
+            {
                 Some(label) => Cell::Value(label as f64),
                 None if is_empty(text) => Cell::Empty,
                 None => Cell::Unknown,

@@ -18,7 +18,7 @@ fn read(text: &str, mapping: &Mapping) -> Result<Table, String> {
     Table::read_mapped(file.path(), &columns(), None, mapping).map_err(|error| error.to_string())
 }
 
-fn weights(cells: &str, decimal: Option<Decimal>) -> Result<Vec<f32>, String> {
+fn weights(cells: &str, decimal: Option<Decimal>) -> Result<Vec<f64>, String> {
     let text = format!("grams;stay\r\n{};\r\n", cells.replace(' ', ";\r\n"));
     let table = read(
         &text,

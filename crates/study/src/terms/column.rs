@@ -35,11 +35,11 @@ pub enum Kind {
 
 impl Kind {
     /// Maps a number from its bounds to the range from 0 to 1.
-    pub(crate) fn scaled(&self, cell: f32) -> f64 {
+    pub(crate) fn scaled(&self, cell: f64) -> f64 {
         let Self::Number { min, max } = self else {
-            return cell.into();
+            return cell;
         };
-        ((f64::from(cell) - min) / (max - min)).clamp(0.0, 1.0)
+        ((cell - min) / (max - min)).clamp(0.0, 1.0)
     }
 
     pub(crate) fn unscaled(&self, share: f64) -> f64 {
@@ -47,6 +47,16 @@ impl Kind {
             return share;
         };
         min + share.clamp(0.0, 1.0) * (max - min)
+    }
+
+    /// The greatest absolute value within its bounds.
+    pub(crate) fn magnitude(&self) -> f64 {
+        self.unscaled(0.0).abs().max(self.unscaled(1.0).abs())
+    }
+
+    /// How far a computed border can be from the cell that means the same, as 3 × 0.1 is from 0.3.
+    pub(crate) fn rounding(&self) -> f64 {
+        4.0 * f64::EPSILON * self.magnitude()
     }
 
     /// The distance between its bounds.

@@ -1,5 +1,6 @@
 //! The methods of studies, and their privacy.
 
 mod methods;
+mod precision;
 mod privacy;
 mod sample;

@@ -34,7 +34,7 @@ fn run(keys: &[&str], rows: &str) -> StudyReport {
     runs(keys, rows, 1).remove(0)
 }
 
-fn find<'a>(figures: &'a [Figure], statistic: &str, of: &str) -> &'a Figure {
+pub fn find<'a>(figures: &'a [Figure], statistic: &str, of: &str) -> &'a Figure {
     figures
         .iter()
         .find(|figure| figure.statistic == statistic && figure.of == of)
@@ -42,7 +42,7 @@ fn find<'a>(figures: &'a [Figure], statistic: &str, of: &str) -> &'a Figure {
 }
 
 #[track_caller]
-fn assert_values(figures: &[Figure], expected: &[(&str, &str, f64)]) {
+pub fn assert_values(figures: &[Figure], expected: &[(&str, &str, f64)]) {
     for &(statistic, of, value) in expected {
         let found = find(figures, statistic, of);
         assert!(

@@ -34,6 +34,10 @@ class Options(TypedDict, total=False):
     """Whether other peers run all tasks, even if this device could do so within a minute."""
     fleet_only: bool
     """Whether only this device and its fleet may run tasks, so that no stranger sees the job."""
+    trusted_only: bool
+    """Whether only these and the devices that you trust may. It overrides `jobs.fleet_only`."""
+    check_trusted: bool
+    """Whether the results of trusted devices are checked like those of strangers."""
 
 
 @dataclass(frozen=True)

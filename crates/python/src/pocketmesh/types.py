@@ -338,6 +338,14 @@ class Limits(TypedDict):
     wall_ms: NotRequired[int | None]
 
 
+class LoanTerms(TypedDict):
+    disk: int
+    folders: list[str]
+    gpu: bool
+    labels: list[str]
+    network: bool
+
+
 LockerId: TypeAlias = Hash
 
 
@@ -407,6 +415,13 @@ class NamedSchema(TypedDict):
 
 
 Nat: TypeAlias = Literal["unknown", "open", "firewall", "cone", "symmetric"]
+
+
+class NativeNeeds(TypedDict):
+    commands: NotRequired[list[str]]
+    cores: NotRequired[int | None]
+    labels: NotRequired[list[str]]
+    memory: NotRequired[int | None]
 
 
 NetworkKind: TypeAlias = Literal["home", "mobile", "business", "hosting"]
@@ -849,6 +864,21 @@ class Trial(TypedDict):
     task_ms: int
 
 
+class TrustedDevice(TypedDict):
+    is_connected: bool
+    name: str
+    peer: PeerId
+    slots: int | None
+    suspended: Finding | None
+
+
+class Unchecked(TypedDict):
+    is_suspended: bool
+    name: str
+    peer: PeerId
+    results: int
+
+
 Unit: TypeAlias = Literal["bytes", "byte_hours", "milliseconds", "rounds"]
 
 
@@ -958,6 +988,14 @@ class BidRow(TypedDict):
 
 
 BlobId: TypeAlias = Hash
+
+
+class Borrower(TypedDict):
+    is_connected: bool
+    lent_seconds: int
+    loan: LoanTerms | None
+    name: str
+    peer: PeerId
 
 
 class BuiltinProgram(TypedDict):
@@ -1218,6 +1256,17 @@ class Keeper(TypedDict):
     state: KeeperState
 
 
+class Lender(TypedDict):
+    cores: int
+    is_connected: bool
+    is_trusted: bool
+    labels: list[str]
+    lent_seconds: int
+    memory: int
+    name: str
+    peer: PeerId
+
+
 class ListStored(TypedDict):
     after: NotRequired[str]
     at: NotRequired[UnixTime | None]
@@ -1302,6 +1351,8 @@ class ModelEntryList(TypedDict):
 
 
 class Native(TypedDict):
+    checkpoints: NotRequired[bool]
+    needs: NotRequired[NativeNeeds]
     python: NotRequired[PythonEnvironment | None]
     resident: NotRequired[bool]
 
@@ -1317,6 +1368,8 @@ class NativeDevice(TypedDict):
 class NativeStatus(TypedDict):
     devices: list[NativeDevice]
     is_root: bool
+    lenders: list[Lender]
+    lent_slots: int
     slots: int
 
 
@@ -1395,6 +1448,7 @@ class Promise(TypedDict):
     clique_error: float | None
     error: float | None
     executions: float
+    on_trust: NotRequired[bool]
     regime: CheckedBy
     saboteurs: float
     window: int
@@ -1440,6 +1494,7 @@ class Quote(TypedDict):
     promise: Promise
     starts_here: bool
     tasks: int
+    trusted_only: bool
 
 
 class Reach(TypedDict):
@@ -1485,6 +1540,7 @@ class RerankRequest(TypedDict):
 
 class RerunJob(TypedDict):
     budget: NotRequired[Credits | None]
+    check_trusted: NotRequired[bool | None]
     env: NotRequired[list[tuple[str, str]]]
     failed: NotRequired[bool]
     files: NotRequired[list[InputFile]]
@@ -1492,6 +1548,7 @@ class RerunJob(TypedDict):
     limits: NotRequired[Limits]
     origins: NotRequired[list[Origin]]
     program: NotRequired[BlobId | None]
+    trusted_only: NotRequired[bool | None]
 
 
 ResponseInput: TypeAlias = str | list[InputItem]
@@ -1565,35 +1622,6 @@ class Start1(TypedDict):
     not_agreed: Quote
 
 
-class Status(TypedDict):
-    addresses: list[str]
-    chain: ChainStatus | None
-    clock_ahead_ms: int | None
-    damage: list[Finding]
-    disk_full: str | None
-    exit: ExitStatus
-    identity_elsewhere: bool
-    jobs: JobCounts
-    native: NativeStatus
-    network: str
-    offers: Offers
-    payments_stopped: str | None
-    peer: PeerId
-    peers: int
-    problems: list[ServiceProblem]
-    provide: Provide
-    reach: Reach
-    rules: Rules
-    set_aside: list[JobId]
-    storage: Storage
-    unreached: str | None
-    uptime_ms: int
-    version: str
-    why: list[Cause]
-    work: Work
-    working: list[Engagement]
-
-
 class StoredFile(TypedDict):
     etag: str
     is_lost: bool
@@ -1645,6 +1673,7 @@ class TaskResult(TypedDict):
     input: NotRequired[InputPart | None]
     state: TaskState
     stdout: int
+    trusted: NotRequired[PeerId | None]
 
 
 class TaskSeats(TypedDict):
@@ -1699,6 +1728,13 @@ class Transfer(TypedDict):
     bytes_total: int
     left_ms: int | None
     wait: TransferWait | None
+
+
+class TrustStatus(TypedDict):
+    borrowers: list[Borrower]
+    cannot_lend: str | None
+    lenders: list[Lender]
+    trusted: list[TrustedDevice]
 
 
 class Update2(TypedDict):
@@ -1920,6 +1956,7 @@ class JobSummary(TypedDict):
     regime: CheckedBy
     running: int
     state: JobState
+    suspensions: NotRequired[list[Finding]]
     tasks: int
     transfer: NotRequired[JobTransfer | None]
     voided: int
@@ -2074,6 +2111,7 @@ class Report(TypedDict):
     state: JobState
     stdout: Output
     tasks: int
+    unchecked: list[Unchecked]
     voided: int
     workers: list[WorkerRow]
 
@@ -2120,6 +2158,36 @@ class Start2(TypedDict):
 Start: TypeAlias = Literal["not_compiled"] | Start1 | Start2
 
 
+class Status(TypedDict):
+    addresses: list[str]
+    chain: ChainStatus | None
+    clock_ahead_ms: int | None
+    damage: list[Finding]
+    disk_full: str | None
+    exit: ExitStatus
+    identity_elsewhere: bool
+    jobs: JobCounts
+    native: NativeStatus
+    network: str
+    offers: Offers
+    payments_stopped: str | None
+    peer: PeerId
+    peers: int
+    problems: list[ServiceProblem]
+    provide: Provide
+    reach: Reach
+    rules: Rules
+    set_aside: list[JobId]
+    storage: Storage
+    trust: TrustStatus
+    unreached: str | None
+    uptime_ms: int
+    version: str
+    why: list[Cause]
+    work: Work
+    working: list[Engagement]
+
+
 class StorageTransfers(TypedDict):
     cancellations: int
     download: Transfer
@@ -2138,6 +2206,7 @@ class SubmitJob(TypedDict):
     args: NotRequired[list[str]]
     budget: NotRequired[Credits | None]
     check: NotRequired[BlobId | None]
+    check_trusted: NotRequired[bool]
     deadline_ms: NotRequired[int | None]
     env: NotRequired[list[tuple[str, str]]]
     files: NotRequired[list[InputFile]]
@@ -2155,6 +2224,7 @@ class SubmitJob(TypedDict):
     reduce: NotRequired[Reduce | None]
     require: NotRequired[Requirements]
     stream: NotRequired[bool]
+    trusted_only: NotRequired[bool]
     verification: NotRequired[Verification]
 
 
@@ -2274,6 +2344,7 @@ class JobDetail(TypedDict):
     results: list[ResultRow] | None
     spending: Spending
     summary: JobSummary
+    unchecked: list[Unchecked]
     workers: list[WorkerRow]
 
 
@@ -2283,6 +2354,7 @@ class JobTask(TypedDict):
     outcome: Outcome | None
     spec: JobSpec
     task: int
+    trusted: NotRequired[PeerId | None]
 
 
 class ModelResponse(TypedDict):

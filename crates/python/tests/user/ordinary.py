@@ -264,7 +264,8 @@ def outcome(call):
     return type(value), repr(value)
 
 
-with pocketmesh.Executor(sys.argv[1], native="native" in sys.argv) as executor:
+options = {name: True for name in ("native", "mesh") if name in sys.argv}
+with pocketmesh.Executor(sys.argv[1], **options) as executor:
     futures = {name: executor.submit(*case) for name, case in CASES.items()}
 wrong = []
 for name, future in futures.items():

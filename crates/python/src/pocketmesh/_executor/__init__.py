@@ -3,6 +3,7 @@
 | module | job |
 | --- | --- |
 | `executor` | the public class |
+| `audience` | who may run the calls |
 | `roads` | what differs between the sandbox and native tasks |
 | `pieces`, `pickling`, `sources`, `classes` | turn functions and arguments into bytes |
 | `modules`, `installed`, `extras` | find the code that these need |

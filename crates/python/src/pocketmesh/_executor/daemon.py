@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from .._binary import find_binary
 from .._errors import ApiError, DaemonUnavailable
 from .._sync import Client
+from ..types import TrustedDevice
 from .display import is_notebook, say
 
 T = TypeVar("T")
@@ -37,6 +38,16 @@ class Daemon:
         self.settings = {row["key"]: row["value"] or row["default"] for row in settings}
         self._blobs: dict[str, tuple[bytes, dict[str, Any]]] = {}
         self._is_away = False
+
+    def trusted(self) -> list[TrustedDevice] | None:
+        """The devices that the user trusts. `None` if the daemon is too old to know of trust."""
+        try:
+            devices = self.client.get("/v1/trust")["trusted"]
+        except ApiError as error:
+            if error.code != "not_found":
+                raise
+            return None
+        return [device for device in devices if not device["suspended"]]
 
     def files(self, files: dict[str, bytes]) -> list[dict[str, Any]]:
         """Uploads the files that the last job did not have, and lists all for a job."""

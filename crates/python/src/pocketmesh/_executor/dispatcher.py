@@ -13,7 +13,7 @@ import weakref
 
 from .calls import Batch, Call, Setup, Slots
 from .daemon import RETRY_SECONDS, Daemon
-from .display import Progress, say
+from .display import Progress, say, say_unchecked
 from .effects import Effects
 from .job import Job
 from .roads import Road
@@ -51,6 +51,8 @@ class Dispatcher:
         self._batches: list[Batch] = []
         self._jobs: list[Job] = []
         self._slots: Slots | None = None
+        self._unchecked: set[str] = set()
+        self._unchecked_said = 0
 
     def add(self, name: str, setup: Setup, calls: list[Call]) -> None:
         with self._lock:
@@ -124,10 +126,15 @@ class Dispatcher:
                 self._abandon_unwanted()
                 pause = RETRY_SECONDS
             self._progress.advance(0)
+            self._unchecked.update(*(job.unchecked for job in self._jobs))
             self._jobs = [job for job in self._jobs if not job.is_over]
             # A chunk that fails goes back to its batch.
             busy = {job.batch for job in self._jobs}
             self._batches = [it for it in self._batches if it in busy or not it.is_empty()]
+            # A loop of single calls would otherwise get this line after each.
+            if not self._batches and len(self._unchecked) > self._unchecked_said:
+                self._unchecked_said = len(self._unchecked)
+                say_unchecked(self._unchecked)
 
     def _wait(self, pause: float) -> bool:
         """Takes new calls. Returns false if the thread has nothing left to do."""

@@ -64,6 +64,10 @@ def say_gain(job: JobSummary) -> None:
     )
 
 
+def say_unchecked(names: Iterable[str]) -> None:
+    say(f"the results of {', '.join(sorted(names))} were not checked, because you trust them")
+
+
 def echo(stdout: str, stderr: str) -> None:
     """Passes on what calls have printed."""
     for text, stream in ((stdout, sys.stdout), (stderr, sys.stderr)):

@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Siz
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
-from .._errors import CannotTravel
+from .._errors import CannotTravel, Error
 from .._job import Data, open_data
 from .._sync import Client
 from .._task.site import INITIALIZER, ORIGINS, ZONE
-from ..types import Limits, Verification
+from ..types import Limits, NativeNeeds, Verification
+from .audience import Audience
 from .calls import SHARED_BYTES_MIN, Call, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
@@ -28,7 +29,7 @@ from .modules import Import, Needs, follow
 from .pickling import Uses
 from .pieces import Packer
 from .pitfalls import pitfalls
-from .roads import SITE, Native, Sandbox, task_files
+from .roads import SITE, Native, Road, Sandbox, task_files
 from .zone import zone_file
 
 P = ParamSpec("P")
@@ -36,9 +37,6 @@ T = TypeVar("T")
 
 CALL_BYTES_MAX = 256 << 20
 """The function and the arguments of one call. As a line of base64, they must fit a task's input."""
-
-_STRANGERS = "if other people's devices help, they can read this (`fleet_only=True` prevents it):"
-_FLEET = "this may go to the devices of your fleet, and to no others:"
 
 
 class Executor(concurrent.futures.Executor):
@@ -49,9 +47,15 @@ class Executor(concurrent.futures.Executor):
 
     Args:
         daemon: A data folder or a `Client`. The default is the daemon of the command line.
-        native: Runs calls outside the sandbox, on those of your own devices that allow it. Any
-            package works, and no result is checked.
+        native: Runs calls outside the sandbox, on those of your own devices that allow it, and on
+            trusted devices that are lent to you. Any package works, and no result is checked.
         fleet_only: Keeps calls on your own devices. The default is the setting `jobs.fleet_only`.
+        trusted_only: Keeps calls on your own devices and those that you trust, whatever that
+            setting says.
+        check_trusted: Checks the results of trusted devices like those of strangers.
+        needs: The `cores`, `memory` in bytes, `labels` and `commands` that each native call needs.
+        unpickle_lenders: Lets native calls return any object from a lent device. Its owner can
+            then run any code here, as you.
         mesh: Leaves all calls to other devices.
         name: The name of the jobs. The default is that of the function.
         files: What calls find in their working directory: bytes or a path, for each name.
@@ -75,6 +79,10 @@ class Executor(concurrent.futures.Executor):
         *,
         native: bool = False,
         fleet_only: bool | None = None,
+        trusted_only: bool = False,
+        check_trusted: bool = False,
+        needs: NativeNeeds | None = None,
+        unpickle_lenders: bool = False,
         mesh: bool = False,
         name: str | None = None,
         files: Mapping[str, Data] | None = None,
@@ -98,24 +106,35 @@ class Executor(concurrent.futures.Executor):
             raise TypeError("`modules` is a list: put a single name in brackets")
         if isinstance(reads, str | os.PathLike):
             raise TypeError("`reads` is a list: put a single path in brackets")
+        if native and check_trusted:
+            raise ValueError("only the sandbox's results can be checked: leave out `check_trusted`")
+        if not native and (needs or unpickle_lenders):
+            raise ValueError("`needs` and `unpickle_lenders` need `native=True`")
         contents = {path: _read(data) for path, data in (files or {}).items()}
         self._folders = Folders(reads, writes, contents)
         self._daemon = Daemon(daemon, start_daemon)
         has_bar = is_watched() if progress is None else progress
-        self._road = Native(self._daemon, extras) if native else Sandbox(self._daemon, has_bar)
+        if needs and self._daemon.trusted() is None:
+            raise Error("the daemon is too old for `needs`: start the one of this package")
+        self._audience = audience = Audience.choose(
+            self._daemon, native=native, fleet_only=fleet_only, trusted_only=trusted_only
+        )
+        self._road: Road = (
+            Native(self._daemon, extras, audience, needs, unpickle_lenders)
+            if native
+            else Sandbox(self._daemon, has_bar, audience, check_trusted)
+        )
         effects = Effects(self._folders, env or {})
         self._dispatcher = Dispatcher(self._daemon, self._road, effects, Progress(has_bar))
-        if native or (
-            fleet_only is None and self._daemon.settings.get("jobs.fleet_only") == "true"
-        ):
-            fleet_only = True
-        if not fleet_only:
+        if audience is not Audience.FLEET and not unpickle_lenders:
             self._folders.refuse_code_in_output()
-        self._audience = _FLEET if fleet_only else _STRANGERS
         self._name = name
         self._env = dict(env or {})
         options = {
-            "fleet_only": fleet_only,
+            "fleet_only": audience is Audience.FLEET or fleet_only,
+            # An older daemon refuses these two fields. It checks everybody anyway.
+            "trusted_only": audience is Audience.TRUSTED or None,
+            "check_trusted": (check_trusted and self._daemon.trusted() is not None) or None,
             "mesh": mesh,
             "limits": limits,
             "verification": verification,
@@ -252,7 +271,7 @@ class Executor(concurrent.futures.Executor):
             "files": [*self._folders.files, *self._folders.reads],
             "paths": {self._folders.cwd, *self._folders.named} if self._folders.named else (),
         }
-        disclose(self._audience, leaving)
+        disclose(self._audience.value, leaving)
         for warning in pitfalls(uses, self._needs):
             say_once(warning)
         return self._setup

@@ -16,7 +16,7 @@ from .._task.main import NONCE_BYTES
 from . import extras, forms, plain
 from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
-from .display import echo, printable, say, say_gain
+from .display import echo, printable, say, say_gain, say_once
 from .effects import Effects, Report
 from .roads import SITE, Road
 
@@ -52,6 +52,8 @@ class Job:
         self._began = self._explained = self.due = time.monotonic()
         self._reasons: set[str] = set()
         self.is_over = False
+        self.unchecked: set[str] = set()
+        """Once it is over: the names of the trusted devices whose results nobody has checked."""
 
     def is_wanted(self) -> bool:
         return any(not call.done() for chunk in self._open.values() for call in chunk)
@@ -144,7 +146,7 @@ class Job:
 
     def _deliver(self, task: int, advance: Callable[[int], None]) -> None:
         chunk = self._open[task]
-        data = self._client.job(self.id).output(task)
+        data, is_lent = self._output(task)
         if self._has_extras and not data and self._give_up_extras(task):
             self.batch.put_back(chunk)
             return
@@ -172,7 +174,19 @@ class Job:
                 call.settle(error=failure)
             return
         for call, answer in zip(chunk, answers, strict=True):
-            _settle(call, answer, self._road)
+            _settle(call, answer, self._road, is_lent)
+
+    def _output(self, task: int) -> tuple[bytes, bool]:
+        """Also returns whether to read it as a lender's. Only the daemon knows who has sent it."""
+        job = self._client.job(self.id)
+        if not self._road.guards_against_lenders:
+            return job.output(task), False
+        path = f"/v1/jobs/{self.id}/tasks/{task}"
+        about = self._client.get(path)
+        data = job.output(task)
+        is_own = about["outcome"] is not None and about.get("trusted") is None
+        # Should the result be replaced meanwhile, the data may be that of another sender.
+        return data, not (is_own and self._client.get(path) == about)
 
     def _give_up_extras(self, task: int) -> bool:
         """Does so if the task never began, because its device could not install the packages.
@@ -218,12 +232,16 @@ class Job:
             if self._open:
                 job.stop(now=True)
                 self._effects.folders.renew()
-            summary = job.describe()["summary"]
+            detail = job.describe()
+            summary = detail["summary"]
             if summary["state"] not in _ENDED:
                 return
             if summary["voided"] and summary["state"] != "stopped":
                 self._warn_of_corrections()
             say_gain(summary)
+            for suspension in summary.get("suspensions", ()):
+                say_once(f"{suspension['text']}: {suspension['remedy']}")
+            self.unchecked = {row["name"] for row in detail.get("unchecked", ())}
             self._client.post(f"/v1/jobs/{self.id}/fetched")
         self.is_over = True
 
@@ -244,16 +262,16 @@ def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str, 
     raise BadResult("a result was refused: it does not answer the calls of its task")
 
 
-def _settle(call: Call, answer: object, road: Road) -> None:
+def _settle(call: Call, answer: object, road: Road, is_lent: bool) -> None:
     match answer:
         case bytes():
             try:
-                call.settle(road.decode(answer))
+                call.settle(road.decode(answer, is_lent))
             except BadResult as refusal:
                 call.settle(error=refusal)
         case (bytes(data), str(summary), str(trace)):
             try:
-                error = road.decode(data)
+                error = road.decode(data, is_lent)
             except BadResult:
                 error = None
             # A `SystemExit` in a task must not end the requester.

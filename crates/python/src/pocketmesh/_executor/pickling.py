@@ -39,7 +39,7 @@ class Uses:
     variables: dict[str, object] = dataclasses.field(default_factory=dict)
     """The globals and enclosing variables that these functions read."""
     classes: dict[str, type] = dataclasses.field(default_factory=dict)
-    """The classes that go as source, by the label under which results name them."""
+    """The classes that go by value, by the label under which results name them."""
     memmaps: set[str] = dataclasses.field(default_factory=set)
     """The files behind arrays that are writable here."""
     words: set[str] = dataclasses.field(default_factory=set)
@@ -67,6 +67,12 @@ class Uses:
                 self.words.add(value.__name__)
         elif file := _file_written_by(value):
             self.memmaps.add(file)
+
+    def label(self, kind: type) -> str:
+        """Lets results name a class that goes by value. A notebook may have several of one name."""
+        label = f"{kind.__qualname__}#{id(kind):x}"
+        self.classes[label] = kind
+        return label
 
     def _note_function(self, function: types.FunctionType) -> None:
         if classes.is_generated(function) or _is_generic(function):
@@ -134,7 +140,11 @@ class NativePickler(cloudpickle.Pickler):  # type: ignore[misc]
         self._uses.note(value)
         if isinstance(value, types.CodeType):
             return rebuild.bytecode, _bytecode_of(value, value.co_filename)
-        return self._reducer.reduce(value) or super().reducer_override(value)
+        reduced = self._reducer.reduce(value) or super().reducer_override(value)
+        match value, reduced:
+            case type(), (make, args, state, *rest) if not is_importable(value):
+                return rebuild.labelled, (self._uses.label(value), make, args), state, *rest
+        return reduced
 
 
 class SourcePickler(pickle.Pickler):
@@ -149,10 +159,7 @@ class SourcePickler(pickle.Pickler):
         self._uses.note(value)
         match value:
             case type() if not is_importable(value):
-                # A notebook may have several classes of one name.
-                label = f"{value.__qualname__}#{id(value):x}"
-                self._uses.classes[label] = value
-                return classes.reduce(value, label)
+                return classes.reduce(value, self._uses.label(value))
             case types.CodeType():
                 return self._reduce_code(value)
             case types.MethodType() if isinstance(value.__func__, types.FunctionType):

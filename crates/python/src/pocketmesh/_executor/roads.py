@@ -1,4 +1,4 @@
-"""The two ways to run a call: in the sandbox of any device, or natively on one's own."""
+"""The two ways to run a call: in the sandbox of any device, or natively on a trusted one."""
 
 import abc
 import contextlib
@@ -13,8 +13,10 @@ from typing import Any
 from .. import _task
 from .._errors import BadResult, CannotTravel, Error
 from .._task.instances import PACKAGES_VARIABLE
-from .._task.site import PRECOMPILED, ZONE
+from .._task.site import PICKLES_VARIABLE, PRECOMPILED, UNPICKLE_HINT, ZONE
+from ..types import NativeNeeds
 from . import forms, installed, modules, plain
+from .audience import Audience
 from .calls import Slots
 from .compiler import compile_runtime
 from .daemon import Daemon
@@ -48,14 +50,22 @@ def _module_at(path: str) -> str:
     return path[:-3].removesuffix("/__init__").replace("/", ".") if is_source else ""
 
 
+def _packages_among_files(needs: Needs) -> str:
+    packages = {top(_module_at(path)) for path in needs.files} - set(map(top, needs.own))
+    return ",".join(sorted(packages - {""}))
+
+
 class Road(abc.ABC):
     chunk_seconds: float
     """How long a task should take, by its own clock."""
     with_extras = False
     """Whether new jobs get optional dependencies."""
+    guards_against_lenders = False
+    """Whether `decode` must know who has sent a result."""
 
-    def __init__(self, daemon: Daemon) -> None:
+    def __init__(self, daemon: Daemon, audience: Audience) -> None:
         self._daemon = daemon
+        self._audience = audience
         self.classes = forms.Classes()
 
     @abc.abstractmethod
@@ -70,7 +80,7 @@ class Road(abc.ABC):
         """Returns the fields of a job that say what runs. It may add to `needs.files`."""
 
     @abc.abstractmethod
-    def decode(self, data: bytes) -> Any:
+    def decode(self, data: bytes, is_lent: bool) -> Any:
         """Reads the result of one call, or raises `BadResult`."""
 
     @abc.abstractmethod
@@ -81,8 +91,15 @@ class Sandbox(Road):
     # Its clock counts a gigafuel as a second, and each task pays for the warm-up's fuel.
     chunk_seconds = 10
 
-    def __init__(self, daemon: Daemon, has_bar: bool = False) -> None:
-        super().__init__(daemon)
+    def __init__(
+        self,
+        daemon: Daemon,
+        has_bar: bool = False,
+        audience: Audience = Audience.ANYBODY,
+        check_trusted: bool = False,
+    ) -> None:
+        super().__init__(daemon, audience)
+        self._believes_trusted = audience is not Audience.FLEET and not check_trusted
         self._has_bar = has_bar
         runtimes = [row for row in daemon.client.get("/v1/programs") if row.get("python")]
         if not runtimes:
@@ -97,7 +114,12 @@ class Sandbox(Road):
 
     def slots(self) -> Slots:
         cores = int(self._daemon.settings.get("jobs.cores") or os.cpu_count() or 1)
-        return Slots(total=cores + self._daemon.client.status()["peers"], unchecked=cores)
+        trusted = self._daemon.trusted() if self._believes_trusted else None
+        present = [device for device in trusted or () if device["is_connected"]]
+        # Guess: a worker that has not named its slots yet has as many as this device.
+        unchecked = cores + sum(device["slots"] or cores for device in present)
+        others = max(0, self._daemon.client.status()["peers"] - len(present))
+        return Slots(total=unchecked + others, unchecked=unchecked)
 
     def library(self, module: str) -> Needs:
         needs = Needs(libraries={module})
@@ -140,14 +162,13 @@ class Sandbox(Road):
         # scipy and scikit-learn do not import their subpackages, which take seconds.
         warm |= {name for name in needs.libraries if top(name) in ("scipy", "sklearn")}
         imports = ",".join(["pocketmesh._task.main", *sorted(warm)])
-        packages = {top(_module_at(path)) for path in needs.files} - set(map(top, needs.own))
         return {
             "program": runtime["id"],
             "args": ["-c", "from pocketmesh._task import main; main.sandboxed()"],
             "env": {
                 "PYTHONPATH": f"/in/{SITE}",
                 "POCKETMESH_IMPORTS": imports,
-                PACKAGES_VARIABLE: ",".join(sorted(packages - {""})),
+                PACKAGES_VARIABLE: _packages_among_files(needs),
             },
         }
 
@@ -160,7 +181,7 @@ class Sandbox(Road):
                         "may differ. Install that version, or use `Executor(native=True)`"
                     )
 
-    def decode(self, data: bytes) -> Any:
+    def decode(self, data: bytes, is_lent: bool) -> Any:
         return plain.decode(data, self.classes)
 
     def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
@@ -171,15 +192,28 @@ class Native(Road):
     # A task costs the requester a few milliseconds.
     chunk_seconds = 0.5
 
-    def __init__(self, daemon: Daemon, with_extras: bool = True) -> None:
-        super().__init__(daemon)
+    def __init__(
+        self,
+        daemon: Daemon,
+        with_extras: bool = True,
+        audience: Audience = Audience.FLEET,
+        device_needs: NativeNeeds | None = None,
+        unpickle_lenders: bool = False,
+    ) -> None:
+        super().__init__(daemon, audience)
         self.with_extras = with_extras
+        self.guards_against_lenders = audience is Audience.TRUSTED and not unpickle_lenders
+        self._device_needs = {"needs": dict(device_needs)} if device_needs else {}
+        self._cores = (device_needs or {}).get("cores") or 1
 
     def slots(self) -> Slots:
-        slots = max(1, int(self._daemon.client.get("/v1/native")["slots"]))
+        status = self._daemon.client.get("/v1/native")
+        lent = status.get("lent_slots", 0) if self._audience is Audience.TRUSTED else 0
+        slots = max(1, (status["slots"] + lent) // self._cores)
         return Slots(total=slots, unchecked=slots)
 
     def library(self, module: str) -> Needs:
+        self.classes.libraries.add(top(module))
         needs = Needs()
         if top(module) in sys.stdlib_module_names:
             return needs
@@ -199,22 +233,39 @@ class Native(Road):
         return needs
 
     def prepare(self, needs: Needs) -> dict[str, Any]:
+        self.classes.own_modules |= set(needs.own)
         python = {"version": modules.VERSION, "requirements": sorted(needs.packages)}
-        # Each core has a process of its own, so libraries should not start threads too.
-        threads = {f"{name}_NUM_THREADS": "1" for name in ("OMP", "OPENBLAS", "MKL")}
+        # The other cores have processes of their own, so libraries should start no threads there.
+        threads = {f"{name}_NUM_THREADS": str(self._cores) for name in ("OMP", "OPENBLAS", "MKL")}
         zone = {"TZ": "UTC"} if ZONE not in needs.files and is_utc() else {}
+        encoding = (
+            {PACKAGES_VARIABLE: _packages_among_files(needs)}
+            if self.guards_against_lenders
+            else {PICKLES_VARIABLE: "1"}
+        )
         return {
-            "native": {"python": python, "resident": True},
+            "native": {"python": python, "resident": True, **self._device_needs},
             "args": ["python", "-P", "-c", "from pocketmesh._task import main; main.resident()"],
-            "env": {"PYTHONPATH": SITE, **threads, **zone},
+            "env": {"PYTHONPATH": SITE, **threads, **zone, **encoding},
         }
 
-    def decode(self, data: bytes) -> Any:
-        # Only this device and the members of its fleet can deliver the result of a native task.
+    def decode(self, data: bytes, is_lent: bool) -> Any:
+        if is_lent:
+            return self._decode_plain(data)
         try:
             return pickle.loads(data)
         except Exception as error:
             raise BadResult(f"a result cannot be unpickled here: {error!r}") from error
+
+    def _decode_plain(self, data: bytes) -> Any:
+        if data.startswith(pickle.PROTO):
+            # No honest task does this, so the message must not suggest unpickling.
+            raise BadResult("a result was refused: a lent device has sent a pickle, unasked")
+        try:
+            return plain.decode(data, self.classes)
+        except BadResult as refusal:
+            reason = str(refusal).removesuffix(", or use `Executor(native=True)`")
+            raise BadResult(f"{reason}. {UNPICKLE_HINT}") from None
 
     def pickler(self, file: io.BytesIO, uses: Uses) -> pickle.Pickler:
         uses.imports.add(modules.Import("cloudpickle"))

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from . import catalogue
-from .site import SITE
+from .site import IS_GUARDED, SITE
 
 PACKAGES_VARIABLE = "POCKETMESH_PACKAGES"
 """Lists the top-level modules among the job's files that are not the user's."""
@@ -30,7 +30,7 @@ def _is_own(kind: type) -> bool:
     was_sent = str(spec and spec.origin).startswith(f"{SITE}/")
     return "__pocketmesh__" in vars(kind) or not (
         "<locals>" in kind.__qualname__
-        or (package in sys.stdlib_module_names and not was_sent)
+        or ((IS_GUARDED or package in sys.stdlib_module_names) and not was_sent)
         or package in _RUNTIME_PACKAGES
         or package in os.environ.get(PACKAGES_VARIABLE, "").split(",")
     )

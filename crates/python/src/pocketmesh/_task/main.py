@@ -14,7 +14,7 @@ from typing import Any
 from . import plain, rebuild, variables
 from .folders import Workspace
 from .pieces import Loader
-from .site import INITIALIZER, SITE, ZONE, load_from_site
+from .site import INITIALIZER, IS_GUARDED, SITE, ZONE, load_from_site
 
 NONCE_BYTES = 15
 """Before the calls. By them, an executor knows its job again. They fill whole digits of base64."""
@@ -86,8 +86,9 @@ def resident() -> None:
     _set_zone()
     variables.watch()
     workspace = Workspace()
+    encode = plain.encode if IS_GUARDED else _pickle
     while head := requests.read(8):
-        answer = _run(requests.read(int.from_bytes(head, "little")), _pickle, workspace)
+        answer = _run(requests.read(int.from_bytes(head, "little")), encode, workspace)
         answers.writelines([len(answer).to_bytes(8, "little"), answer])
         answers.flush()
 

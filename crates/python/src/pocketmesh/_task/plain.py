@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from . import catalogue, instances
+from .site import IS_GUARDED, UNPICKLE_HINT
 
 DEPTH_MAX = 100
 """Far below Python's limit on recursion, so that comparing and printing a result work."""
@@ -85,7 +86,8 @@ def encode(value: object) -> bytes:
 
 def _write(value: Any, out: bytearray, depth: int, shared: _Shared | None) -> None:
     if depth > DEPTH_MAX:
-        raise ValueError(f"the result is nested more than {DEPTH_MAX} deep, or contains itself")
+        reason = f"the result is nested more than {DEPTH_MAX} deep, or contains itself"
+        raise ValueError(f"{reason}. {UNPICKLE_HINT}" if IS_GUARDED else reason)
     kind = type(value)
     if kind is float:
         tag, data = b"f", struct.pack("<d", value)
@@ -214,7 +216,11 @@ def _or_repr(value: object) -> object:
 
 
 def not_plain(what: str) -> TypeError:
+    advice = (
+        "return numbers, text, containers, `ndarray`, `DataFrame` or objects of your own classes"
+    )
+    if IS_GUARDED:
+        return TypeError(f"{what} cannot come back from a lent device: {advice}. {UNPICKLE_HINT}")
     return TypeError(
-        f"{what} cannot come back from the sandbox: return numbers, text, containers, `ndarray`, "
-        "`DataFrame` or objects of your own classes, or use `Executor(native=True)`"
+        f"{what} cannot come back from the sandbox: {advice}, or use `Executor(native=True)`"
     )

@@ -10,6 +10,8 @@ import types
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from .site import IS_GUARDED
+
 
 class Source(NamedTuple):
     """One `def` or `lambda`, with all that its compilation depends on."""
@@ -126,6 +128,15 @@ def skeleton(
     if label not in _classes:
         _classes[label] = types.new_class(name, bases, {"metaclass": meta}, run_body)
     return _classes[label]
+
+
+def labelled(label: str, make: Any, args: tuple[object, ...]) -> object:
+    """A class of cloudpickle's making, which plain data can name."""
+    made = make(*args)
+    # A pickled result would carry the label into the requester's own class.
+    if IS_GUARDED:
+        made.__pocketmesh__ = label
+    return made
 
 
 def named_tuple(label: str, name: str, fields: tuple[str, ...], defaults: list[object]) -> type:

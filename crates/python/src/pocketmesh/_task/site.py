@@ -14,6 +14,17 @@ ORIGINS = "origins.pickle"
 PRECOMPILED = "precompiled.pickle"
 ZONE = "zone.tzif"
 
+PICKLES_VARIABLE = "POCKETMESH_PICKLES"
+"""Is set if the requester unpickles the results of all devices."""
+
+IS_GUARDED = "POCKETMESH_CONFINED" in os.environ and PICKLES_VARIABLE not in os.environ
+"""Whether this is a native task from which the requester takes only plain data."""
+
+UNPICKLE_HINT = (
+    "With `Executor(unpickle_lenders=True)` any object comes back, but lenders can then run code "
+    "on your device"
+)
+
 
 def open_in_site(name: str) -> BinaryIO:
     return open(os.path.join(SITE, name), "rb")

@@ -8,7 +8,8 @@ from playwright.sync_api import sync_playwright
 
 def pytest_collection_modifyitems(items):
     """The longest tests start first, so that none runs alone at the end."""
-    items.sort(key=lambda it: it.path.stem not in ("test_club", "test_nat", "test_village"))
+    longest = ("test_club", "test_nat", "test_pool", "test_village")
+    items.sort(key=lambda it: it.path.stem not in longest)
 
 
 def pytest_terminal_summary(terminalreporter):

@@ -5,6 +5,7 @@ import random
 import time
 
 import pytest
+from accounts import Account
 from exits import Scene
 from jobs import DUAL_STACK, Job, at_home, bulky, primes, start_relay
 from lab import BINARY, MIB, STRICT, Lab, get, until, write
@@ -55,6 +56,34 @@ def test_both_releases_work_for_each_other(lab, place):
         assert Job(requester, primes(8)).wait() == 8
         wallets_agree(requester, worker)
     until(lambda: old.id in new.direct_peers())
+
+
+def test_a_trusted_worker_of_the_release_serves_unchecked(lab: Lab) -> None:
+    start_relay(lab)
+    old, new = [public(lab, it) for it in (RELEASE, BINARY)]
+    until(lambda: new.connection(old))
+    new.cli("trust", old.id)
+    job = Job(new, primes(8))
+    assert job.wait() == 8
+    assert [it["peer"] for it in new.json("job", "describe", job.id)["unchecked"]] == [old.id]
+    wallets_agree(new, old)
+
+
+def test_an_old_member_of_a_fleet_gets_only_plain_native_jobs(lab: Lab) -> None:
+    bootstrap = start_relay(lab).address_with("/tcp/")
+    old, new = [Account(lab, lab.server(), it) for it in (RELEASE, BINARY)]
+    for member in (old, new):
+        member.init("test").start("--bootstrap", bootstrap)
+    old.cli("fleet", "join", new.json("fleet", "invite")["code"])
+    old.cli("native", "allow", new.id, "--yes")
+    plain = ["run", "--native", "--mesh", "--", "id", "-u"]
+    assert int(new.cli(*plain).stdout) == old.user
+
+    newer = [Job(new, ["--native", it, "--", "true"]) for it in ("--needs=cores=1", "--checkpoint")]
+    until(lambda: all(it.summary()["waits_for"] for it in newer))
+    # It would have banned the sender of a job that it cannot decode.
+    assert int(new.cli(*plain).stdout) == old.user
+    assert not any(it.results() for it in newer)
 
 
 def test_a_job_of_the_release_ends_with_cross_checks_by_its_old_workers(lab):

@@ -1,3 +1,4 @@
+#!/bin/sh
 # Runs a command on a device 10.9.0.1, whose only neighbour is a web server at 10.9.0.2.
 # It begins as the first process of new namespaces, so nothing outlives the tests.
 set -eu

@@ -10,6 +10,7 @@ mod credit;
 mod exec;
 pub mod exit;
 mod fleet;
+mod grants;
 mod help;
 mod job;
 mod mesh;
@@ -32,10 +33,11 @@ pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
+pub use grants::{Extras, Grantees, TrustedWorkers};
 pub use job::{Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
 pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, Sizing};
-pub use native::{Native, NativeJob};
+pub use native::{Native, NativeJob, Need};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
@@ -183,6 +185,28 @@ pub enum Command {
     /// Choose which of your devices may run commands here, outside the sandbox
     #[command(subcommand)]
     Native(Native),
+    /// Believe the results of colleagues, so that each task runs once
+    ///
+    /// Your jobs hire trusted devices at once, and give no error bound for their results. Idle cores
+    /// still repeat a few sandboxed tasks, and a wrong result suspends the trust. Trust gives nobody
+    /// a right on this device. A device that joins later needs this command again.
+    ///
+    /// Without names, it lists whom you trust.
+    Trust(Grantees),
+    /// Let colleagues run native commands here, confined
+    ///
+    /// Their tasks read the system's programs and write only their own folder. That is weaker than
+    /// the sandbox: lend only to people whom you know. The time is a gift, and your rules hold. A
+    /// borrower has to `trust` this device too. Lending again replaces the options, and restarts
+    /// that borrower's tasks if they differ.
+    ///
+    /// Without names, it lists borrowers and lenders, with their hours.
+    Lend {
+        #[command(flatten)]
+        devices: Grantees,
+        #[command(flatten)]
+        extras: Extras,
+    },
     /// Run a Python script or a WebAssembly program on the mesh
     #[command(after_help = help::RUN_EXAMPLES, help_template = help::EXAMPLES_FIRST)]
     Run(Box<Run>),

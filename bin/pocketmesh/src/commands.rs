@@ -28,6 +28,7 @@ mod infer;
 mod job;
 mod keep;
 mod ledger;
+mod lend;
 mod mesh;
 mod model;
 mod native;
@@ -47,6 +48,7 @@ mod storage;
 mod study;
 mod support;
 mod testnet;
+mod trust;
 mod upgrade;
 mod wallet;
 
@@ -94,6 +96,8 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Mesh(command) => mesh::dispatch(&context, command).await,
         Command::Fleet(command) => fleet::dispatch(&context, command).await,
         Command::Native(command) => native::dispatch(&context, command).await,
+        Command::Trust(devices) => trust::run(&context, &devices).await,
+        Command::Lend { devices, extras } => lend::run(&context, &devices, extras).await,
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
         Command::Programs { compile: None } => programs::list(&context),

@@ -4,7 +4,7 @@ use crate::cli::Global;
 use crate::exit::{Error, Outcome};
 use pocketmesh_api::{Client, FleetMember};
 use pocketmesh_io::spawn_blocking;
-use pocketmesh_node::Home;
+use pocketmesh_node::{Home, home::layout::MESH_PASS};
 use pocketmesh_types::text::quoted;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
@@ -68,6 +68,11 @@ impl Context {
     /// Opens the data folder, which must be initialised.
     pub fn home(&self) -> Result<Home, Error> {
         Ok(Home::open(&self.dir)?)
+    }
+
+    /// Whether this device has entered a closed mesh. This needs no daemon.
+    pub fn is_in_closed_mesh(&self) -> bool {
+        MESH_PASS.path(&self.dir).exists()
     }
 
     /// Makes other commands that edit the settings wait until the value is dropped, so that no

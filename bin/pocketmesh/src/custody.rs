@@ -41,7 +41,7 @@ impl Ticket {
             return Ok(None);
         };
         // The custodian's own default must not send private data to strangers.
-        let is_private = context.home()?.config().jobs.fleet_only;
+        let is_private = context.home()?.config().jobs.fleet_only && !request.job.trusted_only;
         request.job.fleet_only = request.job.fleet_only.or(is_private.then_some(true));
         let job = Hash::of(&serde_json::to_vec(&request.job).map_err(Error::failed)?);
         let ticket = Self(

@@ -12,7 +12,7 @@ const SPEEDUP_ENOUGH: f64 = 1.5;
 /// From this share of all runs on, repeated ones are the main reason. *Guess*.
 const REPEATED_MANY: f64 = 0.25;
 
-/// The gain of a job that has ended, and advice if it is small. Empty if it is not known.
+/// The gain of a job that has ended, and advice if it could be larger. Empty if it is not known.
 pub fn lines(job: &JobSummary) -> Vec<String> {
     let alone = job.alone_ms.map(Duration::from_millis);
     let has_hired = matches!(job.regime, CheckedBy::Audits(Regime::Middle | Regime::Big));
@@ -34,7 +34,7 @@ pub fn lines(job: &JobSummary) -> Vec<String> {
             100.0 * repeated
         ),
     ];
-    if speedup < SPEEDUP_ENOUGH {
+    if speedup < SPEEDUP_ENOUGH || (has_hired && repeated >= REPEATED_MANY) {
         lines.push(advice(job, repeated).into());
     }
     lines
@@ -48,8 +48,10 @@ fn advice(job: &JobSummary, repeated: f64) -> &'static str {
         }
         CheckedBy::Replicas => "each task ran several times: leave out --replicas",
         CheckedBy::Audits(Regime::Big) => {
-            "if you trust the workers, --assume-saboteurs 0 saves checks"
+            "`pocketmesh trust NAME` saves the checks of workers whom you know"
         }
-        CheckedBy::Audits(_) => "a job of more and shorter tasks needs fewer checks",
+        CheckedBy::Audits(_) => {
+            "more and shorter tasks need fewer checks, and `pocketmesh trust NAME` none"
+        }
     }
 }

@@ -19,6 +19,7 @@ mod failed;
 mod fold;
 mod fresh_folder;
 mod gain;
+mod grants;
 mod input_files;
 mod inputs;
 mod job_files;
@@ -54,6 +55,7 @@ mod which_peer;
 mod whole_file;
 
 use cli::{Cli, Command};
+use pocketmesh_node::native::{INIT_COMMAND, init_main};
 use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
 use std::process::ExitCode;
 use tokio::runtime::Builder;
@@ -69,13 +71,13 @@ fn main() -> ExitCode {
     // the memory limit of an executor. This must come before the first allocation.
     #[cfg(target_env = "musl")]
     mimalloc::option_set(mimalloc::sys::mi_option_arena_eager_commit, 0);
-    // An executor seals itself off at once, so it must start without threads, open files or a
-    // runtime.
-    if std::env::args_os()
-        .nth(1)
-        .is_some_and(|command| command == EXECUTOR_COMMAND)
-    {
-        return pocketmesh_node::executor_main();
+    // These seal themselves off at once, so they must start without threads, open files or a runtime.
+    match std::env::args_os().nth(1) {
+        Some(command) if command == EXECUTOR_COMMAND => return pocketmesh_node::executor_main(),
+        Some(command) if command == INIT_COMMAND => {
+            return init_main().unwrap_or_else(|error| exit::Error::failed(error).report());
+        }
+        _ => {}
     }
     survive_forbidden_calls();
     let cli = match Cli::of_process() {

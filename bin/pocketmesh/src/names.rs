@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use pocketmesh_api::mesh::GET_NAMES;
-use pocketmesh_node::home::{in_ascii, layout::MESH_PASS};
+use pocketmesh_node::home::in_ascii;
 use pocketmesh_types::PeerId;
 use std::{borrow::Cow, collections::BTreeMap, sync::OnceLock, time::Duration};
 
@@ -21,7 +21,7 @@ struct Names(BTreeMap<String, (PeerId, String)>);
 
 /// Asks the daemon. In an open mesh that would cost each command a request for nothing.
 pub async fn load(context: &Context) {
-    if !MESH_PASS.path(&context.dir).exists() {
+    if !context.is_in_closed_mesh() {
         return;
     }
     let client = context.client();

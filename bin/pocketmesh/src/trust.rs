@@ -2,7 +2,7 @@
 //! claims it refuted.
 
 use crate::quantity;
-use pocketmesh_api::{CheckedBy, Cost, Promise};
+use pocketmesh_api::{CheckedBy, Cost, Promise, Unchecked};
 use pocketmesh_types::Regime;
 
 /// How many refuted workers are named.
@@ -17,6 +17,9 @@ pub fn errors(promise: &Promise) -> String {
         ""
     };
     match (promise.regime, bound) {
+        _ if promise.on_trust => {
+            "no bound: the results of devices that you trust are not checked".into()
+        }
         (CheckedBy::Audits(Regime::Small), _) => {
             format!("no wrong results{condition}: this device checks every task")
         }
@@ -33,6 +36,11 @@ pub fn errors(promise: &Promise) -> String {
         ),
         (_, None) => "not known yet".into(),
     }
+}
+
+/// The same, or whose results were not checked.
+pub fn errors_with(promise: &Promise, unchecked: &[Unchecked]) -> String {
+    Unchecked::sentence(unchecked).unwrap_or_else(|| errors(promise))
 }
 
 /// Describes what a job's verification has cost so far, in a few lines.

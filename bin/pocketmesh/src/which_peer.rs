@@ -6,14 +6,22 @@ use pocketmesh_types::PeerId;
 
 /// The peer with this id, the only known one with this short name, or a member of a closed mesh.
 pub fn among(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
+    let found = by_id(name, known).or_else(|| crate::names::find(name));
+    found.ok_or_else(|| {
+        Error::usage(format!(
+            "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
+            one_line(name)
+        ))
+    })
+}
+
+/// The same without the names of members.
+pub fn by_id(name: &str, known: impl IntoIterator<Item = PeerId>) -> Option<PeerId> {
     let short = name.trim_start_matches('…');
     let mut matching = known.into_iter().filter(|peer| peer.short() == short);
     match (name.parse(), matching.next(), matching.next()) {
-        (Ok(peer), ..) | (_, Some(peer), None) => Ok(peer),
-        _ => crate::names::find(name).ok_or_else(|| Error::usage(format!(
-            "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
-            one_line(name)
-        ))),
+        (Ok(peer), ..) | (_, Some(peer), None) => Some(peer),
+        _ => None,
     }
 }
 

@@ -16,10 +16,10 @@ pub struct Estimate {
     /// Milliseconds on this device alone, even if it takes no part.
     pub here_ms: u64,
     /// Milliseconds on this device and those of its fleet that work for the job. Absent if none of
-    /// them does.
+    /// them does, or if trusted devices work too.
     pub fleet_ms: Option<u64>,
-    /// Milliseconds on all devices that work for the job. Absent if no stranger does.
+    /// Milliseconds on all devices that work for the job. Absent if only the fleet does.
     pub mesh_ms: Option<u64>,
-    /// The processor time of strangers, in milliseconds, with their checks of each other.
+    /// The processor time of paid workers, in milliseconds, with their checks of each other.
     pub strangers_ms: u64,
 }

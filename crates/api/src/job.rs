@@ -1,7 +1,10 @@
 //! A job as its owner sees it: a summary, the details, and its events.
 
 use crate::endpoint::{Endpoint, Job, Json, Lines, Query};
-use crate::{CheckedBy, Cost, Estimate, FailedTask, Promise, Spending, transfer::Transfer};
+use crate::{
+    CheckedBy, Cost, Estimate, FailedTask, Finding, Promise, Spending, Unchecked,
+    transfer::Transfer,
+};
 use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -119,6 +122,9 @@ pub struct JobSummary {
     /// Absent unless data is on its way to the workers, or from them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<JobTransfer>,
+    /// One warning for each trusted worker of this job whose trust a wrong result has suspended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspensions: Vec<Finding>,
 }
 
 /// The data that a job moves just now.
@@ -205,6 +211,9 @@ pub struct JobDetail {
     pub files: Option<u64>,
     /// The error rate that the owner may rely on.
     pub promise: Promise,
+    /// Whose results were accepted on trust.
+    #[serde(default)]
+    pub unchecked: Vec<Unchecked>,
     /// The executions that the verification has taken so far.
     pub cost: Cost,
     /// The cost in credits.

@@ -49,6 +49,7 @@ pub mod submit;
 pub mod support;
 pub mod task;
 pub mod transfer;
+pub mod trust;
 pub mod verification;
 pub mod wallet;
 pub mod why;
@@ -90,6 +91,7 @@ pub use submit::{
     Submitted,
 };
 pub use task::{JobTask, RerunJob, TaskStream};
+pub use trust::{TrustStatus, Unchecked};
 pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
 pub use wallet::{Account, ServiceTurnover, Spending, Wallet};
 pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong};

@@ -1,6 +1,6 @@
 //! Where native tasks may run. No request can change that: specs/native.md §1.
 
-use crate::endpoint::Endpoint;
+use crate::{endpoint::Endpoint, trust::Lender};
 use pocketmesh_types::PeerId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,12 @@ pub struct NativeStatus {
     pub devices: Vec<NativeDevice>,
     /// Whether the daemon runs as root. Then no native task runs here.
     pub is_root: bool,
+    /// The cores of the connected lenders that this device trusts. Only a job with `trusted_only`
+    /// gets them.
+    #[serde(default)]
+    pub lent_slots: u32,
+    #[serde(default)]
+    pub lenders: Vec<Lender>,
 }
 
 /// This device, or a member of its fleet.

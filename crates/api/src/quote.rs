@@ -29,6 +29,9 @@ pub struct Quote {
     /// Whether the job stays in the fleet, by its request or by the setting `jobs.fleet_only`.
     #[serde(default)]
     pub fleet_only: bool,
+    /// Whether it stays with the fleet and the devices that the owner trusts.
+    #[serde(default)]
+    pub trusted_only: bool,
     /// The error rate if the peers that are connected now share the job.
     pub promise: Promise,
     /// The highest price of a seat, in nano-credits per gigafuel.

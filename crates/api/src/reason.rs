@@ -18,6 +18,7 @@ pub mod relay;
 pub mod sites;
 pub mod storage;
 pub mod studies;
+pub mod trust;
 
 use crate::Finding;
 

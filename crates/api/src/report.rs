@@ -1,6 +1,6 @@
 //! `report.json`: how the result in a result folder was produced.
 
-use crate::{Cost, JobState, Promise, Spending, WorkerRow};
+use crate::{Cost, JobState, Promise, Spending, Unchecked, WorkerRow};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, PeerId, ProfileId, UnixTime, outcome::Output,
 };
@@ -29,6 +29,9 @@ pub struct Report {
     pub provisional: bool,
     /// The error rate that the owner may rely on.
     pub promise: Promise,
+    /// Whose results were accepted on trust.
+    #[serde(default)]
+    pub unchecked: Vec<Unchecked>,
     pub cost: Cost,
     /// The cost in credits.
     pub spending: Spending,
@@ -105,6 +108,9 @@ pub struct TaskResult {
     pub exit_code: Option<i32>,
     /// The length of its standard output in bytes.
     pub stdout: u64,
+    /// The trusted worker or lender on whose word the result rests. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted: Option<PeerId>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<InputPart>,
 }

@@ -4,6 +4,7 @@ use crate::client::{Outgoing, Reply};
 use crate::endpoint::{ClientInput, Endpoint, Input, Job, Lines, Raw};
 use crate::server::{Incoming, Operation};
 use crate::{Answer, Report, TaskFiles};
+use pocketmesh_types::PeerId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -72,6 +73,9 @@ pub struct OutputHead {
     pub path: Option<String>,
     /// The values of `{index}` in all tasks that read this file; without a file, in this task.
     pub parts: Range<u64>,
+    /// The trusted worker or lender on whose word the result rests. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted: Option<PeerId>,
 }
 
 /// Selects the results that a request for a job's output returns.

@@ -43,6 +43,8 @@ pub struct Status {
     #[serde(default)]
     pub native: crate::NativeStatus,
     #[serde(default)]
+    pub trust: crate::TrustStatus,
+    #[serde(default)]
     pub exit: crate::exit::ExitStatus,
     #[serde(default)]
     pub working: Vec<crate::earnings::Engagement>,

@@ -101,6 +101,14 @@ pub struct SubmitJob {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub fleet_only: Option<bool>,
+    /// Whether only this device, its fleet and the devices that it trusts may run tasks. It overrides
+    /// the setting `jobs.fleet_only`. A native job reaches lenders only with this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trusted_only: bool,
+    /// Whether the results of trusted devices are checked like those of strangers. Two or more
+    /// replicas, a target other than the default, and a checking program imply this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub check_trusted: bool,
     /// What a stranger must meet to be hired.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub require: Requirements,

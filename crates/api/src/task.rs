@@ -2,7 +2,7 @@
 
 use crate::endpoint::{COMPILE, Endpoint, Job, Json, Parameter, Path, Raw};
 use crate::{InputFile, Limits, Origin, Submitted};
-use pocketmesh_types::{BlobId, Credits, JobId, JobSpec, Outcome, TaskIndex};
+use pocketmesh_types::{BlobId, Credits, JobId, JobSpec, Outcome, PeerId, TaskIndex};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +73,9 @@ pub struct JobTask {
     /// Whether no device could finish the task. The last line of its standard error may say why.
     #[serde(default)]
     pub is_unresolved: bool,
+    /// The trusted worker or lender on whose word the result rests. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted: Option<PeerId>,
 }
 
 /// The bytes that a task read or wrote.
@@ -122,6 +125,12 @@ pub struct RerunJob {
     /// the old job, or if the setting `jobs.fleet_only` is on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fleet_only: Option<bool>,
+    /// As in a new job. The default is the old job's, unless `fleet_only` is true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trusted_only: Option<bool>,
+    /// As in a new job. The default is the old job's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_trusted: Option<bool>,
     /// The most that the new job may cost, in atto-credits. The default is the old job's budget.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget: Option<Credits>,

@@ -33,6 +33,9 @@ pub struct Promise {
     /// every wrong output.
     #[serde(default)]
     pub by_check: bool,
+    /// Whether results of trusted devices count without checks. Then there is no bound.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_trust: bool,
     /// The highest expected share of accepted results that are wrong, if saboteurs hold no more
     /// than the assumed share of seats. Absent if there is no promise against a clique.
     pub error: Option<f64>,

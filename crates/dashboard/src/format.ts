@@ -87,6 +87,7 @@ export const printable = (text: string) =>
 
 /** How many of a job's results may be wrong. specs/verification.md §9. */
 export function promised(promise: components["schemas"]["Promise"]) {
+  if (promise.on_trust) return { value: "No bound", note: "trusted devices are not checked" };
   if (promise.regime === "replicas" && promise.executions < 2)
     return { value: "Not known", note: "nobody checks the results" };
   const how = promise.by_check ? "; relies on the checking program" : "";

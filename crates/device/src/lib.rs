@@ -9,6 +9,7 @@ mod readings;
 mod reason;
 mod rules;
 pub mod sensors;
+mod speed;
 mod state;
 mod time_of_day;
 
@@ -16,5 +17,6 @@ pub use memory::total_memory;
 pub use readings::{Battery, Idle, Readings};
 pub use reason::Reason;
 pub use rules::{Hours, Rules, Weekday};
+pub use speed::core_speed;
 pub use state::{Saved, State, Verdict};
 pub use time_of_day::TimeOfDay;

@@ -443,7 +443,15 @@ impl Exchange {
     }
 
     fn admits(&self, peer: PeerId, blob: BlobId) -> bool {
-        let is_ours = || self.store.is_pinned(blob);
+        // A pin for a requester opens no blob to strangers. Our own workers may need the same bytes.
+        let is_withheld = || {
+            self.uplink.promised_to(&peer) == 0
+                && self
+                    .store
+                    .pinned_by(access::for_requesters())
+                    .contains(&blob)
+        };
+        let is_ours = || self.store.is_pinned(blob) && !is_withheld();
         self.access.lock().admits(peer, blob, is_ours, &self.uplink)
     }
 
@@ -458,20 +466,19 @@ impl Exchange {
 
     /// Restricts the outputs of a task that was run for `requester` to that peer.
     pub fn restrict(&self, outcome: &Outcome, requester: PeerId) {
-        let Outcome {
-            stdout,
-            stderr,
-            files,
-            ..
-        } = *outcome;
-        let access = Arc::clone(&self.access);
         // Short streams travel in the claim and are not stored, so nobody can ask for them.
-        [stdout, stderr]
+        [outcome.stdout, outcome.stderr]
             .iter()
             .filter(|stream| stream.len > limits::INLINE_BYTES_MAX as u64)
-            .chain([&files])
-            .for_each(|output| access.lock().restrict(output, requester));
+            .for_each(|output| self.access.lock().restrict(output, requester));
+        self.restrict_tree(outcome.files, requester);
+    }
+
+    /// The same for a list and its files.
+    pub fn restrict_tree(&self, files: Output, requester: PeerId) {
         if files.len > 0 {
+            let access = Arc::clone(&self.access);
+            access.lock().restrict(&files, requester);
             let store = self.store.clone();
             spawn_blocking(move || {
                 // If the list cannot be read, nobody can be served its files.

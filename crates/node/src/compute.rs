@@ -1,5 +1,6 @@
 //! Batch computing in the daemon: the inputs, executions, results and proofs of tasks.
 
+pub mod checkpoints;
 pub mod checks;
 pub mod followed;
 pub mod input_names;
@@ -25,8 +26,11 @@ pub mod split;
 use crate::{
     blobs::{Exchange, access::bytes_announced},
     compute::job_notes::{JobNotes, NotesTable, describe},
+    grants::GrantFiles,
     home::Config,
 };
+use checkpoints::CheckpointBlobs;
+use native::Saved;
 use outputs::Outputs;
 use parts::{InputReader, InputsRead};
 use pocketmesh_blobs::{Store, store::Usage};
@@ -89,6 +93,7 @@ pub struct Compute {
     input_reader: InputReader,
     prepared: mpsc::Sender<Prepared>,
     outputs: Outputs,
+    checkpoints: CheckpointBlobs,
     transcripts: Transcripts,
     claims: Claims,
     proof_store: ProofStore,
@@ -103,11 +108,13 @@ impl Compute {
         exchange: Exchange,
         runs: Runs,
         kept: Kept,
+        jobs: &Jobs,
     ) -> (Self, mpsc::Receiver<Prepared>) {
         let (prepared, receiver) = mpsc::channel(PREPARED_MAX);
         let compute = Self {
             input_reader: InputReader::new(store.clone()),
             outputs: Outputs::new(store.clone(), kept.results),
+            checkpoints: CheckpointBlobs::new(store.clone(), jobs),
             store,
             exchange,
             runs,
@@ -121,15 +128,25 @@ impl Compute {
         (compute, receiver)
     }
 
-    pub fn perform(&mut self, effect: Effect, peer: &Peer, config: &Config) {
+    pub fn perform(
+        &mut self,
+        effect: Effect,
+        peer: &Peer,
+        config: &Config,
+        grants: &mut GrantFiles,
+    ) {
         match effect {
             Effect::Execute(run) => self.runs.execute(run, peer, config, &self.transcripts),
             Effect::ExecuteNative(run) => {
+                let is_borrower = peer.consent().lends_to(&run.requester);
+                let loan = grants.loans().get(&run.requester).filter(|_| is_borrower);
                 self.runs
-                    .execute_native(*run, peer, config, &self.transcripts)
+                    .execute_native(*run, loan, peer, config, &self.transcripts)
             }
             Effect::EndNative(denied) => self.native().runner().end(|peer| peer == denied),
             Effect::ForgetConsent(peer) => self.native().forget_consent(peer),
+            Effect::SuspendTrust { worker, job } => grants.suspend(worker, job, peer.jobs()),
+            Effect::ReleaseCheckpoint { job, task } => self.checkpoints.release(&job, task),
             Effect::Cancel(run) => self.runs.cancel(run),
             Effect::Suspend(run) => self.runs.suspend(run),
             Effect::Resume(run) => self.runs.resume(run),
@@ -208,6 +225,19 @@ impl Compute {
         self.runs.end(finished, peer.jobs())
     }
 
+    pub fn on_checkpoint(&mut self, Saved { run, files, bytes }: Saved, peer: &Peer) -> Input {
+        if let Some(requester) = peer.client_of(run) {
+            self.exchange.restrict_tree(files, requester);
+        }
+        self.checkpoints.on_saved(files);
+        Input::Checkpointed { run, files, bytes }
+    }
+
+    pub fn review_checkpoints(&mut self, peer: &Peer) {
+        self.checkpoints.pin_undelivered(peer);
+        self.checkpoints.sweep(self.exchange.is_serving());
+    }
+
     /// The protocol is about to handle a message, and may ask to keep it, until
     /// [`on_handled`](Self::on_handled).
     pub fn on_received(
@@ -281,6 +311,11 @@ impl Compute {
             Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
                 self.outputs.keep(job, tasks)?;
             }
+            Record::Checkpointed {
+                job,
+                task,
+                checkpoint,
+            } => self.checkpoints.keep(job, *task, checkpoint.files),
             Record::Submitted {
                 job,
                 origins,

@@ -13,10 +13,16 @@ pub use requests::Request;
 use crate::{
     blobs::{FetchEnded, Holders},
     clock::{Clock, wall},
-    compute::{Compute, Prepared, runner::Finished, runs::next_finished},
+    compute::{
+        Compute, Prepared,
+        native::{Saved, is_lent},
+        runner::Finished,
+        runs::next_finished,
+    },
     credit::payments::Payments,
     device::Enforcer,
     disk::{Disk, Written},
+    grants::GrantFiles,
     home::Home,
     journal::Stored,
     measures::Measuring,
@@ -49,6 +55,7 @@ pub struct EventSources {
     /// Why payments are stopped from the start on, if they are.
     damage: Option<String>,
     finished: mpsc::Receiver<Finished>,
+    saved: mpsc::Receiver<Saved>,
     prepared: mpsc::Receiver<Prepared>,
     fetched: mpsc::Receiver<FetchEnded>,
     requests: mpsc::Receiver<Request>,
@@ -72,6 +79,7 @@ pub struct Driver {
     disk: Disk,
     payments: Payments,
     compute: Compute,
+    grants: GrantFiles,
     services: Services,
     rules: Enforcer,
     observer: Observer,
@@ -107,6 +115,7 @@ impl Driver {
         self.report_losses().await;
         self.report_names().await;
         self.report_mesh().await;
+        // This reads the grants, which the protocol needs before the first connection.
         self.check_device().await?;
         if let Some(reason) = sources.damage.take() {
             self.tell(Input::CreditFailed { reason }).await;
@@ -138,6 +147,10 @@ impl Driver {
                     self.on_journal(event).await;
                 }
                 Some(runs) = next_finished(&mut sources.finished) => self.on_finished(runs).await?,
+                Some(saved) = sources.saved.recv() => {
+                    let input = self.compute.on_checkpoint(saved, &self.peer);
+                    self.tell(input).await;
+                }
                 Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
                 Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
                 Some(request) = sources.requests.recv() => {
@@ -172,6 +185,8 @@ impl Driver {
         self.rules.save_count();
         self.services.running.relay.save();
         self.measuring.save(&self.peer);
+        self.grants
+            .save_hours(&self.peer, self.compute.native().runner());
     }
 
     /// Passes an input to the protocol, and carries out the effects.
@@ -224,7 +239,8 @@ impl Driver {
                 }
                 Effect::Compute(effect) => {
                     self.observer.on_effect(&self.peer, &effect);
-                    self.compute.perform(effect, &self.peer, self.home.config());
+                    self.compute
+                        .perform(effect, &self.peer, self.home.config(), &mut self.grants);
                 }
                 Effect::Relay(effect) => self.services.running.relay.perform(effect),
                 Effect::Storage(effect) => self.services.running.storage.perform(effect),
@@ -273,7 +289,11 @@ impl Driver {
         {
             holders.sharing = blobs.sharing(requester, is_of_member);
         }
-        holders.is_private |= is_of_member;
+        let is_of_borrower = holders
+            .from
+            .iter()
+            .any(|peer| self.peer.consent().lends_to(peer));
+        holders.is_private |= is_of_member || is_of_borrower;
         blobs.fetch(item, len, files_max, holders);
     }
 
@@ -427,7 +447,8 @@ impl Driver {
                 if let Ok(executed) = &end {
                     self.observer
                         .on_executed(&self.peer, run, &executed.outcome);
-                    if self.peer.is_for_stranger(run) {
+                    // A native task burns no fuel, and lent time has a count of its own.
+                    if self.peer.is_for_stranger(run) && !is_lent(&self.peer, run) {
                         self.measuring
                             .on_executed(executed.took, executed.outcome.fuel);
                     }

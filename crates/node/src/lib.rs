@@ -23,6 +23,7 @@
 //! | `credit` | payments, their history and their audit |
 //! | `journal` | the entries and checkpoints of the journal |
 //! | `compute` | inputs, executions, results and proofs of tasks |
+//! | `grants` | whom the owner trusts, and who borrows this device |
 //! | `blobs` | fetching and serving blobs |
 //! | `transfer` | the progress of a transfer, and the reason of a wait |
 //! | `admission` | the gate that keeps denied peers from all streams |
@@ -42,6 +43,7 @@ mod device;
 mod disk;
 mod driver;
 pub mod folder;
+mod grants;
 pub mod home;
 mod journal;
 mod measures;
@@ -56,6 +58,7 @@ pub use control::{DEFAULT_CEILING, loopback};
 pub use device::inspect_rules;
 pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrade};
 pub use driver::LoopError;
+pub use grants::{can_lend, trust};
 pub use home::Home;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;

@@ -12,5 +12,6 @@ pub mod reasons;
 pub mod report;
 pub mod reputation;
 pub mod support;
+pub mod trust;
 pub mod wallet;
 pub mod why;

@@ -23,7 +23,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Share this device",
         &[
-            "provide", "support", "keep", "edge", "exit", "allow", "deny", "native",
+            "provide", "support", "lend", "keep", "edge", "exit", "allow", "deny", "native",
         ],
     ),
     (
@@ -34,6 +34,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "mesh",
             "peers",
             "fleet",
+            "trust",
             "proxy",
             "bootstrap",
             "id",

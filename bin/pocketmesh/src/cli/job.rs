@@ -173,5 +173,7 @@ pub struct Rerun {
     #[command(flatten)]
     pub privacy: Privacy,
     #[command(flatten)]
+    pub trusted: super::TrustedWorkers,
+    #[command(flatten)]
     pub task: Task,
 }

@@ -2,15 +2,17 @@
 
 use super::path;
 use clap::{Args, Subcommand};
+use pocketmesh_node::home::Size;
 use std::path::PathBuf;
 
 /// The arguments of `run` that concern only the sandbox, or strangers.
-const NOT_NATIVE: [&str; 10] = [
+const NOT_NATIVE: [&str; 11] = [
     "program",
     "confidence",
     "assume_saboteurs",
     "audit",
     "check",
+    "check_trusted",
     "replicas",
     "max_price",
     "per_gib",
@@ -49,8 +51,9 @@ pub enum Native {
 /// What makes a job native.
 #[derive(Debug, Args)]
 pub struct NativeJob {
-    /// Run ARGS as a command, outside the sandbox, on those of your devices that allow it
+    /// Run ARGS as a command, outside the sandbox, on devices that allow it
     ///
+    /// These are yours after `native allow`, and those that you `trust` and that `lend` to you.
     /// Nobody checks the results, and a task may run twice. A task finds the files of -i SRC:DST in
     /// its current folder, and leaves its own in out/. A command such as ./simulate is sent along.
     /// By default a task may take 30 days by the clock, and write 1GiB.
@@ -70,4 +73,42 @@ pub struct NativeJob {
     #[arg(long, value_name = "FILE", value_parser = path())]
     #[arg(requires = "native", conflicts_with = "program")]
     pub requirements: Option<PathBuf>,
+    /// What each native task needs, e.g. cores=4,memory=8GiB,label=gpu,command=ffmpeg; can be repeated
+    ///
+    /// Tasks go only to devices that have all of it. A task that takes more memory is ended.
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = need)]
+    #[arg(requires = "native", conflicts_with = "program")]
+    pub needs: Vec<Need>,
+    /// Pass what a native task saves in checkpoint/ to its next run, if it loses its device
+    ///
+    /// The task should look there when it starts, and close its files after each save.
+    #[arg(long, requires = "native", conflicts_with = "program")]
+    pub checkpoint: bool,
+}
+
+/// One item of `--needs`.
+#[derive(Debug, Clone)]
+pub enum Need {
+    Cores(u16),
+    Memory(Size),
+    Label(String),
+    Command(String),
+}
+
+fn need(text: &str) -> Result<Need, String> {
+    let (key, value) = text.split_once('=').unwrap_or_default();
+    let value = value.trim();
+    match key.trim() {
+        "cores" => value
+            .parse()
+            .map(Need::Cores)
+            .map_err(|_| "write a whole number of cores".into()),
+        "memory" => value
+            .parse()
+            .map(Need::Memory)
+            .map_err(|error| error.to_string()),
+        "label" => Ok(Need::Label(value.into())),
+        "command" => Ok(Need::Command(value.into())),
+        _ => Err("write cores=N, memory=SIZE, label=NAME or command=NAME".into()),
+    }
 }

@@ -118,6 +118,8 @@ pub struct Run {
     #[command(flatten)]
     pub privacy: Privacy,
     #[command(flatten)]
+    pub trusted: super::TrustedWorkers,
+    #[command(flatten)]
     pub command: super::NativeJob,
     #[command(flatten)]
     pub trust: Trust,

@@ -195,6 +195,8 @@ async fn submit(client: &Client, verification: Policy) -> Result<Submitted, Erro
         limits: Limits::default(),
         mesh: true,
         fleet_only: None,
+        trusted_only: false,
+        check_trusted: false,
         require: Default::default(),
         deadline_ms: None,
     };

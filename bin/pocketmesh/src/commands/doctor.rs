@@ -21,11 +21,7 @@ use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
 };
-use pocketmesh_node::{
-    Home, ServiceKind,
-    home::{OpenError, layout::MESH_PASS},
-    lost_journals, native, reasons,
-};
+use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, native, reasons};
 use serde::Serialize;
 
 /// The subject of findings about the contents of the data folder.
@@ -172,7 +168,7 @@ async fn daemon(context: &Context) -> Vec<Finding> {
             .and_then(|it| reach::announced(it.config(), &status)),
     );
     // The advice for a device without peers is that for an open mesh.
-    if status.peers > 0 || !MESH_PASS.path(&context.dir).exists() {
+    if status.peers > 0 || !context.is_in_closed_mesh() {
         findings.extend(earning(&status));
     }
     findings

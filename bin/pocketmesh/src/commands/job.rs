@@ -354,17 +354,29 @@ fn description(detail: &JobDetail) -> String {
     if !gain.is_empty() {
         text += &format!("gain        {}\n", gain.join("\n            "));
     }
-    text += &format!("errors      {}\n", trust::errors(&detail.promise));
+    text += &format!(
+        "errors      {}\n",
+        trust::errors_with(&detail.promise, &detail.unchecked)
+    );
     for line in trust::cost(&detail.cost)
         .into_iter()
         .chain([spending::line(&detail.spending)])
     {
         text += &format!("            {line}\n");
     }
+    for suspension in &job.suspensions {
+        text += &format!("warning     {}\n", reasons::line(suspension));
+    }
     if !detail.not_kept.is_empty() {
         let fields = one_line(&detail.not_kept.join(", "));
         text += &format!("not kept    {fields} from before the daemon's last start\n");
     }
+    text + &sections(detail)
+}
+
+/// The lists below the figures of a description.
+fn sections(detail: &JobDetail) -> String {
+    let mut text = String::new();
     if !detail.failed.is_empty() {
         text += "\nFAILED\n";
     }

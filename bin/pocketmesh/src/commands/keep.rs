@@ -12,7 +12,6 @@ use crate::{
     which_peer,
 };
 use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
-use pocketmesh_node::home::layout::MESH_PASS;
 use pocketmesh_types::size::Size;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -88,7 +87,7 @@ async fn give_space(context: &Context, size: Size) -> Result<(), Error> {
         )));
     }
     set(context, json!({ "space": size.0, "leaving": false })).await?;
-    let is_closed = MESH_PASS.path(&context.dir).exists();
+    let is_closed = context.is_in_closed_mesh();
     let users = if is_closed && context.home()?.config().provide.members {
         "The members of the mesh share all of the space, as far as the disk has room."
     } else {

@@ -17,7 +17,7 @@ use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, question};
 use pocketmesh_api::mesh::{self as api, CHANGE_MESH, GET_MESH, GET_NAMES, MeshChange};
-use pocketmesh_node::home::{device_name, layout::MESH_PASS};
+use pocketmesh_node::home::device_name;
 use serde_json::json;
 
 const LOSSES: &str = "a removed device can no longer read its backups here, and loses its credit. \
@@ -100,7 +100,7 @@ async fn apply(context: &Context, change: &MeshChange) -> Result<api::Mesh, Erro
 fn rename(context: &Context, name: String) -> Outcome {
     let name = device_name(Some(name)).map_err(Error::usage)?;
     let mut home = context.home()?;
-    if !MESH_PASS.path(&context.dir).exists() {
+    if !context.is_in_closed_mesh() {
         return Err(Error::usage(
             "devices have names only in a closed mesh: join one with --name",
         ));

@@ -5,15 +5,14 @@
 use crate::cli::Native;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
+use crate::grants::{self, unusable};
 use crate::question::confirm;
 use crate::table::{self, Table};
 use crate::terminal::one_line;
 use crate::{output, quantity};
-use pocketmesh_api::{NativeStatus, native::GET_NATIVE, rules::CHECK_RULES, status::GET_STATUS};
-use pocketmesh_node::Home;
+use pocketmesh_api::{NativeStatus, native::GET_NATIVE, status::GET_STATUS};
 use pocketmesh_node::native::{self, consent, log};
 use pocketmesh_types::{PeerId, text::quoted};
-use std::io;
 
 /// What this device is called, whatever name it has in a fleet.
 const SELF: &str = "self";
@@ -86,9 +85,7 @@ async fn apply(
     peer: PeerId,
     is_allowed: bool,
 ) -> Result<(), Error> {
-    if Home::is_in_use(&context.dir) {
-        context.client().call(CHECK_RULES, ()).await?;
-    }
+    grants::apply(context).await?;
     if context.json {
         return output::json(&serde_json::json!({ "peer": peer, "is_allowed": is_allowed }));
     }
@@ -159,13 +156,8 @@ pub fn status_line(status: &NativeStatus) -> String {
 
 fn no_member(context: &Context, device: &str) -> Error {
     Error::usage(format!(
-        "no other member has the name or id `{device}`: `{} native list` shows the devices",
+        "no other member has the name or id `{device}`: `{} native list` shows the devices, and \
+         `lend` is for those outside your fleet",
         context.program
-    ))
-}
-
-fn unusable(error: io::Error) -> Error {
-    Error::failed(format!(
-        "cannot use the data folder: {error}; check its permissions and its free space"
     ))
 }

@@ -110,6 +110,7 @@ async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) ->
             ..plan.upload(&activity, &context.client()).await?
         };
         drop(activity);
+        native::admit_lenders(context, &mut request.job)?;
         let attached = Ticket::attach(context, &mut request)?;
         let begun = submit(context, &plan, request).await?;
         ticket = attached;
@@ -369,8 +370,14 @@ pub async fn fetch(
         ),
     };
     drop(activity);
-    for line in ending::quality(&report.promise, report.cost.refuted, &report.spending) {
-        if !told.is_brief() && !told.has_said(&line) {
+    let is_brief = told.is_brief() && report.unchecked.is_empty();
+    for line in ending::quality(
+        &report.promise,
+        &report.unchecked,
+        report.cost.refuted,
+        &report.spending,
+    ) {
+        if !is_brief && !told.has_said(&line) {
             context.note(line);
         }
     }

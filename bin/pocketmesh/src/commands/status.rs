@@ -75,6 +75,8 @@ fn text(context: &Context, status: &Status) -> String {
         work.voided,
         engagements(status)
             + &super::native::status_line(&status.native)
+            + &super::trust::status_line(&status.trust)
+            + &super::lend::status_lines(&status.trust)
             + &super::exit::status_lines(&status.exit),
         jobs.active,
         jobs.finished,

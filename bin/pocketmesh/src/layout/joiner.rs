@@ -173,6 +173,7 @@ mod tests {
                         len: output.len() as u64,
                         path: None,
                         parts: index..index + 1,
+                        trusted: None,
                     }));
                     for bytes in output.as_bytes().chunks(size) {
                         joiner.push(&Piece::Bytes(bytes.into()));

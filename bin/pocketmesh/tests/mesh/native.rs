@@ -1,6 +1,7 @@
 //! Native tasks on real daemons. specs/native.md.
 
 mod device;
+mod trust;
 
 use crate::program::{assert_contains, guest, list, text_of};
 use crate::rig::{LIMIT, Testnet, poll};
@@ -200,7 +201,10 @@ fn a_task_gets_neither_the_variables_nor_the_folder_of_its_daemon() {
         .lines()
         .filter_map(|line| line.split('=').next())
         .collect();
-    assert_eq!(names, ["HOME", "LANG", "MINE", "PATH", "TMPDIR"]);
+    assert_eq!(
+        names,
+        ["HOME", "LANG", "MINE", "PATH", "POCKETMESH_CORES", "TMPDIR"]
+    );
 
     let log = fs::read_to_string(device.place.path("data/daemon.log")).expect("a log");
     if log.contains("without landlock") {

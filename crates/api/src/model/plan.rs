@@ -167,6 +167,8 @@ impl Plan {
             },
             mesh: false,
             fleet_only: None,
+            trusted_only: false,
+            check_trusted: false,
             require: Default::default(),
             deadline_ms: None,
         }

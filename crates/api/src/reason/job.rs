@@ -23,7 +23,16 @@ declare! {
         "`pocketmesh fleet list` shows which members are connected";
     NO_CONSENT = "no_consent":
         "no device that is connected and may work allows your native tasks",
-        "run `pocketmesh native allow NAME` on one; `pocketmesh native list` shows them";
+        "run `pocketmesh native allow NAME` on one of your fleet, or `pocketmesh lend NAME` on a \
+         colleague's and `pocketmesh trust NAME` here";
+    NEEDS_UNMET = "needs_unmet":
+        "no device that allows your native tasks has the cores, memory, labels, commands and \
+         Python packages that they need",
+        "ask for less with `--needs`, or install what is missing, such as uv; `pocketmesh lend` \
+         shows what lenders have, and their logs say what they lack";
+    NO_TRUSTED = "no_trusted":
+        "the job is kept to devices that you trust, and none takes it",
+        "`pocketmesh trust` shows which are connected; one with an older release needs an upgrade";
     TURN = "turn":
         "other jobs of this device were offered first, and peers accept a limited number of offers \
          a minute: this one is offered in 42 s",
@@ -41,7 +50,7 @@ declare! {
     REQUIREMENT = "requirement": "2 peers connected, and none meets `--require`", EXPLAIN;
     CHECKS_TOO_DEAR = "checks_too_dear":
         "nobody is hired, because this device would have to check nearly every result",
-        "use more and shorter tasks, or `--assume-saboteurs 0` if you trust the workers";
+        "use more and shorter tasks, or `pocketmesh trust NAME` for workers whom you know";
     UPLOAD_TOO_SLOW = "upload_too_slow":
         "nobody is hired, because the upload would take longer than the job",
         "send less data, or submit the job from a device with a faster line";

@@ -200,6 +200,8 @@ fn job(input: Input) -> SubmitJob {
         },
         mesh: true,
         fleet_only: None,
+        trusted_only: false,
+        check_trusted: false,
         deadline_ms: Some(7_200_000),
         require: Default::default(),
     }

@@ -46,6 +46,7 @@ pub fn summary(n: u8) -> JobSummary {
         alone_ms: None,
         paused: false,
         ending: false,
+        suspensions: Vec::new(),
         transfer: None,
         estimate: Some(Estimate {
             task_us: 250_000,
@@ -79,6 +80,7 @@ pub fn promise() -> Promise {
         error: Some(0.001),
         clique_error: None,
         by_check: false,
+        on_trust: false,
         saboteurs: 0.2,
         auditors: Some(Auditors::Mesh),
         window: 1_000,
@@ -192,6 +194,7 @@ pub fn status() -> Status {
         native: Default::default(),
         exit: Default::default(),
         working: Default::default(),
+        trust: Default::default(),
     }
 }
 
@@ -216,6 +219,7 @@ pub fn detail() -> JobDetail {
             text: "offered".into(),
         }],
         not_kept: Vec::new(),
+        unchecked: Vec::new(),
     }
 }
 
@@ -344,8 +348,10 @@ pub fn report(job: JobSummary) -> Report {
             state: TaskState::Failed,
             stdout: 7,
             input: failed().input,
+            trusted: None,
         }],
         not_kept: Vec::new(),
+        unchecked: Vec::new(),
     }
 }
 
@@ -402,6 +408,7 @@ pub fn task(id: JobId, index: u64) -> JobTask {
             files: empty,
             files_bytes: 0,
         }),
+        trusted: None,
     }
 }
 

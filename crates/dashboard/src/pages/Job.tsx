@@ -99,7 +99,14 @@ function timeNote(job: JobDetail["summary"]): string {
   return expectedMs ? `about ${span(expectedMs)} of work` : `from ${clock(job.created)}`;
 }
 
-function Figures({ job: { summary, spending, promise } }: { job: JobDetail }) {
+function uncheckedNote(unchecked: JobDetail["unchecked"]) {
+  if (!unchecked?.length) return {};
+  const results = unchecked.reduce((sum, it) => sum + it.results, 0);
+  const names = unchecked.map((it) => it.name + (it.is_suspended ? " (trust suspended)" : ""));
+  return { note: `not checked: ${count(results, "result")} of ${names.join(", ")}` };
+}
+
+function Figures({ job: { summary, spending, promise, unchecked } }: { job: JobDetail }) {
   const { finished, created } = summary;
   return (
     <dl class="figures">
@@ -118,7 +125,7 @@ function Figures({ job: { summary, spending, promise } }: { job: JobDetail }) {
         value={number(nano(spending.owed) + nano(spending.levels))}
         note={costNote(spending)}
       />
-      <Figure label="Wrong results" {...promised(promise)} />
+      <Figure label="Wrong results" {...promised(promise)} {...uncheckedNote(unchecked)} />
     </dl>
   );
 }

@@ -9,7 +9,7 @@
 //! 5. While the owner's rules pause this device, co-fetchers and strangers get nothing more.
 
 use pocketmesh_blobs::{Recent, Uplink};
-use pocketmesh_types::{BlobId, Outcome, Output, PeerId, TaskInput};
+use pocketmesh_types::{BlobId, Checkpoint, Hash, Outcome, Output, PeerId, TaskInput};
 use pocketmesh_wire::{Message, message::NativeLease};
 use std::sync::Arc;
 
@@ -112,6 +112,11 @@ impl AccessControl {
     }
 }
 
+/// The owner under which a worker pins the blobs that its requesters have yet to fetch.
+pub fn for_requesters() -> Hash {
+    Hash::of(b"pocketmesh blobs that wait for their requesters")
+}
+
 /// The total length of the blobs that a message names to its receiver. For a job's input files, the
 /// message has only the length of their list, so they count as the most that they may have.
 pub fn bytes_announced(message: &Message) -> u64 {
@@ -122,6 +127,7 @@ pub fn bytes_announced(message: &Message) -> u64 {
             0
         }
     };
+    let of_checkpoint = |it: &Checkpoint| it.files.len.saturating_add(it.bytes);
     let of_outcome = |outcome: &Outcome| {
         let Outcome {
             stdout,
@@ -147,7 +153,17 @@ pub fn bytes_announced(message: &Message) -> u64 {
         Message::Assign(assign) => assign
             .tasks
             .iter()
-            .map(|assigned| of_input(&assigned.input))
+            .flat_map(|it| {
+                [
+                    of_input(&it.input),
+                    it.checkpoint.as_deref().map_or(0, of_checkpoint),
+                ]
+            })
+            .fold(0, u64::saturating_add),
+        Message::NativeReport(report) => report
+            .tasks
+            .iter()
+            .filter_map(|held| held.checkpoint.as_ref().map(of_checkpoint))
             .fold(0, u64::saturating_add),
         Message::Void(void) => of_input(&void.input),
         Message::Claim(claim) => claim

@@ -1,10 +1,12 @@
 //! Joins the runner of native tasks with the store and the event loop. specs/native.md.
 
 use super::input_paths::Namer;
-use super::runner::{Finished, not_stored};
+use super::runner::{Fault, Finished, not_stored};
 use crate::blobs::trees;
 use pocketmesh_blobs::{Durability, Store};
-use pocketmesh_native::{self as native, Blobs, Ended, Lane, Runner, Setup, Task, consent};
+use pocketmesh_native::{
+    self as native, Blobs, Ended, Lane, Runner, Setup, Task, consent, loans::Loan,
+};
 use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};
 use pocketmesh_sandbox::{Failure, Tap};
 use pocketmesh_types::{BlobId, Output, PeerId, TaskIndex, Tree};
@@ -15,15 +17,31 @@ use std::{
 };
 use tokio::sync::mpsc;
 
+/// Checkpoints that wait for the event loop. Beyond this number, their tasks wait.
+const SAVED_MAX: usize = 64;
+
+/// A checkpoint whose files are in the store.
+pub struct Saved {
+    pub run: RunId,
+    pub files: Output,
+    pub bytes: u64,
+}
+
 /// The native tasks on this device. Their ends arrive among those of the sandbox.
 pub struct NativeRuns {
     dir: PathBuf,
     me: PeerId,
     runner: Runner,
+    saved: mpsc::Sender<Saved>,
 }
 
 impl NativeRuns {
-    pub fn new(dir: &Path, me: PeerId, store: Store, finished: mpsc::Sender<Finished>) -> Self {
+    pub fn new(
+        dir: &Path,
+        me: PeerId,
+        store: Store,
+        finished: mpsc::Sender<Finished>,
+    ) -> (Self, mpsc::Receiver<Saved>) {
         let on_done = move |id, ended: io::Result<Ended>| {
             let executed = ended.map(|ended| Executed {
                 outcome: ended.outcome,
@@ -31,13 +49,16 @@ impl NativeRuns {
                 took: ended.took,
             });
             // This fails only when the daemon stops.
-            let _ = finished.blocking_send((RunId(id), executed.map_err(failure_of)));
+            let _ = finished.blocking_send((RunId(id), executed.map_err(fault_of)));
         };
-        Self {
+        let (saved, receiver) = mpsc::channel(SAVED_MAX);
+        let runs = Self {
             dir: dir.into(),
             me,
             runner: Runner::new(dir, me, Stored(store, Namer::default()), on_done),
-        }
+            saved,
+        };
+        (runs, receiver)
     }
 
     pub fn runner(&self) -> &Runner {
@@ -57,13 +78,26 @@ impl NativeRuns {
         }
     }
 
-    pub fn execute(&self, execution: NativeRun, tap: Option<Tap>) {
+    /// Without a `loan`, a confined task gets only the system's programs.
+    pub fn execute(&self, execution: NativeRun, loan: Option<&Loan>, tap: Option<Tap>) {
         let NativeRun {
             run,
             native,
             job,
             requester,
+            is_confined,
+            memory,
+            checkpoint,
         } = execution;
+        let saved = self.saved.clone();
+        let on_checkpoint = move |files, bytes| {
+            // This fails only when the daemon stops.
+            let _ = saved.blocking_send(Saved {
+                run: run.run,
+                files,
+                bytes,
+            });
+        };
         let task = Task {
             job,
             setup: Setup {
@@ -71,6 +105,7 @@ impl NativeRuns {
                 native,
                 env: run.env,
                 files: run.files,
+                confinement: is_confined.then(|| loan.cloned().unwrap_or_default()),
             },
             command: run.args,
             named_input: run.named_input,
@@ -78,6 +113,9 @@ impl NativeRuns {
             input_name: run.input_name,
             limits: run.limits,
             tap: tap.map(|tap| Box::new(move |at, piece: &[u8]| tap.write(at, piece)) as _),
+            memory,
+            checkpoint,
+            on_checkpoint: Some(Box::new(on_checkpoint)),
         };
         let lane = if requester == self.me {
             Lane::Own
@@ -88,12 +126,22 @@ impl NativeRuns {
     }
 }
 
-fn failure_of(error: io::Error) -> Failure {
+/// Whether a run is the native task of a borrower.
+pub fn is_lent(peer: &Peer, run: RunId) -> bool {
+    let id = peer.lease_of(run);
+    peer.taken_leases()
+        .any(|(&it, lease)| Some(it) == id && lease.terms().is_loan())
+}
+
+fn fault_of(error: io::Error) -> Fault {
     if error.kind() == io::ErrorKind::QuotaExceeded {
-        return Failure::NotStored(error);
+        return Fault::Failed(Failure::NotStored(error));
     }
     tracing::warn!(%error, "failed to run a native task");
-    Failure::Host(error.to_string())
+    match error.kind() {
+        io::ErrorKind::Unsupported => Fault::Unfit,
+        _ => Fault::Failed(Failure::Host(error.to_string())),
+    }
 }
 
 struct Stored(Store, Namer);

@@ -596,6 +596,7 @@ mod tests {
             stderr: None,
             workers: vec![],
             input_len: 0,
+            trusted: None,
         };
         results
             .put(&job, &[task(0), task(1), task(2)])

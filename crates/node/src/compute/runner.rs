@@ -24,7 +24,15 @@ pub const QUEUE_LEN: usize = 4096;
 const STDIN_HELD_BYTES: u64 = 64 << 10;
 
 /// The end of an execution.
-pub type Finished = (RunId, Result<Executed, Failure>);
+pub type Finished = (RunId, Result<Executed, Fault>);
+
+/// Why an execution has no outcome.
+#[derive(Debug)]
+pub enum Fault {
+    Failed(Failure),
+    /// This device lacks something that a native task needs.
+    Unfit,
+}
 
 /// A tree of files, and the id of its list.
 type NamedTree = (BlobId, Arc<Tree>);
@@ -269,7 +277,11 @@ impl TaskRunner {
         self.tickets.lock().remove(&run);
         // The channel holds as many results as the executor accepts tasks, and its receiver lives
         // as long as the daemon.
-        if self.finished.try_send((run, result)).is_err() {
+        if self
+            .finished
+            .try_send((run, result.map_err(Fault::Failed)))
+            .is_err()
+        {
             tracing::error!("lost a finished task: the queue to the event loop is full");
         }
     }

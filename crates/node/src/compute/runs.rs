@@ -3,15 +3,15 @@
 
 use super::{
     last_words::LastWords,
-    native::NativeRuns,
+    native::{NativeRuns, is_lent},
     pins,
     provisional::{PieceSender, Transcripts},
-    runner::{Finished, TaskRunner},
+    runner::{Fault, Finished, TaskRunner},
 };
 use crate::{blobs::trees, home::Config};
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::priority::Unpaid;
-use pocketmesh_native::Lane;
+use pocketmesh_native::{Lane, loans::Loan};
 use pocketmesh_protocol::{
     Peer,
     compute::{Executed, NativeRun, NoOutcome, Run, RunId, jobs::Jobs},
@@ -41,8 +41,8 @@ struct OwnRun {
 
 #[derive(Debug, Clone)]
 enum Execution {
-    Sandboxed(Run),
-    Native(NativeRun),
+    Sandboxed(Box<Run>),
+    Native(Box<NativeRun>),
 }
 
 /// The executions on this device, for its owner and for other peers.
@@ -84,7 +84,7 @@ impl Runs {
     /// Starts an execution. If it is of our own job, its provisional output goes to `transcripts`.
     pub fn execute(&mut self, run: Run, peer: &Peer, config: &Config, transcripts: &Transcripts) {
         if peer.jobs().task_of(&run.run).is_some() {
-            self.remember(run.run, Execution::Sandboxed(run.clone()));
+            self.remember(run.run, Execution::Sandboxed(run.clone().into()));
         }
         let priority = self.priority_of(run.run, peer, config);
         self.executor
@@ -97,18 +97,22 @@ impl Runs {
     pub fn execute_native(
         &mut self,
         execution: NativeRun,
+        loan: Option<&Loan>,
         peer: &Peer,
         config: &Config,
         transcripts: &Transcripts,
     ) {
         if execution.requester == peer.me() {
-            self.remember(execution.run.run, Execution::Native(execution.clone()));
+            self.remember(
+                execution.run.run,
+                Execution::Native(execution.clone().into()),
+            );
         }
         let runner = self.native.runner();
         runner.set_cores(Lane::Own, config.jobs.cores().max(1).into());
         runner.set_cores(Lane::Members, peer.capacity().slots().into());
         let tap = self.listen(&execution.run, peer, config, transcripts);
-        self.native.execute(execution, tap);
+        self.native.execute(execution, loan, tap);
     }
 
     pub fn native(&self) -> &NativeRuns {
@@ -157,7 +161,8 @@ impl Runs {
         }
         // A requester could read the output and stop the job before it owes anything. That would
         // evade the owner's limit on unpaid work.
-        if config.provide.unpaid != Unpaid::Idle && !peer.is_for_member(run) {
+        if config.provide.unpaid != Unpaid::Idle && !peer.is_for_member(run) && !is_lent(peer, run)
+        {
             return None;
         }
         Some(
@@ -239,7 +244,11 @@ impl Runs {
         }
         self.own.remove(&run);
         let last_words = self.last_words.remove(&run);
-        Some(result.map_err(|failure| {
+        Some(result.map_err(|fault| {
+            // An explanation would end the task, which another device may be able to run.
+            let Fault::Failed(failure) = fault else {
+                return NoOutcome::ProgramRefused;
+            };
             let unexplained = no_outcome(&failure);
             last_words.map_or(unexplained, |words| {
                 NoOutcome::Explained(words.explained(&explain(&failure)))
@@ -248,10 +257,12 @@ impl Runs {
     }
 
     /// Pins what a task of our own has written. Returns whether the store had room for all of it.
-    fn keep_result(&self, job: &JobId, result: &Result<Executed, Failure>) -> bool {
+    fn keep_result(&self, job: &JobId, result: &Result<Executed, Fault>) -> bool {
         match result {
             Ok(executed) => self.keep_outputs(job, &executed.outcome),
-            Err(Failure::NotStored(error)) => error.kind() != io::ErrorKind::QuotaExceeded,
+            Err(Fault::Failed(Failure::NotStored(error))) => {
+                error.kind() != io::ErrorKind::QuotaExceeded
+            }
             Err(_) => true,
         }
     }
@@ -282,8 +293,8 @@ impl Runs {
         for own in self.own.values_mut() {
             if own.needs_more_than.take_if(|bytes| room > *bytes).is_some() {
                 match own.run.clone() {
-                    Execution::Sandboxed(run) => self.runner.execute(run, Priority::Normal, None),
-                    Execution::Native(run) => self.native.execute(run, None),
+                    Execution::Sandboxed(run) => self.runner.execute(*run, Priority::Normal, None),
+                    Execution::Native(run) => self.native.execute(*run, None, None),
                 }
             }
         }

@@ -20,7 +20,7 @@ pub async fn check_new(server: &ControlServer, prepared: &PreparedJob) -> Answer
         options,
         ..
     } = prepared;
-    let Some(budget) = job.budget.filter(|_| !options.fleet_only) else {
+    let Some(budget) = job.budget.filter(|_| !prepared.is_free()) else {
         return Ok(None);
     };
     let ask = server.home().config().provide.price;
@@ -45,7 +45,8 @@ pub async fn check_resumed(server: &ControlServer, id: JobId, new: Option<Credit
             .jobs()
             .get(&id)
             .filter(|job| job.is_running())?;
-        if job.own_slots() > 0 || job.is_fleet_only() || has_members(driver) {
+        let is_free = job.is_fleet_only() || job.spec().is_native();
+        if job.own_slots() > 0 || is_free || has_members(driver) {
             return None;
         }
         let budget = new.or(job.budget_limit())?;

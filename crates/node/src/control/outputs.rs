@@ -71,6 +71,7 @@ fn with_head(
         len: outcome.stdout.len,
         path: path.map(Into::into),
         parts: job.index_of(tasks.start)..job.index_of(tasks.end - 1) + 1,
+        trusted: result.trusted,
     })?;
     line.push(b'\n');
     let stdout = stdout_of(result, store).map_err(io::Error::other)?;

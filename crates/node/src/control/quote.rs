@@ -34,9 +34,10 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
         tasks: job.tasks,
         starts_here: prepared.options.own_slots > 0,
         fleet_only: prepared.options.fleet_only,
+        trusted_only: prepared.options.trust.only,
         promise,
         max_price: job.max_price,
-        ceiling: if prepared.options.fleet_only {
+        ceiling: if prepared.is_free() {
             Credits(0)
         } else {
             ceiling(prepared, promise.executions)
@@ -48,7 +49,7 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
 /// Makes `jobs.ask_above` the budget of a job that only its cross-checks would take above it. This
 /// device then runs the checks that the budget does not cover, and no script has to answer.
 pub async fn fit_checks(server: &ControlServer, mut prepared: PreparedJob) -> Answer<PreparedJob> {
-    let Some(limit) = ask_above(server).filter(|_| !prepared.options.fleet_only) else {
+    let Some(limit) = ask_above(server).filter(|_| !prepared.is_free()) else {
         return Ok(prepared);
     };
     let promise = assess(server, &prepared).await?;
@@ -97,8 +98,15 @@ async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promis
     prepared.check()?;
     let JobSpec { tasks, policy, .. } = prepared.job;
     let has_check = prepared.job.check.is_some();
-    let promise = server
-        .with_driver(move |driver| promise::beforehand(driver.peer(), tasks, policy, has_check));
+    let options = prepared.options;
+    let promise = server.with_driver(move |driver| {
+        let of_checks = promise::beforehand(driver.peer(), tasks, policy, has_check);
+        if promise::will_trust(driver.peer(), options.fleet_only, options.trust) {
+            promise::on_trust(of_checks)
+        } else {
+            of_checks
+        }
+    });
     promise.await
 }
 

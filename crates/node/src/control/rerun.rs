@@ -3,7 +3,7 @@
 mod successes;
 
 use super::{
-    damage,
+    audience, damage,
     files::InputFiles,
     native, origins,
     server::ControlServer,
@@ -78,8 +78,8 @@ async fn prepare(
         check: check.map(|check| check.id),
         limits: limits_for_program(&files, &earlier, limits)?,
     };
-    let program_len = if earlier.spec.is_native() {
-        native::prepare(server, earlier.options.own_slots > 0, programs.reduce).await?;
+    let program_len = if let Some(native) = &earlier.spec.native {
+        native::prepare(server, &native.needs, options, programs.reduce).await?;
         0
     } else {
         submit::prepare(server, &programs).await?
@@ -136,11 +136,10 @@ async fn options(
     let mut all = origins::list(server, id).await?;
     all.retain(|origin| !replaced.contains(&*origin.place));
     all.extend_from_slice(&request.origins);
-    let is_private = earlier.options.fleet_only || submit::is_private(server);
+    let options = audience::of_rerun(server, request, earlier.options, earlier.spec.is_native())?;
     Ok(JobOptions {
-        fleet_only: earlier.spec.is_native() || request.fleet_only.unwrap_or(is_private),
         origins: origins::put(server, all).await?,
-        ..earlier.options
+        ..options
     })
 }
 
@@ -167,6 +166,7 @@ impl Earlier {
             options: JobOptions {
                 own_slots: job.own_slots(),
                 fleet_only: job.is_fleet_only(),
+                trust: job.trust(),
                 require: job.requirements(),
                 // The deadline of the old job may have passed.
                 deadline: None,

@@ -4,13 +4,13 @@ use super::{damage, jobs, server::ControlServer};
 use crate::{
     answers::stopping,
     driver::{Driver, Request},
-    views::{detail, earnings, members, reasons::debt, why::earning},
+    views::{detail, earnings, members, reasons::debt, trust, why::earning},
 };
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
     Work,
     earnings::Engagement,
-    status::{GET_STATUS, STOP_DAEMON},
+    status::{GET_STATUS, STOP_DAEMON, ServiceProblem},
 };
 use pocketmesh_network::Multiaddr;
 use pocketmesh_types::text::count;
@@ -141,9 +141,16 @@ fn status_of(driver: &Driver, network: String) -> Status {
         native: super::native::status_of(driver),
         exit: driver.services().running.exit.status(),
         working: engagements(driver),
-        problems: debt::problems(driver.peer().settlement().debt_limits()),
+        trust: trust::status(driver.peer(), driver.grants()),
+        problems: problems(driver),
         identity_elsewhere: driver.peer().has_double(),
     }
+}
+
+fn problems(driver: &Driver) -> Vec<ServiceProblem> {
+    let mut all = debt::problems(driver.peer().settlement().debt_limits());
+    all.extend(trust::problems(driver.peer(), driver.grants()));
+    all
 }
 
 /// For whom this device works just now, in jobs and in services.

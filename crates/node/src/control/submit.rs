@@ -2,7 +2,8 @@
 //! writes it to disk.
 
 use super::{
-    budget, files::InputFiles, naming, native, origins, programs, quote, server::ControlServer,
+    audience, budget, files::InputFiles, naming, native, origins, programs, quote,
+    server::ControlServer,
 };
 use crate::{
     answers::put_failure,
@@ -12,7 +13,7 @@ use crate::{
         results::pin_outputs,
         split::{self, Described, SplitError, SplitInput},
     },
-    views::{detail, promise},
+    views::{detail, promise, reasons, trust},
 };
 use pocketmesh_api::{
     Answer, Attached, Code, Failure, Input, JobPrograms, Limits, Refusal, RunJob, Start, SubmitJob,
@@ -88,6 +89,7 @@ async fn assemble_run(
     require_disk(server).await?;
     let mut programs = request.programs();
     let is_native = request.native.is_some();
+    let options = audience::of_new(server, &request)?;
     let limits = limits_of_new(server, &request);
     let files = InputFiles::new(&server.store, request.files).await?;
     check_input_name(&request.input_name, &request.input, &files)?;
@@ -95,8 +97,8 @@ async fn assemble_run(
     // The files come first: a program that needs more memory than they leave could never start.
     let left = files.memory_left(limits.memory, &request.input_name, divided.longest())?;
     programs.limits.memory = Some(left);
-    let program_len = if is_native {
-        native::prepare(server, !request.mesh, programs.reduce).await?;
+    let program_len = if let Some(native) = &request.native {
+        native::prepare(server, &native.needs, options, programs.reduce).await?;
         0
     } else if is_compiled && left == limits.memory {
         len_of(server, request.program)?
@@ -150,13 +152,10 @@ async fn assemble_run(
         job,
         reduce,
         options: JobOptions {
-            own_slots: own_slots(server, request.mesh),
-            fleet_only: is_native || request.fleet_only.unwrap_or_else(|| is_private(server)),
-            require: request.require,
             deadline: request
                 .deadline_ms
                 .map(|left| UnixTime(wall().0.saturating_add(left))),
-            ..JobOptions::default()
+            ..options
         },
         results: Vec::new(),
         notes: divided.notes,
@@ -207,6 +206,11 @@ pub struct PreparedJob {
 impl PreparedJob {
     pub fn id(&self) -> JobId {
         JobId(envelope::id(&self.job.clone().into()))
+    }
+
+    /// Whether all devices that may work for it do so without pay.
+    pub fn is_free(&self) -> bool {
+        self.options.fleet_only || self.job.is_native()
     }
 
     /// Checks the job, and that each level of its reduction can be a job too.
@@ -302,44 +306,30 @@ pub async fn require_disk(server: &ControlServer) -> Answer<()> {
     })
 }
 
-/// The setting `jobs.fleet_only`.
-pub fn is_private(server: &ControlServer) -> bool {
-    server.home().config().jobs.fleet_only
-}
-
-fn own_slots(server: &ControlServer, mesh: bool) -> u16 {
-    if mesh {
-        0
-    } else {
-        server.home().config().jobs.cores()
-    }
-}
-
 /// Describes a job that was just accepted.
 pub async fn submitted(
     server: &ControlServer,
     id: JobId,
     tasks: u32,
-    notes: Vec<String>,
+    mut notes: Vec<String>,
 ) -> Answer<Submitted> {
-    let outlook = move |driver: &crate::driver::Driver| {
+    let describe = move |driver: &crate::driver::Driver| {
         let view = driver.peer().jobs().get(&id)?;
-        Some((
-            promise::promise(driver.peer(), view),
-            detail::spending(driver.job_facts(), view),
-        ))
+        // A spot check may have ended after the last job, when nobody watched.
+        let suspensions = trust::suspensions(driver.peer(), driver.grants());
+        notes.extend(suspensions.map(|it| reasons::line(&it)));
+        Some(Submitted {
+            id,
+            tasks,
+            promise: promise::promise(driver.peer(), view),
+            spending: detail::spending(driver.job_facts(), view),
+            notes,
+        })
     };
-    let (promise, spending) = server
-        .with_driver(outlook)
+    server
+        .with_driver(describe)
         .await?
-        .ok_or_else(|| Failure::no_job(&id))?;
-    Ok(Submitted {
-        id,
-        tasks,
-        promise,
-        spending,
-        notes,
-    })
+        .ok_or_else(|| Failure::no_job(&id))
 }
 
 /// Converts the number in a request, in which 0 means all.

@@ -48,6 +48,7 @@ async fn describe(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<J
         is_unresolved: result
             .as_ref()
             .is_some_and(|result| result.outcome.is_none()),
+        trusted: result.as_ref().and_then(|result| result.trusted),
         outcome: result.and_then(|result| result.outcome),
     })
 }

@@ -1,6 +1,6 @@
 //! The requests that show what happens in the mesh, and why. specs/reasons.md.
 
-use super::{ControlServer, fleet, tasks};
+use super::{ControlServer, tasks};
 use crate::{
     answers::stopping,
     clock::wall,
@@ -71,12 +71,7 @@ async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {
         detail::current(driver.peer().jobs(), job).needs(wall())
     })
     .await?;
-    let mut peers = connected(server).await?;
-    if with_job(server, id, |_, job| job.is_fleet_only()).await? {
-        // A probe names the program, and a stranger could download it by that id.
-        let members = fleet::fleet(server, ()).await?.members;
-        peers.retain(|peer| members.iter().any(|member| member.peer == *peer));
-    }
+    let peers = with_job(server, id, audience).await?;
     let replies = try_join_all(peers.iter().map(|&peer| probe(server, peer, Some(needs)))).await?;
     let message = server.summary(id).await?.message;
     with_job(server, needs.job, move |driver, job| {
@@ -99,6 +94,16 @@ async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {
         }
     })
     .await
+}
+
+/// The neighbours that may see a job. A probe names the program, which they could then download.
+fn audience(driver: &Driver, job: JobView<'_>) -> Vec<PeerId> {
+    let peer = driver.peer();
+    let may_see = |id: &&PeerId| {
+        peer.is_member(id)
+            || (!job.is_fleet_only() && (!job.trust().only || peer.consent().trusts(id)))
+    };
+    peer.peers().filter(may_see).copied().collect()
 }
 
 async fn ping(server: &ControlServer, Ping { peer }: Ping) -> Answer<Pong> {
@@ -187,6 +192,9 @@ fn finding_of(
     let last_bid = driver.observer().auctions.last_bid(&job.id(), peer);
     match reply.refusal.map(Fate::Refused).or(last_bid) {
         Some(fate) => requester::of_fate(fate, needs),
-        None => reason::neighbour::WILLING.finding(),
+        // A job for trusted devices has no auction, so a will to bid does not end its wait.
+        None => detail::wait_of(driver.job_facts(), job)
+            .filter(|_| job.trust().only)
+            .unwrap_or_else(|| reason::neighbour::WILLING.finding()),
     }
 }

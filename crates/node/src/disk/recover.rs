@@ -355,6 +355,7 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         }
         Record::Released { job, removed, .. } => restorer.on_released(job, *removed)?,
         Record::Granted { .. }
+        | Record::Checkpointed { .. }
         | Record::Drawn { .. }
         | Record::Agreed { .. }
         | Record::WindowFinal { .. }

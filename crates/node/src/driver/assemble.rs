@@ -13,6 +13,7 @@ use crate::{
     device::{Device, Enforcer, settings::Settings},
     disk::{Disk, recover::Recovered, space::DiskMonitor},
     folder,
+    grants::GrantFiles,
     home::{Home, Size},
     measures::Measuring,
     services::{EventLoop, Services, Shared, chain::Plugin},
@@ -76,7 +77,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
     let me = network.peer_id();
-    let native = NativeRuns::new(home.dir(), me, store.clone(), runner.finished());
+    let (native, saved) = NativeRuns::new(home.dir(), me, store.clone(), runner.finished());
     let runs = Runs::new(
         runner,
         native,
@@ -85,8 +86,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         pieces,
         opened.dedicated,
     );
-    let proof_store = recovered.jobs.proof_store.clone();
-    let (compute, prepared) = Compute::new(store.clone(), exchange.clone(), runs, recovered.jobs);
+    let Recovered { peer, jobs, .. } = recovered;
+    let proof_store = jobs.proof_store.clone();
+    let (compute, prepared) =
+        Compute::new(store.clone(), exchange.clone(), runs, jobs, peer.jobs());
     let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
     let (event_loop, service_receiver) = EventLoop::new(network.clone());
     let handles = Handles {
@@ -108,9 +111,10 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let settings = Settings::new(Arc::clone(&handles.home));
     let driver = Driver {
         measuring: Measuring::new(&home),
+        grants: GrantFiles::new(home.dir()),
         home,
         clock: Clock::start(),
-        peer: recovered.peer,
+        peer,
         mesh: Mesh::new(network.clone(), Arc::clone(&key)),
         disk: Disk::new(recovered.files, store, opened.space, folder::entries()),
         payments: Payments::new(key),
@@ -128,6 +132,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         journal: recovered.events,
         damage: recovered.damage,
         finished,
+        saved,
         prepared,
         fetched,
         requests: request_receiver,

@@ -13,10 +13,14 @@ use pocketmesh_io::spawn_blocking;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{
     Effect, Input,
+    capacity::Equipment,
     compute::{self, Command},
     measures, membership,
 };
 use pocketmesh_types::PeerId;
+use std::sync::LazyLock;
+
+static CORE_SPEED: LazyLock<u32> = LazyLock::new(pocketmesh_device::core_speed);
 
 impl Driver {
     /// Checks the running tasks and transfers, the configuration, the rules and the disk.
@@ -40,6 +44,7 @@ impl Driver {
         self.locate_all().await;
         self.check_folder().await;
         self.check_disk().await?;
+        self.compute.review_checkpoints(&self.peer);
         self.compute.use_room();
         Ok(())
     }
@@ -79,12 +84,23 @@ impl Driver {
             Some(named) => self.handle(Input::ConsentChanged(named)),
             None => Vec::new(),
         };
+        for input in self
+            .grants
+            .reload(&self.peer, self.compute.native().runner())
+        {
+            effects.extend(self.handle(input));
+        }
         if let Some(home) = self.rules.reload_settings(&self.peer) {
             self.home = home;
             let config = self.home.config();
             self.disk.set_keep_free(config.storage.keep_free);
             let terms = Input::TermsChanged(config.provide.terms());
+            let equipment = Input::EquipmentChanged(Equipment {
+                speed: *CORE_SPEED,
+                labels: config.provide.labels.clone(),
+            });
             effects.extend(self.handle(terms));
+            effects.extend(self.handle(equipment));
         }
         // Joining a chain changes the lists, but no setting.
         let admission = self.home.admission(self.peer.me());
@@ -216,6 +232,9 @@ impl Driver {
         self.compute.stop_needless_fetches(&self.peer);
         self.owner_log.look(&self.peer);
         self.measuring.save_if_due(&self.peer);
+        self.grants
+            .save_hours(&self.peer, self.compute.native().runner());
+        self.grants.retry_lending();
         self.tell(Input::WallClock(wall())).await;
         self.disk
             .begin_chores(&self.home, &self.peer, self.compute.results());

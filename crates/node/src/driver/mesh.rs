@@ -134,7 +134,7 @@ impl Mesh {
         let members = fleet
             .flat_map(|list| &list.members)
             .map(|member| member.peer);
-        // A frugal device dials its keepers and edges only when it needs them.
+        // A frugal device dials its keepers, edges and colleagues only when it needs them.
         let clients = peer
             .services()
             .storage
@@ -146,8 +146,12 @@ impl Mesh {
         let edges = publishers
             .filter(|_| !is_frugal)
             .flat_map(|publisher| publisher.edges());
+        let grants = peer.consent().grants();
+        let granted = grants.trusted.iter().chain(grants.borrowers.keys());
+        let granted = granted.filter(|it| !is_frugal && !peer.denied().contains(it));
         let partners = members
             .chain(peer.partners())
+            .chain(granted.copied())
             .chain(keepers)
             .chain(edges)
             .chain(others)

@@ -10,6 +10,7 @@ use crate::{
     credit::payments::Payments,
     device::{Enforcer, RulesReply},
     disk::Disk,
+    grants::GrantFiles,
     home::Config,
     services::{self, Services, View},
     views::{detail::JobFacts, earnings, why::Observer},
@@ -176,6 +177,10 @@ impl Driver {
         &self.compute
     }
 
+    pub fn grants(&self) -> &GrantFiles {
+        &self.grants
+    }
+
     pub fn rules(&self) -> &Enforcer {
         &self.rules
     }
@@ -204,6 +209,7 @@ impl Driver {
             peer: &self.peer,
             flows: &self.services.blobs.flows,
             compute: &self.compute,
+            grants: &self.grants,
             network: self.network(),
             space: self.disk.space(),
             quota: self.config().storage.quota.0,

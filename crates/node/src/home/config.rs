@@ -20,9 +20,15 @@ use pocketmesh_protocol::{
     admission::{Admission, List},
 };
 use pocketmesh_text::{Limit, expand_home, lookalike};
-use pocketmesh_types::{PeerId, PerGib, Price, limits, text::excerpt};
+use pocketmesh_types::{
+    NativeNeeds, PeerId, PerGib, Price, limits,
+    native::{InvalidNative, check_names},
+    text::excerpt,
+};
 use serde::Deserialize;
-use std::{num::NonZeroUsize, path::PathBuf, sync::LazyLock, thread, time::Duration};
+use std::{
+    collections::BTreeSet, num::NonZeroUsize, path::PathBuf, sync::LazyLock, thread, time::Duration,
+};
 use toml_edit::{DocumentMut, Item, Value};
 
 /// The commented default configuration.
@@ -176,6 +182,8 @@ pub struct Provide {
     pub cores: Option<u32>,
     /// The memory for all tasks together, if set.
     pub memory: Option<Size>,
+    /// For the native tasks of the owner and the fleet.
+    pub labels: BTreeSet<String>,
     /// The price to ask, in nano-credits per gigafuel.
     pub price: Price,
     /// The least to accept for each GiB that a task moves, in nano-credits.
@@ -265,6 +273,8 @@ pub enum ConfigError {
     Network(String),
     #[error("name: {0}")]
     Name(#[from] NameError),
+    #[error("provide.labels: {0}")]
+    Labels(InvalidNative),
     /// An entry of a list is not an address.
     #[error("{0}: {1}")]
     Address(&'static str, #[source] AddressError),
@@ -300,6 +310,7 @@ impl Default for Provide {
             members: false,
             cores: None,
             memory: None,
+            labels: BTreeSet::new(),
             price: Price(DEFAULT_PRICE),
             floor_per_gib: PerGib(0),
             unpaid: Unpaid::Idle,
@@ -395,6 +406,15 @@ impl Config {
         }
     }
 
+    /// How many of the owner's native tasks with these needs fit into this device.
+    pub(crate) fn own_slots_for(&self, needs: &NativeNeeds) -> u16 {
+        needs.slots_in(
+            self.jobs.cores(),
+            MEMORY.unwrap_or(u64::MAX),
+            &self.provide.labels,
+        )
+    }
+
     /// The number of tasks that the sandbox must be able to run at once.
     pub(crate) fn executors(&self) -> u16 {
         let for_others = u16::try_from(self.provide.cores()).unwrap_or(u16::MAX);
@@ -441,6 +461,7 @@ impl Config {
 
     fn check(&self) -> Result<(), ConfigError> {
         check_network(&self.network)?;
+        check_names(&self.provide.labels).map_err(ConfigError::Labels)?;
         self.rules.check().map_err(ConfigError::Range)?;
         if self.announce.iter().any(|it| !it.starts_with('/')) {
             return Err(ConfigError::Range(

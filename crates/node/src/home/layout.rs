@@ -40,6 +40,8 @@ pub const ALL: &[Entry] = &[
     PROOFS,
     BATCHES,
     NATIVE,
+    TRUST,
+    LENT_TIME,
     MEASURES,
     ADDRESSES,
     RESET_FILES,
@@ -274,14 +276,40 @@ pub const BATCHES: Entry = Entry {
 
 pub const NATIVE: Entry = Entry {
     name: "native/",
-    contents: "the consents, log, folders and Python environments of native tasks",
+    contents: "the consents, loans, log, folders and Python environments of native tasks",
     bound: "32 MiB of [log](native.md)",
     quota: Quota::Own,
     backup: Backup::LeftOut {
-        remedy: "`pocketmesh native allow` gives a consent again",
+        remedy: "`pocketmesh native allow` and `lend` give a consent again",
     },
     restore: Restore::Kept,
     checks: &[],
+};
+
+pub const TRUST: Entry = Entry {
+    name: "trust/",
+    contents: "the devices that the owner trusts, and notes on suspended trust",
+    bound: "a file for each device ([trust](trust.md))",
+    quota: Quota::Shared,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh trust` gives it again",
+    },
+    restore: Restore::Kept,
+    checks: &[],
+};
+
+pub const LENT_TIME: Entry = Entry {
+    name: "lent.json",
+    contents: "the time that this device has lent and borrowed",
+    bound: "a number for each borrower and trusted lender",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "lent.json",
+        read: read_json::<serde_json::Map<String, serde_json::Value>>,
+        remedy: "remove it; the count begins anew",
+    }],
 };
 
 pub const MEASURES: Entry = Entry {

@@ -5,8 +5,9 @@ use crate::{
     clock::wall,
     compute::Compute,
     disk::space::DiskMonitor,
+    grants::GrantFiles,
     transfer,
-    views::{estimate::estimate, job_transfer, promise, reasons, wallet},
+    views::{estimate::estimate, job_transfer, promise, reasons, trust, wallet},
 };
 use pocketmesh_api::{
     Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
@@ -17,7 +18,7 @@ use pocketmesh_network::{DialError, Handle};
 use pocketmesh_protocol::{
     End, Peer, ReduceError,
     compute::{
-        jobs::{Jobs, reduction::Reduction, view::JobView},
+        jobs::{Jobs, lease::Relation, reduction::Reduction, view::JobView},
         status::{Phase, Summary, WaitReason, WorkerView},
     },
 };
@@ -36,6 +37,7 @@ pub struct JobFacts<'a> {
     pub flows: &'a Flows,
     /// For the notes on a job, and for whether its outputs find room.
     pub compute: &'a Compute,
+    pub grants: &'a GrantFiles,
     /// For why no peer is connected.
     pub network: &'a Handle,
     pub space: &'a DiskMonitor,
@@ -91,7 +93,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         finished: view.closed_at().filter(|_| state.is_final()),
         message: match (loss, &refusal) {
             (Some(loss), _) => reasons::line(&loss),
-            (None, Some(why)) => format!("{}; {}", standing(view), reasons::line(why)),
+            (None, Some(why)) => format!("{}; {}", standing(facts.peer, view), reasons::line(why)),
             (None, None) => message_of(facts, view, reduction, state, wait.as_ref()),
         },
         disk: None,
@@ -102,6 +104,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         transfer: flows
             .as_ref()
             .and_then(|flows| job_transfer::current(facts.network, current, flows)),
+        suspensions: trust::suspensions_in(facts.peer, facts.grants, view),
         paused: current.is_running() && current.is_paused(),
         ending: !current.is_over() && (current.is_ending() || !current.is_running()),
     })
@@ -151,7 +154,7 @@ pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
 
 /// Why no peer helps with a job that the owner's devices run.
 fn refusal_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
-    let is_at_work = view.takes_part() || view.members() > 0;
+    let is_at_work = view.takes_part() || view.believed() > 0;
     let reason = facts.peer.refusal_of(&view.id()).filter(|_| is_at_work)?;
     Some(explain(facts, view, &reason))
 }
@@ -195,10 +198,12 @@ fn message_of(
     match state {
         JobState::Waiting | JobState::Running => match wait {
             Some(wait) => reasons::line(wait),
-            None => standing(view),
+            None => standing(facts.peer, view),
         },
         JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
-        JobState::Complete if view.spec().is_native() => "every task has a result".into(),
+        JobState::Complete if view.spec().is_native() || !view.unchecked().is_empty() => {
+            "every task has a result".into()
+        }
         JobState::Complete => "every task has a verified result".into(),
         JobState::Partial => partial(view, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
@@ -247,13 +252,21 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
     if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");
     }
+    if *reason == WaitReason::NoConsent {
+        if let Some(hint) = trust::untrusted_lender(&trust::lenders(facts.peer, facts.grants)) {
+            finding.remedy += &format!("; {hint}");
+        }
+        if view.is_fleet_only() {
+            finding.remedy += "; lenders need a new job with --trusted-only";
+        }
+    }
     finding
 }
 
 /// Who works on a job.
-fn standing(view: JobView<'_>) -> String {
+fn standing(peer: &Peer, view: JobView<'_>) -> String {
     let workers = view.progress().workers;
-    let members = view.members();
+    let believed = view.believed();
     let seats = view.seats();
     if !view.is_running() {
         "about to end".into()
@@ -266,11 +279,18 @@ fn standing(view: JobView<'_>) -> String {
         "the last workers finish what they have begun, and leave".into()
     } else if workers == 0 {
         "this device runs the tasks".into()
-    } else if workers == members {
-        let devices = members + usize::from(view.takes_part());
+    } else if workers == believed {
+        let works_here = view.takes_part() && peer.consent().covers(&peer.me(), view.spec());
+        let devices = believed + usize::from(works_here);
         let devices = text::count(devices as u64, "device");
-        format!("the tasks run on {devices} of your fleet")
-    } else if members == 0 && workers < seats {
+        let is_fleet = view.live().all(|(_, it)| it.relation() == Relation::Member);
+        let whose = if is_fleet {
+            "of your fleet"
+        } else {
+            "that you trust"
+        };
+        format!("the tasks run on {devices} {whose}")
+    } else if believed == 0 && workers < seats {
         let few = WaitReason::FewWorkers {
             workers,
             seats,
@@ -365,6 +385,7 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
         summary: summary(facts, id)?,
         files: None,
         promise: promise::promise(facts.peer, view),
+        unchecked: trust::unchecked(facts.peer, facts.grants, view),
         cost: cost(facts, view),
         spending: spending(facts, view),
         workers: view.workers().into_iter().map(row_of).collect(),
@@ -467,6 +488,7 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         profile: view.spec().profile,
         provisional: !summary.state.is_final(),
         promise: promise::promise(facts.peer, view),
+        unchecked: trust::unchecked(facts.peer, facts.grants, view),
         cost: cost(facts, view),
         spending: spending(facts, view),
         tasks: summary.tasks,

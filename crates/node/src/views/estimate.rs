@@ -2,7 +2,10 @@
 
 use crate::clock::wall;
 use pocketmesh_api::Estimate;
-use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
+use pocketmesh_protocol::{
+    Peer,
+    compute::jobs::{estimate::Figures, lease::Relation, view::JobView},
+};
 use std::time::Duration;
 
 /// A younger job gets no estimate: few of its tasks have ended, and it is not known yet whether it
@@ -24,18 +27,42 @@ pub fn estimate(peer: &Peer, view: JobView<'_>, cores: u16) -> Option<Estimate> 
     // For short tasks, most of the time goes into fetching and compiling the program.
     let age_ms = wall().0.saturating_sub(view.submitted_at().0);
     let has_strangers = figures.strangers > 0.0;
+    let has_trusted = slots_of(view, &[Relation::Lender, Relation::Trusted]) > 0.0;
+    let (shared, checked_runs) = if has_strangers {
+        (figures.in_mesh(), figures.paid_runs())
+    } else {
+        (figures.in_fleet(), 0.0)
+    };
     Some(Estimate {
         task_us: millis(task * 1e3).max(1),
         runs: runs.timed(),
         here_ms: millis(figures.alone()),
-        fleet_ms: (figures.members > 0.0).then(|| millis(figures.in_fleet())),
-        mesh_ms: has_strangers.then(|| millis(figures.in_mesh()).max(age_ms)),
-        strangers_ms: if has_strangers {
-            millis(figures.paid_runs() * task)
-        } else {
-            0
-        },
+        fleet_ms: (figures.members > 0.0 && !has_trusted).then(|| millis(figures.in_fleet())),
+        mesh_ms: (has_strangers || has_trusted).then(|| millis(shared).max(age_ms)),
+        strangers_ms: millis((checked_runs + trusted_runs(view, &figures)) * task),
     })
+}
+
+/// The runs of trusted workers. The figures count them with the fleet, but they are paid.
+fn trusted_runs(view: JobView<'_>, figures: &Figures) -> f64 {
+    let believed = slots_of(
+        view,
+        &[Relation::Member, Relation::Lender, Relation::Trusted],
+    );
+    let rate = figures.members * slots_of(view, &[Relation::Trusted]) / believed.max(1.0);
+    let here = if figures.takes_part {
+        figures.here
+    } else {
+        0.0
+    };
+    figures.tasks * rate / (here + figures.members + figures.strangers).max(f64::MIN_POSITIVE)
+}
+
+fn slots_of(view: JobView<'_>, relations: &[Relation]) -> f64 {
+    let leases = view
+        .live()
+        .filter(|(_, it)| relations.contains(&it.relation()));
+    leases.map(|(_, it)| f64::from(it.slots())).sum()
 }
 
 fn millis(seconds: f64) -> u64 {

@@ -2,11 +2,11 @@
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
-use super::wallet::levels_of;
+use super::{trust, wallet::levels_of};
 use crate::compute::job_notes::JobNotes;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
-    Peer,
+    Peer, TrustOptions,
     compute::{
         jobs::{
             groups::Census,
@@ -38,6 +38,31 @@ pub fn regime_of(view: JobView<'_>) -> CheckedBy {
 
 /// The error rate that the owner of a job may rely on.
 pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
+    let may_trust = view.is_running() && will_trust(peer, view.is_fleet_only(), view.trust());
+    if may_trust || !trust::counts(peer, view).is_empty() {
+        on_trust(of_checks(peer, view))
+    } else {
+        of_checks(peer, view)
+    }
+}
+
+/// Whether a job with these options would accept some device's results without checks.
+pub fn will_trust(peer: &Peer, fleet_only: bool, options: TrustOptions) -> bool {
+    !fleet_only && !options.checks && !peer.consent().trusted().is_empty()
+}
+
+/// Spot checks give no bound, so a job with unchecked results has none.
+pub fn on_trust(promise: Promise) -> Promise {
+    Promise {
+        on_trust: true,
+        error: None,
+        clique_error: None,
+        ..promise
+    }
+}
+
+/// What the checks of a job achieve for the results that do not rest on trust.
+fn of_checks(peer: &Peer, view: JobView<'_>) -> Promise {
     // Strangers may have merged the outputs of a job that ran here.
     let level = levels_of(peer, view).find(|&level| level.hired() > 0 && !has_run_here(level));
     let view = level.filter(|_| has_run_here(view)).unwrap_or(view);
@@ -47,7 +72,7 @@ pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
     let live = if view.is_over() {
         0
     } else {
-        view.live().count() - view.members()
+        view.live().count() - view.believed()
     };
     // Before any worker has a lease, every connected peer may become one.
     let workers = match (live, view.hired()) {
@@ -114,7 +139,7 @@ pub fn beforehand(peer: &Peer, tasks: u32, policy: Policy, has_check: bool) -> P
 /// Whether only this device and its fleet have worked for a job. After a restart, the regime does
 /// not tell.
 fn is_own(view: JobView<'_>) -> bool {
-    let are_at_work = view.takes_part() || view.members() > 0;
+    let are_at_work = view.takes_part() || view.believed() > 0;
     view.hired() == 0 && (are_at_work || !view.is_running())
 }
 
@@ -130,6 +155,7 @@ fn of_replicas(seats: u8, share: f64) -> Promise {
         regime: CheckedBy::Replicas,
         error: None,
         by_check: false,
+        on_trust: false,
         clique_error: Some(share.powi(i32::from(seats))),
         saboteurs: assumed(Target::default()),
         auditors: None,
@@ -145,6 +171,7 @@ fn of_own(target: Target) -> Promise {
         regime: CheckedBy::Audits(Regime::Unknown),
         error: Some(0.0),
         by_check: false,
+        on_trust: false,
         clique_error: None,
         saboteurs: assumed(target),
         auditors: None,
@@ -185,6 +212,7 @@ fn of_middle(
         regime: CheckedBy::Audits(Regime::Middle),
         error: clique_error.is_none().then(|| error_of(target)),
         by_check: false,
+        on_trust: false,
         clique_error,
         saboteurs: share(saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
@@ -235,6 +263,7 @@ fn of_pairs(
         regime: CheckedBy::Audits(Regime::Middle),
         error: None,
         by_check: false,
+        on_trust: false,
         clique_error: Some(clique.max(of_single_seats)),
         saboteurs: share(saboteurs),
         auditors: Some(auditors),
@@ -257,6 +286,7 @@ fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Pr
         regime: CheckedBy::Audits(Regime::Big),
         error: clique_error.is_none().then(|| error_of(target)),
         by_check: false,
+        on_trust: false,
         clique_error,
         saboteurs: share(saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
@@ -282,6 +312,7 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
         regime,
         error: Some(error_of(target)),
         by_check: false,
+        on_trust: false,
         clique_error: None,
         saboteurs: share(aim(seen, target).saboteurs),
         auditors,

@@ -54,6 +54,9 @@ pub fn of_job(reason: &WaitReason, job: &Needs) -> Finding {
             refused: Some(refused),
             ..
         }
+        | WaitReason::NoTrusted {
+            refused: Some(refused),
+        }
         | WaitReason::FewWorkers {
             refused: Some(refused),
             ..
@@ -77,6 +80,8 @@ fn of_wait(reason: &WaitReason) -> Finding {
         WaitReason::IdentityElsewhere => job::IDENTITY_ELSEWHERE.finding(),
         WaitReason::NoPeers => job::NO_PEERS.finding(),
         WaitReason::NoConsent => job::NO_CONSENT.finding(),
+        WaitReason::NeedsUnmet => job::NEEDS_UNMET.finding(),
+        WaitReason::NoTrusted { .. } => job::NO_TRUSTED.finding(),
         WaitReason::NoMember => job::NO_MEMBER.finding(),
         WaitReason::Turn { left } => job::TURN.saying(format!(
             "other jobs of this device were offered first, and peers accept a limited number \

@@ -20,9 +20,7 @@ use pocketmesh_protocol::{
     FinalTask,
     compute::jobs::{Jobs, reduction::Reduction},
 };
-use pocketmesh_types::{
-    BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, TaskIndex, limits,
-};
+use pocketmesh_types::{BlobId, Exit, Fuel, Hash, JobId, JobSpec, Output, TaskIndex, limits};
 use std::{
     fmt::Display,
     io::{self, BufRead},
@@ -93,7 +91,7 @@ impl TaskLister {
         for (number, result) in results.of_job(&self.job).enumerate() {
             let result = result.map_err(text)?;
             let state = self.state_of(&result);
-            let input = listing.add(result.task, state, result.outcome);
+            let input = listing.add(&result, state);
             if let Some(outcome) = result.outcome {
                 fuel = fuel.saturating_add(outcome.fuel.0);
                 let files = trees::read(store, outcome.files).map_err(text)?;
@@ -215,18 +213,14 @@ struct Listing<'a> {
 impl Listing<'_> {
     /// Adds a task, and those before it as missing. Returns its input, if it is listed or has
     /// failed.
-    fn add(
-        &mut self,
-        task: TaskIndex,
-        state: TaskState,
-        outcome: Option<Outcome>,
-    ) -> Option<InputPart> {
+    fn add(&mut self, result: &FinalTask, state: TaskState) -> Option<InputPart> {
+        let task = result.task;
         if self.spec.tasks > LISTED_MAX {
             let has_failed = state == TaskState::Failed;
             return has_failed.then(|| self.input_of(task)).flatten();
         }
         self.skip_to(task);
-        self.push(task, state, outcome)
+        self.push(task, state, Some(result))
     }
 
     fn skip_to(&mut self, task: TaskIndex) {
@@ -239,8 +233,9 @@ impl Listing<'_> {
         &mut self,
         task: TaskIndex,
         state: TaskState,
-        outcome: Option<Outcome>,
+        result: Option<&FinalTask>,
     ) -> Option<InputPart> {
+        let outcome = result.and_then(|result| result.outcome);
         let input = self.input_of(task);
         self.rows.push(TaskResult {
             index: self.spec.index_of(task),
@@ -250,6 +245,7 @@ impl Listing<'_> {
                 _ => None,
             },
             stdout: outcome.map_or(0, |outcome| outcome.stdout.len),
+            trusted: result.and_then(|result| result.trusted),
             input: input.clone(),
         });
         self.next = task + 1;
@@ -316,6 +312,7 @@ impl JoinedOutput {
 mod tests {
     use super::*;
     use crate::compute::{pins::tests::job, results::Results};
+    use pocketmesh_types::Outcome;
     use pocketmesh_types::{Bytes, RangeSet};
 
     /// Lists a job with the tasks 100 to 104, of which those with an outcome in `ended` have a
@@ -341,7 +338,7 @@ mod tests {
         let mut listing = lister.listing(&store);
         for &(task, exit, stderr) in ended {
             let result = result(task, exit, stderr);
-            listing.add(task, lister.state_of(&result), None);
+            listing.add(&result, lister.state_of(&result));
             let failed = lister.describe(&result, None, &store);
             assert_eq!(failed.index, 100 + u64::from(task));
             assert_eq!(failed.stderr.as_bytes(), stderr);
@@ -366,6 +363,7 @@ mod tests {
             stderr: Some(Bytes(stderr.to_vec())),
             workers: Vec::new(),
             input_len: 0,
+            trusted: None,
         }
     }
 

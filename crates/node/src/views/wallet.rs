@@ -114,7 +114,7 @@ fn expected(view: JobView<'_>, estimate: &Estimate) -> Option<Credits> {
 /// one, the price of the usual fuel and input. `None` if nobody is paid, or no fuel is known.
 fn per_execution(view: JobView<'_>) -> Option<Credits> {
     let leases = view.leases().values();
-    let paid: Vec<_> = leases.filter(|granted| !granted.is_member()).collect();
+    let paid: Vec<_> = leases.filter(|granted| granted.is_paid()).collect();
     let accepted: u64 = paid.iter().map(|granted| granted.service().accepted).sum();
     if accepted > 0 {
         let owed = sum(paid.iter().map(|granted| granted.service().owed));

@@ -265,6 +265,7 @@ async fn messages_about_nothing_are_harmless() {
     let assigned = Assigned {
         task: 0,
         input: TaskInput::Blob(BlobId::of(b"nowhere"), 10_000),
+        checkpoint: None,
     };
     let messages: [Message; 4] = [
         bid(),

@@ -51,6 +51,8 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         limits: Limits::default(),
         mesh: true,
         fleet_only: None,
+        trusted_only: false,
+        check_trusted: false,
         deadline_ms: None,
         require: Default::default(),
     }

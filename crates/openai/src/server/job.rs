@@ -9,7 +9,7 @@ use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, MARK_FETCHED}
 use pocketmesh_api::run::{RUN_JOB, RunLine};
 use pocketmesh_api::{
     ATTACHED_BYTES_MAX, Answer, Attached, CheckedBy, Code, Failure, Fleet, Model, Report,
-    ResultScope, RunJob, Start, SubmitJob, TaskResult, TaskState, WorkerState,
+    ResultScope, RunJob, Start, SubmitJob, TaskResult, TaskState, Unchecked, WorkerState,
 };
 use pocketmesh_api::{blob::PUT_BLOB, fleet::GET_FLEET};
 use pocketmesh_types::{Credits, JobId, Output, Regime, text::count};
@@ -318,7 +318,7 @@ fn summary(report: &Report, fleet: &Fleet) -> String {
         (false, true) => "the checking program confirmed every token",
         (false, false) => "checked by second runs of some or all tasks",
     };
-    let mut text = match strangers[..] {
+    let checked = match strangers[..] {
         [] if members.is_empty() && cost.own_runs < done => {
             "the daemon no longer knows who computed this".into()
         }
@@ -327,6 +327,7 @@ fn summary(report: &Report, fleet: &Fleet) -> String {
         [worker] => format!("computed by {}; {check}", worker.peer.short()),
         _ => format!("computed by {} peers; {check}", strangers.len()),
     };
+    let mut text = Unchecked::sentence(&report.unchecked).unwrap_or(checked);
     let caught = workers
         .iter()
         .filter(|worker| worker.state == WorkerState::Caught)

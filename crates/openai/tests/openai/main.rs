@@ -56,6 +56,7 @@ fn serving(register: impl FnOnce(&mut Api)) -> Running {
             let job = Box::new(submitted());
             let quote = Quote {
                 fleet_only: false,
+                trusted_only: false,
                 tasks: job.tasks,
                 starts_here: true,
                 promise: job.promise,

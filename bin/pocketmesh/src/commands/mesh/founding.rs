@@ -3,7 +3,7 @@
 use super::entering::{self, Arrival};
 use super::{leave, members::is_alone};
 use crate::cli::Founder;
-use crate::commands::identity;
+use crate::commands::{identity, trust};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
@@ -46,7 +46,7 @@ pub async fn create(context: &Context, network: &str, closed: bool, args: Founde
     entering::start(context, folder, &[]).await?;
     let owners = if closed { " NAME" } else { "" };
     context.note(format!("next: `{} invite{owners}`", context.program));
-    Ok(Exit::Complete)
+    trust::offer(context, false).await
 }
 
 /// The words are fitted to the port, which the owner may have opened already.

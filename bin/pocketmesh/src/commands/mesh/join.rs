@@ -3,7 +3,7 @@
 use super::entering::{self, Arrival};
 use super::{leave, members::is_alone, reply};
 use crate::cli::Join;
-use crate::commands::{daemon, identity, service};
+use crate::commands::{daemon, identity, service, trust};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
@@ -61,7 +61,8 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         service::install(context, &*supervisor).await?;
     }
     let Some(failure) = failure else {
-        return confirm(context, &mesh);
+        confirm(context, &mesh)?;
+        return trust::offer(context, !args.yes && !is_back).await;
     };
     if mesh.is_closed {
         reply::offer(

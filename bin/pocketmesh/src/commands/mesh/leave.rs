@@ -7,11 +7,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::supervisor::Supervisor;
 use crate::{output, question};
 use pocketmesh_io::atomic_file;
-use pocketmesh_node::home::{
-    self, EditError,
-    layout::{MESH_KEY, MESH_PASS},
-    mesh::MeshError,
-};
+use pocketmesh_node::home::{self, EditError, layout::MESH_KEY, mesh::MeshError};
 use pocketmesh_node::{Home, lock_folder, open_in_network};
 use pocketmesh_types::PeerId;
 use serde_json::json;
@@ -46,7 +42,7 @@ impl Left {
 }
 
 pub async fn leave(context: &Context, yes: bool) -> Outcome {
-    if !context.home()?.journal().exists() && !MESH_PASS.path(&context.dir).exists() {
+    if !context.home()?.journal().exists() && !context.is_in_closed_mesh() {
         return Err(Error::usage(
             "this device is in no mesh yet: `pocketmesh join` enters one",
         ));

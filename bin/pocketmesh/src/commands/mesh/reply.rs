@@ -7,7 +7,7 @@ use crate::exit::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_api::mesh::{EXCHANGE_REPLIES, Meeting, MeshReply};
 use pocketmesh_api::peer::LIST_PEERS;
-use pocketmesh_node::home::{Invitation, layout::MESH_PASS};
+use pocketmesh_node::home::Invitation;
 use std::time::Duration;
 
 /// Both sides dial every 15 s.
@@ -39,7 +39,7 @@ pub async fn print(context: &Context, router: Router) -> Outcome {
 
 /// `join REPLY`
 pub async fn answer(context: &Context, router: Router, code: &str, theirs: &Invitation) -> Outcome {
-    if !MESH_PASS.path(&context.dir).exists() {
+    if !context.is_in_closed_mesh() {
         return Err(Error::usage(
             "this is a reply, which only a member can use: ask for an invitation",
         ));

@@ -78,6 +78,17 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
             "stays on this device and its fleet, which work for free",
         );
     }
+    if job.native.is_some() {
+        return row(
+            "data",
+            "goes to your fleet and trusted lenders, which work for free",
+        );
+    }
+    let readers = if quote.trusted_only {
+        "stays with your fleet and the devices that you trust"
+    } else {
+        "workers can read program, input and results; see --fleet-only"
+    };
     let free = if quote.starts_here {
         "free here; else "
     } else {
@@ -96,17 +107,16 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
             format!("{free}as workers bid, up to {rate} nano-credits a gigafuel"),
         ),
         row("", total),
-        row(
-            "data",
-            "workers can read program, input and results; see --fleet-only",
-        ),
+        row("data", readers),
     ]
     .join("\n")
 }
 
 /// How results will be checked, as far as that is known before the job begins.
 pub fn promise(quote: &Quote) -> String {
-    let errors = if quote.promise.window > 0
+    let errors = if quote.promise.on_trust {
+        trust::errors(&quote.promise)
+    } else if quote.promise.window > 0
         && quote.promise.audits == quote.promise.window
         && quote.promise.auditors == Some(Auditors::Own)
     {

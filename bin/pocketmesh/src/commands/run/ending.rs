@@ -5,7 +5,7 @@ use super::{command, row};
 use crate::{
     cli::Layout, context::Context, gain, quantity, spending, staged, terminal::one_line, trust,
 };
-use pocketmesh_api::{JobSummary, Promise, Report, Spending, task::LIST_ORIGINS};
+use pocketmesh_api::{JobSummary, Promise, Report, Spending, Unchecked, task::LIST_ORIGINS};
 use pocketmesh_types::text::quoted;
 use std::iter::{once, repeat};
 use std::path::{Path, PathBuf};
@@ -79,8 +79,13 @@ pub fn done(job: &JobSummary, took: Duration) -> String {
 
 /// Says how many results may be wrong, and what they cost if anybody is owed something. `refuted`
 /// is the number of claims that were found to be wrong, and do not count.
-pub fn quality(promise: &Promise, refuted: u32, spending: &Spending) -> Vec<String> {
-    let mut errors = trust::errors(promise);
+pub fn quality(
+    promise: &Promise,
+    unchecked: &[Unchecked],
+    refuted: u32,
+    spending: &Spending,
+) -> Vec<String> {
+    let mut errors = trust::errors_with(promise, unchecked);
     if refuted > 0 {
         let claims = quantity::count(refuted.into(), "claim");
         errors = format!("{claims} refuted; {errors}");

@@ -1,10 +1,13 @@
-//! What `run --native` adds to a job: its Python, and the file of its command.
+//! What `run --native` adds to a job: its Python, its needs, its lenders, and the file of its command.
 
-use crate::cli::Run;
+use crate::cli::{Need, Run};
+use crate::context::Context;
 use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
+use pocketmesh_api::SubmitJob;
+use pocketmesh_node::trust;
 use pocketmesh_text::{Limit, Problem};
-use pocketmesh_types::{Native, PythonEnvironment};
+use pocketmesh_types::{Native, NativeNeeds, PythonEnvironment};
 use std::path::Path;
 
 const REQUIREMENTS: Limit = Limit {
@@ -19,10 +22,14 @@ pub fn of(args: &Run) -> Result<Option<Box<Native>>, Error> {
     let has_limits = args.task.memory.is_some() || args.task.fuel.is_some();
     if flags.native && has_limits && args.reduce.is_none() {
         return Err(Error::usage(
-            "--memory and --fuel cannot limit a native command: leave them out",
+            "--memory and --fuel cannot limit a native command: leave them out, or use --needs",
         ));
     }
-    let mut native = Native::default();
+    let mut native = Native {
+        needs: needs(&flags.needs)?,
+        checkpoints: flags.checkpoint,
+        ..Native::default()
+    };
     if flags.python.is_some() || flags.requirements.is_some() {
         let python = PythonEnvironment {
             version: flags.python.as_deref().unwrap_or("3").into(),
@@ -35,6 +42,28 @@ pub fn of(args: &Run) -> Result<Option<Box<Native>>, Error> {
         native.python = Some(python);
     }
     Ok(flags.native.then(|| Box::new(native)))
+}
+
+fn needs(items: &[Need]) -> Result<NativeNeeds, Error> {
+    let mut needs = NativeNeeds::default();
+    for item in items.iter().cloned() {
+        match item {
+            Need::Cores(cores) => needs.cores = Some(cores),
+            Need::Memory(size) => needs.memory = Some(size.0),
+            Need::Label(label) => needs.labels.push(label),
+            Need::Command(command) => needs.commands.push(command),
+        }
+    }
+    needs.check().map_err(Error::usage)?;
+    Ok(needs)
+}
+
+/// Lets a native job reach the lenders that the owner trusts, unless it is to stay in the fleet.
+pub fn admit_lenders(context: &Context, job: &mut SubmitJob) -> Result<(), Error> {
+    if job.native.is_some() && job.fleet_only.is_none() && !trust::read(&context.dir).is_empty() {
+        job.trusted_only |= !context.home()?.config().jobs.fleet_only;
+    }
+    Ok(())
 }
 
 /// The name of a native job: that of its command.

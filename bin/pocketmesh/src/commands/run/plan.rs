@@ -2,7 +2,7 @@
 
 use super::native;
 use crate::activity::{Activity, Preparing};
-use crate::cli::{Layout, Run, Task};
+use crate::cli::{Layout, Run, Task, TrustedWorkers};
 use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
@@ -56,6 +56,7 @@ pub struct Plan {
     limits: Limits,
     mesh: bool,
     fleet_only: Option<bool>,
+    trusted: TrustedWorkers,
     require: Requirements,
     deadline: Option<Duration>,
 }
@@ -136,6 +137,7 @@ impl Plan {
             limits,
             mesh: args.mesh,
             fleet_only: args.privacy.choice(),
+            trusted: args.trusted,
             require: args.require.unwrap_or_default(),
             deadline: args.deadline,
         })
@@ -285,6 +287,8 @@ impl Plan {
             limits: self.limits,
             mesh: self.mesh,
             fleet_only: self.fleet_only,
+            trusted_only: self.trusted.trusted_only,
+            check_trusted: self.trusted.check_trusted,
             require: self.require,
             deadline_ms: self.deadline.map(millis),
         }

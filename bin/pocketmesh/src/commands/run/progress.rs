@@ -10,6 +10,7 @@ use pocketmesh_api::{
     JobState, JobSummary,
     job::{JobData, JobTransfer},
 };
+use pocketmesh_node::reasons;
 use pocketmesh_types::Credits;
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -31,7 +32,7 @@ pub struct Progress {
     pace: Pace,
     /// When the job last waited for nothing.
     worked: Instant,
-    /// The codes of the reasons that were printed.
+    /// The codes of the reasons and the remedies of the warnings that were printed.
     explained: BTreeSet<String>,
 }
 
@@ -74,6 +75,7 @@ impl Progress {
         {
             self.line(&super::row("alone", &job.message));
         }
+        self.warn_of_suspensions(job);
         match &mut self.display {
             Display::Bar(bar) => {
                 // The terminal may have changed its width.
@@ -102,6 +104,20 @@ impl Progress {
                 ));
             }
             Display::Lines { .. } | Display::Nothing => {}
+        }
+    }
+
+    /// Also with `--quiet`, because the result may be wrong.
+    fn warn_of_suspensions(&mut self, job: &JobSummary) {
+        for suspension in &job.suspensions {
+            // The remedy names the device, and has no number that could change.
+            if self.explained.insert(suspension.remedy.clone()) {
+                let warning = format!("warning: {}", reasons::line(suspension));
+                match self.display {
+                    Display::Nothing => crate::output::note(warning),
+                    _ => self.line(&warning),
+                }
+            }
         }
     }
 
@@ -287,6 +303,7 @@ mod tests {
             alone_ms: None,
             paused: false,
             ending: false,
+            suspensions: Vec::new(),
             transfer: None,
             estimate: None,
         }

@@ -52,6 +52,7 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         alone_ms: None,
         paused: false,
         ending: false,
+        suspensions: Vec::new(),
         transfer: None,
         estimate: Some(estimate),
     }
@@ -63,6 +64,7 @@ fn promise(regime: Regime, error: f64) -> Promise {
         regime: CheckedBy::Audits(regime),
         error: (regime != Regime::Middle).then_some(error),
         by_check: false,
+        on_trust: false,
         clique_error: (regime == Regime::Middle).then_some(error),
         saboteurs: 0.2,
         auditors: Some(Auditors::Own),
@@ -118,7 +120,7 @@ fn assert_after(
         ..job.clone()
     };
     let mut lines = vec![ending::done(&ended, Duration::from_secs(75))];
-    lines.extend(ending::quality(promise, voided.min(1), spending));
+    lines.extend(ending::quality(promise, &[], voided.min(1), spending));
     lines.push(ending::place(None, Path::new("out"), 0));
     assert_eq!(lines, expected);
     assert!(lines.len() <= AFTER_MAX);
@@ -205,6 +207,7 @@ fn the_last_lines_say_what_the_mesh_gave_and_explain_a_small_gain() {
     let gain = [
         "gain    3.6 times as fast as this device alone (about 12 min)",
         "        50 % of the runs were checks or repeats",
+        "        more and shorter tasks need fewer checks, and `pocketmesh trust NAME` none",
     ];
     assert_eq!(lines(Regime::Middle, 720_000), gain);
     assert!(lines(Regime::Middle, 240_000)[2].contains("more and shorter tasks"));
@@ -364,7 +367,7 @@ fn a_cost_that_is_not_final_says_so() {
             may_follow,
             ..spending(None, None, owed)
         };
-        let lines = ending::quality(&promise(Regime::Small, 0.0), 0, &spending);
+        let lines = ending::quality(&promise(Regime::Small, 0.0), &[], 0, &spending);
         assert_fits(&lines);
         lines[1..].to_vec()
     };

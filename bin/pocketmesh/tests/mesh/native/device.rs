@@ -20,18 +20,23 @@ pub struct Device {
 
 impl Device {
     pub fn start() -> Self {
+        let mut device = Self::stopped();
+        device.restart();
+        device
+    }
+
+    pub fn stopped() -> Self {
         let place = Place::cold().with_home("data");
         if is_root() {
             chown(place.dir(), Some(NOBODY), Some(NOBODY)).expect("given away");
         }
-        let mut device = Self {
+        let device = Self {
             daemon: None,
             place,
         };
         device.install(BINARY.as_ref());
         device.ok("init", &[]);
         device.ok("config set jobs.cores 1", &[]);
-        device.restart();
         device
     }
 
@@ -53,8 +58,14 @@ impl Device {
     }
 
     pub fn restart(&mut self) {
+        self.restart_with(&[]);
+    }
+
+    pub fn restart_with(&mut self, flags: &[&str]) {
         self.daemon = None;
-        self.daemon = Some(Testnet::started(self.command(&DAEMON)));
+        self.daemon = Some(Testnet::started(
+            self.command(&[&DAEMON[..], flags].concat()),
+        ));
     }
 
     /// Joins the fleet of `laptop` as `server`.
@@ -79,7 +90,7 @@ impl Device {
     }
 
     /// `values` replace each `{}`.
-    fn run(&self, line: &str, values: &[&str]) -> Ended {
+    pub fn run(&self, line: &str, values: &[&str]) -> Ended {
         let output = self.command(&typed(line, values)).output();
         output.expect("it runs").into()
     }

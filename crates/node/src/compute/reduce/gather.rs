@@ -304,6 +304,7 @@ mod tests {
                     stderr: None,
                     workers: vec![],
                     input_len: 0,
+                    trusted: None,
                 };
                 self.results.put(&job, &[result]).expect("put");
             }

@@ -26,7 +26,8 @@ pub struct Span {
 #[derive(Serialize, Deserialize)]
 struct Row<'a> {
     task: TaskIndex,
-    /// A position in the [`Head`].
+    /// Two digits to the base of the [`Head`]'s length. The lower is the position of the workers.
+    /// The higher is 0, or one more than the position of a list with only the trusted device.
     workers: usize,
     input_len: u64,
     fuel: u64,
@@ -57,12 +58,16 @@ const USUAL: Rest<'_> = Rest {
 /// Encodes results as one batch.
 pub fn encode(results: &[FinalTask]) -> Vec<u8> {
     let mut head: Vec<&[PeerId]> = results.iter().map(|result| &result.workers[..]).collect();
+    let trusted = results.iter().flat_map(|result| &result.trusted);
+    head.extend(trusted.map(std::slice::from_ref));
     head.sort_unstable();
     head.dedup();
+    let position = |list: &[PeerId]| head.partition_point(|&other| other < list);
     results
         .iter()
         .fold(append(Vec::new(), &head), |batch, result| {
-            let workers = head.partition_point(|&workers| workers < &result.workers[..]);
+            let trusted = result.trusted.map_or(0, |peer| position(&[peer]) + 1);
+            let workers = trusted * head.len() + position(&result.workers);
             append(batch, &Row::new(result, workers))
         })
 }
@@ -91,7 +96,10 @@ impl Head {
     /// Decodes one row of this batch.
     pub fn decode(&self, row: &[u8]) -> io::Result<FinalTask> {
         let row: Row<'_> = postcard::from_bytes(row).map_err(io::Error::other)?;
-        let workers = self.0.get(row.workers).ok_or(io::ErrorKind::InvalidData)?;
+        let base = self.0.len().max(1);
+        let list = |at: usize| self.0.get(at).ok_or(io::ErrorKind::InvalidData);
+        let workers = list(row.workers % base)?;
+        let trusted = (row.workers / base).checked_sub(1).map(list).transpose()?;
         let rest = row.rest.unwrap_or(USUAL);
         let [stdout, stderr, files] = rest.outputs;
         Ok(FinalTask {
@@ -108,6 +116,7 @@ impl Head {
             stderr: rest.stderr.map(Bytes::from),
             workers: workers.clone(),
             input_len: row.input_len,
+            trusted: trusted.and_then(|list| list.first().copied()),
         })
     }
 }
@@ -172,6 +181,7 @@ pub(crate) mod tests {
             stderr: None,
             workers: vec![PeerId([7; 32])],
             input_len: 64,
+            trusted: None,
         }
     }
 
@@ -190,6 +200,8 @@ pub(crate) mod tests {
         results[2].stdout = None;
         results[3].stderr = Some(b"not what the outcome states"[..].into());
         results[4].workers.clear();
+        results[4].trusted = Some(PeerId([8; 32]));
+        results[5].trusted = Some(PeerId([7; 32]));
         results[5].workers.insert(0, PeerId([9; 32]));
         results[6].outcome = Some(Outcome {
             exit: Exit::Code(-1),

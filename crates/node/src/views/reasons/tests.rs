@@ -70,7 +70,7 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 24] {
+fn waits() -> [WaitReason; 26] {
     [
         WaitReason::Paused,
         WaitReason::DiskFull,
@@ -78,6 +78,8 @@ fn waits() -> [WaitReason; 24] {
         WaitReason::NoPeers,
         WaitReason::NoMember,
         WaitReason::NoConsent,
+        WaitReason::NeedsUnmet,
+        WaitReason::NoTrusted { refused: None },
         WaitReason::Turn {
             left: Duration::from_secs(42),
         },
@@ -121,7 +123,7 @@ fn tables() -> impl Iterator<Item = Vec<Finding>> {
     ];
     core.into_iter()
         .chain(ServiceKind::ALL.map(ServiceKind::reasons))
-        .chain([reason::mesh::ALL])
+        .chain([reason::mesh::ALL, reason::trust::ALL])
         .filter(|table| !table.is_empty())
         .map(|table| table.iter().copied().map(Reason::finding).collect())
 }

@@ -136,6 +136,7 @@ async fn endless_tasks(mesh: Vec<String>) {
     let assigned = |task| Assigned {
         task,
         input: TaskInput::Inline(Bytes::default()),
+        checkpoint: None,
     };
     let tasks: Vec<Assigned> = (0..TASKS).map(assigned).collect();
     for (worker, lease) in requester.grant(&job).await {

@@ -443,6 +443,7 @@ async fn tasks_with_a_wrong_input_are_returned_and_the_other_tasks_of_the_lease_
         .map(|(task, input)| Assigned {
             task,
             input: input.clone(),
+            checkpoint: None,
         })
         .collect();
     for (&worker, &lease) in &leases {
@@ -516,6 +517,7 @@ async fn a_lease_or_assignment_out_of_bounds_costs_its_sender_the_connection() {
     let long_input = Assigned {
         task: 0,
         input: TaskInput::Inline(Bytes(vec![0; limits::INLINE_BYTES_MAX + 1])),
+        checkpoint: None,
     };
     let lease = |requester: &Requester, job: JobSpec| {
         requester.lease(mesh.peer(0), OfferId(hash("no offer")), &job);

@@ -41,6 +41,7 @@ pub(super) fn assign_what_nobody_has(hostile: &Requester, leases: &BTreeMap<Peer
         .map(|task| Assigned {
             task,
             input: input(task),
+            checkpoint: None,
         })
         .collect();
     for (&worker, &lease) in leases {

@@ -144,6 +144,8 @@ impl Repair {
             origins: origins::of(module, &self.inputs.files, &files),
             files,
             fleet_only: args.privacy.choice(),
+            trusted_only: args.trusted.trusted_only.then_some(true),
+            check_trusted: args.trusted.check_trusted.then_some(true),
         })
     }
 

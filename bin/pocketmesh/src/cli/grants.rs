@@ -1,0 +1,63 @@
+//! The arguments of `trust` and `lend`, and those with which a job uses trust.
+
+use super::path;
+use clap::Args;
+use pocketmesh_node::home::Size;
+use std::path::PathBuf;
+
+/// The devices that `trust` or `lend` concerns.
+#[derive(Debug, Args)]
+pub struct Grantees {
+    /// An owner for all of its present devices, OWNER/DEVICE, or a peer id
+    #[arg(value_name = "NAME", group = "devices")]
+    pub names: Vec<String>,
+    /// All present members of your closed mesh; with --remove, all devices on the list
+    #[arg(long, group = "devices")]
+    pub all: bool,
+    /// Take it back, which ends running tasks
+    #[arg(long, requires = "devices")]
+    pub remove: bool,
+    /// Ask no question
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+impl Grantees {
+    pub fn is_empty(&self) -> bool {
+        self.names.is_empty() && !self.all
+    }
+}
+
+/// What `lend` adds to the system's programs.
+#[derive(Debug, Args)]
+#[group(requires = "devices", conflicts_with = "remove")]
+pub struct Extras {
+    /// Let tasks read this folder, e.g. /opt/conda or a data set; can be repeated
+    #[arg(long, value_name = "DIR", value_parser = path())]
+    pub folder: Vec<PathBuf>,
+    /// Let tasks reach the internet and your local network, through a proxy
+    #[arg(long)]
+    pub network: bool,
+    /// Let tasks use the GPU; also sets the label gpu
+    #[arg(long)]
+    pub gpu: bool,
+    /// A label for which jobs can ask with `run --needs label=L`; can be repeated
+    #[arg(long, value_name = "L")]
+    pub label: Vec<String>,
+    /// The most that one task may write, and that a borrower's packages may take [default: 20GiB]
+    #[arg(long, value_name = "SIZE")]
+    pub disk: Option<Size>,
+}
+
+/// How a job deals with the devices that its owner trusts.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct TrustedWorkers {
+    /// Use only this device, its fleet, and the devices that `pocketmesh trust` lists
+    #[arg(long, conflicts_with_all = ["fleet_only", "no_fleet_only"])]
+    pub trusted_only: bool,
+    /// Check the results of trusted devices like those of strangers
+    ///
+    /// --check, two or more replicas, and audits other than the default ones imply this.
+    #[arg(long)]
+    pub check_trusted: bool,
+}

@@ -1,0 +1,226 @@
+//! Trust and loans among the members of a closed mesh, on real daemons. specs/trust.md.
+
+use super::device::Device;
+use crate::program::{assert_contains, list, text_of};
+use crate::rig::{LIMIT, poll};
+use pocketmesh_node::{native::loans, trust};
+use serde_json::{Value, json};
+use std::{cell::Cell, fs, process::Command, time::Duration};
+
+const PRIMES: &str = "run builtin:primes --mesh --range 0..6 -- {index} 0 1000 --text";
+/// The end of a grant reaches a running task "within seconds".
+const SOON: Duration = Duration::from_secs(10);
+
+/// Runs a command that starts a daemon, and replaces that by one that ends with the test.
+fn entered(line: &str) -> Device {
+    let mut device = Device::stopped();
+    device.ok("config set mdns false", &[]);
+    device.ok("config set port_mapping false", &[]);
+    let ended = device.run(line, &[]);
+    device.run("stop", &[]);
+    ended.succeeds();
+    device.restart();
+    device
+}
+
+fn connect(from: &Device, to: &Device) {
+    let address = text_of(&to.json("status")["addresses"][0]);
+    from.ok("peers connect {}", &[&address]);
+}
+
+/// ana/pc and ben/pc.
+fn lab() -> (Device, Device) {
+    let ana = entered("mesh create lab --closed --owner ana --name pc");
+    let code = ana.ok("invite ben", &[]);
+    let ben = entered(&format!("join {} --yes --name pc", code.trim()));
+    connect(&ben, &ana);
+    (ana, ben)
+}
+
+fn submit(device: &Device, flags: &str, script: &str) -> String {
+    let line = format!("run --native --id-only {flags} -- sh -c {{}}");
+    device.ok(&line, &[script]).trim().into()
+}
+
+fn describe(device: &Device, job: &str) -> Value {
+    device.json(&format!("job describe {job}"))
+}
+
+fn wait_for_reason(device: &Device, job: &str, code: &str) {
+    poll(LIMIT, code, || {
+        describe(device, job)["summary"]["waits_for"] == code
+    });
+}
+
+/// The last arguments of the processes whose command lines begin with these words.
+fn running(words: &[&str]) -> Vec<String> {
+    let start = words.join("\0") + "\0";
+    let all = fs::read_dir("/proc").expect("processes").flatten();
+    let lines = all.flat_map(|entry| fs::read_to_string(entry.path().join("cmdline")));
+    let rests = lines.filter_map(|line| Some(line.strip_prefix(&start)?.replace('\0', "")));
+    rests.collect()
+}
+
+#[test]
+fn trusted_results_are_reported_as_unchecked_until_one_is_wrong() {
+    let (mut ana, mut ben) = lab();
+    ana.ok("trust --all", &[]);
+    let report = ana.json(PRIMES);
+    let job = text_of(&report["job"]);
+    assert_eq!(report["promise"]["error"], Value::Null);
+    assert_eq!(report["results"][5]["trusted"], ben.json("id")["peer"]);
+
+    ana.restart();
+    connect(&ana, &ben);
+    assert_eq!(
+        ana.json(&format!("job get {job}"))["results"],
+        report["results"]
+    );
+    let text = ana.ok("job describe {}", &[&job]);
+    assert_contains(&text, "not checked: 6 results of ben/pc, whom you trust");
+    let checked = ana.json(&format!("job rerun {job} --check-trusted"));
+    assert_eq!(checked["unchecked"], json!([]));
+
+    ben.restart_with(&["--sabotage"]);
+    connect(&ben, &ana);
+    ana.ok(&PRIMES.replace("--mesh", "--mesh --detach"), &[]);
+    poll(LIMIT, "a spot check", || {
+        trust::read(&ana.place.home()).is_empty()
+    });
+    let next = "run builtin:primes -- 0 0 10";
+    for line in ["trust", "status", &format!("job describe {job}"), next] {
+        let ended = ana.run(line, &[]);
+        let text = ended.succeeds().to_owned() + &ended.stderr;
+        assert_contains(&text, "ben/pc has returned a wrong result");
+        assert_contains(&text, "--check-trusted");
+    }
+    ana.ok("trust --all", &[]);
+    assert_contains(&ana.ok("trust", &[]), "suspended");
+    ana.ok("trust ben", &[]);
+    assert_contains(&ana.ok("status", &[]), "trusts     ben/pc");
+}
+
+#[test]
+fn a_native_task_needs_trust_a_loan_and_a_device_that_fits() {
+    let (ana, mut ben) = lab();
+    assert_contains(&ben.fails("lend ana", &[]), "weaker than the sandbox");
+    ben.ok("lend ana --yes", &[]);
+    poll(LIMIT, "the refusal names the lender", || {
+        ana.fails("run --native -- true", &[])
+            .contains("pocketmesh trust ben/pc")
+    });
+    ben.ok("lend --remove ana", &[]);
+    ana.ok("trust ben/pc", &[]);
+    let job = submit(&ana, "--needs label=big,command=sh", "sleep 1; echo hello");
+    wait_for_reason(&ana, &job, "no_consent");
+    ben.ok("lend ana --yes", &[]);
+    wait_for_reason(&ana, &job, "needs_unmet");
+    ben.ok("lend ana --label big --yes", &[]);
+    ana.ok("job watch {}", &[&job]);
+    assert_eq!(ana.ok("job get {}", &[&job]), "hello\n");
+
+    let greedy = "run --native --needs memory=32MiB -- sh -c {}";
+    let script = "x=$(yes | head -c 100000000); sleep 99";
+    assert_contains(&ana.fails(greedy, &[script]), "memory");
+    let job = submit(&ana, "--needs command=no-such-command", "true");
+    wait_for_reason(&ana, &job, "needs_unmet");
+    for (device, side) in [(&ben, "borrowers"), (&ana, "lenders")] {
+        poll(LIMIT, side, || {
+            device.json("lend")[side][0]["lent_seconds"].as_u64() >= Some(1)
+        });
+    }
+
+    ben.ok("trust ana", &[]);
+    ben.daemon = None;
+    let original = ben.place.path("original");
+    fs::rename(ben.place.home(), &original).expect("moved");
+    let copied = Command::new("cp")
+        .arg("-a")
+        .args([original, ben.place.home()])
+        .status();
+    assert!(copied.expect("cp runs").success());
+    ben.restart();
+    let grants = ben.json("lend");
+    assert_eq!(grants["trusted"], json!([]));
+    assert!(
+        list(&grants["borrowers"])
+            .iter()
+            .all(|it| it["loan"].is_null())
+    );
+}
+
+#[test]
+fn revoking_denying_and_removing_each_end_a_running_task() {
+    let (ana, ben) = lab();
+    ben.ok("trust ana", &[]);
+    ana.ok("trust ben", &[]);
+    let seconds = format!("999.{}", std::process::id());
+    let is_running = || !running(&["sleep", &seconds]).is_empty();
+    for (begin, end) in [
+        ("lend ben --yes", "lend --remove ben"),
+        ("lend ben --yes", "deny add ben"),
+        ("deny rm ben", "mesh remove ben --yes"),
+    ] {
+        ana.ok(begin, &[]);
+        let job = submit(&ben, "--trusted-only", &format!("sleep {seconds}"));
+        poll(LIMIT, begin, is_running);
+        ana.ok(end, &[]);
+        poll(SOON, end, || !is_running());
+        ben.ok("job stop {}", &[&job]);
+    }
+    let dir = ana.place.home();
+    poll(SOON, "the grants are deleted", || {
+        loans::read(&dir).is_empty() && trust::read(&dir).is_empty()
+    });
+}
+
+#[test]
+fn a_task_with_checkpoints_outlives_three_devices_and_its_requester() {
+    let (mut ana, mut ben) = lab();
+    ana.ok("trust ben", &[]);
+    ben.ok("lend ana --yes", &[]);
+    // Each step shows its number in the command line of its `sleep`, as that many nanoseconds.
+    let seconds = format!("1.2{}", std::process::id());
+    let script = format!(
+        "touch checkpoint/log; for n in $(seq $(($(wc -l <checkpoint/log) + 1)) 12); do \
+         sleep {seconds} ${{n}}e-9; echo $n >>checkpoint/log; done; xargs <checkpoint/log"
+    );
+    let step = || -> Option<u32> {
+        running(&["sleep", &seconds])
+            .pop()?
+            .strip_suffix("e-9")?
+            .parse()
+            .ok()
+    };
+    let step_from = |least| {
+        let found = Cell::new(0);
+        poll(LIMIT, "the next step", || {
+            found.set(step().unwrap_or(0));
+            found.get() >= least
+        });
+        found.get()
+    };
+    let job = submit(&ana, "--checkpoint", &script);
+    for least in [3, 5, 9] {
+        let lost = step_from(least);
+        ben.daemon = None;
+        poll(SOON, "the task ends with its device", || step().is_none());
+        // The next run can get its checkpoint only from the requester.
+        fs::remove_dir_all(ben.place.path("data/blobs")).expect("removed");
+        ben.restart();
+        connect(&ben, &ana);
+        assert!(step_from(1) >= lost - 1, "more than one step is repeated");
+        if least == 5 {
+            ana.ok("stop", &[]);
+            step_from(lost + 1);
+            ana.restart();
+            connect(&ana, &ben);
+        }
+    }
+    ana.ok("job watch {}", &[&job]);
+    assert_eq!(
+        ana.ok("job get {}", &[&job]),
+        "1 2 3 4 5 6 7 8 9 10 11 12\n"
+    );
+    assert_eq!(list(&ben.json("native log")).len(), 4);
+}

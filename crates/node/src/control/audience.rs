@@ -1,0 +1,68 @@
+//! Decides who may work for a new job, and whether the results of trusted devices are checked.
+
+use super::ControlServer;
+use pocketmesh_api::{Answer, Code, Failure, RerunJob, SubmitJob};
+use pocketmesh_protocol::{JobOptions, TrustOptions};
+use pocketmesh_types::{Policy, Target};
+
+/// The options that follow from a request and the owner's settings.
+pub fn of_new(server: &ControlServer, request: &SubmitJob) -> Answer<JobOptions> {
+    let home = server.home();
+    let config = home.config();
+    let is_native = request.native.is_some();
+    let wants_checks = match request.verification {
+        Policy::Replicas(seats) => seats > 1,
+        Policy::Audited(target) => target != Target::default() || request.check.is_some(),
+    };
+    let options = JobOptions {
+        own_slots: match &request.native {
+            _ if request.mesh => 0,
+            Some(native) => config.own_slots_for(&native.needs),
+            None => config.jobs.cores(),
+        },
+        fleet_only: config.jobs.fleet_only,
+        trust: TrustOptions {
+            only: request.trusted_only,
+            checks: request.check_trusted || (wants_checks && !is_native),
+        },
+        require: request.require,
+        ..JobOptions::default()
+    };
+    resolve(options, request.fleet_only, is_native)
+}
+
+/// The same for a job that runs again.
+pub fn of_rerun(
+    server: &ControlServer,
+    request: &RerunJob,
+    earlier: JobOptions,
+    is_native: bool,
+) -> Answer<JobOptions> {
+    let stays_trusted = earlier.trust.only && request.fleet_only != Some(true);
+    let options = JobOptions {
+        fleet_only: earlier.fleet_only || server.home().config().jobs.fleet_only,
+        trust: TrustOptions {
+            only: request.trusted_only.unwrap_or(stays_trusted),
+            checks: request.check_trusted.unwrap_or(earlier.trust.checks),
+        },
+        ..earlier
+    };
+    resolve(options, request.fleet_only, is_native)
+}
+
+/// `fleet_only` is the request's word, and that in `options` the default.
+fn resolve(options: JobOptions, fleet_only: Option<bool>, is_native: bool) -> Answer<JobOptions> {
+    let refuse = |message| Err(Failure::new(Code::Invalid, message));
+    if options.trust.only && fleet_only == Some(true) {
+        return refuse("`fleet_only` shuts out whom `trusted_only` admits: leave one of them out");
+    }
+    if options.trust.checks && is_native {
+        return refuse("nobody can check the results of a native job: leave out --check-trusted");
+    }
+    // Released Python clients unpickle native results, so no job reaches lenders without asking.
+    let is_private = is_native || fleet_only.unwrap_or(options.fleet_only);
+    Ok(JobOptions {
+        fleet_only: is_private && !options.trust.only,
+        ..options
+    })
+}

@@ -238,6 +238,12 @@ impl Context {
             && (!self.reputation.is_distrusted(peer) || self.consent.trusts(peer))
     }
 
+    /// Whether a requester has rejected no result that we stand by. If our owner trusts it, the
+    /// fault may have been ours.
+    pub fn serves(&self, requester: &PeerId) -> bool {
+        self.reputation.is_served(requester) || self.consent.trusts(requester)
+    }
+
     /// The number of connected peers that are denied.
     pub fn denied_neighbours(&self) -> usize {
         let denied = self.denied.iter();

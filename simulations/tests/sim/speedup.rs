@@ -85,7 +85,7 @@ fn ideal(scene: &Scene) -> f64 {
     let fast = 4 + 2 * (scene.workers - scene.phones);
     let done = |rounds: u32| rounds * fast + rounds / 4 * 2 * scene.phones;
     let rounds = (1..=scene.tasks).find(|&rounds| done(rounds) >= scene.tasks);
-    f64::from(scene.tasks / 4) / f64::from(rounds.unwrap())
+    f64::from(scene.tasks / 4) / f64::from(rounds.expect("each round ends a task"))
 }
 
 #[test]

@@ -388,7 +388,7 @@ impl Bidding {
         // A denied requester learns nothing else about this device.
         let (reason, limit) = if !context.admission.admits(author, &offer.program) {
             (NoBidReason::Denied, None)
-        } else if !context.reputation.is_served(author) {
+        } else if !context.serves(author) {
             (NoBidReason::Unjust, None)
         } else if !programs.are_accepted_from(author, context.now) {
             (NoBidReason::ProgramsRefused, None)

@@ -229,7 +229,7 @@ impl Execution {
 
     /// Why we accept no lease of this requester now, whatever it says. `None` if we would.
     fn refusal_of(&self, context: &Context, from: &PeerId) -> Option<DeclineReason> {
-        if !context.reputation.is_served(from) {
+        if !context.serves(from) {
             Some(DeclineReason::Unjust)
         } else if !self.programs.are_accepted_from(from, context.now) {
             Some(DeclineReason::ProgramRefused)

@@ -70,7 +70,9 @@ fn a_wrong_result_suspends_the_trust_even_after_the_end_of_its_job() {
 
         world.node_mut(workers[0]).behaviour = Behaviour::Honest;
         trust(&mut world, owner, &workers);
-        assert!(world.peer(owner).consent().trusts(&workers[0]));
+        trust(&mut world, workers[0], &[owner]);
+        submit(&mut world, owner, &checked(3), ONLY);
+        world.complete_right(owner, &checked(3), seconds(60));
     }
 }
 

@@ -86,7 +86,8 @@ fn best_plan(job: &Job, context: &Context) -> AuditPlan {
 
 fn figures(job: &Job, context: &Context, plan: &AuditPlan, each: f64, cores: u16) -> Figures {
     let each = each.max(RUN_MIN);
-    let takes_part = job.own_runs.takes_part();
+    let takes_part =
+        job.own_runs.takes_part() && context.consent.covers(&context.config.me, &job.spec);
     let slots = if takes_part {
         job.own_runs.slots()
     } else {

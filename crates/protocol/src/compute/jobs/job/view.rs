@@ -357,7 +357,9 @@ impl<'a> JobView<'a> {
         // After the end, only late seats still run.
         let is_running = |ballot: &Ballot| match self.phase() {
             Phase::Over(_) => ballot.running_since().is_some(),
-            _ if self.is_paused() => ballot.running_since().is_some() || ballot.is_checking(),
+            _ if self.is_paused() || self.spec().is_native() => {
+                ballot.running_since().is_some() || ballot.is_checking()
+            }
             _ => ballot.decided().is_none(),
         };
         let ballots = self.ballots().values();

@@ -36,6 +36,7 @@ mod workplace;
 pub use confinement::{
     can_confine,
     init::{INIT_COMMAND, init_main},
+    view::has_gpu,
 };
 pub use launcher::{UNHIDDEN, can_hide_folder};
 pub use runner::{Lane, Runner};

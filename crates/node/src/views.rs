@@ -6,6 +6,7 @@ pub mod estimate;
 pub mod event_log;
 pub mod job_transfer;
 pub mod members;
+mod needs;
 pub mod owner_log;
 pub mod promise;
 pub mod reasons;

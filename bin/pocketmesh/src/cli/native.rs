@@ -103,6 +103,9 @@ fn need(text: &str) -> Result<Need, String> {
             .parse()
             .map(Need::Cores)
             .map_err(|_| "write a whole number of cores".into()),
+        "memory" if value.parse::<u64>().is_ok_and(|bytes| bytes < 1 << 20) => {
+            Err("add a unit, as in memory=8GiB".into())
+        }
         "memory" => value
             .parse()
             .map(Need::Memory)

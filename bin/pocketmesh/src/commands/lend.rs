@@ -11,7 +11,10 @@ use crate::{output, quantity, question};
 use pocketmesh_api::reason::trust::CANNOT_LEND;
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::trust::{GET_TRUST, Lender, LoanTerms, TrustStatus};
-use pocketmesh_node::native::loans::{self, Loan};
+use pocketmesh_node::native::{
+    has_gpu,
+    loans::{self, Loan},
+};
 use pocketmesh_node::{Home, can_lend, home::Size};
 use pocketmesh_types::native::check_names;
 use serde_json::json;
@@ -52,9 +55,33 @@ fn loan_of(context: &Context, extras: Extras) -> Result<Loan, Error> {
 }
 
 async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
-    let devices = grants::chosen(context, args).await?;
+    let mut devices = grants::chosen(context, args).await?;
+    let earlier = loans::read(&context.dir);
+    // People repeat `--all` for a newcomer, which must not take anything from the others.
+    if args.all && loan == Loan::default() {
+        devices.retain(|peer, _| !earlier.contains_key(peer));
+    }
+    if devices.is_empty() {
+        let note = "all members have a loan already".to_owned();
+        return report(
+            context,
+            json!({ "devices": devices, "is_lent": true }),
+            note,
+        );
+    }
     can_lend(&context.dir).map_err(Error::failed)?;
     output::note(warning(&names_of(&devices), &loan));
+    for (peer, name) in &devices {
+        loan.name.clone_from(name);
+        if earlier.get(peer).is_some_and(|earlier| *earlier != loan) {
+            output::note(format!(
+                "warning: this replaces all that {name} was allowed, and restarts its tasks here"
+            ));
+        }
+    }
+    if loan.gpu && !has_gpu() {
+        output::note("warning: this device shows no GPU, but would get the tasks that need one");
+    }
     question::confirm("lend this device?", args.yes)?;
     for (peer, name) in &devices {
         loan.name.clone_from(name);
@@ -73,7 +100,7 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     }
     let me = crate::names::of(&status.peer).map_or_else(|| status.peer.to_string(), Into::into);
     let note = format!(
-        "lent, until `{} lend --remove NAME`\nnext, on their side: `pocketmesh trust {me}`",
+        "lent, until `{} lend --remove NAME`\nnext, on their side, if not done yet: `pocketmesh trust {me}`",
         context.program
     );
     report(
@@ -177,8 +204,11 @@ fn terms_of(loan: &LoanTerms) -> String {
 }
 
 fn offer_of(lender: &Lender) -> String {
+    if !lender.is_connected {
+        return "nothing now: not connected".into();
+    }
     if lender.cores == 0 {
-        return "nothing now".into();
+        return "nothing now: paused, or the loan has ended".into();
     }
     let cores = quantity::count(lender.cores.into(), "core");
     let mut text = format!("{cores}, {}", Size(lender.memory));

@@ -230,6 +230,11 @@ pub fn search_path(loan: &Loan) -> Vec<PathBuf> {
     path
 }
 
+/// Whether a loan with the GPU would show any device.
+pub fn has_gpu() -> bool {
+    existing(GPU_DEVICES).next().is_some()
+}
+
 /// Whether every cell shows this path.
 pub fn is_of_system(path: &Path) -> bool {
     is_among_programs(path) || SETTINGS.split(' ').any(|shown| path.starts_with(shown))

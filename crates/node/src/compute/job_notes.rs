@@ -129,7 +129,7 @@ pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
             job,
             worker,
             price: Price(0),
-        } => (job, format!("{} works for nothing", worker.short())),
+        } => (job, format!("{} works for free", worker.short())),
         Event::Leased { job, worker, price } => (
             job,
             format!(
@@ -254,7 +254,9 @@ pub fn of_end(reason: LeaseEnded) -> &'static str {
                 "gave up its lease: the tasks need far more fuel than the offer said, or it runs \
                  them far more slowly than others"
             }
-            DeclineReason::Unknown => "was restarted, and no longer knows its lease",
+            DeclineReason::Unknown => {
+                "no longer has its lease: it was restarted, or its owner took it back"
+            }
         },
     }
 }

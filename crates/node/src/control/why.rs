@@ -169,7 +169,9 @@ fn finding_of(
     if driver.peer().denied().contains(peer) {
         return reason::neighbour::DENIED_HERE.finding();
     }
-    if job.is_excluded(peer) || driver.peer().reputation().is_distrusted(peer) {
+    if job.is_excluded(peer)
+        || (driver.peer().reputation().is_distrusted(peer) && !driver.peer().consent().trusts(peer))
+    {
         return requester::of_fate(Fate::Ranked(Standing::Distrusted), needs);
     }
     let is_hired = driver.peer().is_member(peer) || job.roster().lease_of(peer).is_some();
@@ -183,6 +185,14 @@ fn finding_of(
     let Some(reply) = reply else {
         return reason::neighbour::NO_REPLY.finding();
     };
+    // Such a job has no auction, so it says nothing that a neighbour would bid.
+    if job.trust().only
+        && !is_hired
+        && reply.refusal.is_none()
+        && let Some(finding) = detail::wait_of(driver.job_facts(), job)
+    {
+        return finding;
+    }
     if job.is_running() && job.roster().lease_of(peer).is_some() {
         return match detail::wait_of(driver.job_facts(), job) {
             Some(_) => reason::neighbour::HIRED.finding(),

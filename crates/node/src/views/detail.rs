@@ -252,8 +252,15 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
     if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");
     }
-    if *reason == WaitReason::NoConsent {
-        if let Some(hint) = trust::untrusted_lender(&trust::lenders(facts.peer, facts.grants)) {
+    if matches!(reason, WaitReason::NoTrusted { .. }) && facts.peer.consent().trusted().is_empty() {
+        finding.remedy = "you trust nobody yet: run `pocketmesh trust NAME`".into();
+    }
+    if matches!(reason, WaitReason::NoConsent | WaitReason::NeedsUnmet) {
+        let lenders = trust::lenders(facts.peer, facts.grants);
+        if !view.is_fleet_only() {
+            super::needs::add_details(&mut finding, view.spec(), &lenders);
+        }
+        if let Some(hint) = trust::untrusted_lender(&lenders) {
             finding.remedy += &format!("; {hint}");
         }
         if view.is_fleet_only() {
@@ -277,6 +284,8 @@ fn standing(peer: &Peer, view: JobView<'_>) -> String {
         "paused; it finishes and audits the tasks that were under way".into()
     } else if workers == 0 && !view.takes_part() && view.live().next().is_some() {
         "the last workers finish what they have begun, and leave".into()
+    } else if workers == 0 && view.spec().is_native() && view.own_runs().is_idle() {
+        "it waits for a device".into()
     } else if workers == 0 {
         "this device runs the tasks".into()
     } else if workers == believed {

@@ -18,7 +18,9 @@ pub fn estimate(peer: &Peer, view: JobView<'_>, cores: u16) -> Option<Estimate> 
     let is_young = wall() < view.submitted_at() + AGE_MIN;
     // The first auction decides who works for the job.
     let is_first_auction = view.is_offered() && view.auctioned().is_empty();
-    if !view.is_running() || is_young || is_first_auction {
+    // Native tasks that have outlasted a restart would pass for very short ones.
+    let is_resumed = view.spec().is_native() && view.is_restored() && view.own_runs().timed() == 0;
+    if !view.is_running() || is_resumed || is_young || is_first_auction {
         return None;
     }
     let figures = peer.figures_of(&view.id(), cores)?;

@@ -351,8 +351,8 @@ fn input_args(args: &Run) -> Result<InputArgs, Error> {
     let input_args = InputArgs::new(&args.input)?;
     if args.range.is_some() && input_args.has_streams() {
         return Err(Error::usage(
-            "-i SRC cannot be used with --range, which leaves standard input empty: place the \
-             file under /in with -i SRC:DST",
+            "-i SRC cannot be used with --range, which leaves standard input empty: give the \
+             file to every task with -i SRC: or -i SRC:DST",
         ));
     }
     if args.split.is_some() && !input_args.has_streams() {

@@ -115,7 +115,13 @@ fn a_native_task_needs_trust_a_loan_and_a_device_that_fits() {
     wait_for_reason(&ana, &job, "no_consent");
     ben.ok("lend ana --yes", &[]);
     wait_for_reason(&ana, &job, "needs_unmet");
+    assert_contains(
+        &ana.ok("job describe {}", &[&job]),
+        "ben/pc lacks the label `big`",
+    );
     ben.ok("lend ana --label big --yes", &[]);
+    ben.ok("lend --all --yes", &[]);
+    assert_contains(&ben.ok("lend", &[]), "label big");
     ana.ok("job watch {}", &[&job]);
     assert_eq!(ana.ok("job get {}", &[&job]), "hello\n");
 

@@ -179,11 +179,14 @@ fn fill(task: &Task, blobs: &dyn Blobs, place: &Folder) -> io::Result<()> {
 fn require_closed(listing: &Listing, family: &Family) -> io::Result<()> {
     let inodes: BTreeSet<u64> = listing.values().map(|entry| entry.inode).collect();
     let members = family.members();
-    if members
+    let is_open = members
         .iter()
         .flat_map(Member::written_inodes)
-        .any(|inode| inodes.contains(&inode))
-    {
+        .any(|inode| inodes.contains(&inode));
+    // The kernel closes the files of a killed task, however little it has written. It frees the
+    // task's memory before that, so this check must come second.
+    let has_ended = cfg!(target_os = "linux") && members.iter().all(|it| it.resident_bytes() == 0);
+    if is_open || has_ended {
         return Err(io::Error::new(
             io::ErrorKind::ResourceBusy,
             "a file stays open for writing; close it after each save",

@@ -43,7 +43,7 @@ pub fn an_open_file_gets_a_warning_and_a_large_one_fails() {
     let device = Device::new();
     let open = from(
         Output::default(),
-        device.confined("sleep 3 >checkpoint/state"),
+        device.confined("exec sleep 5 >checkpoint/state"),
     );
     assert!(device.run(open).unwrap().contains("stays open for writing"));
     let mut large = from(

@@ -11,6 +11,7 @@ use futures::{FutureExt, future::select_ok};
 use pocketmesh_api::mesh::{GET_MESH, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT};
 use pocketmesh_node::Home;
+use pocketmesh_types::Exclusion;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -74,7 +75,7 @@ pub async fn connect(context: &Context, addresses: &[String]) -> Result<Arrival,
     activity.show("connecting to the mesh");
     let client = context.client();
     let requests = Vec::from_iter(addresses.iter().map(Connect::to));
-    let mut failure = Some("this device knows no address of a member".into());
+    let mut failure: Option<String> = Some("this device knows no address of a member".into());
     if !requests.is_empty() {
         let dials = requests
             .iter()
@@ -82,12 +83,20 @@ pub async fn connect(context: &Context, addresses: &[String]) -> Result<Arrival,
         let first = activity.wait_for(select_ok(dials)).await;
         failure = first.err().map(|error| error.to_string());
     }
-    let mesh = client.call(GET_MESH, ()).await?;
+    let mut mesh = client.call(GET_MESH, ()).await?;
+    // The daemon forgets a refusal when any peer lets it in, even one that was removed with it.
+    mesh.exclusion = mesh.exclusion.or(failure.as_deref().and_then(refusal_in));
     // The daemon may have found a member by itself, on the local network.
     Ok(Arrival {
         failure: failure.filter(|_| is_alone(&mesh)),
         mesh,
     })
+}
+
+/// Why a member has turned this device away, if that is what a dial failed with.
+fn refusal_in(failure: &str) -> Option<Exclusion> {
+    let mut all = (0..=u8::MAX).filter_map(Exclusion::of_number);
+    all.find(|exclusion| failure.contains(&exclusion.to_string()))
 }
 
 /// Asks until there is an answer, or the time is over.

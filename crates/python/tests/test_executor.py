@@ -179,15 +179,19 @@ def simulation():
 
 def test_a_cheat_is_refuted_and_all_values_equal_a_local_run(tmp_path):
     with running_testnet(tmp_path, "--saboteurs", "1") as folder:
-        with Executor(folder, mesh=True, name="shared") as ex:
-            shared = np.array(list(ex.map(simulation(), range(2000))))
         with Executor(folder, fleet_only=True) as ex:
             local = np.array(list(ex.map(simulation(), range(2000))))
-        jobs = [Client(folder).job(job["id"]).describe() for job in jobs_named(folder, "shared")]
-    workers = [worker for job in jobs for worker in job["workers"]]
-    assert len({worker["peer"] for worker in workers if worker["state"] == "caught"}) == 1
+        # On a busy machine, the others may finish before the cheat has delivered anything.
+        for _ in range(5):
+            with Executor(folder, mesh=True, name="shared") as ex:
+                shared = np.array(list(ex.map(simulation(), range(2000))))
+            assert shared.tobytes() == local.tobytes()
+            jobs = [Client(folder).job(it["id"]).describe() for it in jobs_named(folder, "shared")]
+            workers = [worker for job in jobs for worker in job["workers"]]
+            if caught := {worker["peer"] for worker in workers if worker["state"] == "caught"}:
+                break
+    assert len(caught) == 1
     assert any(worker["accepted"] for worker in workers)
-    assert shared.tobytes() == local.tobytes()
     assert np.allclose(shared, list(map(simulation(), range(2000))))
 
 

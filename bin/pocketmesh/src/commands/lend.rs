@@ -113,7 +113,7 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
 /// What the person agrees to.
 fn warning(names: &str, loan: &Loan) -> String {
     let mut text = format!(
-        "Whoever controls {names} can run any program here, confined and for free.\n  \
+        "The users of {names} can run any program here, confined and for free.\n  \
          A task reads /usr, /opt and parts of /etc, and writes up to {} in its own folder.\n  \
          It sees neither your home nor your processes.\n  \
          It can install Python packages from your index, even a private one.\n",

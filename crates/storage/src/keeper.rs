@@ -2,6 +2,8 @@
 
 mod arrivals;
 mod blocks;
+mod gathering;
+mod loans;
 mod mount;
 mod presence;
 mod shelf;
@@ -13,10 +15,11 @@ use crate::{
         block::GROUP_BYTES,
         papers::{Papers, Pass},
     },
-    request::{Answer, Ask, GROUPS_MAX, Heads, Merges},
+    request::{Answer, Ask, CALLS_MAX, GROUPS_MAX, Heads, Merges},
 };
 use arrivals::Arrivals;
 use blocks::Drafts;
+use loans::Loans;
 use parking_lot::Mutex;
 use pocketmesh_io::{Folder, Framed, blocking, files::unless_absent};
 use pocketmesh_types::{
@@ -57,6 +60,9 @@ struct Kept {
     reads: tokio::sync::Mutex<(Instant, u64)>,
     arrivals: Arrivals,
     drafts: Arc<Mutex<Drafts>>,
+    loans: Loans,
+    /// Each has pieces of its sources in memory.
+    gatherings: tokio::sync::Semaphore,
 }
 
 impl Kept {
@@ -68,6 +74,8 @@ impl Kept {
             reads: (Instant::now(), 0).into(),
             arrivals: Arrivals::default(),
             drafts: Arc::default(),
+            loans: Loans::default(),
+            gatherings: tokio::sync::Semaphore::new(CALLS_MAX),
         })
     }
 
@@ -79,6 +87,14 @@ impl Kept {
         blocking(move || shelf.restore_folder().and_then(|()| work(&mut shelf)))
             .await
             .map_err(refusal)
+    }
+
+    /// Loans count as the client's reads. A stranger's end while enough is left for a restore.
+    async fn check_lending(&self, offer: Offer) -> Result<(), Refusal> {
+        let used = self.shelf.lock().await.holding().map_or(0, |it| it.used);
+        let (began, read) = *self.reads.lock().await;
+        let lends = offer.is_welcome || began.elapsed() > GRACE_MIN || read < used + READS_SPARE;
+        lends.then_some(()).ok_or(Refusal::Off)
     }
 
     /// Waits if a stranger has read more than its rent includes.
@@ -230,7 +246,9 @@ impl Keeper {
                 },
                 Some(kept),
             ) => {
-                authorise(&kept, from, pass).await?;
+                if !kept.loans.spend(block, &groups, from) {
+                    authorise(&kept, from, pass).await?;
+                }
                 read(&kept, block, groups, offer).await
             }
             (Ask::Lacks { pass }, Some(kept)) => {

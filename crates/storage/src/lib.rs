@@ -37,10 +37,12 @@ pub use error::{Error, Result};
 pub use format::commit::{Change, Entry, Extent};
 pub use locker::{
     Backlog, Locker, check_path,
+    bulk::Bulk,
     draft::Draft,
     index::{File, Index, Listed, Query},
     progress::Traffic,
     retention::Retention,
+    snapshots,
     uploads::{PART_BYTES, Upload},
 };
 pub use service::{Access, Storage, saved_words};
@@ -86,6 +88,11 @@ pub trait Host: Send + Sync + 'static {
     /// Begins to dial peers at addresses that a keeper has given.
     async fn dial(&self, _: Contacts) {}
 
+    /// Dials `peer` if necessary. Returns whether bytes reach it without a relay, which costs credit.
+    async fn reaches_directly(&self, peer: PeerId) -> bool {
+        self.is_connected(peer)
+    }
+
     /// This device's wall clock.
     fn now(&self) -> UnixTime {
         now()
@@ -101,6 +108,11 @@ pub trait Host: Send + Sync + 'static {
 
     /// Whether `peer` is in this device's fleet.
     async fn is_member(&self, peer: PeerId) -> bool;
+
+    /// Whether `peer` is no stranger: it is in the fleet, or in this device's closed mesh.
+    async fn is_known(&self, peer: PeerId) -> bool {
+        self.is_member(peer).await
+    }
 
     /// Whether the disk has less free space than its owner wants.
     fn is_disk_full(&self) -> bool;

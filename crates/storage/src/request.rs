@@ -3,13 +3,13 @@
 use crate::{
     contacts::Contacts,
     format::{
-        keys::Secret,
+        keys::{Secret, StreamKey},
         papers::{Papers, Pass},
     },
 };
 use pocketmesh_io::{Framing, STALL_TIMEOUT, Width};
 use pocketmesh_types::{
-    Hash, LockerId, UnixTime,
+    Hash, LockerId, PeerId, UnixTime,
     rental::{Head, Quote, Refusal},
 };
 use pocketmesh_wire::Signed;
@@ -52,7 +52,7 @@ pub enum Ask {
     Lacks { pass: Option<Signed<Pass>> },
     /// Stores a block, if `spare` bytes of room are left afterwards.
     Put { block: Hash, len: u64, spare: u64 },
-    /// Reads groups of a block. Any peer but the writer and the custodian needs a pass.
+    /// Reads groups of a block. Any peer but the writer and the custodian needs a pass or a loan.
     Read {
         block: Hash,
         groups: Range<u32>,
@@ -87,9 +87,52 @@ pub enum Ask {
         pass: Option<Signed<Pass>>,
         known: Contacts,
     },
+    /// Has the keeper connect to these other keepers, because blocks will pass between them.
+    Meet { keepers: Vec<PeerId> },
+    /// Lets another keeper read a block once.
+    Lend { block: Hash, to: PeerId },
+    /// Like [`Ask::Upload`], but the bytes come from other keepers.
+    Gather(Gather),
+}
+
+/// A block that a keeper is to store, and the lent blocks from which it follows.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Gather {
+    pub block: Hash,
+    pub len: u64,
+    pub spare: u64,
+    pub is_draft: bool,
+    pub sources: Vec<Source>,
+    /// `None` if the block is a copy of its only source.
+    pub code: Option<Code>,
+}
+
+/// A block at another keeper.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Source {
+    pub keeper: PeerId,
+    pub block: Hash,
+}
+
+/// How a shard follows from others of its pack.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Code {
+    /// Gives the masks of this one pack.
+    pub key: StreamKey,
+    /// The place of each source.
+    pub from: Vec<usize>,
+    pub place: usize,
 }
 
 impl Ask {
+    /// Whether it serves to pass blocks between keepers. Release 0.4.0 lacks only these.
+    pub fn is_for_passing(&self) -> bool {
+        matches!(
+            self,
+            Self::Meet { .. } | Self::Lend { .. } | Self::Gather(_)
+        )
+    }
+
     /// Whether the first release lacks it. Such a keeper hangs up instead of answering.
     pub fn is_extension(&self) -> bool {
         !matches!(
@@ -135,6 +178,10 @@ pub enum Answer {
     },
     Heads(Heads),
     Contacts(Contacts),
+    /// Comes before the last answer to [`Ask::Gather`]: about this much of the block has arrived.
+    Gathering {
+        bytes: u64,
+    },
 }
 
 /// The writer's word that `head` contains `branches`. It counts only at a keeper with that head.

@@ -6,7 +6,7 @@ use crate::{
         keys::Keys,
         papers::{Deed, Papers, Pass, Roster},
     },
-    request::{Answer, Ask, FRAMING, Heads, Merges, Request},
+    request::{Answer, Ask, Code, FRAMING, Gather, Heads, Merges, Request, Source},
 };
 use pocketmesh_io::{Framed, Words};
 use pocketmesh_types::{
@@ -42,6 +42,7 @@ async fn the_stream_has_its_golden_bytes() {
     add_answers(&mut vectors).await;
     add_transfers(&mut vectors).await;
     add_history(&mut vectors).await;
+    add_passing(&mut vectors).await;
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../specs/vectors/storage.txt"
@@ -258,4 +259,39 @@ async fn add_transfers(vectors: &mut Vectors) {
     ] {
         vectors.add(name, answer).await;
     }
+}
+
+/// The extensions that pass blocks between keepers.
+async fn add_passing(vectors: &mut Vectors) {
+    let locker = keys().locker();
+    let block = Hash([9; 32]);
+    let keeper = PeerId([3; 32]);
+    let copy = Gather {
+        block,
+        len: 320,
+        spare: 1 << 20,
+        is_draft: true,
+        sources: vec![Source { keeper, block }],
+        code: None,
+    };
+    let shard = Gather {
+        block: Hash([10; 32]),
+        code: Some(Code {
+            key: keys().mask.stream_key(Hash([11; 32])),
+            from: vec![1],
+            place: 0,
+        }),
+        ..copy.clone()
+    };
+    let keepers = vec![keeper];
+    for (name, ask) in [
+        ("request-meet", Ask::Meet { keepers }),
+        ("request-lend", Ask::Lend { block, to: keeper }),
+        ("request-gather-copy", Ask::Gather(copy)),
+        ("request-gather-shard", Ask::Gather(shard)),
+    ] {
+        vectors.add(name, Request { locker, ask }).await;
+    }
+    let gathering = Answer::Gathering { bytes: 1 << 17 };
+    vectors.add("answer-gathering", gathering).await;
 }

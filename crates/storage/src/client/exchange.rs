@@ -3,7 +3,10 @@
 //! A device with the words listens before it shows its head, so that head replaces none that it has
 //! not merged.
 
-use super::{Tenancy, links::Fault};
+use super::{
+    Tenancy,
+    links::{Fault, spread},
+};
 use crate::{
     Error,
     contacts::Contacts,
@@ -266,12 +269,14 @@ async fn send_head(tenancy: &Tenancy, keeper: PeerId, theirs: &Papers) -> Result
         if theirs == papers || !papers.empowers(tenancy.me()) {
             return Ok(());
         }
+        let mut holders = Vec::from_iter(rental::holders(papers.sets()));
+        holders.retain(|&it| it != keeper && tenancy.census.has_head(it, papers.head()));
         for (block, _) in commits {
             let bytes = match tenancy.commit_bytes(block).await {
                 Err(_) if tenancy.papers().head != papers.head => continue 'attempts,
                 bytes => bytes?,
             };
-            tenancy.links.put_commit(keeper, block, &bytes).await?;
+            spread::send(&tenancy.links, keeper, block, &bytes, &holders).await?;
         }
         theirs = show(tenancy, keeper, papers.clone()).await?;
         if theirs.merged(&papers) == theirs {

@@ -1,6 +1,10 @@
 //! Calls to the keepers of one locker, over streams that stay open between them.
 
 mod link;
+pub mod passing;
+pub mod spread;
+
+pub use link::longest_upload_time;
 
 use crate::{
     Host,
@@ -20,7 +24,9 @@ use pocketmesh_types::{
     rental::{Quote, Refusal},
 };
 use pocketmesh_wire::Signed;
+use spread::Spreads;
 use std::{collections::HashMap, io, ops::Range, sync::Arc, time::Duration};
+use tokio::time::Instant;
 
 /// A keeper may close a stream after 30 s without a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -107,11 +113,12 @@ pub struct Links {
     pub locker: LockerId,
     /// `None` without the words.
     pub pass: Option<Signed<Pass>>,
-    /// The bytes of blocks, to and from all keepers.
+    /// The bytes of blocks, to and from all keepers. What they gather counts as uploaded.
     pub uploads: Activity,
     pub downloads: Activity,
     pub reads: InFlight,
     links: Mutex<HashMap<PeerId, Arc<Link>>>,
+    spreads: Spreads,
     idle: Pool<PeerId, BoxStream>,
     /// The last valid papers. Most answers repeat their signatures.
     checked: Mutex<Option<Papers>>,
@@ -128,6 +135,7 @@ impl Links {
             reads: InFlight::new(downloads.clone(), READS_MAX),
             downloads,
             links: Mutex::default(),
+            spreads: Spreads::default(),
             checked: Mutex::default(),
             idle: Pool::new(CALLS_MAX, Some(IDLE_TIMEOUT)),
         }
@@ -181,7 +189,7 @@ impl Links {
     /// Like [`send`](Self::send), but finds out why the keeper hangs up.
     async fn begin(&self, peer: PeerId, ask: Ask) -> Result<(BoxStream, Answer), Fault> {
         let link = self.link(peer);
-        if ask.is_extension() && link.is_basic() {
+        if link.lacks(&ask) {
             return Err(Fault::Unsupported);
         }
         if let Some(begun) = self.send(peer, ask.clone()).await? {
@@ -191,8 +199,8 @@ impl Links {
         if !ask.is_extension() || self.send(peer, Ask::Look { at: None }).await?.is_none() {
             return Err(Fault::Silent(io::ErrorKind::ConnectionReset.into()));
         }
-        self.send(peer, ask).await?.ok_or_else(|| {
-            link.note_basic();
+        self.send(peer, ask.clone()).await?.ok_or_else(|| {
+            link.note_lacking(&ask);
             Fault::Unsupported
         })
     }
@@ -268,8 +276,6 @@ impl Links {
     }
 
     pub async fn put_commit(&self, peer: PeerId, block: Hash, bytes: &[u8]) -> Result<(), Fault> {
-        let link = self.link(peer);
-        let _turn = link.begin_commit().await;
         self.put(peer, Outgoing::new(block, bytes), 0).await
     }
 
@@ -294,6 +300,7 @@ impl Links {
             if let Some(offset) = offset {
                 let step = Some(offset / UPLOAD_STEP_BYTES as u64);
                 let framed = self.frame(peer, self.uploads.watch(&mut stream));
+                let began = Instant::now();
                 answer = match write_block(framed, outgoing, offset).await {
                     Err(error) if step > furthest && error.kind() != io::ErrorKind::TimedOut => {
                         tracing::debug!(keeper = %peer.short(), %error, "an upload has broken off");
@@ -302,15 +309,22 @@ impl Links {
                     }
                     written => written?,
                 };
+                let bytes = (outgoing.bytes.len() as u64).saturating_sub(offset);
+                link.note_upload(bytes, began.elapsed());
             }
-            return match answer {
-                Answer::Done => {
-                    self.idle.put(peer, stream);
-                    Ok(())
-                }
-                Answer::Refused(refusal) => Err(Fault::Refused(refusal)),
-                _ => Err(Fault::Wrong),
-            };
+            return self.end(peer, stream, answer);
+        }
+    }
+
+    /// Takes the last answer about a block.
+    fn end(&self, peer: PeerId, stream: BoxStream, answer: Answer) -> Result<(), Fault> {
+        match answer {
+            Answer::Done => {
+                self.idle.put(peer, stream);
+                Ok(())
+            }
+            Answer::Refused(refusal) => Err(Fault::Refused(refusal)),
+            _ => Err(Fault::Wrong),
         }
     }
 

@@ -1,9 +1,16 @@
-//! Repair: sends a keeper the shards that it lacks. specs/storage.md §5.
+//! Repair: brings a keeper the shards that it lacks. specs/storage.md §5.
 
-use super::{Tenancy, fetch, links::Outgoing, survey::Shard};
-use crate::{Error, format::pack::Pack};
+use super::{
+    Tenancy, fetch,
+    links::{
+        Outgoing, SPARE_BYTES, longest_upload_time,
+        passing::{self, PASSED_BYTES_MIN, Passing},
+    },
+    survey::Shard,
+};
+use crate::{Error, format::pack::Pack, request::Gather};
 use pocketmesh_types::PeerId;
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
 /// A visit begins no further shard after this time, so that new heads reach the keeper in between.
@@ -22,10 +29,18 @@ pub async fn run(tenancy: &Tenancy, keeper: PeerId, mut shards: Vec<Shard>, insi
         let Some(pack) = pack_to_rebuild(tenancy, &shard, insists) else {
             continue;
         };
+        if has_any && began.elapsed() > SUPPLY_FOR {
+            break;
+        }
+        if pass(tenancy, keeper, &pack, shard).await {
+            tenancy.census.amend(keeper, shard.hash, true);
+            has_any = true;
+            continue;
+        }
         match fetch::shard(tenancy, &pack, shard.place).await {
             Ok(bytes) => {
                 has_any = true;
-                if !send(tenancy, keeper, shard, bytes).await || began.elapsed() > SUPPLY_FOR {
+                if !send(tenancy, keeper, shard, bytes).await {
                     break;
                 }
             }
@@ -40,6 +55,50 @@ fn pack_to_rebuild(tenancy: &Tenancy, shard: &Shard, insists: bool) -> Option<Pa
     let state = tenancy.state();
     let pack = state.packs.get(&shard.pack)?;
     (insists || !tenancy.census.is_hopeless(&state, pack)).then(|| pack.clone())
+}
+
+/// Returns whether the keeper has gathered the shard from others.
+async fn pass(tenancy: &Tenancy, keeper: PeerId, pack: &Pack, shard: Shard) -> bool {
+    if shard.len < PASSED_BYTES_MIN {
+        return false;
+    }
+    let Some(gather) = plan(tenancy, keeper, pack, shard.place).await else {
+        return false;
+    };
+    let passing = Passing {
+        keeper,
+        gather,
+        // Our download would need the same uplinks, so even slow sources are worth the wait.
+        upload_time: longest_upload_time(shard.len),
+        on_progress: &drop::<u64>,
+    };
+    passing.run(&tenancy.links).await
+}
+
+/// How a keeper can get its shard from those that have confirmed theirs.
+async fn plan(tenancy: &Tenancy, keeper: PeerId, pack: &Pack, wanted: usize) -> Option<Gather> {
+    let links = &tenancy.links;
+    let papers = tenancy.papers();
+    let places = &papers.sets().get(pack.set)?.places;
+    let mut sources = Vec::new();
+    for (at, (place, &block)) in places.iter().zip(&pack.shards).enumerate() {
+        let source = place.holders().find(|&it| {
+            tenancy.census.holds(it, block) == Some(true)
+                && links.host.is_connected(it)
+                && passing::is_open(links, it, keeper)
+        });
+        match source {
+            Some(before) if at == wanted => {
+                return Some(passing::copy(before, block, pack.shard_len(), SPARE_BYTES));
+            }
+            source => sources.extend(source.map(|source| (at, source))),
+        }
+    }
+    // The order of hashes spreads the load.
+    sources.sort_by_key(|&(place, _)| pack.shards[place]);
+    let sources = BTreeMap::from_iter(sources.get(..pack.needed())?.iter().copied());
+    let may_unmask = passing::may_unmask(links, &papers.deed.body.chosen, keeper).await;
+    may_unmask.then(|| passing::recipe(pack, wanted, &sources, &tenancy.mask))
 }
 
 /// Returns whether the keeper has taken the shard.

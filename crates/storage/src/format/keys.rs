@@ -65,10 +65,24 @@ impl Secret {
 
     /// Encrypts or decrypts the bytes at `offset` of a text.
     pub fn apply(&self, salt: Hash, place: usize, offset: u64, bytes: &mut [u8]) {
-        let key: [u8; 32] = blake3::keyed_hash(&self.0.0, &salt.0).into();
+        self.stream_key(salt).apply(place, offset, bytes);
+    }
+
+    pub fn stream_key(&self, salt: Hash) -> StreamKey {
+        StreamKey(Hash(blake3::keyed_hash(&self.0.0, &salt.0).into()))
+    }
+}
+
+/// What a [`Secret`] makes of one salt. It tells nothing about the secret, or about other salts.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct StreamKey(Hash);
+
+impl StreamKey {
+    /// Encrypts or decrypts the bytes at `offset` of the text at a place.
+    pub fn apply(&self, place: usize, offset: u64, bytes: &mut [u8]) {
         let mut nonce = [0; 12];
         nonce[0] = place as u8;
-        let mut cipher = ChaCha20::new(&key.into(), &nonce.into());
+        let mut cipher = ChaCha20::new(&self.0.0.into(), &nonce.into());
         cipher.seek(offset);
         cipher.apply_keystream(bytes);
     }

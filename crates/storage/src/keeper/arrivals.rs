@@ -110,8 +110,7 @@ impl Arrival {
         let mut offset = 0;
         let mut invitation = Answer::Send;
         if resumes {
-            let this = Arc::clone(self);
-            offset = blocking(move || this.written.lock().len).await;
+            offset = self.offset().await;
             invitation = Answer::SendFrom { offset };
         }
         stream.send(&invitation).await.or(Err(Refusal::Invalid))?;
@@ -119,8 +118,7 @@ impl Arrival {
         while offset < self.len {
             let len = UPLOAD_STEP_BYTES.min((self.len - offset) as usize);
             let step = stream.read(len, len).await.or(Err(Refusal::Invalid))?;
-            let this = Arc::clone(self);
-            blocking(move || this.append(offset, &step)).await;
+            self.append(offset, step).await;
             offset += len as u64;
             if resumes && offset < self.len && last_answer.elapsed() >= SIGN_OF_LIFE_EVERY {
                 stream
@@ -130,10 +128,33 @@ impl Arrival {
                 last_answer = Instant::now();
             }
         }
+        self.outcome()
+    }
+
+    /// The bytes that are written.
+    pub async fn offset(self: &Arc<Self>) -> u64 {
+        let this = Arc::clone(self);
+        blocking(move || this.written.lock().len).await
+    }
+
+    /// Fails unless the whole block is on the disk, and has its hash.
+    pub fn outcome(&self) -> Result<(), Refusal> {
         self.outcome.get().copied().unwrap_or(Err(Refusal::Invalid))
     }
 
-    fn append(&self, offset: u64, step: &[u8]) {
+    /// Writes whole steps, or the end of the block.
+    pub async fn append(self: &Arc<Self>, mut offset: u64, bytes: Vec<u8>) {
+        let this = Arc::clone(self);
+        let append = move || {
+            for step in bytes.chunks(UPLOAD_STEP_BYTES) {
+                this.append_step(offset, step);
+                offset += step.len() as u64;
+            }
+        };
+        blocking(append).await;
+    }
+
+    fn append_step(&self, offset: u64, step: &[u8]) {
         let mut written = self.written.lock();
         // Another stream may have brought this step.
         if self.has_ended() || offset != written.len {

@@ -1,13 +1,17 @@
 //! The requests that find or change which blocks a keeper has of a locker.
 
-use super::{Keeper, Kept, shelf::Shelf};
+use super::{
+    Keeper, Kept,
+    gathering::{self, Gathering},
+    shelf::Shelf,
+};
 use crate::{
     Offer,
     request::{Answer, Ask},
 };
 use pocketmesh_io::{Folder, Framed};
 use pocketmesh_types::{
-    Hash, limits,
+    Hash, PeerId, limits,
     rental::{Head, Refusal},
 };
 use std::{
@@ -25,7 +29,13 @@ struct Offered {
     /// The room that it may take.
     room: u64,
     is_draft: bool,
-    resumes: bool,
+    origin: Origin,
+}
+
+/// Where the bytes of a block come from.
+enum Origin {
+    Client { resumes: bool },
+    Keepers(Box<Gathering>),
 }
 
 /// The blocks that have arrived for the head after `follows`. Only these can be discarded, so a
@@ -71,10 +81,32 @@ pub(super) async fn change(
                 len,
                 room: offer.quote.room.saturating_sub(spare),
                 is_draft: matches!(ask, Ask::Upload { is_draft: true, .. }),
-                resumes: matches!(ask, Ask::Upload { .. }),
+                origin: Origin::Client {
+                    resumes: matches!(ask, Ask::Upload { .. }),
+                },
             };
             return put(keeper, kept, offered, stream).await;
         }
+        Ask::Gather(gather) => {
+            let _permit = kept.gatherings.try_acquire().or(Err(Refusal::Paused))?;
+            let offered = Offered {
+                hash: gather.block,
+                len: gather.len,
+                room: offer.quote.room.saturating_sub(gather.spare),
+                is_draft: gather.is_draft,
+                origin: Origin::Keepers(
+                    Gathering::new(&keeper.host, kept, gather, offer)
+                        .await?
+                        .into(),
+                ),
+            };
+            return put(keeper, kept, offered, stream).await;
+        }
+        Ask::Meet { keepers } => {
+            kept.check_lending(offer).await?;
+            return gathering::meet(keeper.host.as_ref(), kept, keepers, offer).await;
+        }
+        Ask::Lend { block, to } => return lend(kept, block, to, offer).await,
         Ask::Verify { block } | Ask::Inspect { block } => {
             let _turn = keeper.turn(offer).await;
             inspect(kept, block).await?;
@@ -101,7 +133,10 @@ async fn put(
         return Ok(());
     }
     let arrival = kept.arrivals.admit(&kept.folder, hash, len, offered.room)?;
-    let received = arrival.receive(stream, offered.resumes).await;
+    let received = match offered.origin {
+        Origin::Client { resumes } => arrival.receive(stream, resumes).await,
+        Origin::Keepers(gathering) => gathering.fill(&arrival, stream).await,
+    };
     if received.is_ok() {
         let mut shelf = kept.shelf.lock().await;
         if offered.is_draft && !shelf.has(hash) {
@@ -114,6 +149,14 @@ async fn put(
     drop(arrival);
     kept.arrivals.tidy();
     received
+}
+
+async fn lend(kept: &Kept, block: Hash, to: PeerId, offer: Offer) -> Result<(), Refusal> {
+    kept.check_lending(offer).await?;
+    gathering::check_keepers(kept, &[to]).await?;
+    let len = kept.shelf.lock().await.len_of(block);
+    kept.loans.grant(block, len.ok_or(Refusal::Missing)?, to);
+    Ok(())
 }
 
 /// Deletes those of these blocks that are drafts.

@@ -344,6 +344,10 @@ impl Shelf {
         self.used += block::cost(len);
     }
 
+    pub fn len_of(&self, hash: Hash) -> Option<u64> {
+        self.blocks.get(&hash).copied()
+    }
+
     pub fn has(&self, hash: Hash) -> bool {
         self.blocks.contains_key(&hash)
     }

@@ -23,11 +23,15 @@ struct Sent {
     retired: u64,
     /// The shards of the oldest batch that were begun, by pack and place.
     shards: HashMap<(PackId, usize), SentShard>,
+    /// Stored bytes for each plain one, in the last batch of which any were sent.
+    compression: Option<f64>,
 }
 
 struct SentShard {
     hash: Hash,
     offset: u64,
+    /// The same before compression, as the spool counts.
+    plain: u64,
 }
 
 impl Progress {
@@ -35,13 +39,23 @@ impl Progress {
         let mut sent = self.0.lock();
         let hash = pack.shards[place];
         let shard = sent.shards.entry((pack.id, place));
-        let shard = shard.or_insert(SentShard { hash, offset });
+        let shard = shard.or_insert(SentShard {
+            hash,
+            offset,
+            plain: 0,
+        });
         shard.offset = shard.offset.max(offset);
+        shard.plain = shard.offset * u64::from(pack.plain_len()) / u64::from(pack.len);
+        let stored: u64 = sent.shards.values().map(|it| it.offset).sum();
+        let plain: u64 = sent.shards.values().map(|it| it.plain).sum();
+        if plain > 0 {
+            sent.compression = Some(stored as f64 / plain as f64);
+        }
     }
 
-    /// The bytes of the oldest batch that have left. Those that were sent twice count once.
+    /// The plain bytes of the oldest batch that keepers have. Those sent twice count once.
     pub(super) fn bytes(&self) -> u64 {
-        self.0.lock().shards.values().map(|it| it.offset).sum()
+        self.0.lock().shards.values().map(|it| it.plain).sum()
     }
 
     /// The shards of these packs that were begun at a place.
@@ -64,14 +78,17 @@ impl Progress {
 
 /// The traffic between a locker and its keepers. It counts the bytes for every keeper.
 pub struct Traffic {
+    /// Stored bytes, with those that keepers pass on.
     pub uploads: Activity,
     pub downloads: Activity,
-    /// The part of `to_send` that has left.
+    /// The part of `to_send` that keepers have.
     pub sent: u64,
     /// What the spool holds, or has held since it was last empty.
     pub to_send: u64,
     /// Those that take new packs.
     pub keepers: Vec<PeerId>,
+    /// The bytes of `uploads` for each of `sent`, lately. It is above 0.
+    pub compression: f64,
     needed: usize,
 }
 
@@ -95,19 +112,21 @@ impl Locker {
             None => bytes,
         };
         let retired = self.progress.0.lock().retired;
+        let compression = self.progress.0.lock().compression.unwrap_or(1.0);
         let to_send = coded(retired + self.backlog.borrow().bytes);
         Traffic {
             uploads: self.tenancy.links.uploads.clone(),
             downloads: self.tenancy.links.downloads.clone(),
             sent: to_send.min(coded(retired) + self.progress.bytes()),
             to_send,
+            compression,
             keepers: set.iter().flat_map(Set::keepers).collect(),
             needed: set.as_ref().map_or(1, |set| set.needed),
         }
     }
 
-    /// The bytes of further files that a quorum of the present keepers takes, after the spool. `None`
-    /// until so many have answered.
+    /// The bytes of further files that a quorum of the present keepers takes, after the spool, if
+    /// none compress. `None` until so many have answered.
     pub fn room(&self) -> Option<u64> {
         let set = self.last_set()?;
         let links = &self.tenancy.links;

@@ -1,11 +1,16 @@
 //! One attempt to send the packs of a batch to the keepers of a set.
 
+mod route;
+
 use super::{Locker, index::HIDDEN, plan::Plan};
 use crate::{
     Error, Result,
     client::{
-        links::{Fault, HEADROOM, Outgoing},
-        quorum::{Faults, call_all, check_quorum},
+        links::{
+            Fault, HEADROOM, Outgoing,
+            passing::{self, PASSED_BYTES_MIN},
+        },
+        quorum::{Faults, able, call_all, check_quorum},
     },
     format::{
         commit::{Change, Extent},
@@ -15,12 +20,14 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use pocketmesh_io::{InFlight, blocking};
+use pocketmesh_io::{InFlight, Permit, blocking};
 use pocketmesh_types::{
     PeerId,
     rental::{EXPANSION, Refusal, Set},
 };
-use std::{fs, sync::Arc};
+use route::{Party, Route};
+use std::{fs, pin::pin, sync::Arc};
+use tokio::sync::OnceCell;
 
 /// The most runs that are coded and sent at once. They are in memory, with their parity.
 const RUNS_MAX: usize = 4;
@@ -32,7 +39,9 @@ pub struct Shipment<'a> {
     set: Set,
     /// The keepers that have failed are not asked again. Visits bring them what they miss.
     faults: Mutex<Faults>,
+    /// The packs that need this device's line.
     in_flight: InFlight,
+    parties: OnceCell<Vec<Party>>,
 }
 
 fn uses(change: &Change, is_meant: impl Fn(PackId) -> bool) -> bool {
@@ -48,9 +57,10 @@ impl<'a> Shipment<'a> {
         Ok(Self {
             locker,
             number: sets.len() - 1,
-            in_flight: InFlight::new(uploads, RUNS_MAX.div_ceil(set.needed)),
+            in_flight: InFlight::new(uploads, RUNS_MAX),
             set,
             faults: Mutex::default(),
+            parties: OnceCell::new(),
         })
     }
 
@@ -181,7 +191,8 @@ impl<'a> Shipment<'a> {
 
     async fn send_all(&self, plan: &Plan, packs: Vec<PackId>) -> Result<Vec<Pack>> {
         let sending = stream::iter(packs).map(|id| self.send(plan, id));
-        let sent: Vec<_> = sending.buffer_unordered(RUNS_MAX).try_collect().await?;
+        let packs_max = RUNS_MAX.div_ceil(self.set.needed);
+        let sent: Vec<_> = sending.buffer_unordered(packs_max).try_collect().await?;
         Ok(sent.into_iter().flatten().collect())
     }
 
@@ -192,7 +203,7 @@ impl<'a> Shipment<'a> {
         if len == 0 {
             return Ok(None);
         }
-        let _permit = self
+        let permit = self
             .in_flight
             .admit(len * EXPANSION as u64 / HEADROOM)
             .await;
@@ -201,10 +212,7 @@ impl<'a> Shipment<'a> {
         let needed = self.set.needed;
         let seal = move |bytes| Pack::seal(&locker.keys, id, number, needed, bytes);
         let (pack, shards) = blocking(move || fs::read(path).map(seal)).await?;
-        self.all_sending(pack.shard_len(), |place, keeper| {
-            self.put(&pack, place, keeper, &shards[place])
-        })
-        .await?;
+        self.deliver(plan, &pack, &shards, permit).await?;
 
         let tenancy = &self.locker.tenancy;
         let is_custodian = tenancy.state().papers.deed.body.custodian == tenancy.me();
@@ -220,15 +228,70 @@ impl<'a> Shipment<'a> {
         }))
     }
 
+    /// Brings each keeper its shard. While they pass shards on, the next pack gets the `permit`.
+    async fn deliver(
+        &self,
+        plan: &Plan,
+        pack: &Pack,
+        shards: &[Vec<u8>],
+        permit: Permit,
+    ) -> Result<()> {
+        let mut parties = Vec::new();
+        if pack.shard_len() >= PASSED_BYTES_MIN {
+            parties.clone_from(self.parties.get_or_try_init(|| self.meet()).await?);
+            parties.retain(|it| !self.has_failed(it.keeper));
+        }
+        // A further attempt has the same sources, so that their uploads resume.
+        let earlier = plan.batch.packs.iter().take_while(|&&id| id != pack.id);
+        let turn = earlier.count().wrapping_add(plan.serial as usize);
+        let route = Route::new(&self.locker.tenancy, pack, &parties, turn);
+        let keepers = able(&self.set, &self.faults.lock());
+        let mut sending = pin!(self.all_sending(pack.shard_len(), |place, keeper| {
+            self.put(&route, pack, place, keeper, &shards[place])
+        }));
+        tokio::select! {
+            biased;
+            sent = &mut sending => return sent,
+            () = route.line_is_free(keepers) => drop(permit),
+        }
+        sending.await
+    }
+
+    /// Finds the keepers that pass shards on. They connect to each other during the first uploads.
+    async fn meet(&self) -> Result<Vec<Party>> {
+        let links = &self.locker.tenancy.links;
+        let chosen = self.locker.tenancy.papers().deed.body.chosen;
+        let mut parties = Vec::new();
+        for (place, keeper) in self.set.keepers().enumerate() {
+            parties.push(Party {
+                place,
+                keeper,
+                may_unmask: passing::may_unmask(links, &chosen, keeper).await,
+            });
+        }
+        if parties.len() == self.set.needed || !parties.iter().any(|it| it.may_unmask) {
+            return Ok(Vec::new());
+        }
+        self.all(|_, keeper| passing::meet(links, keeper, &self.set))
+            .await?;
+        parties.retain(|it| passing::takes_part(links, it.keeper));
+        Ok(parties)
+    }
+
     async fn put(
         &self,
+        route: &Route<'_>,
         pack: &Pack,
         place: usize,
         keeper: PeerId,
         bytes: &[u8],
     ) -> Result<(), Fault> {
         let tenancy = &self.locker.tenancy;
-        let is_named = tenancy.state().packs.contains_key(&pack.id);
+        let is_named = tenancy
+            .state()
+            .packs
+            .get(&pack.id)
+            .is_some_and(|it| it.shards == pack.shards);
         let on_progress = |offset: u64| self.locker.progress.note(pack, place, offset);
         let shard = Outgoing {
             block: pack.shards[place],
@@ -236,6 +299,6 @@ impl<'a> Shipment<'a> {
             is_draft: !is_named,
             on_progress: &on_progress,
         };
-        tenancy.links.put_shard(keeper, shard).await
+        route.deliver(place, keeper, shard).await
     }
 }

@@ -12,7 +12,13 @@ use pocketmesh_types::{
     rental::{Challenge, Depth, HOUR, Place, Quote, Refusal, Report, Set, Visit},
 };
 use pocketmesh_wire::{Key, Signer, cbor};
-use std::{collections::BTreeMap, fs, io, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split},
     time::{Instant, sleep, sleep_until},
@@ -29,15 +35,21 @@ pub enum Mode {
     Current,
     /// It hangs up at extensions, and deletes a block that it is told to verify.
     Basic,
+    /// It hangs up only at the requests that pass blocks between keepers.
+    WithoutPassing,
+    /// Only the writer reaches it.
+    Secluded,
     Away,
     /// Its streams stay open, and carry nothing.
     Frozen,
 }
 
-/// One direction of the writer's line.
+/// One direction of a line.
 #[derive(Default)]
 pub struct Lane {
     bytes: Mutex<u64>,
+    /// `None` for [`BYTES_PER_S`].
+    bytes_per_s: Mutex<Option<u64>>,
     busy_until: Mutex<Option<Instant>>,
 }
 
@@ -45,6 +57,15 @@ impl Lane {
     /// The bytes since the last call.
     pub fn take(&self) -> u64 {
         std::mem::take(&mut *self.bytes.lock())
+    }
+
+    /// The same, but it counts on.
+    pub fn bytes(&self) -> u64 {
+        *self.bytes.lock()
+    }
+
+    pub fn set_rate(&self, bytes_per_s: u64) {
+        *self.bytes_per_s.lock() = Some(bytes_per_s);
     }
 
     /// Delays all bytes until this time has passed.
@@ -55,7 +76,8 @@ impl Lane {
     async fn carry(&self, bytes: u64) {
         let now = Instant::now();
         let start = self.busy_until.lock().unwrap_or(now).max(now);
-        let end = start + Duration::from_micros(bytes * 1_000_000 / BYTES_PER_S);
+        let rate = self.bytes_per_s.lock().unwrap_or(BYTES_PER_S);
+        let end = start + Duration::from_micros(bytes * 1_000_000 / rate);
         *self.busy_until.lock() = Some(end);
         sleep_until(end).await;
         *self.bytes.lock() += bytes;
@@ -64,8 +86,11 @@ impl Lane {
 
 #[derive(Default)]
 pub struct Network {
+    /// The writer's line.
     pub up: Lane,
     pub down: Lane,
+    /// The keepers that are no strangers to the writer.
+    pub known: Mutex<BTreeSet<PeerId>>,
     devices: Mutex<BTreeMap<PeerId, Arc<Device>>>,
     storages: Mutex<BTreeMap<PeerId, Arc<Storage>>>,
 }
@@ -74,6 +99,9 @@ pub struct Device {
     key: Key,
     folder: PathBuf,
     network: Arc<Network>,
+    is_writer: bool,
+    /// Carries what a keeper sends to other keepers.
+    pub uplink: Lane,
     pub mode: Mutex<Mode>,
     pub space: Mutex<u64>,
     pub used: Mutex<u64>,
@@ -121,7 +149,8 @@ impl Device {
                 Mode::Away => return,
                 Mode::Frozen => std::future::pending().await,
                 Mode::Basic if !self.passes_as_basic(&buffer[..len]) => return,
-                Mode::Basic | Mode::Current => {}
+                Mode::WithoutPassing if is_for_passing(&buffer[..len]) => return,
+                Mode::Basic | Mode::WithoutPassing | Mode::Secluded | Mode::Current => {}
             }
             // The other direction may still have a last answer.
             let _ = to.write_all(&buffer[..len]).await;
@@ -129,8 +158,7 @@ impl Device {
     }
 
     fn passes_as_basic(&self, frame: &[u8]) -> bool {
-        let body = frame.get(4..).unwrap_or_default();
-        let Ok(Request { locker, ask }) = cbor::decode(body, BUFFER_BYTES) else {
+        let Some(Request { locker, ask }) = request_in(frame) else {
             return true;
         };
         if let Ask::Verify { block } = ask {
@@ -140,6 +168,14 @@ impl Device {
     }
 }
 
+fn request_in(frame: &[u8]) -> Option<Request> {
+    cbor::decode(frame.get(4..)?, BUFFER_BYTES).ok()
+}
+
+fn is_for_passing(frame: &[u8]) -> bool {
+    request_in(frame).is_some_and(|it| it.ask.is_for_passing())
+}
+
 #[async_trait::async_trait]
 impl Host for Device {
     fn key(&self) -> &Key {
@@ -147,7 +183,8 @@ impl Host for Device {
     }
 
     fn is_connected(&self, peer: PeerId) -> bool {
-        *self.network.devices.lock()[&peer].mode.lock() != Mode::Away
+        let mode = *self.network.devices.lock()[&peer].mode.lock();
+        mode != Mode::Away && (mode != Mode::Secluded || self.is_writer)
     }
 
     async fn open(&self, peer: PeerId) -> io::Result<BoxStream> {
@@ -157,15 +194,21 @@ impl Host for Device {
         let keeper = self.network.devices.lock()[&peer].clone();
         let storage = self.network.storages.lock()[&peer].clone();
         let from = self.peer();
+        let client = self.network.devices.lock()[&from].clone();
         let (ours, near) = duplex(BUFFER_BYTES);
         let (far, theirs) = duplex(BUFFER_BYTES);
         tokio::spawn(async move { storage.serve(from, Box::new(theirs)).await });
         tokio::spawn(async move {
             let (from_client, to_client) = split(near);
             let (from_keeper, to_keeper) = split(far);
+            let (up, down) = if client.is_writer {
+                (&client.network.up, &client.network.down)
+            } else {
+                (&client.uplink, &keeper.uplink)
+            };
             tokio::select! {
-                () = keeper.pump(&keeper.network.up, from_client, to_keeper) => {}
-                () = keeper.pump(&keeper.network.down, from_keeper, to_client) => {}
+                () = keeper.pump(up, from_client, to_keeper) => {}
+                () = keeper.pump(down, from_keeper, to_client) => {}
             }
         });
         Ok(Box::new(ours))
@@ -188,6 +231,10 @@ impl Host for Device {
 
     async fn is_member(&self, _: PeerId) -> bool {
         false
+    }
+
+    async fn is_known(&self, peer: PeerId) -> bool {
+        self.network.known.lock().contains(&peer)
     }
 
     fn is_disk_full(&self) -> bool {
@@ -220,6 +267,8 @@ impl Scene {
                 key: Key::from_seed(&[number as u8; 32]),
                 folder: dir.path().join(number.to_string()),
                 network: Arc::clone(&network),
+                is_writer: number == 0,
+                uplink: Lane::default(),
                 mode: Mutex::new(mode),
                 space: Mutex::new(1 << 30),
                 used: Mutex::new(0),

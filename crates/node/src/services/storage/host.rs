@@ -16,12 +16,19 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
+    time::Duration,
 };
-use tokio::{sync::SetOnce, time::Instant};
+use tokio::{
+    sync::SetOnce,
+    time::{Instant, sleep},
+};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// Keepers announce themselves under this key while they have room.
 const FREE_SPACE: &[u8; 32] = b"pocketmesh keepers with room 1  ";
+/// The time for a relayed connection to become a direct one. *Guess*.
+const PUNCH_TIMEOUT: Duration = Duration::from_secs(5);
+const PUNCH_RECHECK: Duration = Duration::from_millis(250);
 
 /// Shared by the tasks and the handlers of storage.
 pub struct Host {
@@ -191,6 +198,20 @@ impl pocketmesh_storage::Host for Host {
         }
     }
 
+    async fn reaches_directly(&self, peer: PeerId) -> bool {
+        if !self.is_connected(peer) && self.open(peer).await.is_err() {
+            return false;
+        }
+        let began = Instant::now();
+        while self.relayed_peers().await.contains(&peer) {
+            if began.elapsed() > PUNCH_TIMEOUT {
+                return false;
+            }
+            sleep(PUNCH_RECHECK).await;
+        }
+        true
+    }
+
     async fn quote(&self, locker: LockerId, client: PeerId) -> Result<Offer, Refusal> {
         let room_on_disk = disk::room(self).await.unwrap_or(u64::MAX);
         let offer = move |view: View<'_>| {
@@ -218,6 +239,13 @@ impl pocketmesh_storage::Host for Host {
             .ask(move |view| view.peer.is_member(&peer))
             .await
             == Ok(true)
+    }
+
+    async fn is_known(&self, peer: PeerId) -> bool {
+        // In a closed mesh, only members can connect.
+        let is_known =
+            move |view: View<'_>| view.peer.is_member(&peer) || view.peer.membership().is_some();
+        self.context.event_loop.ask(is_known).await == Ok(true)
     }
 
     fn is_disk_full(&self) -> bool {

@@ -1,9 +1,13 @@
 //! The calls in flight to one keeper, and what earlier calls have shown about it.
 
-use crate::request::CALLS_MAX;
+use super::passing::PASSED_BYTES_MIN;
+use crate::request::{Ask, CALLS_MAX};
 use parking_lot::Mutex;
 use pocketmesh_io::Activity;
-use pocketmesh_types::{Hash, rental::DAY};
+use pocketmesh_types::{
+    Hash, PeerId,
+    rental::{DAY, HOUR},
+};
 use std::{collections::HashMap, time::Duration};
 use tokio::{
     sync::{MutexGuard, Semaphore, SemaphorePermit},
@@ -16,6 +20,11 @@ const BASIC_FOR: Duration = Duration::from_secs(600);
 const SLOW_FOR: Duration = Duration::from_secs(60);
 /// A custodian on another device may replace a damaged block, and this device would not know.
 pub const DAMAGED_FOR: Duration = DAY;
+/// The rate of uploads until one has been measured.
+const UPLOAD_BYTES_PER_S_MIN: f64 = 16_384.0;
+/// A source is avoided for the time that its failure has cost, times this for each failure in a row.
+const AVOID_FACTOR: u32 = 4;
+const LOST_MIN: Duration = Duration::from_secs(1);
 
 pub struct Link {
     /// All streams to the keeper. None of them times out while another moves.
@@ -28,10 +37,25 @@ pub struct Link {
 #[derive(Default)]
 struct Notes {
     basic_since: Option<Instant>,
+    /// Since when it is known not to pass blocks on.
+    apart_since: Option<Instant>,
+    /// The sources from which it has last failed to gather.
+    setbacks: HashMap<PeerId, Setback>,
+    upload_bytes_per_s: Option<f64>,
     slow_since: Option<Instant>,
     read_rate: u64,
     room: Option<u64>,
     damaged: HashMap<Hash, Instant>,
+}
+
+struct Setback {
+    in_a_row: u32,
+    until: Instant,
+}
+
+/// How long a block takes on the slowest line that we expect.
+pub fn longest_upload_time(len: u64) -> Duration {
+    Duration::from_secs_f64(len as f64 / UPLOAD_BYTES_PER_S_MIN)
 }
 
 impl Default for Link {
@@ -68,8 +92,64 @@ impl Link {
         is_within(self.notes.lock().basic_since, BASIC_FOR)
     }
 
-    pub(super) fn note_basic(&self) {
-        self.notes.lock().basic_since = Some(Instant::now());
+    /// Whether the keeper lends and gathers, for all that we know.
+    pub fn passes_on(&self) -> bool {
+        !self.is_basic() && !is_within(self.notes.lock().apart_since, BASIC_FOR)
+    }
+
+    /// Whether the keeper is known not to serve such a request.
+    pub(super) fn lacks(&self, ask: &Ask) -> bool {
+        (ask.is_extension() && self.is_basic()) || (ask.is_for_passing() && !self.passes_on())
+    }
+
+    pub(super) fn note_lacking(&self, ask: &Ask) {
+        if ask.is_for_passing() {
+            self.note_apart();
+        } else {
+            self.notes.lock().basic_since = Some(Instant::now());
+        }
+    }
+
+    pub(super) fn note_apart(&self) {
+        self.notes.lock().apart_since = Some(Instant::now());
+    }
+
+    /// Whether the keeper should not gather from `source` for now.
+    pub fn avoids(&self, source: PeerId) -> bool {
+        let notes = self.notes.lock();
+        let setback = notes.setbacks.get(&source);
+        setback.is_some_and(|it| Instant::now() < it.until)
+    }
+
+    /// Notes that an attempt to gather from `source` has cost this time in vain.
+    pub fn avoid(&self, source: PeerId, lost: Duration) {
+        // Attempts that were under way together count as one.
+        if self.avoids(source) {
+            return;
+        }
+        let setbacks = &mut self.notes.lock().setbacks;
+        let in_a_row = setbacks.get(&source).map_or(1, |it| it.in_a_row + 1);
+        let pause = lost.max(LOST_MIN) * AVOID_FACTOR.saturating_pow(in_a_row);
+        let until = Instant::now() + pause.min(HOUR);
+        setbacks.insert(source, Setback { in_a_row, until });
+    }
+
+    pub(super) fn note_gathered(&self, source: PeerId) {
+        self.notes.lock().setbacks.remove(&source);
+    }
+
+    /// How long an upload of `len` bytes takes at the rate of the last one.
+    pub fn upload_time(&self, len: u64) -> Duration {
+        match self.notes.lock().upload_bytes_per_s {
+            Some(rate) => Duration::from_secs_f64(len as f64 / rate),
+            None => longest_upload_time(len),
+        }
+    }
+
+    pub(super) fn note_upload(&self, bytes: u64, time: Duration) {
+        if bytes >= PASSED_BYTES_MIN {
+            self.notes.lock().upload_bytes_per_s = Some(bytes as f64 / time.as_secs_f64());
+        }
     }
 
     pub fn is_slow(&self) -> bool {

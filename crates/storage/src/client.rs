@@ -22,6 +22,7 @@ use crate::{
     Error, Event, Result,
     disk::Blocks,
     format::{
+        block::GROUP_BYTES,
         keys::{Keys, Secret},
         pack::{Pack, PackId},
         papers::{Papers, Roster},
@@ -74,6 +75,8 @@ pub struct State {
     pub head: Option<Head>,
     /// Each commit with its length, the oldest first.
     pub commits: Vec<(Hash, u64)>,
+    /// What the commits cost a reader: their bytes without compression, and at least a group each.
+    pub chain_cost: u64,
     pub packs: BTreeMap<PackId, Pack>,
     pub index: Index,
     pub history: History,
@@ -97,6 +100,7 @@ impl Tenancy {
             papers,
             head: None,
             commits: Vec::new(),
+            chain_cost: 0,
             packs: BTreeMap::new(),
             index,
             history: History::load(&folder, links.locker),
@@ -349,10 +353,12 @@ impl State {
         for step in steps {
             if step.begins_chain {
                 self.commits.clear();
+                self.chain_cost = 0;
                 self.packs.clear();
                 self.index.clear();
             }
             self.commits.push((step.hash, step.len));
+            self.chain_cost += step.plain_len.max(GROUP_BYTES);
             step.apply(&mut self.packs, &mut self.index);
         }
         if let Some(merged) = merged {

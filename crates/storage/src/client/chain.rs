@@ -17,6 +17,8 @@ use std::{collections::BTreeMap, io};
 pub struct Step {
     pub hash: Hash,
     pub len: u64,
+    /// Its length without compression, if this device has the words.
+    pub plain_len: u64,
     pub begins_chain: bool,
     pub packs: Vec<Pack>,
     /// Empty without the words.
@@ -48,11 +50,13 @@ pub fn steps(
             return Ok(None);
         };
         next = commit.previous;
+        let changes = keys.map_or(Ok(Vec::new()), |keys| commit.open(&keys.content))?;
         steps.push(Step {
             hash,
             len,
+            plain_len: len + commit.saved,
             begins_chain: next.is_none(),
-            changes: keys.map_or(Ok(Vec::new()), |keys| commit.open(&keys.content))?,
+            changes,
             packs: commit.packs,
         });
     }

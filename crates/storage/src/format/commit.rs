@@ -2,6 +2,7 @@
 
 use super::{
     VERSION,
+    frames::{self, Frames},
     keys::Secret,
     pack::{Pack, PackId},
 };
@@ -10,7 +11,13 @@ use pocketmesh_io::Folder;
 use pocketmesh_types::{Bytes, Hash, UnixTime, limits};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, io, ops::Range};
+use std::{borrow::Cow, collections::BTreeMap, io, ops::Range};
+
+/// The first byte of compressed [`Contents`]. Format 1 is a bare list of changes, which never begins
+/// so. Releases that know only that one therefore refuse the commit, and never read its packs.
+const FORMAT_2: u8 = 2;
+/// Room for the changes of the largest commit of format 1, and for its frames.
+const CONTENTS_BYTES_MAX: usize = 2 * limits::COMMIT_BYTES_MAX as usize;
 
 /// One step of a chain.
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,8 +27,19 @@ pub struct Commit {
     /// New or changed packs. Each replaces an earlier one with the same id.
     pub packs: Vec<Pack>,
     salt: Hash,
-    /// A list of [`Change`]s, encrypted.
+    /// Its [`Contents`], encrypted.
     sealed: Bytes,
+    /// The bytes that compression has saved. [`open`](Self::open) finds them.
+    #[serde(skip)]
+    pub saved: u64,
+}
+
+/// The part of a commit that only the words open.
+#[derive(Serialize, Deserialize)]
+struct Contents<'a> {
+    /// Those of each of the commit's packs.
+    frames: Vec<Option<Frames>>,
+    changes: Cow<'a, [Change]>,
 }
 
 /// What a path holds from a time on. It replaces an earlier change with the same path and time, so
@@ -50,6 +68,9 @@ pub struct Entry {
     /// The HTTP headers that came with it, and go with it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
+    /// Data that the index itself holds: a snapshot's record, or a page of its listing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inline: Option<Box<Bytes>>,
 }
 
 /// Bytes of a pack: its id, their offset, and their number.
@@ -98,13 +119,20 @@ impl Commit {
         mut changes: &[Change],
     ) -> io::Result<Hash> {
         loop {
-            let mut sealed = cbor::encode(&take_some(&mut changes));
+            let taken = take_some(&mut packs);
+            let contents = cbor::encode(&Contents {
+                frames: taken.iter().map(|pack| pack.frames.clone()).collect(),
+                changes: take_some(&mut changes).into(),
+            });
+            let mut sealed = vec![FORMAT_2];
+            sealed.extend(zstd::bulk::compress(&contents, frames::LEVEL)?);
             let commit = Self {
                 v: VERSION,
                 previous,
-                packs: take_some(&mut packs).to_vec(),
+                packs: taken.to_vec(),
                 salt: content.seal(previous.unwrap_or_default().to_u64(), &mut sealed),
                 sealed: sealed.into(),
+                saved: 0,
             };
             let hash = folder.put(&cbor::encode(&commit))?;
             if packs.is_empty() && changes.is_empty() {
@@ -125,11 +153,28 @@ impl Commit {
         }
     }
 
-    /// Decrypts the changes and removes them from the commit, so it works only once.
+    /// Decrypts the changes and removes them from the commit, so it works only once. It also gives
+    /// the packs their frames.
     pub fn open(&mut self, content: &Secret) -> io::Result<Vec<Change>> {
         let Bytes(mut bytes) = std::mem::take(&mut self.sealed);
         content.apply(self.salt, 0, 0, &mut bytes);
-        cbor::decode(&bytes, usize::MAX).map_err(|_| unknown())
+        let Some(packed) = bytes.strip_prefix(&[FORMAT_2]) else {
+            return cbor::decode(&bytes, usize::MAX).map_err(|_| unknown());
+        };
+        let plain = zstd::bulk::decompress(packed, CONTENTS_BYTES_MAX).map_err(|_| unknown())?;
+        self.saved = plain.len().saturating_sub(bytes.len()) as u64;
+        let Contents { frames, changes } =
+            cbor::decode(&plain, usize::MAX).map_err(|_| unknown())?;
+        if frames.len() != self.packs.len() {
+            return Err(unknown());
+        }
+        for (pack, frames) in self.packs.iter_mut().zip(frames) {
+            if frames.as_ref().is_some_and(|it| !it.fit(pack.len)) {
+                return Err(unknown());
+            }
+            pack.frames = frames;
+        }
+        Ok(changes.into_owned())
     }
 }
 

@@ -6,6 +6,7 @@
 
 use super::{
     block,
+    frames::Frames,
     keys::{Keys, Secret},
 };
 use pocketmesh_types::{Hash, UnixTime, rental::EXPANSION};
@@ -13,16 +14,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The coder treats each 64 bytes alone. So any whole groups can be decoded without the rest.
-const RUN_STEP: u64 = 64;
+pub const RUN_STEP: u64 = 64;
 
 /// Identifies a pack. It is random, so choosing one needs no coordination.
 pub type PackId = u64;
 
-/// All that keepers and custodians know of a pack.
+/// What a commit says of a pack. Keepers and custodians know all but its frames.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pack {
     pub id: PackId,
     pub salt: Hash,
+    /// Its stored bytes, without padding.
     pub len: u32,
     /// The index of its set of keepers in the roster.
     pub set: usize,
@@ -31,11 +33,28 @@ pub struct Pack {
     pub serial: u64,
     /// Since when no file needs it.
     pub dropped: Option<UnixTime>,
+    /// `None` unless it is compressed. They travel in the encrypted part of the commit.
+    #[serde(skip)]
+    pub frames: Option<Frames>,
 }
 
 impl Pack {
-    /// Encrypts and codes a pack that is not empty. Returns it with its shards.
+    /// Compresses, encrypts and codes a pack that is not empty. Returns it with its shards.
+    ///
+    /// Within a release, the same bytes give the same shards, so a broken upload can go on.
     pub fn seal(
+        keys: &Keys,
+        id: PackId,
+        set: usize,
+        needed: usize,
+        mut bytes: Vec<u8>,
+    ) -> (Self, Vec<Vec<u8>>) {
+        let frames = Frames::compress(&mut bytes);
+        let (pack, shards) = Self::seal_raw(keys, id, set, needed, bytes);
+        (Self { frames, ..pack }, shards)
+    }
+
+    fn seal_raw(
         keys: &Keys,
         id: PackId,
         set: usize,
@@ -50,6 +69,7 @@ impl Pack {
             shards: vec![Hash::default(); needed * EXPANSION],
             serial: 0,
             dropped: None,
+            frames: None,
         };
         let run = pack.shard_len() as usize;
         bytes.resize(needed * run, 0);
@@ -66,6 +86,11 @@ impl Pack {
             pack.shards[place] = block::hash(shard);
         }
         (pack, shards)
+    }
+
+    /// The bytes that extents address.
+    pub fn plain_len(&self) -> u32 {
+        self.frames.as_ref().map_or(self.len, |it| it.plain_len)
     }
 
     /// The number of shards from which the pack can be decoded.
@@ -91,24 +116,32 @@ impl Pack {
     }
 
     /// Computes groups of one shard from the same groups of enough others, all without masks.
-    pub fn rebuild(&self, place: usize, mut known: BTreeMap<usize, Vec<u8>>) -> Option<Vec<u8>> {
-        let needed = self.needed();
-        if needed == 1 {
-            return known.into_values().next();
-        }
-        let spare = known
-            .split_off(&needed)
+    pub fn rebuild(&self, place: usize, known: BTreeMap<usize, Vec<u8>>) -> Option<Vec<u8>> {
+        rebuild(self.needed(), place, known)
+    }
+}
+
+/// [`Pack::rebuild`] for one who knows only how many shards are needed.
+pub fn rebuild(
+    needed: usize,
+    place: usize,
+    mut known: BTreeMap<usize, Vec<u8>>,
+) -> Option<Vec<u8>> {
+    if needed == 1 {
+        return known.into_values().next();
+    }
+    let spare = known
+        .split_off(&needed)
+        .into_iter()
+        .map(|(at, bytes)| (at - needed, bytes));
+    let runs = known.iter().map(|(&at, bytes)| (at, bytes));
+    let missing = reed_solomon_simd::decode(needed, needed * (EXPANSION - 1), runs, spare);
+    known.extend(missing.ok()?);
+    match place.checked_sub(needed) {
+        None => known.remove(&place),
+        Some(at) => parity(&Vec::from_iter(known.into_values()))
             .into_iter()
-            .map(|(at, bytes)| (at - needed, bytes));
-        let runs = known.iter().map(|(&at, bytes)| (at, bytes));
-        let missing = reed_solomon_simd::decode(needed, needed * (EXPANSION - 1), runs, spare);
-        known.extend(missing.ok()?);
-        match place.checked_sub(needed) {
-            None => known.remove(&place),
-            Some(at) => parity(&Vec::from_iter(known.into_values()))
-                .into_iter()
-                .nth(at),
-        }
+            .nth(at),
     }
 }
 
@@ -129,7 +162,7 @@ mod tests {
         let words: Words = ("abandon ".repeat(11) + "about").parse().unwrap();
         let keys = Keys::of(&words);
         let bytes = (0..200_001_u32).map(|at| (at % 251) as u8).collect();
-        let (pack, shards) = Pack::seal(&keys, 7, 0, needed, bytes);
+        let (pack, shards) = Pack::seal_raw(&keys, 7, 0, needed, bytes);
         (keys, pack, shards)
     }
 

@@ -18,6 +18,7 @@ fn step(path: &str, day: u64, content: &str) -> Step {
     Step {
         hash: Hash::of(format!("{path} {day} {content}").as_bytes()),
         len: 0,
+        plain_len: 0,
         begins_chain: false,
         packs: Vec::new(),
         changes: vec![Change {

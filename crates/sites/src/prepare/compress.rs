@@ -4,7 +4,6 @@ use crate::{Result, media::Coding};
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use pocketmesh_blobs::Store;
 use pocketmesh_types::Output;
-use ruzstd::decoding::StreamingDecoder;
 use std::{
     io::{self, BufReader, Read},
     ops::RangeInclusive,
@@ -31,10 +30,7 @@ pub fn unpacks_to(store: &Store, coding: Coding, packed: Output, plain: Output) 
     let decoder: Box<dyn Read> = match coding {
         Coding::Brotli => Box::new(brotli_decompressor::Decompressor::new(file, BUFFER_BYTES)),
         Coding::Gzip => Box::new(MultiGzDecoder::new(file)),
-        Coding::Zstd => match StreamingDecoder::new(file) {
-            Ok(decoder) => Box::new(decoder),
-            Err(_) => return Ok(false),
-        },
+        Coding::Zstd => Box::new(zstd::Decoder::with_buffer(file)?),
     };
     let mut hasher = blake3::Hasher::new();
     // One more byte shows that it is too long, however much it would unpack to.

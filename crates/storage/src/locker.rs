@@ -1,5 +1,6 @@
 //! The files of a locker, at a device that has its words.
 
+pub mod bulk;
 mod cancel;
 mod chunks;
 mod compact;
@@ -12,6 +13,7 @@ pub mod progress;
 mod read;
 pub mod retention;
 mod shipment;
+pub mod snapshots;
 mod spool;
 pub mod uploads;
 
@@ -89,6 +91,11 @@ pub fn check_path(path: &str) -> Result<()> {
     )))
 }
 
+/// The same for a file of this machine, which may be meant for a snapshot only.
+fn check_upload_path(path: &str) -> Result<()> {
+    check_path(path.strip_prefix(snapshots::ASIDE).unwrap_or(path))
+}
+
 fn too_large() -> Error {
     let max = Size(limits::STORED_FILE_BYTES_MAX);
     Error::Invalid(format!("a stored file has at most {max}: split it"))
@@ -102,6 +109,8 @@ impl Locker {
             let index = &mut tenancy.state().index;
             index.pending = pending.into();
             index.apply_pending();
+            let retained = retention::retained_packs(index, index.clock.confirmed());
+            index.retained = retained.unwrap_or_default();
         }
         let locker = Self {
             tenancy,

@@ -13,6 +13,7 @@ use crate::{
         lineage::{self, Lineage},
         version::is_same,
     },
+    locker::snapshots::pages,
 };
 use pocketmesh_types::{
     Hash, UnixTime,
@@ -113,7 +114,22 @@ impl Merge {
         changes.sort_by_key(|change| (change.path.starts_with(HIDDEN), change.at));
         index.make_way(&mut changes);
         changes.retain(|it| it.path != lineage::PATH && index.version(&it.path, it.at).is_none());
+        changes.retain(|it| pages::id_of(&it.path).is_none());
+        changes.extend(self.missing_pages(branch, &changes));
         changes
+    }
+
+    /// The pages that the snapshots among `changes` need. They may be older than the branch, and
+    /// out of use on this side.
+    fn missing_pages(&self, branch: &Chain, changes: &[Change]) -> Vec<Change> {
+        let named = changes
+            .iter()
+            .flat_map(|it| branch.index.pages_at(&it.path));
+        BTreeSet::from_iter(named)
+            .into_iter()
+            .filter(|&id| self.main.index.pages.get(id).is_none())
+            .filter_map(|id| Some(pages::change(id, branch.index.pages.get(id)?)))
+            .collect()
     }
 
     /// The last changes of a file on both sides, if they differ and neither side knew the other's.

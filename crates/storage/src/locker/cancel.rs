@@ -5,6 +5,7 @@
 use super::{
     Locker,
     index::{HIDDEN, Index},
+    snapshots::{self, pages},
 };
 use crate::{
     Error, Result,
@@ -34,6 +35,14 @@ fn extents(change: &Change) -> &[Extent] {
     change.entry.as_ref().map_or(&[], |entry| &entry.extents)
 }
 
+/// Of the hidden entries, these are snapshots and the parts of uploads. Pages go with their
+/// snapshots.
+fn is_reverted(change: &Change) -> bool {
+    let path = &change.path;
+    let is_upload = !extents(change).is_empty() && pages::id_of(path).is_none();
+    !path.starts_with(HIDDEN) || snapshots::is_record(path) || is_upload
+}
+
 /// The packs that only new versions use. Compaction moves safe versions, whose packs must be sent.
 fn new_packs(waiting: &[Change], committed: &Committed) -> Vec<PackId> {
     let mut new = BTreeSet::new();
@@ -54,8 +63,7 @@ impl Locker {
     pub async fn cancel(self: &Arc<Self>) -> Result<usize> {
         let _turn = self.tenancy.turn().await;
         let mut waiting = self.view(|index| Vec::from(index.pending.clone()))?;
-        // Of the hidden entries, only the parts of uploads have bytes.
-        waiting.retain(|it| !it.path.starts_with(HIDDEN) || !extents(it).is_empty());
+        waiting.retain(is_reverted);
         let this = Arc::clone(self);
         let paths = waiting.iter().map(|it| it.path.clone()).collect();
         let committed = blocking(move || this.committed(paths)).await?;

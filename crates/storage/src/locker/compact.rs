@@ -81,7 +81,7 @@ fn used_extents(index: &Index) -> Vec<Extent> {
 }
 
 /// Sorts extents, and joins those that overlap or touch.
-fn union(mut extents: Vec<Extent>) -> Vec<Extent> {
+pub(super) fn union(mut extents: Vec<Extent>) -> Vec<Extent> {
     extents.sort_unstable();
     extents.dedup_by(
         |&mut Extent(next_pack, next_start, next_len), Extent(pack, start, len)| {
@@ -101,8 +101,12 @@ fn choose(state: &State, census: &Census, used: &[Extent]) -> HashSet<PackId> {
         *live.entry(pack).or_default() += u64::from(len);
     }
     let packs = state.packs.values().filter(|it| live.contains_key(&it.id));
-    let is_crowded = packs.clone().filter(|it| it.len < SMALL_BYTES).count() > SMALL_PACKS_MAX;
-    let is_wasteful = |pack: &&Pack| match pack.len {
+    let is_crowded = packs
+        .clone()
+        .filter(|it| it.plain_len() < SMALL_BYTES)
+        .count()
+        > SMALL_PACKS_MAX;
+    let is_wasteful = |pack: &&Pack| match pack.plain_len() {
         ..SMALL_BYTES => is_crowded,
         len => 2 * live[&pack.id] < u64::from(len),
     };

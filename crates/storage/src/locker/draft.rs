@@ -3,6 +3,7 @@
 use super::{
     Locker,
     chunks::{self, CHUNK_BYTES_MAX, ChunkId, Location},
+    index::Index,
     spool::Spool,
 };
 use crate::{
@@ -26,6 +27,8 @@ pub struct Draft {
     stored: Entry,
     /// Its chunks that no change has listed yet.
     unlisted: Vec<(ChunkId, Extent)>,
+    /// Whether the sender still has the bytes if the keepers turn out to have lost them.
+    can_send_again: bool,
 }
 
 impl Draft {
@@ -36,7 +39,40 @@ impl Draft {
             md5: Md5::new(),
             stored: Entry::default(),
             unlisted: Vec::new(),
+            can_send_again: false,
         }
+    }
+
+    /// A draft that also relies on chunks whose keepers are silent.
+    pub(super) fn of_local_files(locker: &Arc<Locker>) -> Self {
+        let mut draft = Self::new(locker);
+        draft.can_send_again = true;
+        draft
+    }
+
+    /// Appends a whole file, and gives `entry` its extents and its ETag. It blocks.
+    pub(super) fn add_file(&mut self, entry: Entry, bytes: &[u8]) -> Result<Entry> {
+        let earlier = mem::take(&mut self.stored.extents);
+        let stored = self.store(chunks::cut(bytes, true));
+        let extents = mem::replace(&mut self.stored.extents, earlier);
+        self.stored.extents.extend(&extents);
+        stored.map(|_| Entry {
+            extents,
+            etag: hex::encode(Md5::digest(bytes)),
+            ..entry
+        })
+    }
+
+    /// Appends bytes that the locker has.
+    pub(super) fn hold(&mut self, index: &mut Index, extents: &[Extent]) {
+        index.hold(extents);
+        extents.iter().for_each(|&extent| self.stored.push(extent));
+    }
+
+    /// Makes its whole chunks durable. It blocks.
+    pub(super) fn sync(&self) -> Result<()> {
+        let files = self.locker.spool.lock().files(&self.stored.extents)?;
+        files.iter().try_for_each(|it| self.locker.sync_file(it))
     }
 
     /// Appends bytes. It waits while the backlog for the keepers is too large.
@@ -96,9 +132,17 @@ impl Draft {
         };
         let Extent(pack, ..) = extent;
         // Keepers may delete a pack that nothing uses before they hear of its new use.
-        let will_stay = state.index.live(pack) > 0;
-        let is_whole = spool.has(pack) || tenancy.census.is_confirmed(&state, pack);
-        if !(will_stay && is_whole) {
+        let is_rented = state
+            .packs
+            .get(&pack)
+            .is_some_and(|it| it.dropped.is_none());
+        let will_stay = state.index.live(pack) > 0 || (is_rented && state.index.is_used(pack));
+        let is_whole = || spool.has(pack) || tenancy.census.is_confirmed(&state, pack);
+        let is_unknown = || {
+            let named = state.packs.get(&pack);
+            named.is_some_and(|it| tenancy.census.copies(&state, it).lacks_answers())
+        };
+        if !(will_stay && (is_whole() || (self.can_send_again && is_unknown()))) {
             return false;
         }
         state.index.hold(&[extent]);
@@ -148,10 +192,7 @@ impl Draft {
             while taken < own {
                 taken += self.store(chunks::cut(&buffer[taken..], true).take(1))?;
             }
-            let files = self.locker.spool.lock().files(&self.stored.extents)?;
-            files
-                .iter()
-                .try_for_each(|file| self.locker.sync_file(file))?;
+            self.sync()?;
             let entry = Entry {
                 extents: self.stored.slice(0..size),
                 etag: hex::encode(self.md5.clone().finalize()),
@@ -159,6 +200,7 @@ impl Draft {
             };
 
             let mut next = Self::new(&self.locker);
+            next.can_send_again = self.can_send_again;
             next.stored.extents = self.stored.slice(size..u64::MAX);
             self.locker.tenancy.state().index.hold(&next.stored.extents);
             next.md5.update(&buffer[own..taken]);

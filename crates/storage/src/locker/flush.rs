@@ -132,7 +132,7 @@ async fn flush(locker: &Arc<Locker>) -> Result<()> {
         let mut spool = this.spool.lock();
         let (batch, is_last) = spool.oldest()?;
         this.on_spooled(&spool);
-        Some(Plan::new(&this.tenancy.state(), batch, is_last))
+        Some(Plan::new(&mut this.tenancy.state(), batch, is_last))
     };
     let Some(mut plan) = blocking(plan).await else {
         return Ok(());

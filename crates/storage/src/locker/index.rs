@@ -3,7 +3,14 @@
 pub(crate) mod lineage;
 pub(crate) mod version;
 
-use super::{chunks::Chunks, retention::Retention};
+use super::{
+    chunks::Chunks,
+    retention::Retention,
+    snapshots::{
+        self,
+        pages::{self, PageId, Pages, Slot},
+    },
+};
 use crate::{
     client::clock::Clock,
     format::{
@@ -14,13 +21,14 @@ use crate::{
 use lineage::Lineage;
 use pocketmesh_types::UnixTime;
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     ops::Bound,
+    sync::Arc,
     time::Duration,
 };
 use version::{DATE_PREFIX, Version, dated};
 
-/// Paths that begin with this hold unfinished uploads. No file's path can.
+/// Paths that begin with this hold snapshots, unfinished uploads and the like. No file's path can.
 pub const HIDDEN: char = '\0';
 /// A version may be this far ahead of the clock before its date counts as wrong.
 const DATE_SLACK: Duration = Duration::from_secs(1);
@@ -30,8 +38,11 @@ const DATE_SLACK: Duration = Duration::from_secs(1);
 pub struct Index {
     /// The versions of each path, the oldest first.
     paths: BTreeMap<String, Vec<Version>>,
-    /// The bytes of each pack that present entries and drafts use.
+    /// The bytes of each pack that present entries, snapshots and drafts use.
     live: HashMap<PackId, u64>,
+    /// The packs that the last head has kept for earlier versions.
+    pub(super) retained: HashSet<PackId>,
+    pub(crate) pages: Pages,
     /// Changes that are not safe yet, in their order.
     pub(crate) pending: VecDeque<Change>,
     pub(super) chunks: Chunks,
@@ -235,6 +246,12 @@ impl Index {
         versions.get(versions.binary_search_by_key(&at, |it| it.at).ok()?)
     }
 
+    /// All that a path is known to have held, the newest first.
+    pub(super) fn entries_of(&self, path: &str) -> impl Iterator<Item = &Entry> {
+        let versions = self.paths.get(path).into_iter().flatten();
+        versions.rev().filter_map(|version| version.entry.as_ref())
+    }
+
     /// The last change of a path, which may be its removal.
     pub(crate) fn last_change(&self, path: &str) -> Option<Change> {
         let last = self.paths.get(path)?.last()?;
@@ -278,6 +295,36 @@ impl Index {
             }
             return;
         }
+        if let Some(id) = pages::id_of(&path) {
+            return self.update_page(id, |slot| slot.page = entry.map(Arc::new));
+        }
+        if !snapshots::is_record(&path) {
+            return self.add_version(path, at, entry);
+        }
+        let before = self.pages_at(&path);
+        self.add_version(path.clone(), at, entry);
+        for id in self.pages_at(&path) {
+            self.update_page(id, |slot| slot.users += 1);
+        }
+        for id in before {
+            self.update_page(id, |slot| slot.users -= 1);
+        }
+    }
+
+    /// The pages of the snapshot that a path holds, if it holds one.
+    pub(crate) fn pages_at(&self, path: &str) -> Vec<PageId> {
+        let entry = self.paths.get(path).and_then(|it| present(it));
+        entry.into_iter().flat_map(pages::named_by).collect()
+    }
+
+    fn update_page(&mut self, id: PageId, update: impl FnOnce(&mut Slot)) {
+        let slot = self.pages.slot(id);
+        release(&mut self.live, slot.extents());
+        update(slot);
+        hold(&mut self.live, slot.extents());
+    }
+
+    fn add_version(&mut self, path: String, at: UnixTime, entry: Option<Entry>) {
         let versions = self
             .paths
             .entry(path)
@@ -307,6 +354,9 @@ impl Index {
     /// Forgets all paths, before a new chain is applied.
     pub(crate) fn clear(&mut self) {
         self.chunks = Chunks::default();
+        for (_, _, page) in std::mem::take(&mut self.pages).used() {
+            release(&mut self.live, &page.extents);
+        }
         for versions in std::mem::take(&mut self.paths).values() {
             release(&mut self.live, extents(versions));
         }
@@ -314,6 +364,11 @@ impl Index {
 
     pub(super) fn live(&self, pack: PackId) -> u64 {
         self.live.get(&pack).copied().unwrap_or(0)
+    }
+
+    /// Whether a pack is live, or retained for earlier versions.
+    pub(super) fn is_used(&self, pack: PackId) -> bool {
+        self.live(pack) > 0 || self.retained.contains(&pack)
     }
 
     /// Keeps the packs of a draft from being dropped.
@@ -331,11 +386,12 @@ impl Index {
         &self,
         since: UnixTime,
     ) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
-        self.paths.iter().flat_map(move |(path, versions)| {
+        let versions = self.paths.iter().flat_map(move |(path, versions)| {
             let is_old = |version: &Version| version.at <= since || path.starts_with(HIDDEN);
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
             kept.filter_map(move |it| Some((path.as_str(), it.at, it.entry.as_ref()?)))
-        })
+        });
+        versions.chain(self.pages.used())
     }
 
     /// All that was present at any time of the retention.
@@ -363,7 +419,12 @@ impl Index {
                     .map(|clock| version::date_record(path, it.at, clock)),
             );
         }
-        changes.extend(self.chunks.lists(|pack| self.live(pack) > 0));
+        changes.extend(self.pages.used().map(|(path, at, page)| Change {
+            path: path.into(),
+            at,
+            entry: Some(page.clone()),
+        }));
+        changes.extend(self.chunks.lists(|pack| self.is_used(pack)));
         changes
     }
 
@@ -374,12 +435,18 @@ impl Index {
                 .headers
                 .iter()
                 .map(|(name, value)| 4 + name.len() + value.len());
-            80 + 20 * entry.extents.len() + headers.sum::<usize>()
+            let inline = entry.inline.as_ref().map_or(0, |it| it.0.len());
+            48 + entry.etag.len() + inline + 20 * entry.extents.len() + headers.sum::<usize>()
         };
         self.recent(now)
             .map(|(path, it)| 30 + path.len() + it.entry.as_ref().map_or(0, of_entry))
             .sum::<usize>()
-            + self.chunks.listed_bytes(|pack| self.live(pack) > 0)
+            + self
+                .pages
+                .used()
+                .map(|(.., page)| of_entry(page))
+                .sum::<usize>()
+            + self.chunks.listed_bytes(|pack| self.is_used(pack))
     }
 }
 

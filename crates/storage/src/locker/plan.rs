@@ -4,7 +4,6 @@ use super::{retention::retained_packs, spool::Batch};
 use crate::{
     client::State,
     format::{
-        block::GROUP_BYTES,
         commit::Change,
         pack::{Pack, PackId},
     },
@@ -30,26 +29,12 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(state: &State, batch: Batch, is_last: bool) -> Self {
+    pub fn new(state: &mut State, batch: Batch, is_last: bool) -> Self {
         let now = state.index.clock.confirmed();
-        let index = &state.index;
-        let mut changes: Vec<_> = index.pending.iter().take(batch.changes).cloned().collect();
-        let cost: u64 = state
-            .commits
-            .iter()
-            .map(|&(_, len)| len.max(GROUP_BYTES))
-            .sum();
         // If the retention is unknown, neither a new chain nor a dropped pack may end a version.
-        let retained = retained_packs(index, now);
-        let begins_chain = is_last
-            && retained.is_ok()
-            && cost > CHAIN_SLACK
-            && cost > 2 * content_bytes(state) + CHAIN_SLACK;
-        if begins_chain {
-            changes = index.lasting(now);
-        }
-        let serial = state.head.map_or(1, |head| head.serial + 1);
-        let retained = retained.unwrap_or_else(|error| {
+        let retained = retained_packs(&state.index, now);
+        let knows_retention = retained.is_ok();
+        state.index.retained = retained.unwrap_or_else(|error| {
             tracing::warn!("{error}");
             let rented = state.packs.values().filter(|pack| pack.dropped.is_none());
             rented
@@ -57,8 +42,18 @@ impl Plan {
                 .chain(batch.packs.iter().copied())
                 .collect()
         });
-        let is_used = |pack| index.live(pack) > 0 || retained.contains(&pack);
-        let revised = |pack: &Pack| match (pack.dropped, is_used(pack.id)) {
+        let index = &state.index;
+        let mut changes: Vec<_> = index.pending.iter().take(batch.changes).cloned().collect();
+        let cost = state.chain_cost;
+        let begins_chain = is_last
+            && knows_retention
+            && cost > CHAIN_SLACK
+            && cost > 2 * content_bytes(state) + CHAIN_SLACK;
+        if begins_chain {
+            changes = index.lasting(now);
+        }
+        let serial = state.head.map_or(1, |head| head.serial + 1);
+        let revised = |pack: &Pack| match (pack.dropped, index.is_used(pack.id)) {
             (None, false) => Some(Pack {
                 dropped: Some(index.clock.latest()),
                 ..pack.clone()
@@ -86,7 +81,7 @@ impl Plan {
                 .packs
                 .iter()
                 .copied()
-                .filter(|&pack| !is_used(pack))
+                .filter(|&pack| !index.is_used(pack))
                 .collect(),
             batch,
             is_last,

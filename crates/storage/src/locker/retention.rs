@@ -25,12 +25,15 @@ pub struct Retention {
     pub days: u32,
     /// Versions that ended before this had expired when the owner chose. They do not come back.
     floor: UnixTime,
+    /// A longer choice before, and until when it still applies. So a slip can be taken back.
+    former: Option<(u32, UnixTime)>,
 }
 
 impl Retention {
     const LEAST: Self = Self {
         days: DAYS_MIN,
         floor: UnixTime(0),
+        former: None,
     };
 
     /// Fails if the owner has chosen, but this release cannot read the choice.
@@ -53,11 +56,36 @@ impl Retention {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let (days, floor) = text.split_once(' ')?;
+        let numbers: Option<Vec<u64>> = text.split(' ').map(|it| it.parse().ok()).collect();
+        let (days, floor, former) = match numbers?[..] {
+            [days, floor] => (days, floor, None),
+            [days, floor, former, until] => (
+                days,
+                floor,
+                Some((former.try_into().ok()?, UnixTime(until))),
+            ),
+            _ => return None,
+        };
         Some(Self {
-            days: days.parse().ok()?,
-            floor: UnixTime(floor.parse().ok()?),
+            days: days.try_into().ok()?,
+            floor: UnixTime(floor),
+            former,
         })
+    }
+
+    /// The earliest time for which the locker has every file that was present then.
+    pub fn complete_since(index: &Index) -> UnixTime {
+        Self::at_least(index).horizon(index.clock.confirmed())
+    }
+
+    /// The choice that applies at a time.
+    fn at(self, now: UnixTime) -> Self {
+        let former = self.former.filter(|&(_, until)| now < until);
+        Self {
+            days: former.map_or(self.days, |(days, _)| days),
+            former: None,
+            ..self
+        }
     }
 
     pub fn duration(self) -> Duration {
@@ -66,19 +94,25 @@ impl Retention {
 
     /// A version that ended before this time has expired.
     pub fn horizon(self, now: UnixTime) -> UnixTime {
-        let start = now.0.saturating_sub(u64::from(self.days) * DAY_MS);
+        let start = now.0.saturating_sub(u64::from(self.at(now).days) * DAY_MS);
         self.floor.max(UnixTime(start))
     }
 
     /// A version that ended after this time would outlast its packs if they were dropped now.
     pub(super) fn rented_since(self, now: UnixTime) -> Option<UnixTime> {
-        (self.days > DAYS_MIN).then(|| self.horizon(now + RETENTION))
+        let present = self.at(now);
+        (present.days > DAYS_MIN).then(|| present.horizon(now + RETENTION))
     }
 
     /// The change that stores the choice.
     pub(super) fn change(self, index: &Index) -> Change {
+        let mut etag = format!("{} {}", self.days, self.floor.0);
+        etag.extend(
+            self.former
+                .map(|(days, until)| format!(" {days} {}", until.0)),
+        );
         let entry = Entry {
-            etag: format!("{} {}", self.days, self.floor.0),
+            etag,
             ..Entry::default()
         };
         index.change(PATH.into(), Some(entry))
@@ -86,7 +120,17 @@ impl Retention {
 
     fn with_days(self, days: u32, now: UnixTime) -> Self {
         let floor = self.horizon(now);
-        Self { days, floor }
+        let present = self.at(now).days;
+        let former = match self.former {
+            // A script that repeats its choice must not postpone it.
+            former if days == self.days => former,
+            _ => (days < present).then_some((present, now + RETENTION)),
+        };
+        Self {
+            days,
+            floor,
+            former,
+        }
     }
 }
 
@@ -154,6 +198,19 @@ mod tests {
         );
         assert_eq!(retained_packs(&index, day(43)).unwrap(), HashSet::from([3]));
         assert_eq!(chosen.horizon(day(50)), day(20));
+    }
+
+    #[test]
+    fn a_shorter_retention_can_be_taken_back_for_a_week() {
+        let mut index = Index::default();
+        let slip = Retention::LEAST
+            .with_days(90, day(7))
+            .with_days(9, day(100));
+        index.apply(slip.change(&index));
+        assert_eq!(Retention::of(&index), Ok(slip));
+        assert_eq!(slip.rented_since(day(106)), Some(day(23)));
+        assert_eq!(slip.with_days(90, day(106)).horizon(day(110)), day(20));
+        assert_eq!(slip.with_days(9, day(106)).horizon(day(110)), day(101));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Files that arrive in parts. Parts are hidden entries, so they survive a restart like any other.
 
 use super::{
-    Locker, check_path,
+    Locker, check_upload_path,
     chunks::CHUNK_BYTES_MAX,
     draft::Draft,
     index::{File, HIDDEN, Index},
@@ -151,6 +151,7 @@ impl Upload {
 
 impl Locker {
     /// Stores the bytes of a file from `offset` to `len`, with the mode and the time of `entry`.
+    /// Returns its ETag.
     pub async fn put(
         self: &Arc<Self>,
         path: String,
@@ -160,8 +161,8 @@ impl Locker {
             end: len,
         }: std::ops::Range<u64>,
         body: impl Stream<Item = io::Result<Bytes>> + Unpin,
-    ) -> Result<()> {
-        check_path(&path)?;
+    ) -> Result<String> {
+        check_upload_path(&path)?;
         if len > limits::STORED_FILE_BYTES_MAX {
             return Err(super::too_large());
         }
@@ -173,7 +174,7 @@ impl Locker {
             stream: Some(body),
             rest: Bytes::new(),
         };
-        let mut draft = Draft::new(self);
+        let mut draft = Draft::of_local_files(self);
         for number in (offset / PART_BYTES) as u32.. {
             let end = len.min(u64::from(number + 1) * PART_BYTES);
             while offset < end {
@@ -207,12 +208,12 @@ impl Locker {
                     upload.add(index, number, part),
                 ])
             };
-            self.change(Some(finished), changes).await?;
-            if end == len {
-                break;
+            let last = self.change(Some(finished), changes).await?.pop();
+            if let Some(file) = last.and_then(|it| it.entry).filter(|_| end == len) {
+                return Ok(file.etag);
             }
         }
-        Ok(())
+        Err(broken())
     }
 }
 

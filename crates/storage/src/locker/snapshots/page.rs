@@ -1,0 +1,122 @@
+//! The format of a page: consecutive rows of a snapshot, and their bytes.
+
+use super::pages::PageId;
+use crate::format::commit::{Entry, Extent};
+use pocketmesh_types::{Bytes, Hash};
+use pocketmesh_wire::cbor;
+use serde::{Deserialize, Serialize};
+use std::{io, mem, sync::Arc};
+
+/// One path in 256 ends a page, so few reach this. Paths decide, so that a new file changes only
+/// the page that gets it.
+const ROWS_MAX: usize = 1024;
+/// A larger file has a page of its own, so that a change beside it does not repeat its extents.
+const SHARED_BYTES_MAX: u64 = 64 << 20;
+/// Twice the rows with the longest paths and problems.
+const LISTING_BYTES_MAX: usize = 32 << 20;
+
+/// A file, a link or a folder. The fields are those of an [`Entry`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Row {
+    pub path: String,
+    pub len: u64,
+    pub etag: String,
+    pub mode: Option<u32>,
+    pub modified: Option<(i64, u32)>,
+    /// Why the run could not read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+impl Row {
+    pub(super) fn unread(path: String, why: &str) -> Self {
+        Self {
+            path,
+            problem: Some(why.into()),
+            ..Self::default()
+        }
+    }
+
+    /// Whether it is a file or a link, and was read.
+    pub fn is_file(&self) -> bool {
+        self.problem.is_none() && !self.path.ends_with('/')
+    }
+}
+
+/// A row with its bytes.
+#[derive(Debug, Clone)]
+pub struct Item {
+    pub row: Row,
+    pub extents: Vec<Extent>,
+}
+
+/// The last path of a page.
+pub fn end(page: &Entry) -> &str {
+    &page.etag
+}
+
+/// A page that this release cannot decode gives one row, which says so.
+pub fn items(page: &Entry) -> Vec<Item> {
+    let unknown = "it and the files before it are listed in an unknown format";
+    let rows = rows(page).unwrap_or_else(|| vec![Row::unread(end(page).into(), unknown)]);
+    let mut offset = 0;
+    let with_bytes = |row: Row| {
+        let extents = page.slice(offset..offset + row.len);
+        offset += row.len;
+        Item { row, extents }
+    };
+    rows.into_iter().map(with_bytes).collect()
+}
+
+fn rows(page: &Entry) -> Option<Vec<Row>> {
+    let listing = zstd::bulk::decompress(&page.inline.as_ref()?.0, LISTING_BYTES_MAX).ok()?;
+    cbor::decode(&listing, LISTING_BYTES_MAX).ok()
+}
+
+/// Cuts sorted items into pages.
+#[derive(Default)]
+pub struct Writer {
+    pages: Vec<(PageId, Arc<Entry>)>,
+    rows: Vec<Row>,
+    /// Has the extents of `rows`.
+    open: Entry,
+}
+
+impl Writer {
+    pub fn push(&mut self, Item { row, extents }: Item) -> io::Result<()> {
+        let is_large = row.len > SHARED_BYTES_MAX;
+        if is_large {
+            self.cut()?;
+        }
+        let is_last = is_large || Hash::of(row.path.as_bytes()).0[0] == 0;
+        extents.into_iter().for_each(|it| self.open.push(it));
+        self.rows.push(row);
+        if is_last || self.rows.len() == ROWS_MAX {
+            self.cut()?;
+        }
+        Ok(())
+    }
+
+    fn cut(&mut self) -> io::Result<()> {
+        let rows = mem::take(&mut self.rows);
+        let Some(last) = rows.last() else {
+            return Ok(());
+        };
+        let listing = cbor::encode(&rows);
+        let mut compressed = zstd::bulk::compress(&listing, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+        compressed.shrink_to_fit();
+        let page = Entry {
+            etag: last.path.clone(),
+            inline: Some(Box::new(Bytes(compressed))),
+            ..mem::take(&mut self.open)
+        };
+        let Hash(hash) = Hash::of(&listing);
+        let id = *hash.first_chunk().expect("an id is shorter than a hash");
+        self.pages.push((id, Arc::new(page)));
+        Ok(())
+    }
+
+    pub fn finish(mut self) -> io::Result<Vec<(PageId, Arc<Entry>)>> {
+        self.cut().map(|()| self.pages)
+    }
+}

@@ -73,7 +73,7 @@ def test_a_backup_outlasts_an_outage_and_a_restart_and_comes_back(lab):
 
     heir = lab.install(lab.home(sized(CABLE, DSL))).start()
     heir.cli("storage", "restore", input=words)
-    heir.cli("storage", "get", "photos", lab.folder / "back")
+    heir.cli("storage", "get", "photos", lab.folder / "back", "--snapshot=latest")
     (folder / "a.tmp").unlink()
     run("diff", "--recursive", folder, lab.folder / "back")
 

@@ -24,6 +24,7 @@ mod input_files;
 mod inputs;
 mod job_files;
 mod layout;
+mod local_time;
 mod mesh;
 mod names;
 mod origins;

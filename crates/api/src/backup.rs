@@ -3,7 +3,7 @@
 //! No request adds or changes a schedule: its caller could then read any file of this machine, and
 //! run any command.
 
-use crate::{Finding, endpoint::Endpoint};
+use crate::{Finding, endpoint::Endpoint, snapshot::Snapshot};
 use pocketmesh_types::UnixTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -33,4 +33,6 @@ pub struct Backup {
     pub is_at_risk: bool,
     /// What is wrong with its runs. The storage has the findings about keepers.
     pub findings: Vec<Finding>,
+    /// The newest snapshot of its source, with the number of files and bytes.
+    pub snapshot: Option<Snapshot>,
 }

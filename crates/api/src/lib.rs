@@ -41,6 +41,7 @@ pub mod rules;
 pub mod run;
 pub mod server;
 pub mod site;
+pub mod snapshot;
 pub mod socket;
 pub mod status;
 pub mod storage;

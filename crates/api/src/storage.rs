@@ -11,12 +11,14 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// These wait for keepers, each of which has its own time limit, or for a large index to be read.
-const LONG: Duration = Duration::MAX;
+pub(crate) const LONG: Duration = Duration::MAX;
 const LINE_BYTES_MAX: usize = 256 << 10;
 /// The most rows of one [`LIST_STORED`].
 pub const ROWS_MAX: usize = 2000;
 /// Only a longer file can be continued after a break.
 pub const RESUMABLE_BYTES: u64 = 64 << 20;
+/// The most bytes of one [`PUT_STORED_FILES`] with several files, of which it takes [`ROWS_MAX`].
+pub const BATCH_BYTES_MAX: u64 = 8 << 20;
 
 pub const GET_STORAGE: Endpoint<(), Lockers> =
     Endpoint::get("/v1/storage", "Show the health of the storage").within(LONG);
@@ -49,6 +51,10 @@ pub const LIST_STORED: Endpoint<Json<ListStored>, Vec<StoredFile>> =
 /// It answers when the file is on this disk. [`SYNC_STORAGE`] waits for the keepers.
 pub const PUT_STORED: Endpoint<(Query<PutStored>, Upload), ()> =
     Endpoint::post("/v1/storage/file", "Store a file").within(LONG);
+/// For each file, the body has a [`PutStored`] as a line of JSON, and then the bytes. The answer
+/// has their ETags. A file above [`BATCH_BYTES_MAX`] must be the only one.
+pub const PUT_STORED_FILES: Endpoint<Upload, Vec<String>> =
+    Endpoint::post("/v1/storage/files", "Store several files, all or none").within(LONG);
 pub const GET_STORED_OFFSET: Endpoint<Query<PutStored>, u64> = Endpoint::get(
     "/v1/storage/offset",
     "Ask where a broken upload can continue",
@@ -67,6 +73,11 @@ pub const CANCEL_STORED: Endpoint<(), u64> = Endpoint::post(
 .within(LONG);
 pub const GET_STORED: Endpoint<Query<GetStored>, Raw> =
     Endpoint::get("/v1/storage/file", "Read a stored file").within(LONG);
+pub const READ_STORED_FILES: Endpoint<Json<ReadStored>, Raw> = Endpoint::post(
+    "/v1/storage/read",
+    "Read several files, one after the other",
+)
+.within(LONG);
 pub const REMOVE_STORED: Endpoint<Json<Vec<String>>, ()> =
     Endpoint::post("/v1/storage/remove", "Remove these paths").within(LONG);
 pub const EXPORT_STORAGE: Endpoint<(), Lines<Exported, LINE_BYTES_MAX>> =
@@ -94,8 +105,11 @@ pub const CLOSE_S3: Endpoint<(), ()> =
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StorageRetention {
-    /// At least 7.
+    /// At least 7. After a shorter choice, the one before applies for another week.
     pub days: u32,
+    /// In an answer: a listing of an earlier time may lack files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_since: Option<UnixTime>,
 }
 
 /// The lockers for which this device acts.
@@ -226,7 +240,7 @@ pub struct CheckStorage {
 pub struct StorageTransfers {
     /// In bytes of files, each of which goes to several keepers.
     pub upload: Transfer,
-    /// What leaves this device, for all keepers and repairs together.
+    /// What reaches the keepers, for all of them and for repairs together.
     pub sent_bytes_per_s: u64,
     /// All reads since the daemon started, without a total.
     pub download: Transfer,
@@ -270,8 +284,11 @@ pub struct ListStored {
     pub recursive: bool,
     /// Lists up to 2,000 versions of each path instead, also removed ones. A page ends with a path.
     pub versions: bool,
-    /// A time of the last 7 days. The default is the present.
+    /// A time within the retention. The default is the present.
     pub at: Option<UnixTime>,
+    /// The id of a snapshot whose files to list instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
 }
 
 /// A file, a link, or, if its path ends with `/`, a folder.
@@ -292,6 +309,13 @@ pub struct StoredFile {
     pub is_lost: bool,
     /// In a list of versions: when the file was removed, if that has ended this version.
     pub removed: Option<UnixTime>,
+    /// In a snapshot: why the run could not read it. The snapshot has none of its contents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// Where its bytes begin: a number for their pack, and an offset. Files that are read in this
+    /// order cost the least traffic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<(u32, u32)>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -308,6 +332,9 @@ pub struct PutStored {
     pub modified: Option<String>,
     /// For a folder to remember: its absolute path on this machine.
     pub source: Option<String>,
+    /// Keeps the file for the next snapshot, and leaves the stored one as it is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub aside: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -318,6 +345,18 @@ pub struct GetStored {
     pub offset: u64,
     /// With the time at which a file was stored, this reads that very version.
     pub at: Option<UnixTime>,
+    /// The id of a snapshot from which to read it instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReadStored {
+    pub files: Vec<GetStored>,
+    /// Where the answer begins in the joined bytes.
+    #[serde(default)]
+    pub offset: u64,
 }
 
 /// A line of [`EXPORT_STORAGE`].

@@ -72,9 +72,9 @@ pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
 pub use services::site_words;
-pub use services::storage::{
-    backups::schedule::{Schedule, Schedules},
-    entries::{HELD_REMOVALS, SEEN_FILES},
+pub use services::storage::backups::{
+    folders as backup_folders,
+    schedule::{Schedule, Schedules},
 };
 pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
 pub use views::{reasons, support, wallet};

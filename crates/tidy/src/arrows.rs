@@ -57,6 +57,7 @@ const SANDBOX: &str = "pocketmesh-sandbox";
 const BLOBS: &str = "pocketmesh-blobs";
 const STORE: &str = "pocketmesh-store";
 const STORAGE: &str = "pocketmesh-storage";
+const BACKUP: &str = "pocketmesh-backup";
 const S3: &str = "pocketmesh-s3";
 const SITES: &str = "pocketmesh-sites";
 const EXIT: &str = "pocketmesh-exit";
@@ -73,7 +74,7 @@ const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const BASE: &[&str] = &[TYPES, WIRE, LEDGER, IO];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, S3, SITES, EXIT, STUDY, IO,
+    TEXT, STORAGE, BACKUP, S3, SITES, EXIT, STUDY, IO,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -161,6 +162,11 @@ const RULES: &[Rule] = &[
         why: "it reaches the mesh through a locker only",
     },
     Rule {
+        package: BACKUP,
+        may_import: &[TYPES, IO, TEXT, API, STORAGE],
+        why: "it has both ends of the requests for files, and reaches the mesh through a locker only",
+    },
+    Rule {
         package: SITES,
         may_import: &[TYPES, IO, TEXT, WIRE, BLOBS],
         why: "its files are blobs, and what it shares with other services is in `io` and `wire`",
@@ -219,7 +225,9 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: "pocketmesh",
-        may_import: &[TYPES, IO, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN],
+        may_import: &[
+            TYPES, IO, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN, BACKUP,
+        ],
         why: "the command line reaches the daemon through `node` and `api` only",
     },
     Rule {

@@ -22,30 +22,32 @@ pub enum Storage {
     ///
     /// Names, times, modes, links and empty folders are kept. Only what the keepers lack is sent, so
     /// the same command continues after a break.
-    Put(Put),
+    Put {
+        #[command(flatten)]
+        args: Put,
+        /// Remove nothing where a person would be asked, and record a snapshot
+        #[arg(long, conflicts_with = "yes")]
+        unattended: bool,
+    },
+    /// Store a folder, and record a snapshot that gives it back as it is now
+    ///
+    /// This is one run of a schedule. Afterwards, the folder's earlier snapshots are thinned out as
+    /// --keep says. The exit code is 3 if a file could not be read.
+    Backup(Backup),
+    /// List the snapshots of backups; compare, accept or delete them
+    Snapshots(Snapshots),
     /// Take back all changes that wait on this device, such as those of an interrupted put
     Cancel,
-    /// Have the daemon store a folder again and again; without arguments, list these backups
+    /// Have the daemon back up a folder again and again; without arguments, list these backups
     Schedule(ScheduleArgs),
-    /// End a scheduled backup; its stored files stay
+    /// End a scheduled backup; its stored files and snapshots stay
     Unschedule {
         /// Its source, or its path in the storage
         #[arg(value_name = "SOURCE|PATH", value_parser = path())]
         name: PathBuf,
     },
     /// List stored files
-    Ls {
-        /// A stored file or folder [default: the top]
-        path: Option<String>,
-        /// List what is in further folders too
-        #[arg(short, long)]
-        recursive: bool,
-        /// List all versions of the last 7 days, also removed ones; `get --at` takes their times
-        #[arg(long, conflicts_with = "at")]
-        versions: bool,
-        #[command(flatten)]
-        when: When,
-    },
+    Ls(Ls),
     /// Fetch a file or a folder; the same command continues after a break
     Get(Get),
     /// Remove stored files; `get --at` still finds them for 7 days
@@ -139,9 +141,6 @@ pub struct Put {
     /// List what would be added, replaced and removed, and change nothing
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Remove nothing where a person would be asked, as a scheduled backup does
-    #[arg(long, conflicts_with = "yes")]
-    pub unattended: bool,
     #[command(flatten)]
     pub patience: Patience,
 }
@@ -170,6 +169,64 @@ pub struct Selection {
 }
 
 #[derive(Debug, Args)]
+pub struct Backup {
+    #[command(flatten)]
+    pub put: Put,
+    #[command(flatten)]
+    pub policy: Policy,
+    /// Ask nothing, and print how the run has ended for the daemon
+    #[arg(long, hide = true)]
+    pub scheduled: bool,
+}
+
+#[derive(Debug, Args)]
+#[group(requires = "source")]
+pub struct Policy {
+    /// Which snapshots stay: the newest in each of so many periods; yearly=N works too [default: as
+    /// before, or last=10,hourly=24,daily=14,weekly=8,monthly=12]
+    #[arg(long, value_name = "COUNTS", overrides_with = "keep")]
+    pub keep: Option<pocketmesh_backup::Keep>,
+    /// A shell command to run first in your home folder, e.g. a database's dump; if it fails, the
+    /// run fails
+    #[arg(long, value_name = "COMMAND")]
+    pub before: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct Snapshots {
+    /// Only those that have this stored file or folder
+    pub path: Option<String>,
+    #[command(subcommand)]
+    pub action: Option<SnapshotAction>,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum SnapshotAction {
+    /// List the files in which two snapshots differ
+    Diff {
+        /// An id, or a local time as for `get --snapshot`
+        from: String,
+        /// The same [default: the newest snapshot of the same folder]
+        to: Option<String>,
+    },
+    /// Answer an alert about a large change: the held snapshot may be thinned out like any other
+    Accept {
+        /// Held snapshots [default: all]
+        #[arg(value_name = "ID")]
+        ids: Vec<String>,
+    },
+    /// Delete snapshots, also held ones and the last of a folder
+    Forget {
+        /// As `storage snapshots` shows them
+        #[arg(value_name = "ID", required = true)]
+        ids: Vec<String>,
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
+    },
+}
+
+#[derive(Debug, Args)]
 pub struct ScheduleArgs {
     /// A file or a folder of this machine
     #[arg(value_parser = path(), requires = "every")]
@@ -183,7 +240,23 @@ pub struct ScheduleArgs {
     #[arg(long, value_name = "COMMAND", requires = "source")]
     pub on_alert: Option<String>,
     #[command(flatten)]
+    pub policy: Policy,
+    #[command(flatten)]
     pub selection: Selection,
+}
+
+#[derive(Debug, Args)]
+pub struct Ls {
+    /// A stored file or folder [default: the top]
+    pub path: Option<String>,
+    /// List what is in further folders too
+    #[arg(short, long)]
+    pub recursive: bool,
+    /// List all versions of the last 7 days, also removed ones; `get --at` takes their times
+    #[arg(long, conflicts_with_all = ["at", "snapshot"])]
+    pub versions: bool,
+    #[command(flatten)]
+    pub when: When,
 }
 
 #[derive(Debug, Args)]
@@ -209,9 +282,13 @@ pub struct Retrieval {
     pub timeout: Option<Duration>,
 }
 
-#[derive(Debug, Clone, Copy, Default, Args)]
+#[derive(Debug, Args)]
 pub struct When {
-    /// As it was at a time of the last 7 days: yesterday, 90m, 3d, or '2030-01-31 18:00' in UTC
+    /// As a backup saw it: a snapshot's id, latest, or the newest up to a local time, such as
+    /// tuesday, 3d or '2030-01-31 18:00'
+    #[arg(long, value_name = "ID|TIME", conflicts_with = "at")]
+    pub snapshot: Option<String>,
+    /// As it was stored at a time of the last 7 days: yesterday, 90m, 3d, or '2030-01-31 18:00' in UTC
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub at: Option<UnixTime>,
 }

@@ -1,48 +1,43 @@
 //! `storage`: the owner's files at other peers.
 
-mod contents;
-mod download;
+mod backup;
 mod export;
 mod get;
 pub mod jobs;
-mod paths;
+mod ls;
 mod put;
 mod retention;
 mod s3;
 pub mod schedule;
+mod snapshots;
+mod state;
 pub mod status;
 mod sync;
+mod tally;
 pub mod words;
 
 use crate::{
     cli::storage::{Patience, Storage},
     context::Context,
-    exit::{Error, Exit, Outcome},
-    output, quantity,
+    exit::{Error, Outcome},
+    quantity,
     report::report,
-    table::Table,
     terminal::one_line,
     which_peer,
 };
 use pocketmesh_api::{
     reason,
-    storage::{ARRANGE_STORAGE, ArrangeStorage, CANCEL_STORED, REMOVE_STORED},
+    storage::{ARRANGE_STORAGE, ArrangeStorage, CANCEL_STORED},
 };
-use pocketmesh_io::spawn_blocking;
-use pocketmesh_types::{UnixTime, size::Size};
+use pocketmesh_backup::{
+    listing::{self, View},
+    put::{Mode, remove},
+};
 use serde_json::json;
-use std::{collections::BTreeMap, io, time::Duration};
 
 const CONTINUES: &str = "the same command continues";
 const PUT_CONTINUES: &str = "the same command continues; `pocketmesh storage cancel` takes back \
     what the daemon still sends";
-const PROBLEMS_SHOWN: usize = 20;
-/// A time that is further ahead was probably meant in another zone.
-const AHEAD_MAX: Duration = Duration::from_secs(60);
-/// So many of the longest paths fit into a request, even with escapes.
-const REMOVALS_AT_ONCE: usize = 150;
-/// The files that are sent or fetched at once. The daemon joins their syncs.
-const FILES_AT_ONCE: usize = 16;
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
@@ -50,29 +45,23 @@ pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
         Storage::Init { with, require } => {
             words::init(context, which_peer::others(context, &with).await?, require).await
         }
-        Storage::Put(args) => jobs::interruptible(put::run(context, &args), PUT_CONTINUES).await,
+        Storage::Put { args, unattended } => {
+            let mode = if unattended {
+                Mode::Unattended
+            } else {
+                Mode::Put
+            };
+            jobs::interruptible(put::run(context, &args, mode), PUT_CONTINUES).await
+        }
+        Storage::Backup(args) => {
+            jobs::interruptible(backup::run(context, args), PUT_CONTINUES).await
+        }
+        Storage::Snapshots(args) => snapshots::run(context, args).await,
         Storage::Cancel => cancel(context).await,
         Storage::Schedule(args) => schedule::run(context, args).await,
         Storage::Unschedule { name } => schedule::remove(context, &name).await,
-        Storage::Ls {
-            path,
-            recursive,
-            versions,
-            when,
-        } => {
-            before_reading(context, when.at).await?;
-            let path = path.unwrap_or_default();
-            let found = if versions {
-                paths::versions(&context.client(), &path).await
-            } else {
-                paths::find(&context.client(), &path, recursive, when.at).await
-            };
-            list(context, &found?, versions)
-        }
-        Storage::Get(args) => {
-            before_reading(context, args.when.at).await?;
-            jobs::interruptible(get::run(context, &args), CONTINUES).await
-        }
+        Storage::Ls(args) => ls::run(context, args).await,
+        Storage::Get(args) => jobs::interruptible(get::run(context, &args), CONTINUES).await,
         Storage::Rm {
             paths,
             recursive,
@@ -167,79 +156,9 @@ async fn require_writer(context: &Context) -> Result<(), Error> {
     }
 }
 
-async fn on_disk<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    spawn_blocking(work).await?
-}
-
-/// A device that only reads would otherwise learn of changes once an hour.
-async fn before_reading(context: &Context, at: Option<UnixTime>) -> Result<(), Error> {
-    if at.is_some_and(|at| {
-        u128::from(at.0) > (crate::wait::since(UnixTime(0)) + AHEAD_MAX).as_millis()
-    }) {
-        context.note("that time is still to come: --at is in UTC");
-    }
-    if status::own(context)
-        .await?
-        .findings
-        .iter()
-        .any(|it| it.is(reason::storage::READ_ONLY))
-    {
-        status::refresh(context).await?;
-    }
-    Ok(())
-}
-
-fn list(context: &Context, found: &paths::Found, versions: bool) -> Outcome {
-    // Two versions may be of the same second.
-    let time = |at: UnixTime| {
-        if versions {
-            format!("{}.{:03}", quantity::utc(at), at.0 % 1000)
-        } else {
-            quantity::utc(at)
-        }
-    };
-    let files: Vec<_> = found
-        .files
-        .iter()
-        .filter(|it| Some(&it.path) != found.folder.as_ref())
-        .collect();
-    if context.json {
-        output::json(&files)?;
-    } else if files.is_empty() {
-        context.note(format!(
-            "nothing is here: `{} storage put FILE` stores a file",
-            context.program
-        ));
-    } else {
-        let mut table = Table::new(&[">size", "stored (UTC)", "path"]);
-        for file in files {
-            if let Some(at) = file.removed {
-                table.row(["removed".into(), time(at), paths::shown(&file.path)]);
-            }
-            let size = match paths::Kind::of(file) {
-                _ if file.is_lost => "LOST".into(),
-                paths::Kind::File => Size(file.len).to_string(),
-                paths::Kind::Link => "link".into(),
-                paths::Kind::Folder => "folder".into(),
-            };
-            table.row([
-                size,
-                file.stored.map(time).unwrap_or_default(),
-                paths::shown(&file.path),
-            ]);
-        }
-        output::text(table.to_string())?;
-    }
-    Ok(Exit::Complete)
-}
-
-async fn remove(context: &Context, paths: &[String]) -> Result<(), Error> {
-    for some in paths.chunks(REMOVALS_AT_ONCE) {
-        context.client().call(REMOVE_STORED, &some.to_vec()).await?;
-    }
-    Ok(())
+/// A path as one line for a terminal.
+fn shown(path: &str) -> String {
+    one_line(&path.replace('\n', "\\n").replace('\t', "\\t"))
 }
 
 async fn rm(context: &Context, named: &[String], recursive: bool, patience: Patience) -> Outcome {
@@ -249,7 +168,7 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
         if path.is_empty() {
             return Err(Error::usage("a path is empty: write / for everything"));
         }
-        let found = paths::find(&context.client(), path, true, None).await?;
+        let found = listing::find(&context.client(), path, true, View::default()).await?;
         if found.folder.is_some() && !recursive {
             return Err(Error::usage(format!(
                 "{path} is a folder: remove it with -r"
@@ -257,7 +176,15 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
         }
         all.extend(found.files.into_iter().map(|file| file.path));
     }
-    remove(context, &all).await?;
+    remove(&context.client(), &all).await?;
+    let mut tops = snapshots::all(context).await?;
+    tops.dedup_by(|one, other| one.path == other.path);
+    if tops
+        .iter()
+        .any(|it| all.iter().any(|path| listing::covers(it, path)))
+    {
+        context.note("snapshots keep their copies: `storage snapshots forget` deletes those");
+    }
     sync::until_sent(context, patience).await?;
     let count = quantity::count(all.len() as u64, "path");
     report(
@@ -265,92 +192,4 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
         json!({ "removed": all.len() }),
         format!("{count} removed; `storage ls --versions` shows what can be brought back"),
     )
-}
-
-/// What `put` or `get` has done with the files and links.
-#[derive(Default, serde::Serialize)]
-struct Tally {
-    files: u64,
-    bytes: u64,
-    unchanged: u64,
-    /// One sentence for each that was left out.
-    problems: Vec<String>,
-    /// Stored files that `put` has given a new version.
-    replaced: u64,
-    removed: u64,
-    warnings: Vec<String>,
-    /// What a dry run would do with each path.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    planned: BTreeMap<String, &'static str>,
-}
-
-impl Tally {
-    fn report(&self, context: &Context, done: &str) -> Outcome {
-        for problem in self.problems.iter().take(if context.verbose > 0 {
-            usize::MAX
-        } else {
-            PROBLEMS_SHOWN
-        }) {
-            output::note(format!("left out: {}", one_line(problem)));
-        }
-        let mut line = format!(
-            "{} ({}) {done}",
-            quantity::count(self.files, "file"),
-            Size(self.bytes)
-        );
-        let counts = [
-            (self.replaced, "replaced"),
-            (self.removed, "removed"),
-            (self.unchanged, "unchanged"),
-        ];
-        for (count, fate) in counts.into_iter().filter(|&(count, _)| count > 0) {
-            line += &format!("; {} {fate}", quantity::grouped(count));
-        }
-        if !self.problems.is_empty() {
-            line += &format!("; {} left out", self.problems.len());
-        }
-        if self.problems.len() > PROBLEMS_SHOWN {
-            line += ", of which -v names all";
-        }
-        report(context, json!(self), line)?;
-        Ok(if self.problems.is_empty() {
-            Exit::Complete
-        } else {
-            Exit::Partial
-        })
-    }
-}
-
-/// Why one file was not moved.
-enum Trouble {
-    /// The others may still work.
-    File(String),
-    All(Error),
-}
-
-/// For a command that cannot do without any of its files.
-impl From<Trouble> for Error {
-    fn from(trouble: Trouble) -> Self {
-        match trouble {
-            Trouble::File(why) => Self::failed(why),
-            Trouble::All(error) => error,
-        }
-    }
-}
-
-impl From<io::Error> for Trouble {
-    fn from(error: io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::StorageFull => {
-                Self::All(Error::failed("the disk is full: free some space"))
-            }
-            _ => Self::File(error.to_string()),
-        }
-    }
-}
-
-impl From<pocketmesh_api::ClientError> for Trouble {
-    fn from(error: pocketmesh_api::ClientError) -> Self {
-        Self::All(error.into())
-    }
 }

@@ -9,6 +9,7 @@ mod keepers;
 mod kills;
 mod released;
 mod sharing;
+mod snapshots;
 
 use crate::program::{list, text_of};
 use crate::rig::{Testnet, assert_succeeded};
@@ -83,6 +84,7 @@ impl Scene {
             mode: Some(about.mode()),
             modified: Some(format!("{}:{}", about.mtime(), about.mtime_nsec())),
             source: None,
+            aside: false,
         }
     }
 

@@ -59,6 +59,9 @@ declare! {
     KEEPER_SILENT = "keeper_silent":
         "a keeper does not answer, and is replaced if that lasts for `rent.patience`",
         "if it is gone, run `pocketmesh storage check --replace`";
+    KEEPER_AWAY = "keeper_away":
+        "a keeper has not answered for three days",
+        "ask its owner, or run `pocketmesh storage check --replace`";
     KEEPER_BEHIND = "keeper_behind":
         "a keeper lacks shards, which the custodian sends",
         "keep the custodian online";
@@ -96,8 +99,17 @@ declare! {
         "the last run of a scheduled backup has failed, for the cause that the message names",
         "mend that, and the daemon tries again";
     BACKUP_INCOMPLETE = "backup_incomplete":
-        "the last run of a scheduled backup has left files out, or has held a removal back",
-        "run the same `pocketmesh storage put` yourself, which names all and asks";
+        "the last run of a scheduled backup has left files out, has found none, or has met \
+         stored files that are not its own",
+        "run `pocketmesh storage backup` with the same arguments, which names all";
+    SNAPSHOT_HELD = "snapshot_held":
+        "much of a folder has vanished or was replaced, so the snapshot before is held",
+        "see `pocketmesh storage snapshots`; then fetch what you miss, and answer with \
+         `pocketmesh storage snapshots accept`";
+    SNAPSHOT_DAMAGED = "snapshot_damaged":
+        "the keepers have lost files of a snapshot",
+        "see `pocketmesh storage snapshots`; if the next run does not mend it, fetch what is \
+         left, and delete it with `pocketmesh storage snapshots forget`";
     BACKUP_VOID = "backup_void":
         "a schedule is a copy or damaged, and does not run",
         "run `pocketmesh storage schedule` for its folder again";

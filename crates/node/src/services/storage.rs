@@ -11,6 +11,7 @@ mod host;
 mod retention;
 mod s3;
 pub mod settings;
+mod snapshots;
 mod sync;
 mod views;
 

@@ -1,6 +1,6 @@
 //! `storage export`: copies the encrypted blocks to a folder. specs/storage.md §2.
 
-use super::{download::Downloads, sync};
+use super::sync;
 use crate::{
     activity::Activity,
     context::Context,
@@ -10,6 +10,7 @@ use crate::{
 };
 use futures::TryStreamExt;
 use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};
+use pocketmesh_backup::download::Downloads;
 use pocketmesh_types::{Hash, size::Size};
 use serde_json::json;
 use std::{
@@ -60,7 +61,7 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
         .map_err(unwritable)?;
     let activity = Activity::new(context, &[]);
     activity.show("exporting");
-    let downloads = Downloads::new(client.clone(), None).await?;
+    let downloads = Downloads::new(&client, None).await?;
     let done = Cell::new(0);
     let copy = async {
         for file in &files {
@@ -70,7 +71,7 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
                     if fs::metadata(dir.join(block.hash.to_string()))
                         .is_ok_and(|it| it.len() == block.len) => {}
                 Exported::Block(block) => {
-                    let bytes = downloads.block(block).await?;
+                    let bytes = downloads.block(&client, block).await?;
                     write(dir, &block.hash.to_string(), &bytes).map_err(unwritable)?;
                 }
             }

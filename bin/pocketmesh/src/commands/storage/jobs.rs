@@ -1,13 +1,18 @@
 //! `-i storage:PATH` and `-o storage:PATH`. The files pass through a temporary folder, so a job
 //! reads and writes them as it does any others.
 
-use super::{get, paths, put};
+use super::{get, put};
 use crate::{
     cli::storage::{Put, Retrieval},
     context::Context,
     exit::{Error, Outcome},
     staged::{SCHEME, STAGE},
     wait,
+};
+use pocketmesh_backup::{
+    listing::{self, View},
+    paths,
+    put::Mode,
 };
 use std::{
     fs::Permissions,
@@ -69,7 +74,7 @@ pub async fn fetch_inputs(
     for value in values {
         let Some(whole) = input(value) else { continue };
         let client = context.client();
-        let mut found = paths::find(&client, whole, true, None).await;
+        let mut found = listing::find(&client, whole, true, View::default()).await;
         let (path, under) = whole.split_at(
             whole
                 .rfind(':')
@@ -77,7 +82,7 @@ pub async fn fetch_inputs(
                 .unwrap_or(whole.len()),
         );
         if !under.is_empty() {
-            found = paths::find(&client, path, true, None).await;
+            found = listing::find(&client, path, true, View::default()).await;
         }
         let mut found = found?;
         // A link might lead to any file of this machine, and a folder's mode keep it from going.
@@ -127,7 +132,10 @@ pub async fn with_output(
         ..context.clone()
     };
     super::require_writer(here).await?;
-    if paths::find(&here.client(), path, false, None).await.is_ok() {
+    if listing::find(&here.client(), path, false, View::default())
+        .await
+        .is_ok()
+    {
         return Err(Error::usage(format!(
             "{SCHEME}{path} exists: name a new folder for the result"
         )));
@@ -140,7 +148,11 @@ pub async fn with_output(
             path: Some(format!("{SCHEME}{path}")),
             ..Put::default()
         };
-        let stored = interruptible(put::run(here, &args), "the result is not stored yet").await;
+        let stored = interruptible(
+            put::run(here, &args, Mode::Put),
+            "the result is not stored yet",
+        )
+        .await;
         stored
             .map_err(|error| error.advise("`pocketmesh job get` has the result for another day"))?;
     }

@@ -7,9 +7,18 @@ use serde_json::json;
 pub async fn run(context: &Context, days: Option<u32>) -> Outcome {
     let client = context.client();
     if let Some(days) = days {
-        client
-            .call(SET_RETENTION, &StorageRetention { days })
-            .await?;
+        let before = client.call(GET_RETENTION, ()).await.map_or(0, |it| it.days);
+        let request = StorageRetention {
+            days,
+            complete_since: None,
+        };
+        client.call(SET_RETENTION, &request).await?;
+        super::tally::warn((days < before).then(|| {
+            format!(
+                "older versions go in a week; until then, `{} storage retention {before}d` keeps them",
+                context.program
+            )
+        }));
     }
     let days = client.call(GET_RETENTION, ()).await?.days;
     report(

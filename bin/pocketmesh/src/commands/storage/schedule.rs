@@ -1,6 +1,6 @@
-//! `storage schedule` and `storage unschedule`: backups that the daemon runs. specs/backups.md §4.
+//! `storage schedule` and `storage unschedule`: backups that the daemon runs. specs/backups.md §7.
 
-use super::{paths, put};
+use super::{backup, put};
 use crate::{
     cli::storage::{Put, ScheduleArgs, Selection},
     context::Context,
@@ -15,8 +15,9 @@ use pocketmesh_api::{
     ClientError,
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
 };
+use pocketmesh_backup::{Keep, paths, put::Mode};
 use pocketmesh_node::{Schedule, Schedules};
-use pocketmesh_types::UnixTime;
+use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
 use std::{io, path::Path, time::Duration};
 
@@ -38,20 +39,27 @@ pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
         selection: args.selection,
         ..Put::default()
     };
+    if !put.source.exists() {
+        backup::before(context, args.policy.before.as_deref(), &put.source).await?;
+    }
+    let run = put::vet(context, &put, Mode::Backup(args.policy.keep)).await?;
+    let others = Schedules::read(&context.dir).valid;
+    let replaced = others.iter().find(|it| it.path == run.top());
+    let former = replaced.and_then(|it| it.keep().parse::<Keep>().ok());
+    let keep = args.policy.keep.or(former).unwrap_or(run.keep());
+    let mut options = options(&put.selection)?;
+    options.push(format!("--keep={keep}"));
+    options.extend(args.policy.before.map(|it| format!("--before={it}")));
     let schedule = Schedule {
-        path: put::vet(context, &put).await?,
+        path: run.top().into(),
         source: absolute(&put.source)?,
-        options: options(&put.selection)?,
+        options,
         every,
         on_alert: args.on_alert,
         created: UnixTime(wait::since(UnixTime(0)).as_millis() as u64),
     };
     let Schedule { source, path, .. } = &schedule;
-    let others = Schedules::read(&context.dir).valid;
-    if let Some(other) = others
-        .iter()
-        .find(|it| it.path == *path && it.source != *source)
-    {
+    if let Some(other) = replaced.filter(|it| it.source != *source) {
         return Err(Error::usage(format!(
             "{} is already backed up as /{path}: name another path, or `storage unschedule` it",
             other.source
@@ -59,15 +67,22 @@ pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
     }
     schedule.save(&context.dir).map_err(unwritable)?;
     context.client().call(RELOAD_BACKUPS, ()).await?;
+    if let Some(former) = former.filter(|&it| it != keep) {
+        context.note(format!(
+            "--keep {former} applies for another week, so you can go back to it"
+        ));
+    }
+    let (files, bytes) = run.size();
     let note = format!(
-        "the daemon stores {source} as /{path} now, and then every {}; `{} storage schedule` \
+        "the daemon stores {source} ({}) as /{path} now, and then every {}; `{} storage schedule` \
          shows how it goes",
+        contents(files, bytes),
         span(every),
         context.program
     );
     report(
         context,
-        json!({ "source": source, "path": path }),
+        json!({ "source": source, "path": path, "files": files, "bytes": bytes, "keep": keep }),
         one_line(&note),
     )
 }
@@ -100,11 +115,11 @@ pub async fn remove(context: &Context, name: &Path) -> Outcome {
     report(
         context,
         json!({ "removed": meant.len() }),
-        format!("{ended} ended; the stored files stay"),
+        format!("{ended} ended; the stored files and the snapshots stay"),
     )
 }
 
-/// The arguments with which `storage put` makes the same selection, from any folder.
+/// The arguments with which `storage backup` makes the same selection, from any folder.
 fn options(selection: &Selection) -> Result<Vec<String>, Error> {
     let Selection {
         delete,
@@ -125,8 +140,8 @@ fn options(selection: &Selection) -> Result<Vec<String>, Error> {
 }
 
 fn absolute(path: &Path) -> Result<String, Error> {
-    let whole = std::path::absolute(path).map_err(Error::usage)?;
-    let text = whole.components().as_path().to_str().map(String::from);
+    let whole = put::absolute(path)?;
+    let text = whole.to_str().map(String::from);
     text.ok_or_else(|| {
         Error::usage(format!(
             "{} is not UTF-8: name a link to it",
@@ -199,11 +214,21 @@ pub async fn page(context: &Context) -> String {
         .collect()
 }
 
+fn contents(files: u64, bytes: u64) -> String {
+    format!("{}, {}", count(files, "file"), Size(bytes))
+}
+
 /// What is stored how often, and how that goes.
 pub fn line(backup: &Backup) -> String {
     let Backup { source, path, .. } = backup;
     let every = span(Duration::from_millis(backup.every_ms));
     let mut parts = vec![format!("{source} as /{path}, every {every}")];
+    parts.extend(
+        backup
+            .snapshot
+            .iter()
+            .map(|it| contents(it.files, it.bytes)),
+    );
     parts.push(backup.stored.map_or("not stored yet".into(), |at| {
         format!("stored {} ago", span(wait::since(at)))
     }));

@@ -14,6 +14,7 @@ use pocketmesh_api::{
     storage::{GET_STORAGE_TRANSFERS, SYNC_STORAGE, StorageTransfers, SyncUpdate},
     transfer::Transfer,
 };
+use pocketmesh_backup::download::OUTAGE_TIMEOUT;
 use pocketmesh_types::size::Size;
 use std::{
     pin::pin,
@@ -21,9 +22,8 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 
-/// How long a command waits for keepers that refuse, and for keepers that it cannot reach.
+/// How long a command waits for keepers that refuse.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
-pub const OUTAGE_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(500);
 
 /// Returns when the keepers have confirmed all that is stored so far.

@@ -124,10 +124,20 @@ pub async fn restore(
     if at.is_some() {
         context.note("\nKeepers of an earlier release go back to the start of that hour.");
     }
+    let program = &context.program;
+    let next = if super::snapshots::all(context)
+        .await
+        .is_ok_and(|it| !it.is_empty())
+    {
+        format!(
+            "`{program} storage snapshots` lists your backups, and `{program} storage get PATH DIR \
+             --snapshot latest` gives a folder as it was."
+        )
+    } else {
+        format!("`{program} storage get / DIR` fetches all.")
+    };
     context.note(format!(
-        "\nKeepers could show an old state, so check the date above. `{} storage get / DIR` \
-         fetches all.",
-        context.program
+        "\nKeepers could show an old state, so check the date above. {next}"
     ));
     exit
 }

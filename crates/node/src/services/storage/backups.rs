@@ -1,22 +1,31 @@
 //! Stores folders on a schedule, and tells the owner when that fails. specs/backups.md.
 
+mod alarm;
 mod process;
 mod record;
 pub mod schedule;
 
-use super::{Host, entries, views};
-use crate::{answers::on_disk, clock::wall, services::Health};
+use super::{Host, entries, snapshots, views};
+use crate::{Home, answers::on_disk, clock::wall, services::Health};
+use alarm::{Alarm, is_risk};
 use parking_lot::Mutex;
 use pocketmesh_api::{
     Answer, Api, Finding,
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
     reason,
+    snapshot::Snapshot,
 };
+use pocketmesh_backup::{put::Folders, serve};
 use pocketmesh_device::Reason;
 use pocketmesh_io::{OnDamage, StateFile};
-use record::{Alarm, Record};
+use record::Record;
 use schedule::{Schedule, Schedules};
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     sync::Notify,
     task::JoinSet,
@@ -138,8 +147,8 @@ impl Backups {
         };
         self.update(schedule, Record::begin);
         let ending = tokio::select! {
-            ending = process::put(&self.data_folder, schedule) => ending,
-            () = paused => record::Ending::Paused,
+            ending = process::back_up(&self.data_folder, schedule) => Some(ending),
+            () = paused => None,
         };
         tracing::debug!(source = schedule.source, ?ending, "a backup has ended");
         self.update(schedule, |record| record.end(schedule, ending, wall()));
@@ -163,20 +172,33 @@ impl Backups {
             sleep(tick(&schedule)).await;
             let backup = self.view(&schedule, false).await;
             let findings = [backup.findings, self.risks().await].concat();
-            for finding in alarm.due(findings, schedule.every, Instant::now()) {
+            for finding in alarm.due(findings, schedule.every, Instant::now(), wall()) {
                 tracing::warn!("{}: {}", finding.text, finding.remedy);
                 if let Err(error) = process::alert(&schedule, &finding).await {
                     tracing::warn!(%error, "the command of --on-alert has failed");
-                    alarm.retry(&finding);
+                    alarm.retry(&finding, Instant::now());
                 }
             }
         }
+    }
+
+    /// Those of a schedule, the oldest first. It does not wait for the index to be read.
+    async fn snapshots(&self, schedule: &Schedule) -> Vec<Snapshot> {
+        let Some(Ok(locker)) = self.host.opened().map(|storage| storage?.locker()) else {
+            return Vec::new();
+        };
+        let mut all = serve::snapshots::list(locker, ()).await.unwrap_or_default();
+        let ours = (self.host.context.me(), &schedule.source, &schedule.path);
+        all.retain(|it| (it.device, &it.source, &it.path) == ours);
+        all
     }
 
     async fn view(&self, schedule: &Schedule, has_risks: bool) -> Backup {
         let pause = self.pause().await;
         let record = self.record(schedule);
         let overdue = record.overdue(schedule, wall(), pause);
+        let mut series = self.snapshots(schedule).await;
+        let troubles = Vec::from_iter(snapshots::held(&series).chain(record.trouble()));
         Backup {
             source: schedule.source.clone(),
             path: schedule.path.clone(),
@@ -185,8 +207,9 @@ impl Backups {
             is_running: record.is_running(),
             paused_by: pause.map(|reason| reason.name().into()),
             is_overdue: overdue.is_some(),
-            is_at_risk: has_risks || record.trouble().is_some(),
-            findings: overdue.into_iter().chain(record.trouble()).collect(),
+            is_at_risk: has_risks || !troubles.is_empty(),
+            findings: overdue.into_iter().chain(troubles).collect(),
+            snapshot: series.pop(),
         }
     }
 }
@@ -195,14 +218,18 @@ fn tick(schedule: &Schedule) -> Duration {
     TICK_MAX.min(schedule.every / 2)
 }
 
-/// The exceptions are the owner's own rules, a repair under way, and other uses of the storage.
-fn is_risk(finding: &Finding) -> bool {
-    !finding.is_any(&[
-        reason::storage::OFFLINE,
-        reason::storage::KEEPER_BEHIND,
-        reason::storage::SPACE_USED,
-        reason::storage::S3_DOWN,
-    ])
+/// Where the runs of a data folder find their caches, and what they leave out.
+pub fn folders(data_folder: &Path) -> Folders {
+    Folders {
+        seen: entries::SEEN_FILES.path(data_folder),
+        held: entries::HELD_REMOVALS.path(data_folder),
+        kept: entries::FOLDER
+            .path(data_folder)
+            .join("kept")
+            .canonicalize()
+            .ok(),
+        is_data_folder: Home::is_data_folder,
+    }
 }
 
 async fn list(backups: &Backups, (): ()) -> Answer<Vec<Backup>> {

@@ -117,11 +117,11 @@ pub const SEEN_FILES: Entry = Entry {
     checks: &[],
 };
 
-/// The command line writes it. Damage needs no check, because it holds every removal back.
+/// Releases without snapshots wrote it. Damage needs no check, because only its names count.
 pub const HELD_REMOVALS: Entry = Entry {
     name: "storage/held/",
-    contents: "the removals that scheduled backups hold back",
-    bound: "their paths ([backups](backups.md#2-slips-and-room))",
+    contents: "the removals that backups of an earlier release held back",
+    bound: "each goes with the first snapshot of its folder",
     quota: Quota::Own,
     backup: Backup::Needless,
     restore: Restore::Kept,

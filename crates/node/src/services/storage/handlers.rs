@@ -1,5 +1,7 @@
 //! The requests that set up and watch storage, on both of its sides.
 
+pub(super) use pocketmesh_backup::serve::failure;
+
 use super::{Host, views};
 use crate::answers::no_member;
 use pocketmesh_api::{
@@ -31,17 +33,6 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
     api.on(api::CLOSE_S3, host, close_s3);
     api.on(GET_KEEPING, host, keeping);
     api.on(DROP_KEPT, host, drop_kept);
-}
-
-pub(super) fn failure(error: Error) -> Failure {
-    let code = match error {
-        Error::NoLocker | Error::NotFound(_) | Error::Lost(_) => Code::NotFound,
-        Error::Invalid(_) | Error::ReadOnly | Error::OtherWriter(_) => Code::Invalid,
-        Error::DiskFull => Code::Quota,
-        Error::Disk(_) => Code::Internal,
-        _ => Code::Unreachable,
-    };
-    Failure::new(code, error.to_string())
 }
 
 async fn storage(host: &Host) -> Answer<Arc<Storage>> {

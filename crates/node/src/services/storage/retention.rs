@@ -17,9 +17,13 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
 }
 
 async fn get(host: &Host, (): ()) -> Answer<StorageRetention> {
-    let retention = locker(host).await?.view(Retention::of).flatten();
+    let locker = locker(host).await?;
+    let retention = locker.view(Retention::of).flatten();
     let Retention { days, .. } = retention.map_err(failure)?;
-    Ok(StorageRetention { days })
+    Ok(StorageRetention {
+        days,
+        complete_since: locker.view(Retention::complete_since).ok(),
+    })
 }
 
 async fn set(host: &Host, request: StorageRetention) -> Answer<()> {

@@ -70,7 +70,10 @@ pub(super) fn transfers(host: &Host, locker: &Locker) -> StorageTransfers {
         upload: Transfer {
             bytes_done: traffic.of_files(shards.bytes_done),
             bytes_total: traffic.of_files(shards.bytes_total),
-            bytes_per_s: traffic.of_files(shards.bytes_per_s),
+            bytes_per_s: traffic.of_files((shards.bytes_per_s as f64 / traffic.compression) as u64),
+            left_ms: shards
+                .left_ms
+                .map(|ms| (ms as f64 * traffic.compression) as u64),
             ..shards
         },
         cancellations: locker.cancellations(),

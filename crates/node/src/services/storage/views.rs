@@ -25,6 +25,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 /// A keeper that leaves a question unanswered for this long no longer counts as whole. It is less
 /// than `storage status` waits.
 const DOUBT_AFTER: Duration = Duration::from_secs(3);
+/// A keeper may sleep through nights and weekends.
+const AWAY_AFTER: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 
 /// Advice, and the owner's own choices. They do not count against the service's health.
 const HARMLESS: [Reason; 8] = [
@@ -38,7 +40,8 @@ const HARMLESS: [Reason; 8] = [
     reason::storage::RESTORE_NO_QUORUM,
 ];
 /// A device that its rules keep offline cannot know how its keepers are.
-const UNKNOWN_OFFLINE: [Reason; 3] = [
+const UNKNOWN_OFFLINE: [Reason; 4] = [
+    reason::storage::KEEPER_AWAY,
     reason::storage::UNREADABLE,
     reason::storage::KEEPER_SILENT,
     reason::storage::KEEPER_LATE,
@@ -124,6 +127,9 @@ fn with_findings(locker: &pocketmesh_storage::Locker) -> Locker {
     shown
         .findings
         .extend(super::history::findings(&locker.tenancy().history()));
+    let snapshots = pocketmesh_backup::serve::snapshots::all(locker).unwrap_or_default();
+    shown.findings.extend(super::snapshots::damaged(&snapshots));
+    shown.findings.extend(super::snapshots::held(&snapshots));
     shown
 }
 
@@ -330,6 +336,10 @@ fn keeper_risks(client: &Client, health: Health, locker: &Locker) -> Vec<Finding
     let is_refilled = |it: &Keeper| {
         it.state == KeeperState::Whole && client.tab(&it.peer).is_some_and(Tab::is_struck_off)
     };
+    let is_away = |it: &Keeper| {
+        let since = client.tab(&it.peer).and_then(|tab| tab.failing_since);
+        it.state == KeeperState::Silent && since.is_some_and(|it| it + AWAY_AFTER < wall())
+    };
     let any = |state| keepers.iter().any(|keeper| keeper.state == state);
     let is_readable = health.whole >= health.needed;
     let is_late = health
@@ -357,6 +367,7 @@ fn keeper_risks(client: &Client, health: Health, locker: &Locker) -> Vec<Finding
             keepers.iter().any(is_refilled),
             reason::storage::KEEPER_REFILLED,
         ),
+        (keepers.iter().any(is_away), reason::storage::KEEPER_AWAY),
         (any(KeeperState::Unasked), reason::storage::KEEPER_LATE),
         (
             any(KeeperState::Silent) && !is_limited,

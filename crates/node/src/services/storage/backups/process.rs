@@ -1,12 +1,12 @@
 //! The processes of a schedule. Each is killed when its future is dropped.
 //!
-//! A run is `storage put` itself. So it treats files exactly as that command does, and neither the
+//! A run is `storage backup` itself. So it treats files exactly as that command does, and neither the
 //! memory for a large tree nor a hanging mount stays with the daemon.
 
-use super::{record::Ending, schedule::Schedule};
+use super::schedule::Schedule;
 use crate::compute::sandbox::this_binary;
 use pocketmesh_api::Finding;
-use serde::Deserialize;
+use pocketmesh_backup::Ending;
 use std::{
     io,
     path::Path,
@@ -18,36 +18,30 @@ use tokio::{process::Command, time::timeout};
 /// A command that hangs must not hold up later alerts.
 const ALERT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// What `storage put` prints once the keepers have confirmed it.
-#[derive(Deserialize)]
-struct Report {
-    warnings: Vec<String>,
-    problems: Vec<String>,
-}
-
-pub async fn put(data_folder: &Path, schedule: &Schedule) -> Ending {
-    let output = match output_of_put(data_folder, schedule).await {
-        Ok(output) => output,
-        Err(error) => return Ending::Failed(format!("cannot start `storage put`: {error}")),
-    };
-    if let Ok(Report { warnings, problems }) = serde_json::from_slice(&output.stdout) {
-        return Ending::Stored([warnings, problems].concat());
+pub async fn back_up(data_folder: &Path, schedule: &Schedule) -> Ending {
+    match output_of_run(data_folder, schedule).await {
+        Ok(output) => serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|_| Ending::Failed(format!("it has ended with {}", output.status))),
+        Err(error) => Ending::Failed(format!("cannot start `storage backup`: {error}")),
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let error = said.lines().find_map(|line| line.strip_prefix("error: "));
-    Ending::Failed(error.map_or_else(|| output.status.to_string(), String::from))
 }
 
-async fn output_of_put(data_folder: &Path, schedule: &Schedule) -> io::Result<Output> {
+async fn output_of_run(data_folder: &Path, schedule: &Schedule) -> io::Result<Output> {
     Command::new(this_binary()?)
         .arg0("pocketmesh")
         .arg("--data-dir")
         .arg(data_folder)
-        .args(["--quiet", "--json", "storage", "put", "--unattended"])
+        .args([
+            "--quiet",
+            "storage",
+            "backup",
+            "--scheduled",
+            "--keep",
+            schedule.keep(),
+        ])
         .args(&schedule.options)
         .arg(&schedule.source)
         .arg(format!("storage:/{}", schedule.path))
-        .env_remove("CLICOLOR_FORCE")
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output()

@@ -1,30 +1,18 @@
-//! Decides when a backup is due, when it is overdue, and when the owner is alerted.
+//! Decides when a backup is due, and when it is overdue.
 
 use super::schedule::Schedule;
 use pocketmesh_api::{Finding, reason};
+use pocketmesh_backup::Ending;
 use pocketmesh_device::Reason;
 use pocketmesh_types::{UnixTime, text::span};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, time::Duration};
-use tokio::time::Instant;
+use std::time::Duration;
 
 /// The pause after a failed run. It doubles with each further one, since a run walks a whole tree.
 const RETRY_FIRST: Duration = Duration::from_secs(15);
 const RETRY_MAX: Duration = Duration::from_secs(15 * 60);
 /// A run may take this long, however short the interval is.
 const LATENESS_MIN: Duration = Duration::from_secs(20);
-/// Trouble that ends sooner, as after a device wakes up, raises no alert. *Guess*.
-const ALERT_AFTER_MAX: Duration = Duration::from_secs(10 * 60);
-const ALERT_AGAIN: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// How a run has ended.
-#[derive(Debug)]
-pub enum Ending {
-    /// The keepers have confirmed it. Each sentence names something that was left undone.
-    Stored(Vec<String>),
-    Failed(String),
-    Paused,
-}
 
 /// The past runs of one schedule.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -69,17 +57,18 @@ impl Record {
         self.is_running = true;
     }
 
-    pub fn end(&mut self, schedule: &Schedule, ending: Ending, now: UnixTime) {
+    /// A run that a rule has stopped has no ending.
+    pub fn end(&mut self, schedule: &Schedule, ending: Option<Ending>, now: UnixTime) {
         self.is_running = false;
         let source = &schedule.source;
         match ending {
-            Ending::Paused => return,
-            Ending::Stored(undone) => {
+            None => return,
+            Some(Ending::Stored(report)) => {
                 self.stored = Some(now);
                 self.failures = 0;
-                self.trouble = incomplete(source, &undone);
+                self.trouble = incomplete(source, &[report.warnings, report.problems].concat());
             }
-            Ending::Failed(why) => {
+            Some(Ending::Failed(why)) => {
                 self.failures = self.failures.saturating_add(1);
                 let text = format!("the last backup of {source} has failed ({why})");
                 self.trouble = Some(reason::storage::BACKUP_FAILED.saying(text));
@@ -123,7 +112,7 @@ impl Record {
 }
 
 /// A time in the future counts too, so that a clock which was ahead stops neither runs nor alerts.
-fn age(time: UnixTime, now: UnixTime) -> Duration {
+pub fn age(time: UnixTime, now: UnixTime) -> Duration {
     Duration::from_millis(now.0.abs_diff(time.0))
 }
 
@@ -136,38 +125,6 @@ fn incomplete(source: &str, undone: &[String]) -> Option<Finding> {
     Some(reason::storage::BACKUP_INCOMPLETE.saying(format!(
         "the last backup of {source} is incomplete ({first}{more})"
     )))
-}
-
-/// When each lasting finding, by its code, is next worth an alert.
-#[derive(Default)]
-pub struct Alarm(BTreeMap<String, Instant>);
-
-impl Alarm {
-    /// Those of the present `findings` that the owner must be told now.
-    pub fn due(
-        &mut self,
-        mut findings: Vec<Finding>,
-        every: Duration,
-        now: Instant,
-    ) -> Vec<Finding> {
-        self.0
-            .retain(|code, _| findings.iter().any(|it| it.code == *code));
-        let first = now + every.min(ALERT_AFTER_MAX);
-        findings.retain(|finding| {
-            let next = self.0.entry(finding.code.clone()).or_insert(first);
-            let is_due = *next <= now;
-            if is_due {
-                *next = now + ALERT_AGAIN;
-            }
-            is_due
-        });
-        findings
-    }
-
-    /// The alert has not reached the owner, so the finding counts as new.
-    pub fn retry(&mut self, finding: &Finding) {
-        self.0.remove(&finding.code);
-    }
 }
 
 #[cfg(test)]
@@ -195,9 +152,13 @@ mod tests {
     fn a_backup_is_due_after_one_interval_and_overdue_after_two_on_any_clock() {
         let schedule = hourly();
         let mut record = Record::new(&schedule);
-        record.end(&schedule, Ending::Paused, minute(1));
+        record.end(&schedule, None, minute(1));
         assert!(record.is_due(&schedule, minute(1)));
-        record.end(&schedule, Ending::Stored(Vec::new()), minute(1000));
+        record.end(
+            &schedule,
+            Some(Ending::Stored(Box::default())),
+            minute(1000),
+        );
         let times = [1059, 1060, 1121, 5].map(minute);
         assert_eq!(
             times.map(|now| record.is_due(&schedule, now)),
@@ -215,23 +176,10 @@ mod tests {
         let mut record = Record::new(&schedule);
         for now in (0..1000).step_by(15).map(minute) {
             assert!(record.is_due(&schedule, now));
-            record.end(&schedule, Ending::Failed("no keeper".into()), now);
+            record.end(&schedule, Some(Ending::Failed("no keeper".into())), now);
             assert!(!record.is_due(&schedule, now));
         }
         assert!(record.overdue(&schedule, minute(1000), None).is_some());
         assert_eq!(record.trouble().unwrap().code, "backup_failed");
-    }
-
-    #[test]
-    fn only_lasting_trouble_alerts_and_then_once_a_day() {
-        let start = Instant::now();
-        let mut alarm = Alarm::default();
-        let alerts = (0..2000_u32).filter(|&at| {
-            let findings = Vec::from_iter((at != 5).then(|| reason::storage::UNREADABLE.finding()));
-            !alarm
-                .due(findings, 60 * MINUTE, start + at * MINUTE)
-                .is_empty()
-        });
-        assert_eq!(Vec::from_iter(alerts), [16, 16 + 24 * 60]);
     }
 }

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-/// One `storage put` that the daemon repeats. Each stored path has at most one.
+/// One `storage backup` that the daemon repeats. Each stored path has at most one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
@@ -21,7 +21,7 @@ pub struct Schedule {
     pub source: String,
     /// Its path in the storage.
     pub path: String,
-    /// Further arguments of `storage put`.
+    /// Further arguments of `storage backup`.
     pub options: Vec<String>,
     /// From the end of one run to the start of the next.
     pub every: Duration,
@@ -31,6 +31,16 @@ pub struct Schedule {
 }
 
 impl Schedule {
+    /// Which snapshots stay. A schedule of a release without snapshots names none, and keeps each
+    /// state for as long as it did then.
+    pub fn keep(&self) -> &str {
+        let chosen = self
+            .options
+            .iter()
+            .find_map(|it| it.strip_prefix("--keep="));
+        chosen.unwrap_or("retention")
+    }
+
     /// Records it durably, in place of one with the same stored path.
     pub fn save(&self, data_folder: &Path) -> io::Result<()> {
         consent::write(&self.file(data_folder), &serde_json::to_string(self)?)

@@ -1,8 +1,10 @@
 //! Compares files of this machine with stored ones by their ETags, which needs no keeper.
 //! All calls block.
 
+use crate::paths::Kind;
 use md5::{Digest, Md5};
 use pocketmesh_api::storage::RESUMABLE_BYTES;
+use rustix::fs::FileType;
 use std::{
     fs::{self, File, Metadata},
     io::{self, Read},
@@ -11,15 +13,70 @@ use std::{
 };
 
 const BUFFER_BYTES: usize = 128 << 10;
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
 
-/// Seconds since 1970, and nanoseconds.
-pub fn modified(about: &Metadata) -> (i64, u32) {
-    (about.mtime(), about.mtime_nsec() as u32)
+/// Length and time. If two files share both, one is probably the other, moved or linked.
+pub type Likeness = (u64, Option<(i64, u32)>);
+
+/// What a run needs of [`Metadata`], in a third of its size.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Stat {
+    /// The bytes to store, so 0 for a folder.
+    pub len: u64,
+    /// Those of them that are not in holes.
+    pub filled: u64,
+    pub inode: u64,
+    pub mode: u32,
+    modified_seconds: i64,
+    modified_nanos: u32,
+    changed_seconds: i64,
+    changed_nanos: u32,
 }
 
-/// The same for the inode's time of change, which no program can set.
-pub fn changed(about: &Metadata) -> (i64, u32) {
-    (about.ctime(), about.ctime_nsec() as u32)
+impl Stat {
+    pub fn of(about: &Metadata) -> Self {
+        let len = if about.is_dir() { 0 } else { about.len() };
+        Self {
+            len,
+            filled: len.min(about.blocks() * BLOCK_BYTES),
+            inode: about.ino(),
+            mode: about.mode(),
+            modified_seconds: about.mtime(),
+            modified_nanos: about.mtime_nsec() as u32,
+            changed_seconds: about.ctime(),
+            changed_nanos: about.ctime_nsec() as u32,
+        }
+    }
+
+    /// It does not follow a link.
+    pub fn at(place: &Path) -> io::Result<Self> {
+        place.symlink_metadata().map(|about| Self::of(&about))
+    }
+
+    /// `None` for a socket, a pipe or a device.
+    pub fn kind(&self) -> Option<Kind> {
+        match FileType::from_raw_mode(self.mode as _) {
+            FileType::RegularFile => Some(Kind::File),
+            FileType::Directory => Some(Kind::Folder),
+            FileType::Symlink => Some(Kind::Link),
+            _ => None,
+        }
+    }
+
+    /// Seconds since 1970, and nanoseconds.
+    pub fn modified(&self) -> (i64, u32) {
+        (self.modified_seconds, self.modified_nanos)
+    }
+
+    /// The same for the inode's time of change, which no program can set.
+    pub fn changed(&self) -> (i64, u32) {
+        (self.changed_seconds, self.changed_nanos)
+    }
+
+    pub fn likeness(&self) -> Likeness {
+        (self.len, Some(self.modified()))
+    }
 }
 
 /// Whether a file, or the target of a link, has the bytes behind `etag`. It is false too if a

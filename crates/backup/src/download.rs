@@ -1,21 +1,17 @@
 //! Reads stored files and blocks from the daemon, and waits through outages.
 
-use super::{Trouble, sync::OUTAGE_TIMEOUT};
+use crate::{Error, Result, Store, listing::View};
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Chunk, Chunks, Client, ClientError, Code,
-    storage::{
-        ExportedBlock, GET_EXPORTED, GET_STORAGE_TRANSFERS, GET_STORED, GetStored,
-        StorageTransfers, StoredFile,
-    },
+    storage::{ExportedBlock, GET_EXPORTED, GetStored, ReadStored, StorageTransfers, StoredFile},
     transfer::Wait,
 };
-use std::{
-    cell::Cell,
-    time::{Duration, Instant},
-};
-use tokio::time::sleep;
+use std::{cell::Cell, time::Duration};
+use tokio::time::{Instant, sleep};
 
+/// How long a command waits for keepers that it cannot reach.
+pub const OUTAGE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Keepers that give not even a first byte are more likely off than cut off.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_secs(2);
@@ -23,8 +19,8 @@ const RETRY: Duration = Duration::from_secs(2);
 type Reply = Result<Chunks, ClientError>;
 
 /// The downloads of one command. They share their timeout, or each file would wait anew.
-pub struct Downloads {
-    client: Client,
+pub struct Downloads<'a> {
+    store: &'a dyn Store,
     timeout: Option<Duration>,
     /// The daemon's count of bytes from keepers, when the command began.
     received_before: u64,
@@ -34,11 +30,11 @@ pub struct Downloads {
     has_given_up: Cell<bool>,
 }
 
-impl Downloads {
-    pub async fn new(client: Client, timeout: Option<Duration>) -> Result<Self, ClientError> {
-        let transfers = client.call(GET_STORAGE_TRANSFERS, ()).await?;
+impl<'a> Downloads<'a> {
+    pub async fn new(store: &'a dyn Store, timeout: Option<Duration>) -> Result<Self, ClientError> {
+        let transfers = store.transfers().await?;
         Ok(Self {
-            client,
+            store,
             timeout,
             received_before: transfers.download.bytes_done,
             expects_keepers: Cell::new(false),
@@ -55,18 +51,35 @@ impl Downloads {
             .saturating_sub(self.received_before)
     }
 
-    pub fn start<'a>(&'a self, file: &'a StoredFile, offset: u64) -> Download<'a> {
+    /// The bytes of these files, each from an offset, one after the other.
+    pub fn start<'f>(
+        &self,
+        view: &View,
+        files: impl IntoIterator<Item = (&'f StoredFile, u64)>,
+    ) -> Download<'_> {
+        let mut len = 0;
+        let request = |(file, offset): (&StoredFile, u64)| {
+            len += file.len - offset;
+            GetStored {
+                path: format!("/{}", file.path),
+                offset,
+                at: file.stored,
+                snapshot: view.snapshot.clone(),
+            }
+        };
+        let files = files.into_iter().map(request).collect();
         Download {
             all: self,
-            file,
-            offset,
+            request: ReadStored { files, offset: 0 },
+            len,
             chunks: None,
+            rest: Chunk::new(),
         }
     }
 
     /// One encrypted block of an export.
-    pub async fn block(&self, block: &ExportedBlock) -> Result<Vec<u8>, Trouble> {
-        let chunks = self.ask(|| self.client.call(GET_EXPORTED, block)).await??;
+    pub async fn block(&self, client: &Client, block: &ExportedBlock) -> Result<Vec<u8>> {
+        let chunks = self.ask(|| client.call(GET_EXPORTED, block)).await??;
         let bytes = chunks.map_ok(Vec::from).try_concat().await?;
         // Commits come from this device's disk.
         if block.pack.is_some() {
@@ -81,10 +94,7 @@ impl Downloads {
     }
 
     /// Repeats a request while the keepers cannot be reached, and returns the first other reply.
-    async fn ask<F: Future<Output = Reply>>(
-        &self,
-        request: impl Fn() -> F,
-    ) -> Result<Reply, Trouble> {
+    async fn ask<F: Future<Output = Reply>>(&self, request: impl Fn() -> F) -> Result<Reply> {
         loop {
             match request().await {
                 Err(ClientError::Failed(failure)) if failure.code == Code::Unreachable => {
@@ -96,10 +106,10 @@ impl Downloads {
     }
 
     /// Pauses before another attempt, or fails with the reason for which the last one has.
-    async fn pause(&self, why: String) -> Result<(), Trouble> {
+    async fn pause(&self, why: String) -> Result<()> {
         let since = self.failing_since.get().unwrap_or_else(Instant::now);
         self.failing_since.set(Some(since));
-        let transfers = self.client.call(GET_STORAGE_TRANSFERS, ()).await?;
+        let transfers = self.store.transfers().await?;
         if let Some(Wait::Offline | Wait::RelayLimit) = transfers.download.wait {
             self.expects_keepers.set(true);
         }
@@ -110,25 +120,28 @@ impl Downloads {
         };
         if self.has_given_up.get() || since.elapsed() + RETRY > self.timeout.unwrap_or(usual) {
             self.has_given_up.set(true);
-            return Err(Trouble::File(why));
+            return Err(Error::File(why));
         }
         sleep(RETRY).await;
         Ok(())
     }
 }
 
-/// One version of one file.
+/// One version of each of some files.
 pub struct Download<'a> {
-    all: &'a Downloads,
-    file: &'a StoredFile,
-    offset: u64,
+    all: &'a Downloads<'a>,
+    /// Its offset counts the bytes that have come.
+    request: ReadStored,
+    len: u64,
     chunks: Option<Chunks>,
+    /// What has come, and was not taken yet.
+    rest: Chunk,
 }
 
 impl Download<'_> {
-    /// The next bytes, or `None` at the end of the file.
-    pub async fn chunk(&mut self) -> Result<Option<Chunk>, Trouble> {
-        while self.offset < self.file.len {
+    /// The next bytes, up to `most`. `None` if that is 0, and at the end.
+    pub async fn chunk(&mut self, most: u64) -> Result<Option<Chunk>> {
+        while most > 0 && self.rest.is_empty() && self.request.offset < self.len {
             let is_fresh = self.chunks.is_none();
             let mut chunks = match self.chunks.take() {
                 Some(chunks) => chunks,
@@ -136,9 +149,10 @@ impl Download<'_> {
             };
             if let Ok(Some(chunk)) = chunks.try_next().await {
                 self.all.note_delivery();
-                self.offset += chunk.len() as u64;
+                self.request.offset += chunk.len() as u64;
                 self.chunks = Some(chunks);
-                return Ok(Some(chunk));
+                self.rest = chunk;
+                continue;
             }
             // An answer that is cut has no reason. The next request gets it.
             if is_fresh {
@@ -147,18 +161,14 @@ impl Download<'_> {
                     .await?;
             }
         }
-        Ok(None)
+        let len = most.min(self.rest.len() as u64) as usize;
+        Ok((len > 0).then(|| self.rest.split_to(len)))
     }
 
-    async fn open(&self) -> Result<Chunks, Trouble> {
-        let request = || GetStored {
-            path: format!("/{}", self.file.path),
-            offset: self.offset,
-            at: self.file.stored,
-        };
-        let client = &self.all.client;
-        match self.all.ask(|| client.call(GET_STORED, request())).await? {
-            Err(ClientError::Failed(failure)) => Err(Trouble::File(failure.message)),
+    async fn open(&self) -> Result<Chunks> {
+        let request = || self.all.store.read(self.request.clone());
+        match self.all.ask(request).await? {
+            Err(ClientError::Failed(failure)) => Err(Error::File(failure.message)),
             opened => Ok(opened?),
         }
     }

@@ -1,0 +1,280 @@
+//! `storage snapshots`: lists, compares, releases and deletes the runs of backups.
+
+use super::{shown, state, sync, tally};
+use crate::{
+    cli::storage::{Patience, SnapshotAction, Snapshots},
+    context::Context,
+    exit::{Error, Exit, Outcome},
+    local_time, output,
+    quantity::{count, grouped},
+    question,
+    report::report,
+    table::Table,
+    terminal::one_line,
+};
+use pocketmesh_api::{
+    snapshot::{
+        ACCEPT_SNAPSHOTS, COMPARE_SNAPSHOTS, CompareSnapshots, FORGET_SNAPSHOTS, LIST_SNAPSHOTS,
+        Snapshot, SnapshotChange, SnapshotDifference,
+    },
+    storage::ROWS_MAX,
+};
+use pocketmesh_backup::{listing::covers, paths};
+use pocketmesh_types::{UnixTime, size::Size};
+use serde_json::json;
+use std::collections::BTreeSet;
+
+const LISTED_BY: &str = "`pocketmesh storage snapshots` lists them";
+/// A shorter start of an id is more likely a slip.
+const ID_CHARS_MIN: usize = 4;
+
+pub async fn run(context: &Context, args: Snapshots) -> Outcome {
+    state::refresh(context).await?;
+    let all = all(context).await?;
+    match args.action {
+        None => list(context, &all, &args.path.unwrap_or_default()),
+        Some(SnapshotAction::Diff { from, to }) => diff(context, &all, &from, to.as_deref()).await,
+        Some(SnapshotAction::Accept { ids }) => accept(context, &all, &ids).await,
+        Some(SnapshotAction::Forget { ids, yes }) => forget(context, &all, &ids, yes).await,
+    }
+}
+
+pub async fn all(context: &Context) -> Result<Vec<Snapshot>, Error> {
+    Ok(context.client().call(LIST_SNAPSHOTS, ()).await?)
+}
+
+pub fn title(snapshot: &Snapshot) -> String {
+    let Snapshot {
+        id,
+        source,
+        device,
+        time,
+        ..
+    } = snapshot;
+    format!(
+        "snapshot {id} of {source} on {}, {}",
+        device.short(),
+        local_time::shown(*time)
+    )
+}
+
+fn by_id<'a>(all: &'a [Snapshot], start: &str) -> Result<&'a Snapshot, Error> {
+    let is_meant = |it: &&Snapshot| start.len() >= ID_CHARS_MIN && it.id.starts_with(start);
+    match Vec::from_iter(all.iter().filter(is_meant))[..] {
+        [only] => Ok(only),
+        [] => Err(Error::usage(format!(
+            "no snapshot has the id {start}: {LISTED_BY}"
+        ))),
+        _ => Err(Error::usage(format!(
+            "several ids begin with {start}: write the whole one"
+        ))),
+    }
+}
+
+fn is_below(snapshot: &Snapshot, path: &str) -> bool {
+    snapshot.path.starts_with(&paths::folder(path))
+}
+
+/// `name` is an id, `latest`, or a local time. The last two choose among the snapshots of `path`.
+pub fn choose<'a>(all: &'a [Snapshot], name: &str, path: &str) -> Result<&'a Snapshot, Error> {
+    let until = match local_time::end_of(name) {
+        _ if name == "latest" => UnixTime(u64::MAX),
+        Some(time) => time,
+        None => {
+            let advice = "or write latest, tuesday, 3d or '2030-01-31 18:00'";
+            return by_id(all, name).map_err(|error| error.advise(advice));
+        }
+    };
+    let mut meant = Vec::from_iter(all.iter().filter(|it| covers(it, path)));
+    if meant.is_empty() {
+        meant.extend(all.iter().filter(|it| is_below(it, path)));
+        let tops = BTreeSet::from_iter(meant.iter().map(|it| &*it.path));
+        if tops.len() > 1 {
+            let tops = Vec::from_iter(tops).join(", ");
+            return Err(Error::usage(format!(
+                "several folders have snapshots ({tops}): name one of them, or an id"
+            )));
+        }
+    }
+    let Some(oldest) = meant.iter().map(|it| it.time).min() else {
+        return Err(Error::usage(format!(
+            "no snapshot has /{path}: {LISTED_BY}"
+        )));
+    };
+    // Within a series, the order of the runs counts, whatever the clock did.
+    let series = meant.chunk_by(|one, next| one.has_source_of(next));
+    let newest = series.filter_map(|series| series.iter().rfind(|it| it.time <= until));
+    newest.copied().max_by_key(|it| it.time).ok_or_else(|| {
+        let oldest = local_time::shown(oldest);
+        Error::usage(format!(
+            "the oldest snapshot of /{path} is of {oldest}: name a later time"
+        ))
+    })
+}
+
+fn list(context: &Context, all: &[Snapshot], name: &str) -> Outcome {
+    let path = paths::typed(name);
+    let is_meant = |it: &&Snapshot| {
+        covers(it, path) || is_below(it, path) || it.source == name.trim_end_matches('/')
+    };
+    let meant = Vec::from_iter(all.iter().filter(is_meant).cloned());
+    let program = &context.program;
+    if context.json {
+        output::json(&meant)?;
+    } else if all.is_empty() {
+        context.note(format!(
+            "there are no snapshots: `{program} storage backup FOLDER` makes one, and so does each \
+             run of a schedule"
+        ));
+    } else if meant.is_empty() {
+        return Err(Error::usage(format!(
+            "no snapshot has /{path}: {LISTED_BY}"
+        )));
+    } else {
+        let sections = meant.chunk_by(Snapshot::has_source_of).map(section);
+        output::text(Vec::from_iter(sections).join("\n"))?;
+        context.note(format!(
+            "\n`{program} storage get PATH NEW_FOLDER --snapshot ID` fetches one"
+        ));
+        tally::warn(meant.iter().filter_map(|it| hold(context, it)));
+    }
+    Ok(Exit::Complete)
+}
+
+fn section(series: &[Snapshot]) -> String {
+    let mut table = Table::new(&["id", "local time", ">files", ">size", "changes"]);
+    for snapshot in series {
+        table.row([
+            snapshot.id.clone(),
+            local_time::shown(snapshot.time),
+            grouped(snapshot.files),
+            Size(snapshot.bytes).to_string(),
+            remarks(snapshot),
+        ]);
+    }
+    let Snapshot {
+        source,
+        device,
+        path,
+        keep,
+        ..
+    } = &series[series.len() - 1];
+    let head = format!("/{path} from {source} on {}; --keep {keep}", device.short());
+    format!("{}\n{table}", shown(&head))
+}
+
+fn remarks(snapshot: &Snapshot) -> String {
+    let counts = [
+        (snapshot.added, "added"),
+        (snapshot.replaced, "changed"),
+        (snapshot.vanished, "gone"),
+        (snapshot.unread, "UNREAD"),
+    ];
+    let states = [
+        (snapshot.hold.is_some(), "HELD"),
+        (snapshot.is_damaged, "DAMAGED"),
+        (snapshot.is_pending, "not sent yet"),
+    ];
+    let counts = counts.into_iter().filter(|&(count, _)| count > 0);
+    let mut remarks =
+        Vec::from_iter(counts.map(|(count, fate)| format!("{} {fate}", grouped(count))));
+    remarks.extend(states.into_iter().filter(|it| it.0).map(|it| it.1.into()));
+    remarks.join(", ")
+}
+
+fn hold(context: &Context, snapshot: &Snapshot) -> Option<String> {
+    let (id, program) = (&snapshot.id, &context.program);
+    Some(format!(
+        "snapshot {id} is held, because after it {}: see `{program} storage snapshots diff {id}`, \
+         fetch what you miss, and then run `{program} storage snapshots accept {id}`",
+        snapshot.hold.as_ref()?
+    ))
+}
+
+/// Names the held snapshots of the same source.
+pub async fn warn_of_holds(context: &Context, newest: &Snapshot) -> Result<(), Error> {
+    let all = all(context).await?;
+    let series = all.iter().filter(|it| it.has_source_of(newest));
+    tally::warn(series.filter_map(|it| hold(context, it)));
+    Ok(())
+}
+
+async fn diff(context: &Context, all: &[Snapshot], from: &str, to: Option<&str>) -> Outcome {
+    let from = choose(all, from, "")?;
+    let to = match to {
+        Some(name) if name != "latest" => choose(all, name, &from.path)?,
+        _ => all
+            .iter()
+            .rfind(|it| it.has_source_of(from))
+            .unwrap_or(from),
+    };
+    context.note(one_line(&format!("from {}", title(from))));
+    context.note(one_line(&format!("to {}", title(to))));
+    let mut rows = Vec::<SnapshotDifference>::new();
+    loop {
+        let request = CompareSnapshots {
+            from: from.id.clone(),
+            to: to.id.clone(),
+            after: rows.last().map(|it| it.path.clone()).unwrap_or_default(),
+        };
+        let page = context.client().call(COMPARE_SNAPSHOTS, &request).await?;
+        let is_last = page.len() < ROWS_MAX;
+        rows.extend(page);
+        if is_last {
+            break;
+        }
+    }
+    if !context.json {
+        output::text(String::from_iter(rows.iter().map(diff_line)))?;
+    }
+    report(context, json!(rows), count(rows.len() as u64, "difference"))
+}
+
+fn diff_line(row: &SnapshotDifference) -> String {
+    let change = match row.change {
+        SnapshotChange::Added => "added",
+        SnapshotChange::Removed => "removed",
+        SnapshotChange::Changed => "changed",
+        SnapshotChange::Metadata => "metadata",
+        SnapshotChange::Unread => "unread",
+    };
+    format!("{change:10}{}\n", shown(&row.path))
+}
+
+fn named<'a>(all: &'a [Snapshot], ids: &[String]) -> Result<Vec<&'a Snapshot>, Error> {
+    let found = ids.iter().map(|id| by_id(all, id).map(|it| &it.id));
+    let ids: BTreeSet<_> = found.collect::<Result<_, _>>()?;
+    Ok(all.iter().filter(|it| ids.contains(&it.id)).collect())
+}
+
+async fn accept(context: &Context, all: &[Snapshot], ids: &[String]) -> Outcome {
+    let meant = if ids.is_empty() {
+        all.iter().collect()
+    } else {
+        named(all, ids)?
+    };
+    let held = meant.into_iter().filter(|it| it.hold.is_some());
+    let ids = Vec::from_iter(held.map(|it| it.id.clone()));
+    context.client().call(ACCEPT_SNAPSHOTS, &ids).await?;
+    let note = format!("{} no longer held", count(ids.len() as u64, "snapshot"));
+    report(context, json!({ "accepted": ids }), note)
+}
+
+async fn forget(context: &Context, all: &[Snapshot], ids: &[String], yes: bool) -> Outcome {
+    super::require_writer(context).await?;
+    let meant = named(all, ids)?;
+    for snapshot in &meant {
+        context.note(one_line(&format!(
+            "{}: {}",
+            title(snapshot),
+            count(snapshot.files, "file")
+        )));
+    }
+    let snapshots = count(meant.len() as u64, "snapshot");
+    question::confirm(&format!("delete {snapshots} for good?"), yes)?;
+    let ids = Vec::from_iter(meant.iter().map(|it| it.id.clone()));
+    context.client().call(FORGET_SNAPSHOTS, &ids).await?;
+    sync::until_sent(context, Patience::default()).await?;
+    let note = format!("{snapshots} deleted; room that nothing else uses is free in 7 days");
+    report(context, json!({ "forgotten": ids }), note)
+}

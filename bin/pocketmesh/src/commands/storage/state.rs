@@ -1,0 +1,111 @@
+//! Which state of the storage `ls` and `get` read, and what a person must know about it.
+
+use super::{snapshots, status};
+use crate::{
+    cli::storage::When, context::Context, exit::Error, local_time, quantity, terminal::one_line,
+};
+use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
+use pocketmesh_backup::{
+    listing::{self, Found, View},
+    paths,
+};
+use std::time::Duration;
+
+/// A time that is further ahead was probably meant in another zone.
+const AHEAD_MAX: Duration = Duration::from_secs(60);
+
+/// Some files of the present, of a time or of a snapshot.
+pub struct State {
+    pub found: Found,
+    pub snapshot: Option<Snapshot>,
+    /// Says that files may be missing, if the time is beyond the retention.
+    pub gap: Option<String>,
+}
+
+/// A device that only reads would otherwise learn of changes once an hour.
+pub async fn refresh(context: &Context) -> Result<(), Error> {
+    let findings = status::own(context).await?.findings;
+    if findings.iter().any(|it| it.is(reason::storage::READ_ONLY)) {
+        status::refresh(context).await?;
+    }
+    Ok(())
+}
+
+impl State {
+    pub async fn find(
+        context: &Context,
+        path: &str,
+        recursive: bool,
+        when: &When,
+    ) -> Result<Self, Error> {
+        if when.at > Some(pocketmesh_io::now() + AHEAD_MAX) {
+            context.note("that time is still to come: --at is in UTC");
+        }
+        refresh(context).await?;
+        let client = context.client();
+        let mut snapshot = None;
+        if let Some(name) = &when.snapshot {
+            let all = snapshots::all(context).await?;
+            let chosen = snapshots::choose(&all, name, paths::typed(path))?;
+            context.note(one_line(&snapshots::title(chosen)));
+            snapshot = Some(chosen.clone());
+        }
+        let view = View {
+            at: when.at,
+            snapshot: snapshot.as_ref().map(|it| it.id.clone()),
+        };
+        let found = listing::find(&client, path, recursive, view).await?;
+        let gap = gap(context, &found).await;
+        Ok(Self {
+            found,
+            snapshot,
+            gap,
+        })
+    }
+
+    /// Warnings about present files that the last run of their backup no longer saw.
+    pub async fn leftovers(&self, context: &Context, path: &str) -> Result<Vec<String>, Error> {
+        if self.snapshot.is_some() || self.found.view.at.is_some() {
+            return Ok(Vec::new());
+        }
+        let warning = |(snapshot, unseen): (Snapshot, Vec<&str>)| {
+            let files = paths::some(unseen.into_iter())?;
+            let is_inside =
+                self.found.folder.is_some() && listing::covers(&snapshot, paths::typed(path));
+            let top = if is_inside {
+                paths::typed(path)
+            } else {
+                &snapshot.path
+            };
+            Some(format!(
+                "this brings back {files} that the last backup, of {}, no longer saw; `{} storage \
+                 get '/{}' NEW_FOLDER --snapshot {}` gives the folder as it was",
+                local_time::shown(snapshot.time),
+                context.program,
+                top.replace('\'', "'\\''"),
+                snapshot.id
+            ))
+        };
+        let unseen = self.found.unseen(&context.client()).await?;
+        Ok(unseen.into_iter().filter_map(warning).collect())
+    }
+}
+
+async fn gap(context: &Context, found: &Found) -> Option<String> {
+    let at = found.view.at.filter(|_| found.folder.is_some())?;
+    // If the retention cannot be read, nothing expires.
+    let since = context
+        .client()
+        .call(GET_RETENTION, ())
+        .await
+        .ok()?
+        .complete_since?;
+    (at < since).then(|| {
+        format!(
+            "any file that was replaced or removed before {} UTC, the oldest time for which --at \
+             is complete; `{} storage snapshots` may reach further back",
+            quantity::utc(since),
+            context.program
+        )
+    })
+}

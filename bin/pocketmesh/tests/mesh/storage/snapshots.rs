@@ -1,0 +1,134 @@
+//! Snapshots, as the guide has a person use them. specs/guides/backups.md.
+
+use super::{OWNER, Scene, noise, tree};
+use crate::program::{assert_contains, list, text_of};
+use std::{
+    fs::{self, File},
+    os::unix::fs::{MetadataExt, symlink},
+};
+
+/// Returns the id of the snapshot.
+fn back_up(scene: &Scene, arguments: &str) -> String {
+    text_of(&scene.json(OWNER, &format!("storage backup {arguments}"))["snapshot"]["id"])
+}
+
+fn ids(scene: &Scene, path: &str) -> Vec<String> {
+    let snapshots = scene.json(OWNER, &format!("storage snapshots {path}"));
+    list(&snapshots)
+        .iter()
+        .map(|it| text_of(&it["id"]))
+        .collect()
+}
+
+fn each_run_comes_back_as_it_was(scene: &Scene) {
+    for name in ["a", "a.b", "gone", "tax/2029", "tax/deep/er", "tax0"] {
+        scene.write(&format!("d/{name}"), name.as_bytes());
+    }
+    for twin in ["d/film", "d/tax/film"] {
+        scene.write(twin, &noise(1, 1 << 20));
+    }
+    symlink("nowhere", scene.path("d/link")).expect("made");
+    let sparse = File::create(scene.path("d/sparse")).expect("made");
+    sparse.set_len(9 << 20).expect("grown");
+    let before = tree(&scene.path("d"));
+    let first = back_up(scene, "d");
+    fs::remove_file(scene.path("d/gone")).expect("removed");
+    scene.write("d/tax/2029", b"corrected");
+    back_up(scene, "d");
+
+    scene.ok(OWNER, &format!("storage get d old --snapshot {first:.6}"));
+    assert_eq!(tree(&scene.path("old")), before);
+    assert!(
+        scene
+            .path("old/sparse")
+            .metadata()
+            .expect("a file")
+            .blocks()
+            < 4096
+    );
+    scene.ok(OWNER, "storage get d/tax tax --snapshot today");
+    assert_eq!(tree(&scene.path("tax")), tree(&scene.path("d/tax")));
+    assert_eq!(
+        list(&scene.json(OWNER, "storage ls d --snapshot latest")).len(),
+        7
+    );
+    assert_eq!(
+        scene.ok(OWNER, &format!("storage snapshots diff {first}")),
+        "removed   d/gone\nchanged   d/tax/2029\n"
+    );
+    scene.fails(
+        OWNER,
+        "storage get d plain",
+        0,
+        "1 file (d/gone) that the last backup",
+    );
+    scene.fails(
+        OWNER,
+        "storage get d old --snapshot latest --force",
+        0,
+        "also has 1 file (old/gone)",
+    );
+    scene.fails(
+        OWNER,
+        "storage ls d --snapshot 3d",
+        2,
+        "the oldest snapshot",
+    );
+    scene.fails(OWNER, "storage get / none --at 9d", 3, "the oldest time");
+    scene.fails(
+        OWNER,
+        "storage backup d --before false",
+        1,
+        "--before has failed",
+    );
+    scene.fails(OWNER, "storage backup d e --exclude *", 0, "has no files");
+}
+
+fn the_state_before_ransomware_is_held(scene: &Scene) {
+    let fill = |seed: usize| {
+        (0..12_usize).for_each(|it| scene.write(&format!("h/{it}"), &noise(seed + it, 99)))
+    };
+    fill(0);
+    let good = back_up(scene, "h --keep last=1");
+    fill(100);
+    scene.fails(OWNER, "storage backup h", 0, "12 of 12 files");
+    let last = back_up(scene, "h");
+    assert_eq!(ids(scene, "h"), [good, last]);
+    assert_contains(&scene.ok(OWNER, "storage status"), "is held");
+    scene.ok(OWNER, "storage snapshots accept");
+    let last = back_up(scene, "h");
+    assert_eq!(ids(scene, "h"), [&*last]);
+    scene.ok(OWNER, &format!("storage snapshots forget {last} --yes"));
+    scene.fails(OWNER, "storage snapshots h", 2, "no snapshot has");
+}
+
+/// The newcomer's folder is older than what the keepers have.
+fn a_successor_spares_newer_files(scene: &Scene) {
+    scene.write("w/thesis", b"final");
+    scene.write("w/chapter", b"new");
+    scene.ok(OWNER, "storage put w");
+    fs::remove_file(scene.path("w/chapter")).expect("removed");
+    scene.write("w/thesis", b"draft");
+    let draft = File::open(scene.path("w/thesis")).expect("a file");
+    draft.set_modified(std::time::UNIX_EPOCH).expect("set");
+    let heir = scene.newcomer;
+    scene.fails(heir, "storage restore", 0, "--snapshot latest");
+    for text in ["draft", "edited"] {
+        scene.fails(heir, "storage backup w --delete", 0, "conflict");
+        assert_eq!(
+            scene.ok(heir, "storage get w/thesis - --snapshot latest"),
+            text
+        );
+        scene.write("w/thesis", b"edited");
+    }
+    assert_eq!(scene.ok(heir, "storage get w/thesis -"), "final");
+    assert_eq!(scene.ok(heir, "storage get w/chapter -"), "new");
+}
+
+#[test]
+fn a_backup_gives_back_the_folder_as_it_was() {
+    let scene = Scene::new(3);
+    each_run_comes_back_as_it_was(&scene);
+    the_state_before_ransomware_is_held(&scene);
+    a_successor_spares_newer_files(&scene);
+}

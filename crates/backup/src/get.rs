@@ -1,0 +1,245 @@
+//! Writes stored files. Each appears whole under its name, or not at all. specs/backups.md §6.
+//!
+//! Files are fetched in the order of their bytes, with one request for those that begin in one
+//! pack. So each pack is read once, however small its files are.
+
+mod names;
+mod part;
+mod target;
+
+use crate::{
+    Error, Report, Result, contents,
+    download::Downloads,
+    listing::Found,
+    paths::{self, Kind},
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use names::in_the_way;
+use part::Part;
+use pocketmesh_api::storage::StoredFile;
+use pocketmesh_io::blocking;
+use std::{
+    cell::{Cell, RefCell},
+    fs::Metadata,
+    path::Path,
+    slice,
+};
+use target::{Target, stamp};
+
+const REQUESTS_AT_ONCE: usize = 4;
+/// The paths of one request. With every character escaped, they still fit.
+const REQUEST_BYTES_MAX: usize = 512 << 10;
+/// What a request has for each file besides its path, in the same measure.
+const ROW_BYTES: usize = 20;
+/// A longer file is copied from its twin. The daemon repeats shorter ones from memory.
+const TWIN_BYTES_MIN: u64 = 1 << 20;
+
+/// All files are fetched in one task, so no other is renamed between two of its `await`s.
+pub struct Fetcher<'a> {
+    downloads: &'a Downloads<'a>,
+    found: &'a Found,
+    target: Target<'a>,
+    /// Whether to replace files that have other contents.
+    force: bool,
+    done: Cell<u64>,
+    report: RefCell<Report>,
+}
+
+impl<'a> Fetcher<'a> {
+    pub fn new(
+        downloads: &'a Downloads<'a>,
+        found: &'a Found,
+        target: &'a Path,
+        force: bool,
+    ) -> Self {
+        Self {
+            downloads,
+            found,
+            target: Target::new(found, target),
+            force,
+            done: Cell::new(0),
+            report: RefCell::default(),
+        }
+    }
+
+    /// The bytes that are written, or were there.
+    pub fn done(&self) -> u64 {
+        self.done.get()
+    }
+
+    /// The report names each file that is missing from the target afterwards.
+    pub async fn run(&self) -> Result<Report> {
+        let had_files = self.target.has_files();
+        let mut folders = Vec::new();
+        for file in &self.found.files {
+            if let Some(why) = &file.problem {
+                self.fail(file, format!("the backup could not read it ({why})"));
+            } else if Kind::of(file) == Kind::Folder {
+                let place = self.attempt(file, self.target.open_folder(file))?;
+                folders.extend(place.map(|place| (file, place)));
+            }
+        }
+        let fetched = self.fetch_all().await;
+        for (folder, place) in folders.into_iter().rev() {
+            self.attempt(folder, stamp(&place, folder))?;
+        }
+        fetched?;
+        let mut report = self.report.take();
+        if had_files {
+            self.target.report_others(&mut report);
+        }
+        Ok(report)
+    }
+
+    async fn fetch_all(&self) -> Result<()> {
+        let readable = self.found.files.iter().filter(|it| it.problem.is_none());
+        let mut files = Vec::from_iter(readable.filter(|it| paths::is_file(&it.path)));
+        files.sort_by_key(|&it| (it.is_lost, it.position, &it.etag));
+        let mut bytes = 0;
+        let batches = files.chunk_by(|one, next| {
+            bytes += ROW_BYTES + one.path.len();
+            let [pack, next_pack] = [one, next].map(|it| it.position.map(|(pack, _)| pack));
+            let goes_on = pack == next_pack && bytes < REQUEST_BYTES_MAX && !next.is_lost;
+            bytes *= usize::from(goes_on);
+            goes_on
+        });
+        let fetching = stream::iter(batches).map(|batch| self.fetch(batch));
+        let links = fetching
+            .buffer_unordered(REQUESTS_AT_ONCE)
+            .try_concat()
+            .await?;
+        // Links come last, so nothing is written through one.
+        self.finish(links)
+    }
+
+    /// Returns the links among these files, which are fetched but not in their places.
+    async fn fetch(&self, batch: &[&'a StoredFile]) -> Result<Vec<Part<'a>>> {
+        let mut wanted = Vec::<Part>::new();
+        let mut twins = Vec::new();
+        for &file in batch {
+            let part = self.attempt(file, self.begin(file).await)?.flatten();
+            let is_twin = wanted.last().is_some_and(|it| it.file.etag == file.etag);
+            if is_twin && file.len >= TWIN_BYTES_MIN {
+                twins.extend(part);
+            } else {
+                wanted.extend(part);
+            }
+        }
+        let mut whole = self.download_all(wanted).await?;
+        for mut twin in twins {
+            let filled = match whole.iter().find(|it| it.has_bytes_of(&twin)) {
+                Some(first) => twin.copy(first, &self.done).await,
+                None => self.download(slice::from_mut(&mut twin)).await,
+            };
+            whole.extend(self.attempt(twin.file, filled)?.map(|()| twin));
+        }
+        part::sync(&whole).await?;
+        let (links, files) = whole
+            .into_iter()
+            .partition(|it| Kind::of(it.file) == Kind::Link);
+        self.finish(files).map(|()| links)
+    }
+
+    /// Returns the parts that are whole. One that fails does not keep the later ones from coming.
+    async fn download_all(&self, mut parts: Vec<Part<'a>>) -> Result<Vec<Part<'a>>> {
+        if parts.len() > 1 {
+            match self.download(&mut parts).await {
+                Err(Error::File(_)) => {}
+                other => return other.map(|()| parts),
+            }
+        }
+        let mut whole = Vec::new();
+        for mut part in parts {
+            let filled = self.download(slice::from_mut(&mut part)).await;
+            whole.extend(self.attempt(part.file, filled)?.map(|()| part));
+        }
+        Ok(whole)
+    }
+
+    async fn download(&self, parts: &mut [Part<'_>]) -> Result<()> {
+        let wanted = parts.iter().map(|part| (part.file, part.len()));
+        let mut download = self.downloads.start(&self.found.view, wanted);
+        for part in parts {
+            part.fill(&mut download, &self.done).await?;
+        }
+        Ok(())
+    }
+
+    /// `None` if the file is there already.
+    async fn begin(&self, file: &'a StoredFile) -> Result<Option<Part<'a>>> {
+        let (place, there) = self.target.place(file)?;
+        if let Some(there) = &there {
+            if !(there.is_file() || there.is_symlink()) {
+                return Err(in_the_way(&place).into());
+            }
+            if self.is_same(file, &place, there).await? {
+                if self.force {
+                    stamp(&place, file)?;
+                }
+                self.report.borrow_mut().unchanged += 1;
+                return Ok(None);
+            }
+            if !self.force {
+                let place = place.display();
+                return Err(Error::File(format!(
+                    "{place} exists and differs; name another target, or replace files with --force"
+                )));
+            }
+        }
+        let part = Part::find(file, place, there.is_some())?;
+        self.done.update(|done| done + part.len());
+        Ok(Some(part))
+    }
+
+    /// Compares contents: a damaged file keeps its length and time.
+    async fn is_same(&self, file: &StoredFile, place: &Path, there: &Metadata) -> Result<bool> {
+        if there.len() != file.len || there.is_symlink() != (Kind::of(file) == Kind::Link) {
+            return Ok(false);
+        }
+        let place = place.to_owned();
+        // We do not know where a client of S3 has cut its parts, so their ETag tells nothing.
+        if file.mode.is_none() && file.etag.contains('-') && !self.force {
+            let mut part = Part::find(file, place, true)?;
+            self.download(slice::from_mut(&mut part)).await?;
+            return Ok(part.compare().await?);
+        }
+        let etag = file.etag.clone();
+        // With `--force`, a file that cannot be read is replaced.
+        let is_same = blocking(move || contents::has_etag(&place, &etag).unwrap_or(false)).await;
+        if is_same {
+            self.done.update(|done| done + file.len);
+        }
+        Ok(is_same)
+    }
+
+    fn finish(&self, parts: Vec<Part<'_>>) -> Result<()> {
+        for part in parts {
+            if let Some(bytes) = self.attempt(part.file, part.finish())? {
+                let mut report = self.report.borrow_mut();
+                report.files += 1;
+                report.bytes += bytes;
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes an error that concerns only this file, and passes any other on.
+    fn attempt<T>(
+        &self,
+        file: &StoredFile,
+        done: Result<T, impl Into<Error>>,
+    ) -> Result<Option<T>> {
+        match done.map_err(Into::into) {
+            Err(Error::File(why)) => {
+                self.fail(file, why);
+                Ok(None)
+            }
+            other => other.map(Some),
+        }
+    }
+
+    fn fail(&self, file: &StoredFile, why: String) {
+        let problems = &mut self.report.borrow_mut().problems;
+        problems.push(format!("{}: {why}", file.path));
+    }
+}

@@ -1,0 +1,168 @@
+//! A file under a temporary name, which a later command can continue.
+
+use super::{names::clash, target::stamp};
+use crate::{Error, Result, contents, download::Download, paths::Kind};
+use pocketmesh_api::storage::StoredFile;
+use pocketmesh_io::blocking;
+use pocketmesh_types::Hash;
+use std::{
+    cell::Cell,
+    ffi::OsString,
+    fs::{self, File},
+    io,
+    os::unix::{
+        ffi::OsStringExt,
+        fs::{FileExt, OpenOptionsExt, symlink},
+    },
+    path::PathBuf,
+};
+
+/// So many zeros are not written, and become a hole.
+static HOLE: [u8; 64 << 10] = [0; _];
+
+pub struct Part<'a> {
+    pub file: &'a StoredFile,
+    place: PathBuf,
+    temporary: PathBuf,
+    replaces: bool,
+    /// The bytes that an earlier command has written.
+    inherited: u64,
+    len: u64,
+}
+
+impl<'a> Part<'a> {
+    pub fn find(file: &'a StoredFile, place: PathBuf, replaces: bool) -> io::Result<Self> {
+        let Hash(version) = Hash::of_parts(
+            "pocketmesh part 1",
+            &[file.path.as_bytes(), file.etag.as_bytes()],
+        );
+        let temporary = place.with_file_name(format!(".{}.part", hex::encode(&version[..8])));
+        let len = match temporary.symlink_metadata() {
+            Ok(there) if there.is_file() && there.len() < file.len => there.len(),
+            Ok(_) => fs::remove_file(&temporary).map(|()| 0)?,
+            Err(_) => 0,
+        };
+        Ok(Self {
+            file,
+            place,
+            temporary,
+            replaces,
+            inherited: len,
+            len,
+        })
+    }
+
+    pub fn len(&self) -> u64 {
+        self.len
+    }
+
+    pub fn has_bytes_of(&self, other: &Self) -> bool {
+        let content = |it: &Self| (it.file.position, it.file.len, it.file.etag.clone());
+        content(self) == content(other) && self.file.mode.is_some() == other.file.mode.is_some()
+    }
+
+    /// Takes its missing bytes from a download, and adds their number to `done`.
+    pub async fn fill(&mut self, download: &mut Download<'_>, done: &Cell<u64>) -> Result<()> {
+        // A file that no keeper gives leaves nothing behind.
+        let mut next = download.chunk(self.file.len - self.len).await?;
+        let mode = if self.file.mode.is_some() {
+            0o600
+        } else {
+            0o666
+        };
+        let mut options = File::options();
+        let out = options
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(mode)
+            .open(&self.temporary)?;
+        while let Some(chunk) = next {
+            for piece in chunk.chunks(HOLE.len()) {
+                let end = self.len + piece.len() as u64;
+                if piece == HOLE {
+                    out.set_len(end)?;
+                } else {
+                    out.write_all_at(piece, self.len)?;
+                }
+                self.len = end;
+            }
+            done.update(|done| done + chunk.len() as u64);
+            next = download.chunk(self.file.len - self.len).await?;
+        }
+        Ok(())
+    }
+
+    /// The same from a whole part with the same bytes.
+    pub async fn copy(&mut self, twin: &Self, done: &Cell<u64>) -> Result<()> {
+        let (from, to) = (twin.temporary.clone(), self.temporary.clone());
+        self.len = blocking(move || fs::copy(from, to)).await?;
+        done.update(|done| done + self.len - self.inherited);
+        Ok(())
+    }
+
+    /// Removes it, and returns whether the file in its place has the same bytes.
+    pub async fn compare(self) -> io::Result<bool> {
+        let Self {
+            place, temporary, ..
+        } = self;
+        let compare = move || {
+            let are_equal = contents::are_equal(&place, &temporary);
+            fs::remove_file(temporary).and(are_equal)
+        };
+        blocking(compare).await
+    }
+
+    /// Gives it its name. Returns the number of bytes that this command has written.
+    pub fn finish(&self) -> Result<u64> {
+        let Self {
+            place, temporary, ..
+        } = self;
+        if !self.replaces && place.symlink_metadata().is_ok() {
+            fs::remove_file(temporary)?;
+            return Err(clash(place).into());
+        }
+        if Kind::of(self.file) == Kind::Link {
+            let target = OsString::from_vec(fs::read(temporary)?);
+            fs::remove_file(temporary)?;
+            symlink(target, temporary)?;
+        }
+        stamp(temporary, self.file)?;
+        if let Err(error) = fs::rename(temporary, place) {
+            fs::remove_file(temporary)?;
+            return Err(Error::File(format!(
+                "the file system refuses this name ({error}); fetch it by itself, to another target"
+            )));
+        }
+        Ok(self.len - self.inherited)
+    }
+}
+
+/// After a power cut, a file with the right name must have the right bytes.
+pub async fn sync(parts: &[Part<'_>]) -> io::Result<()> {
+    let files = Vec::from_iter(parts.iter().map(|part| part.temporary.clone()));
+    blocking(move || {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        if files.len() > SYNCS_MAX {
+            return sync_file_systems(&files);
+        }
+        files.iter().try_for_each(|it| File::open(it)?.sync_data())
+    })
+    .await
+}
+
+/// For more files, it is faster to sync all of their file system.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+const SYNCS_MAX: usize = 16;
+
+#[cfg(any(target_os = "linux", target_os = "android"))]
+fn sync_file_systems(files: &[PathBuf]) -> io::Result<()> {
+    use std::{collections::HashSet, os::unix::fs::MetadataExt};
+    let mut devices = HashSet::new();
+    for of_folder in files.chunk_by(|one, next| one.parent() == next.parent()) {
+        if devices.insert(of_folder[0].metadata()?.dev()) {
+            rustix::fs::syncfs(File::open(&of_folder[0])?)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,26 @@
+//! Moves the folders of a machine into a storage and back. specs/backups.md.
+//!
+//! | module | subject | runs in |
+//! | --- | --- | --- |
+//! | [`put`] | walks a folder, sends what is new, and records a snapshot | a command |
+//! | [`listing`], [`get`] | find stored files, and write them | a command |
+//! | [`serve`] | answers their requests from a locker | the daemon |
+//!
+//! A [`Store`] lies between the two sides. So the daemon never opens a path that a request names,
+//! and neither a large tree nor a hanging mount stays with it. Nothing here prints or asks.
+
+mod contents;
+pub mod download;
+mod error;
+pub mod get;
+pub mod listing;
+pub mod paths;
+pub mod put;
+mod report;
+pub mod serve;
+mod store;
+
+pub use error::{Error, Result};
+pub use pocketmesh_storage::snapshots::Keep;
+pub use report::{Ending, Report};
+pub use store::Store;

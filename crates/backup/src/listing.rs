@@ -1,0 +1,221 @@
+//! Finds stored files: the present ones, those of an earlier time, or those of a snapshot.
+
+use crate::{
+    Error, Result, Store,
+    paths::{Kind, folder, typed},
+};
+use pocketmesh_api::{
+    snapshot::Snapshot,
+    storage::{ListStored, ROWS_MAX, StoredFile},
+};
+use pocketmesh_types::UnixTime;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Which state of the storage is meant. The default is the present.
+#[derive(Debug, Clone, Default)]
+pub struct View {
+    pub at: Option<UnixTime>,
+    /// The id of a snapshot.
+    pub snapshot: Option<String>,
+}
+
+impl View {
+    pub fn of(snapshot: &Snapshot) -> Self {
+        Self {
+            at: None,
+            snapshot: Some(snapshot.id.clone()),
+        }
+    }
+
+    fn request(&self, prefix: &str, recursive: bool) -> ListStored {
+        ListStored {
+            prefix: prefix.into(),
+            recursive,
+            at: self.at,
+            snapshot: self.snapshot.clone(),
+            ..ListStored::default()
+        }
+    }
+}
+
+/// Reads a listing in the order of its paths, and holds one page.
+pub(crate) struct Cursor<'a> {
+    store: &'a dyn Store,
+    /// `None` after the last page.
+    request: Option<ListStored>,
+    rows: VecDeque<StoredFile>,
+}
+
+impl<'a> Cursor<'a> {
+    fn new(store: &'a dyn Store, request: ListStored) -> Self {
+        Self {
+            store,
+            request: Some(request),
+            rows: VecDeque::new(),
+        }
+    }
+
+    /// All paths that begin with `prefix`.
+    pub fn under(store: &'a dyn Store, prefix: &str, view: &View) -> Self {
+        Self::new(store, view.request(prefix, true))
+    }
+
+    pub async fn next(&mut self) -> Result<Option<StoredFile>> {
+        if self.rows.is_empty()
+            && let Some(request) = self.request.take()
+        {
+            self.rows = self.store.list(request.clone()).await?.into();
+            let last = self.rows.back().filter(|_| self.rows.len() >= ROWS_MAX);
+            self.request = last.map(|last| ListStored {
+                after: last.path.clone(),
+                ..request
+            });
+        }
+        Ok(self.rows.pop_front())
+    }
+
+    /// Moves on to a path, and returns its row if it has one.
+    pub async fn seek(&mut self, path: &str) -> Result<Option<StoredFile>> {
+        while let Some(row) = self.next().await? {
+            if *row.path > *path {
+                self.rows.push_front(row);
+                break;
+            }
+            if row.path == path {
+                return Ok(Some(row));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn all(mut self) -> Result<Vec<StoredFile>> {
+        let mut all = Vec::new();
+        while let Some(row) = self.next().await? {
+            all.push(row);
+        }
+        Ok(all)
+    }
+}
+
+/// One file, or what is in a folder.
+pub struct Found {
+    pub view: View,
+    pub folder: Option<String>,
+    /// Sorted by path.
+    pub files: Vec<StoredFile>,
+}
+
+impl Found {
+    pub(crate) fn has(&self, path: &str) -> bool {
+        self.files
+            .binary_search_by_key(&path, |it| &it.path)
+            .is_ok()
+    }
+
+    /// For the last run of each backup, those of these present files that it no longer saw.
+    pub async fn unseen(&self, store: &dyn Store) -> Result<Vec<(Snapshot, Vec<&str>)>> {
+        let mut snapshots = store.snapshots().await?;
+        snapshots.sort_by_key(|it| it.time);
+        let latest = BTreeMap::from_iter(snapshots.into_iter().map(|it| (it.path.clone(), it)));
+        let mut all = Vec::new();
+        for snapshot in latest.values() {
+            let nested = left_to_others(store, snapshot, latest.values()).await?;
+            let only = self.files.first().map(|it| &*it.path);
+            let prefix = self.folder.as_deref().or(only).unwrap_or_default();
+            let mut seen = Cursor::under(store, prefix, &View::of(snapshot));
+            let mut unseen = Vec::new();
+            for file in self.files.iter().filter(|it| covers(snapshot, &it.path)) {
+                if Kind::of(file) != Kind::Folder
+                    && !nested.iter().any(|it| covers(it, &file.path))
+                    && file.stored <= Some(snapshot.time)
+                    && (seen.seek(&file.path).await?).is_none_or(|it| it.problem.is_some())
+                {
+                    unseen.push(&*file.path);
+                }
+            }
+            all.extend((!unseen.is_empty()).then_some((snapshot.clone(), unseen)));
+        }
+        Ok(all)
+    }
+}
+
+/// The snapshots below `outer` whose folders it lacks, as when it excludes them.
+async fn left_to_others<'a>(
+    store: &dyn Store,
+    outer: &Snapshot,
+    others: impl Iterator<Item = &'a Snapshot>,
+) -> Result<Vec<&'a Snapshot>> {
+    let mut nested = Vec::new();
+    for inner in others.filter(|it| it.id != outer.id && covers(outer, &it.path)) {
+        let mut rows = Cursor::under(store, &inner.path, &View::of(outer));
+        nested.extend(rows.next().await?.is_none().then_some(inner));
+    }
+    Ok(nested)
+}
+
+/// Whether a path is the top of a snapshot, or below it.
+pub fn covers(snapshot: &Snapshot, path: &str) -> bool {
+    folder(path).starts_with(&folder(&snapshot.path))
+}
+
+/// The file with exactly this path.
+pub(crate) async fn file(store: &dyn Store, path: &str, view: &View) -> Result<Option<StoredFile>> {
+    let first = Cursor::new(store, view.request(path, false)).next().await?;
+    Ok(first.filter(|file| file.path == path && !path.ends_with('/')))
+}
+
+/// What a person means by a path.
+pub async fn find(store: &dyn Store, path: &str, recursive: bool, view: View) -> Result<Found> {
+    let path = typed(path);
+    if let Some(file) = file(store, path, &view).await? {
+        return Ok(Found {
+            view,
+            folder: None,
+            files: vec![file],
+        });
+    }
+    let folder = folder(path);
+    let files = Cursor::new(store, view.request(&folder, recursive))
+        .all()
+        .await?;
+    if files.is_empty() && !path.is_empty() {
+        return Err(absent(path, &view));
+    }
+    Ok(Found {
+        view,
+        folder: Some(folder),
+        files,
+    })
+}
+
+fn absent(path: &str, view: &View) -> Error {
+    let when = view.at.map_or("is", |_| "was at that time");
+    Error::Usage(match &view.snapshot {
+        Some(id) => format!(
+            "snapshot {id} has no {path}: `pocketmesh storage ls -r --snapshot {id}` shows what it has"
+        ),
+        None => format!(
+            "nothing {when} stored as {path}: `pocketmesh storage ls --versions` shows the times \
+             for --at, and `pocketmesh storage snapshots` the runs of backups"
+        ),
+    })
+}
+
+/// The versions of a file, or of all files in a folder.
+pub async fn versions(store: &dyn Store, path: &str) -> Result<Found> {
+    let path = typed(path);
+    let request = ListStored {
+        prefix: path.into(),
+        versions: true,
+        ..ListStored::default()
+    };
+    let mut files = Cursor::new(store, request).all().await?;
+    files.retain(|it| {
+        Kind::of(it) != Kind::Folder && (it.path == path || it.path.starts_with(&folder(path)))
+    });
+    Ok(Found {
+        view: View::default(),
+        folder: None,
+        files,
+    })
+}

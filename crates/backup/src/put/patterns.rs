@@ -1,0 +1,247 @@
+//! Which files to leave out: patterns as in `.gitignore`, and paths as people write them.
+
+use crate::{Error, Result};
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use pocketmesh_text::Limit;
+use std::path::{Path, PathBuf};
+
+const PATTERNS: Limit = Limit {
+    bytes: 1 << 20,
+    of: "a file of patterns",
+    remedy: "exclude whole folders",
+};
+const HOMES: [&str; 3] = ["~/", "$HOME/", "${HOME}/"];
+/// The classes that git knows inside brackets, and the library does not.
+const CLASSES: [(&str, &str); 8] = [
+    ("[:alnum:]", "0-9A-Za-z"),
+    ("[:alpha:]", "A-Za-z"),
+    ("[:blank:]", " \t"),
+    ("[:digit:]", "0-9"),
+    ("[:lower:]", "a-z"),
+    ("[:space:]", " \t\n\r"),
+    ("[:upper:]", "A-Z"),
+    ("[:xdigit:]", "0-9A-Fa-f"),
+];
+
+/// Matches paths relative to a source.
+pub struct Patterns {
+    matcher: Gitignore,
+    /// One sentence for each pattern that probably does not do what was meant.
+    pub notes: Vec<String>,
+}
+
+struct Line {
+    text: String,
+    /// Its file and number, as the start of a message.
+    origin: String,
+    /// What follows the source, if the pattern is a path that leads through it.
+    inside: Option<String>,
+}
+
+impl Patterns {
+    /// Later patterns win, and `arguments` come last. `root` has no links in its path.
+    pub fn new(files: &[PathBuf], arguments: &[String], root: &Path) -> Result<Self> {
+        let mut lines = Vec::new();
+        for file in files {
+            let text = pocketmesh_text::read_file(file, PATTERNS);
+            let text = text.map_err(|error| Error::Usage(error.to_string()))?;
+            for (number, line) in (1..).zip(text.lines()) {
+                let origin = format!("{}:{number}: ", file.display());
+                lines.extend((!line.starts_with('#')).then(|| Line::new(line, origin, root)));
+            }
+        }
+        lines.extend(
+            arguments
+                .iter()
+                .map(|it| Line::new(it, String::new(), root)),
+        );
+        let mut builder = GitignoreBuilder::new(".");
+        for line in &lines {
+            line.add_to(&mut builder).map_err(|why| {
+                Error::Usage(format!(
+                    "{}{why}; write patterns as in .gitignore",
+                    line.origin
+                ))
+            })?;
+        }
+        let matcher = builder.build().map_err(|it| Error::Usage(it.to_string()))?;
+        let note = |line: &Line| {
+            let flaw = line.flaw(&matcher, root)?;
+            Some(format!("{}the pattern {} {flaw}", line.origin, line.text))
+        };
+        let notes = lines.iter().filter_map(note).collect();
+        Ok(Self { matcher, notes })
+    }
+
+    pub fn excludes(&self, path: &Path, is_folder: bool) -> bool {
+        self.matcher.matched(path, is_folder).is_ignore()
+    }
+}
+
+impl Line {
+    fn new(text: &str, origin: String, root: &Path) -> Self {
+        Self {
+            inside: inside(text.strip_prefix('!').unwrap_or(text), root),
+            text: text.into(),
+            origin,
+        }
+    }
+
+    /// The `!` of an exception, and the rest.
+    fn split(&self) -> (&str, &str) {
+        self.text.split_at(self.text.starts_with('!').into())
+    }
+
+    fn add_to(&self, builder: &mut GitignoreBuilder) -> Result<(), String> {
+        let (sign, pattern) = self.split();
+        for form in self.inside.as_deref().into_iter().chain([pattern]) {
+            let line = format!("{sign}{}", for_library(form)?);
+            builder.add_line(None, &line).map_err(|it| it.to_string())?;
+        }
+        Ok(())
+    }
+
+    fn flaw(&self, matcher: &Gitignore, root: &Path) -> Option<&'static str> {
+        let (sign, pattern) = self.split();
+        if pattern.contains('{') && pattern.contains(',') {
+            return Some("means its braces literally, as in git: write a pattern for each name");
+        }
+        if self.inside.is_none() && HOMES.iter().any(|it| pattern.starts_with(it)) {
+            return Some("matches nothing: its path does not lead through the source");
+        }
+        let path = self.inside.as_deref().unwrap_or(pattern);
+        let path = path.trim_end_matches([' ', '/']);
+        let relative = Path::new(path.trim_start_matches('/'));
+        let mut above = relative.ancestors().skip(1).filter(|it| *it != "");
+        if sign == "!" && above.any(|it| matcher.matched(it, true).is_ignore()) {
+            return Some("brings nothing back from an excluded folder: exclude FOLDER/* instead");
+        }
+        let is_plain = path.contains('/') && !path.contains(['*', '?', '[', '\\']);
+        (is_plain && root.join(relative).symlink_metadata().is_err()).then_some("matches nothing")
+    }
+}
+
+/// People also write `./cache`, `~/cache` or the whole path. For git, these would match nothing.
+fn inside(pattern: &str, root: &Path) -> Option<String> {
+    if pattern.starts_with("./") {
+        return Some(pattern[1..].into());
+    }
+    let whole = match HOMES.iter().find_map(|it| pattern.strip_prefix(it)) {
+        Some(rest) => format!("{}/{rest}", std::env::home_dir()?.to_str()?),
+        None => pattern.starts_with('/').then(|| pattern.to_owned())?,
+    };
+    // Any start of the path may be a link.
+    whole.match_indices('/').find_map(|(end, _)| {
+        let start = Path::new(&whole[..=end]).canonicalize().ok()?;
+        let below = start.strip_prefix(root).ok()?;
+        let rest = whole[end..].trim_start_matches('/');
+        Some(Path::new("/").join(below).join(rest).to_str()?.into())
+    })
+}
+
+/// Unlike git, the library takes braces for alternatives. An argument `#recycle` is no comment.
+fn for_library(pattern: &str) -> Result<String, &'static str> {
+    let mut written = String::new();
+    let mut is_in_brackets = false;
+    let mut rest = pattern.chars();
+    while let Some(letter) = rest.next() {
+        match letter {
+            '[' if is_in_brackets && rest.as_str().starts_with(':') => {
+                let known = CLASSES
+                    .iter()
+                    .find(|it| rest.as_str().starts_with(&it.0[1..]));
+                let (name, members) = known.ok_or("this class of characters is not known here")?;
+                written.push_str(members);
+                rest = rest.as_str()[name.len() - 1..].chars();
+            }
+            '\\' => written.extend([letter].into_iter().chain(rest.next())),
+            '{' | '}' | '#' if !is_in_brackets => written.extend(['\\', letter]),
+            '[' | ']' => {
+                is_in_brackets = letter == '[';
+                written.push(letter);
+            }
+            _ => written.push(letter),
+        }
+    }
+    Ok(written)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{fs, process::Command};
+
+    fn patterns(lines: &str, root: &Path) -> Patterns {
+        Patterns::new(&[], &Vec::from_iter(lines.lines().map(String::from)), root).unwrap()
+    }
+
+    fn keeps(patterns: &Patterns, file: &str) -> bool {
+        let mut paths = Path::new(file).ancestors().filter(|it| *it != "");
+        !paths.any(|it| patterns.excludes(it, it != file))
+    }
+
+    #[test]
+    fn patterns_leave_the_files_that_git_leaves() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        let files = [
+            "!x",
+            "#x",
+            "7",
+            "a",
+            "b/a",
+            "b/c/d.tmp",
+            "c",
+            "k.tmp",
+            "{",
+            "{a,b}",
+        ];
+        for file in files.map(|it| root.join(it)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+        let git = |arguments: &[&str]| {
+            let done = Command::new("git")
+                .args(arguments)
+                .current_dir(root)
+                .output();
+            String::from_utf8(done.unwrap().stdout).unwrap()
+        };
+        git(&["init"]);
+        let cases = "a|/a|c/|a  |{a,b}|{|[{]|[[:digit:]a]|[!a]|[^a]|\\!x|\\#x|b/*|b/**|**/c|\
+            b/**/a|*.tmp\n!k.tmp|b\n!b/a|b/*\n!b/a|*\n!*/\n!*.tmp|/*\n!/b";
+        for lines in cases.split('|') {
+            fs::write(root.join(".git/patterns"), lines).unwrap();
+            let theirs = git(&["ls-files", "--others", "--exclude-from=.git/patterns"]);
+            let patterns = patterns(lines, root);
+            let ours = Vec::from_iter(files.into_iter().filter(|it| keeps(&patterns, it)));
+            assert_eq!(ours, Vec::from_iter(theirs.lines()), "{lines}");
+        }
+    }
+
+    #[test]
+    fn paths_work_as_patterns_and_as_exceptions_also_through_a_link() {
+        let home = std::env::home_dir().unwrap().canonicalize().unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let link = folder.path().join("link");
+        std::os::unix::fs::symlink(&home, &link).unwrap();
+        for start in [".", "~", "$HOME", "${HOME}", link.to_str().unwrap()] {
+            let patterns = patterns(&format!("{start}/d/*\n!{start}/d/tax/\n#bin"), &home);
+            let kept = ["d/x", "d/tax/x", "d/tax", "e/d/x", "#bin"].map(|it| keeps(&patterns, it));
+            assert_eq!(kept, [false, true, false, true, false], "{start}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_without_effect_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir_all(folder.path().join("d/tax")).unwrap();
+        for (lines, notes) in [
+            ("d/*\n!d/tax", 0),
+            ("d\n!d/tax", 1),
+            ("/typo\n~/*\n*.{a,b}", 3),
+        ] {
+            assert_eq!(patterns(lines, folder.path()).notes.len(), notes, "{lines}");
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Reads one file, and never gives a mixture of two versions.
+
+use super::databases::MAGIC;
+use crate::{contents::Stat, paths::Kind};
+use futures::{StreamExt, stream};
+use pocketmesh_api::{Chunks, storage::RESUMABLE_BYTES};
+use pocketmesh_io::blocking;
+use rustix::fs::{Mode, OFlags};
+use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
+
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// Reads a file up to the length that it had when it was opened.
+pub struct Reader {
+    pub file: File,
+    pub opened: Stat,
+    pub offset: u64,
+    digest: blake3::Hasher,
+}
+
+impl Reader {
+    pub fn open(place: &Path) -> io::Result<Self> {
+        // Since the walk, a link or a pipe may have taken the file's place.
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
+        let file = File::from(rustix::fs::open(place, flags, Mode::empty())?);
+        let opened = Stat::of(&file.metadata()?);
+        if opened.kind() != Some(Kind::File) {
+            return Err(io::Error::other("it is no longer a file"));
+        }
+        Ok(Self {
+            file,
+            opened,
+            offset: 0,
+            digest: blake3::Hasher::new(),
+        })
+    }
+
+    /// The bytes by which a database is recognised.
+    pub fn start(&self) -> io::Result<[u8; MAGIC.len()]> {
+        let mut start = [0; _];
+        self.file.read_at(&mut start, 0).map(|_| start)
+    }
+
+    pub fn read_all(mut self) -> io::Result<Vec<u8>> {
+        self.read(u64::MAX).map(Option::unwrap_or_default)
+    }
+
+    pub fn into_chunks(self) -> Chunks {
+        let next = |mut reader: Self| {
+            blocking(move || {
+                Ok(reader
+                    .read(CHUNK_BYTES)?
+                    .map(|bytes| (bytes.into(), reader)))
+            })
+        };
+        stream::try_unfold(self, next).boxed()
+    }
+
+    /// Withholds the last chunk unless the file still begins with all that was read.
+    fn read(&mut self, most: u64) -> io::Result<Option<Vec<u8>>> {
+        let len = self.opened.len;
+        if self.offset >= len {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; most.min(len - self.offset) as usize];
+        let read = self.file.read_exact_at(&mut bytes, self.offset);
+        self.digest.update(&bytes);
+        self.offset += bytes.len() as u64;
+        if self.is_torn()? {
+            return Err(io::Error::other(
+                "it changed while it was read; run the command again",
+            ));
+        }
+        read.map(|()| Some(bytes))
+    }
+
+    fn is_torn(&self) -> io::Result<bool> {
+        let now = Stat::of(&self.file.metadata()?);
+        let len = self.opened.len;
+        let is_written = now.modified() != self.opened.modified();
+        if now.len == len && !is_written && now.changed() == self.opened.changed() {
+            return Ok(false);
+        }
+        if self.offset < len {
+            // Do not send the rest of a large file in vain.
+            let is_rewritten = now.len == len && is_written;
+            return Ok(now.len < len || (is_rewritten && len - self.offset > RESUMABLE_BYTES));
+        }
+        // Only a second pass tells a log that grows from a database that also changes within.
+        let mut again = blake3::Hasher::new();
+        for start in (0..len).step_by(CHUNK_BYTES as usize) {
+            let mut chunk = vec![0; CHUNK_BYTES.min(len - start) as usize];
+            match self.file.read_exact_at(&mut chunk, start) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(true),
+                read => read?,
+            }
+            again.update(&chunk);
+        }
+        Ok(again.finalize() != self.digest.finalize())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEN: u64 = CHUNK_BYTES + 5;
+
+    /// The length of the second and last chunk, if the file changes after the first.
+    fn rest_after(change: impl FnOnce(&File) -> io::Result<()>) -> Option<usize> {
+        let (file, place) = tempfile::NamedTempFile::new().unwrap().into_parts();
+        file.set_len(LEN).unwrap();
+        let mut reader = Reader::open(&place).unwrap();
+        reader.read(CHUNK_BYTES).unwrap();
+        change(&file).unwrap();
+        reader
+            .read(CHUNK_BYTES)
+            .ok()
+            .map(|chunk| chunk.unwrap().len())
+    }
+
+    #[test]
+    fn a_file_may_grow_while_it_is_read_but_not_change_within() {
+        let append = |file: &File| file.write_all_at(b"more", LEN);
+        assert_eq!(rest_after(append), Some(5));
+        assert_eq!(
+            rest_after(|file| append(file).and(file.write_all_at(b"x", 0))),
+            None
+        );
+        assert_eq!(rest_after(|file| file.set_len(LEN - 1)), None);
+    }
+}

@@ -1,0 +1,160 @@
+//! Remembers which inodes had which bytes, so that a run need not read unchanged files.
+//!
+//! It is a cache. If it is missing, damaged or cannot be written, runs compare contents. It grows
+//! during a run, so an interrupted one goes on where it was. All calls block.
+
+use crate::contents::Stat;
+use pocketmesh_io::atomic_file::{self, Access};
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::{
+        ffi::OsStrExt,
+        fs::{FileExt, OpenOptionsExt},
+    },
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+/// The coarsest clock of a file system. A second change within one tick leaves no trace.
+const TICK_SECONDS: i64 = 2;
+const UNUSED_MAX: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+/// An interruption repeats the reading of about this much. Opening a file counts as a page.
+const UNSAVED_BYTES_MAX: u64 = 16 << 20;
+const OPENING_BYTES: u64 = 4096;
+
+type Fingerprint = [u8; blake3::OUT_LEN];
+
+/// The cache of one source.
+pub struct Seen {
+    folder: PathBuf,
+    file: PathBuf,
+    /// Seconds since 1970, before the walk.
+    began: i64,
+    /// Sorted.
+    earlier: Vec<Fingerprint>,
+    unsaved: Vec<Fingerprint>,
+    unsaved_bytes: u64,
+}
+
+impl Seen {
+    /// Call it before looking at any file. With `reads_all`, it knows none.
+    pub fn load(folder: &Path, root: &Path, reads_all: bool) -> Self {
+        let file = folder.join(blake3::hash(root.as_os_str().as_bytes()).to_string());
+        let bytes = fs::read(&file).ok().filter(|_| !reads_all);
+        let mut earlier = bytes.unwrap_or_default().as_chunks().0.to_vec();
+        earlier.sort_unstable();
+        Self {
+            folder: folder.into(),
+            file,
+            began: jiff::Timestamp::now().as_second(),
+            earlier,
+            unsaved: Vec::new(),
+            unsaved_bytes: 0,
+        }
+    }
+
+    /// Whether an earlier run has found these bytes in the inode, which is untouched since.
+    pub fn knows(&self, stat: &Stat, etag: &str) -> bool {
+        self.earlier.binary_search(&fingerprint(stat, etag)).is_ok()
+    }
+
+    fn is_settled(&self, stat: &Stat) -> bool {
+        stat.changed().0.saturating_add(TICK_SECONDS) < self.began
+    }
+
+    /// Notes a file that was read. `stat` must be from before that.
+    pub fn note(&mut self, stat: &Stat, etag: &str) {
+        if self.is_settled(stat) {
+            self.unsaved.push(fingerprint(stat, etag));
+            self.unsaved_bytes += OPENING_BYTES + stat.len;
+        }
+        if self.unsaved_bytes >= UNSAVED_BYTES_MAX {
+            self.flush();
+        }
+    }
+
+    pub fn flush(&mut self) {
+        if !self.unsaved.is_empty() {
+            self.append().unwrap_or_else(log);
+        }
+        self.unsaved.clear();
+        self.unsaved_bytes = 0;
+    }
+
+    fn append(&self) -> io::Result<()> {
+        fs::create_dir_all(&self.folder)?;
+        let mut options = File::options();
+        let file = options
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(&self.file)?;
+        // A full disk may have cut the last one.
+        let end = file
+            .metadata()?
+            .len()
+            .next_multiple_of(size_of::<Fingerprint>() as u64);
+        file.write_all_at(self.unsaved.as_flattened(), end)
+    }
+
+    /// Keeps only these files, and removes the caches of sources that are no longer stored.
+    pub fn finish<'a>(self, stored: impl Iterator<Item = (&'a Stat, &'a str)>) {
+        let settled = stored.filter(|(stat, _)| self.is_settled(stat));
+        let mut present = Vec::from_iter(settled.map(|(stat, etag)| fingerprint(stat, etag)));
+        present.sort_unstable();
+        if present != self.earlier {
+            self.replace(present.as_flattened()).unwrap_or_else(log);
+        }
+    }
+
+    fn replace(&self, bytes: &[u8]) -> io::Result<()> {
+        fs::create_dir_all(&self.folder)?;
+        atomic_file::replace(&self.file, bytes, Access::Owner)?;
+        for other in fs::read_dir(&self.folder)?.flatten() {
+            let age = other.metadata()?.modified()?.elapsed();
+            if age.is_ok_and(|age| age > UNUSED_MAX) {
+                fs::remove_file(other.path())?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn log(error: io::Error) {
+    tracing::debug!(%error, "failed to save the cache of compared files");
+}
+
+/// It leaves out the number of the device, which may change with each mount.
+fn fingerprint(stat: &Stat, etag: &str) -> Fingerprint {
+    let facts = (stat.inode, stat.len, stat.changed(), stat.modified(), etag);
+    blake3::hash(format!("{facts:?}").as_bytes()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_settled_and_untouched_file_is_known_after_an_interrupted_run() {
+        let folder = tempfile::tempdir().unwrap();
+        let load = || Seen::load(folder.path(), Path::new("/source"), false);
+        let file = tempfile::tempfile().unwrap();
+        let now = || Stat::of(&file.metadata().unwrap());
+        let stat = now();
+        for (age, is_known) in [(0, false), (10, true)] {
+            let mut seen = load();
+            seen.began = stat.changed().0 + age;
+            seen.note(&stat, "etag");
+            seen.flush();
+            assert_eq!(load().knows(&stat, "etag"), is_known);
+        }
+        assert!(!load().knows(&stat, "another"));
+        while now() == stat {
+            file.set_modified(file.metadata().unwrap().modified().unwrap())
+                .unwrap();
+        }
+        assert!(!load().knows(&now(), "etag"));
+    }
+}

@@ -1,0 +1,223 @@
+//! Hands the unsent items of a plan to the daemon, small ones in batches.
+//!
+//! One request follows the other, so that neighbours in a folder are neighbours in a pack.
+
+use super::{
+    databases::{self, MAGIC},
+    plan::Plan,
+    reader::Reader,
+    tree::State,
+};
+use crate::{
+    Error, Report, Result, Store,
+    contents::{self, Stat},
+    paths::{self, Kind},
+    store::push_line,
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use pocketmesh_api::storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX};
+use pocketmesh_io::blocking;
+use std::{
+    collections::BTreeSet,
+    fs, io, mem,
+    os::unix::ffi::OsStringExt,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
+
+/// The rest of a request is for files that have grown since the walk.
+const BATCH_BYTES: u64 = BATCH_BYTES_MAX / 2;
+
+pub struct Sender<'a> {
+    pub store: &'a dyn Store,
+    pub plan: &'a mut Plan,
+    pub report: &'a mut Report,
+    /// The bytes that were read.
+    pub progress: Arc<AtomicU64>,
+    pub warnings: BTreeSet<String>,
+    /// The paths of the databases that it has met.
+    pub databases: BTreeSet<String>,
+}
+
+/// An item as it is now.
+enum Opened {
+    Read(Stat, Vec<u8>),
+    Large,
+    Failed(io::Error),
+}
+
+impl Sender<'_> {
+    pub async fn send_all(mut self) -> Result<()> {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for at in 0..self.plan.tree.items.len() {
+            let item = &self.plan.tree.items[at];
+            let len = item.stat.len;
+            let is_log =
+                paths::database_of(&item.path).is_some_and(|it| self.databases.contains(it));
+            if !item.is_unsent() || is_log || self.databases.contains(&*item.path) {
+                continue;
+            }
+            if batch.len() == ROWS_MAX || bytes + len > BATCH_BYTES {
+                self.send(mem::take(&mut batch)).await?;
+                bytes = 0;
+            }
+            batch.push(at);
+            bytes += len;
+        }
+        self.send(batch).await?;
+        for database in mem::take(&mut self.databases) {
+            databases::settle(&mut self, &database).await?;
+        }
+        self.report.warnings.extend(self.warnings);
+        Ok(())
+    }
+
+    /// Leaves each of these items stored or unread.
+    pub async fn send(&mut self, batch: Vec<usize>) -> Result<()> {
+        let sources = Vec::from_iter(batch.iter().map(|&at| self.source(at)));
+        let opened = blocking(move || open_all(sources)).await;
+        let mut body = Vec::new();
+        let mut sent = Vec::new();
+        for (at, opened) in batch.into_iter().zip(opened) {
+            match opened {
+                Opened::Read(stat, bytes) => {
+                    self.on_opened(at, stat, &bytes);
+                    push_line(&mut body, &request(self.plan, at));
+                    body.extend(bytes);
+                    sent.push((at, stat.len));
+                }
+                Opened::Large => match self.send_large(at).await {
+                    Err(Error::File(why)) => self.plan.tree.items[at].fail(why),
+                    other => other?,
+                },
+                Opened::Failed(error) => self.plan.tree.items[at].fail(error),
+            }
+        }
+        if !sent.is_empty() {
+            let etags = self
+                .store
+                .put(stream::iter([Ok(body.into())]).boxed())
+                .await?;
+            for ((at, len), etag) in sent.into_iter().zip(etags) {
+                self.progress.fetch_add(len, Relaxed);
+                self.on_sent(at, len, etag);
+            }
+        }
+        self.plan.seen.flush();
+        Ok(())
+    }
+
+    fn source(&self, at: usize) -> (PathBuf, Stat) {
+        let item = &self.plan.tree.items[at];
+        (self.plan.tree.root.place_of(&item.path), item.stat)
+    }
+
+    fn on_opened(&mut self, at: usize, stat: Stat, start: &[u8]) {
+        let item = &mut self.plan.tree.items[at];
+        item.stat = stat;
+        if start.starts_with(MAGIC) {
+            self.databases.insert(item.path.to_string());
+        }
+    }
+
+    fn on_sent(&mut self, at: usize, bytes: u64, etag: String) {
+        let item = &mut self.plan.tree.items[at];
+        if paths::is_file(&item.path) {
+            self.report.files += u64::from(!matches!(item.state, State::Stored(_)));
+            self.report.replaced +=
+                u64::from(matches!(item.state, State::Changed(_)) && !item.is_aside);
+            self.report.bytes += bytes;
+            self.plan.seen.note(&item.stat, &etag);
+        }
+        item.state = State::Stored(etag.into());
+    }
+
+    async fn send_large(&mut self, at: usize) -> Result<()> {
+        let mut reader = Reader::open(&self.source(at).0)?;
+        self.on_opened(at, reader.opened, &reader.start()?);
+        let mut request = request(self.plan, at);
+        // The file may have changed since an upload broke off, even with the same length and time.
+        let etags = parts(self.store, &request).await?;
+        let file = reader.file.try_clone()?;
+        request.offset = blocking(move || contents::common_start(&file, &etags)).await?;
+        reader.offset = request.offset;
+        self.progress.fetch_add(request.offset, Relaxed);
+
+        // To the daemon, a file that fails is only a request that breaks off.
+        let problem = Arc::new(OnceLock::new());
+        let noted = Arc::clone(&problem);
+        let progress = Arc::clone(&self.progress);
+        let chunks = reader
+            .into_chunks()
+            .inspect_ok(move |chunk| _ = progress.fetch_add(chunk.len() as u64, Relaxed))
+            .inspect_err(move |error| drop(noted.set(error.to_string())));
+        let mut line = Vec::new();
+        push_line(&mut line, &request);
+        let etags = self
+            .store
+            .put(stream::iter([Ok(line.into())]).chain(chunks).boxed())
+            .await;
+        if let Some(why) = problem.get() {
+            return Err(Error::File(why.clone()));
+        }
+        self.on_sent(at, request.len - request.offset, etags?.concat());
+        Ok(())
+    }
+}
+
+pub fn request(plan: &Plan, at: usize) -> PutStored {
+    let item = &plan.tree.items[at];
+    let (seconds, nanos) = item.stat.modified();
+    PutStored {
+        path: format!("/{}", item.path),
+        len: item.stat.len,
+        offset: 0,
+        mode: Some(item.stat.mode),
+        modified: Some(format!("{seconds}:{nanos}")),
+        source: plan.origin(&item.path),
+        aside: item.is_aside,
+    }
+}
+
+/// The ETags of the parts that the daemon has from a broken upload.
+pub async fn parts(store: &dyn Store, request: &PutStored) -> Result<Vec<String>> {
+    if request.len <= RESUMABLE_BYTES {
+        return Ok(Vec::new());
+    }
+    Ok(store.parts(request.clone()).await?)
+}
+
+/// Reads the files that fit into one request. It blocks.
+fn open_all(sources: Vec<(PathBuf, Stat)>) -> Vec<Opened> {
+    let mut spare = BATCH_BYTES_MAX - BATCH_BYTES;
+    let opened = sources
+        .into_iter()
+        .map(|(place, stat)| open(&place, stat, &mut spare));
+    opened.map(|it| it.unwrap_or_else(Opened::Failed)).collect()
+}
+
+/// `spare` is the number of bytes by which files may still have grown.
+fn open(place: &Path, mut stat: Stat, spare: &mut u64) -> io::Result<Opened> {
+    match stat.kind() {
+        Some(Kind::Folder) => Ok(Opened::Read(stat, Vec::new())),
+        Some(Kind::Link) => {
+            let target = fs::read_link(place)?.into_os_string().into_vec();
+            stat.len = target.len() as u64;
+            Ok(Opened::Read(stat, target))
+        }
+        _ if stat.len > BATCH_BYTES => Ok(Opened::Large),
+        _ => {
+            let reader = Reader::open(place)?;
+            let growth = reader.opened.len.saturating_sub(stat.len);
+            if growth > *spare {
+                return Ok(Opened::Large);
+            }
+            *spare -= growth;
+            Ok(Opened::Read(reader.opened, reader.read_all()?))
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Lists, reads and removes stored files.
+
+use super::{SOURCE, failure, path_of, snapshots};
+use futures::{StreamExt, TryStreamExt, stream};
+use pocketmesh_api::{
+    Answer, Chunks, Failure,
+    storage::{GetStored, ListStored, ROWS_MAX, ReadStored, StoredFile},
+};
+use pocketmesh_io::blocking;
+use pocketmesh_storage::{Entry, Error, Extent, File, Index, Listed, Locker, Query, check_path};
+use std::{collections::HashSet, io, sync::Arc};
+
+pub(super) type LostPacks = HashSet<u64>;
+
+/// The fields of a row that follow from where its bytes are.
+pub(super) fn with_extents(extents: &[Extent], lost: &LostPacks) -> StoredFile {
+    StoredFile {
+        is_lost: extents.iter().any(|Extent(pack, ..)| lost.contains(pack)),
+        // Half of a random id is enough to sort by, and fits the numbers of JavaScript.
+        position: extents
+            .first()
+            .map(|&Extent(pack, offset, _)| (pack as u32, offset)),
+        ..StoredFile::default()
+    }
+}
+
+fn row(
+    File {
+        path,
+        stored,
+        entry,
+    }: File,
+    lost: &LostPacks,
+) -> StoredFile {
+    StoredFile {
+        path,
+        len: entry.size(),
+        stored: Some(stored),
+        source: entry.headers.get(SOURCE).cloned(),
+        etag: entry.etag,
+        mode: entry.mode,
+        modified: entry.modified,
+        ..with_extents(&entry.extents, lost)
+    }
+}
+
+pub async fn list(locker: Arc<Locker>, request: ListStored) -> Answer<Vec<StoredFile>> {
+    let lost = locker.tenancy().lost_packs();
+    let Some(id) = &request.snapshot else {
+        let list = if request.versions { versions } else { files };
+        return locker
+            .view(|index| list(index, &request, &lost))
+            .map_err(failure);
+    };
+    if request.versions || request.at.is_some() {
+        return Err(Failure::malformed(
+            "snapshot",
+            "it has neither versions nor times",
+        ));
+    }
+    let contents = snapshots::contents(&locker, id)?;
+    Ok(blocking(move || snapshots::files(&contents, &request, &lost)).await)
+}
+
+fn files(index: &Index, request: &ListStored, lost: &LostPacks) -> Vec<StoredFile> {
+    let query = Query {
+        prefix: &request.prefix,
+        after: &request.after,
+        delimiter: (!request.recursive).then_some("/"),
+        at: request.at,
+    };
+    let rows = index.list(query).map(|listed| match listed {
+        Listed::File(file) => row(file, lost),
+        Listed::Prefix(path) => StoredFile {
+            path,
+            ..StoredFile::default()
+        },
+    });
+    rows.take(ROWS_MAX).collect()
+}
+
+fn versions(index: &Index, request: &ListStored, lost: &LostPacks) -> Vec<StoredFile> {
+    let mut rows = Vec::new();
+    let mut paths = index.versions(&request.prefix, &request.after);
+    while rows.len() < ROWS_MAX
+        && let Some(files) = paths.next()
+    {
+        rows.extend(files.take(ROWS_MAX).map(|(file, removed)| StoredFile {
+            removed,
+            ..row(file, lost)
+        }));
+    }
+    rows
+}
+
+pub async fn read_one(locker: Arc<Locker>, request: GetStored) -> Answer<Chunks> {
+    let files = vec![request];
+    read(locker, ReadStored { files, offset: 0 }).await
+}
+
+pub async fn read(locker: Arc<Locker>, request: ReadStored) -> Answer<Chunks> {
+    let this = Arc::clone(&locker);
+    let joined = blocking(move || join(&this, &request.files)).await?;
+    let mut bytes = locker.read(joined.slice(request.offset..u64::MAX));
+    // Once the answer has begun, a failure can only cut it.
+    let first = bytes.try_next().await.map_err(failure)?;
+    Ok(stream::iter(first.map(Ok))
+        .chain(bytes)
+        .map_err(io::Error::other)
+        .boxed())
+}
+
+/// An entry with the bytes of all these files. It blocks.
+fn join(locker: &Locker, files: &[GetStored]) -> Answer<Entry> {
+    let mut joined = Entry::default();
+    for some in files.chunk_by(|one, next| one.snapshot == next.snapshot) {
+        for (file, extents) in some.iter().zip(find(locker, some)?) {
+            let absent = || failure(Error::NotFound(file.path[1..].escape_debug().to_string()));
+            let entry = Entry {
+                extents: extents.ok_or_else(absent)?,
+                ..Entry::default()
+            };
+            for extent in entry.slice(file.offset..u64::MAX) {
+                joined.push(extent);
+            }
+        }
+    }
+    Ok(joined)
+}
+
+/// The extents of files that are all of one snapshot, or of none.
+fn find(locker: &Locker, files: &[GetStored]) -> Answer<Vec<Option<Vec<Extent>>>> {
+    let paths: Vec<_> = files
+        .iter()
+        .map(|it| path_of(&it.path))
+        .collect::<Answer<_>>()?;
+    if let Some(id) = &files[0].snapshot {
+        let items = snapshots::contents(locker, id)?.find(&paths).into_iter();
+        let read = items.map(|item| item.filter(|it| it.row.problem.is_none()));
+        return Ok(read.map(|item| Some(item?.extents)).collect());
+    }
+    let look = |index: &Index| {
+        let found = paths
+            .iter()
+            .zip(files)
+            .map(|(path, it)| index.get(path, it.at));
+        found.map(|file| Some(file?.entry.extents)).collect()
+    };
+    locker.view(look).map_err(failure)
+}
+
+pub async fn remove(locker: Arc<Locker>, paths: Vec<String>) -> Answer<()> {
+    let remove = |index: &Index| {
+        paths.iter().try_for_each(|path| check_path(path))?;
+        let present = paths
+            .into_iter()
+            .filter(|path| index.get(path, None).is_some());
+        Ok(present.map(|path| index.change(path, None)).collect())
+    };
+    locker.change(None, remove).await.map(drop).map_err(failure)
+}

@@ -44,20 +44,14 @@ pub struct Checkpoints<'a> {
 }
 
 impl<'a> Checkpoints<'a> {
-    /// Fills the folder, before the task begins.
-    pub fn restore(
+    /// Begins to watch the folder, after [`restore`] and before the task begins.
+    pub fn new(
         task: &'a Task,
         blobs: &'a dyn Blobs,
         place: &Folder,
         staging: &'a Path,
     ) -> io::Result<Self> {
         let folder = place.path().join(FOLDER);
-        if task.checkpoint.len > 0
-            && let Err(error) = fill(task, blobs, place)
-        {
-            tracing::warn!(%error, "failed to restore a checkpoint: the task begins anew");
-            files::remove(&folder)?;
-        }
         fs::create_dir_all(&folder)?;
         Ok(Self {
             task,
@@ -162,6 +156,19 @@ impl<'a> Checkpoints<'a> {
         report(list, outline.bytes());
         Ok(())
     }
+}
+
+/// Fills the folder with all files of the task's checkpoint, or with none.
+pub fn restore(task: &Task, blobs: &dyn Blobs, place: &Folder) -> io::Result<()> {
+    if task.checkpoint.len > 0
+        && let Err(error) = fill(task, blobs, place)
+    {
+        files::remove(&place.path().join(FOLDER))?;
+        return Err(io::Error::other(format!(
+            "cannot restore {FOLDER}/: {error}"
+        )));
+    }
+    Ok(())
 }
 
 fn fill(task: &Task, blobs: &dyn Blobs, place: &Folder) -> io::Result<()> {

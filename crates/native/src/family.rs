@@ -97,7 +97,7 @@ impl Member {
 }
 
 /// The sum of lines such as `MemTotal: 4 kB`. `None` if one is missing.
-pub fn bytes_in(file: &Path, fields: &[&str]) -> Option<u64> {
+fn bytes_in(file: &Path, fields: &[&str]) -> Option<u64> {
     let text = text_of(file);
     let bytes = fields.iter().map(|field| {
         let mut lines = text.lines();

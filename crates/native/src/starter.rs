@@ -13,7 +13,7 @@ use crate::{
     python::{Environments, Request},
     task::{Fault, Setup, Task},
     variables::{self, Variables},
-    watchdog::{self, Disk, Quota},
+    watchdog::{Disk, Quota},
 };
 use std::{fs, path::Path, process::Command};
 
@@ -69,9 +69,7 @@ impl Starter {
             python.show_in(&mut view);
         }
         let quota = Quota {
-            memory: task
-                .memory
-                .unwrap_or_else(|| watchdog::memory_share(needs.cores())),
+            memory: task.memory.unwrap_or(task.memory_share),
             disk: Some(Disk::new(view.scratch(), here, loan.disk)?),
         };
         let plan = Plan {

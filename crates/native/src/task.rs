@@ -55,6 +55,8 @@ pub struct Task {
     /// The most bytes that its processes may hold. Without it, a confined task gets the share of
     /// its cores, and any other has no limit.
     pub memory: Option<u64>,
+    /// That share, in bytes. It also bounds the installation of a borrower's packages.
+    pub memory_share: u64,
     /// The list of the files with which `checkpoint/` begins. Empty for a first run.
     pub checkpoint: Output,
     pub on_checkpoint: Option<OnCheckpoint>,

@@ -4,7 +4,7 @@
 //! So a thread measures, also while the processes are suspended or idle.
 
 use crate::{
-    family::{self, Family, Member},
+    family::{Family, Member},
     files,
     process::TICK,
     task::{FAILED, Fault},
@@ -160,13 +160,6 @@ impl Disk {
         };
         Err(Fault::Task(FAILED, why))
     }
-}
-
-/// The memory that goes with so many of this device's cores. A quarter stays with its owner.
-pub fn memory_share(cores: u16) -> u64 {
-    let total = family::bytes_in(Path::new("/proc/meminfo"), &["MemTotal"]).unwrap_or(1 << 30);
-    let all_cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-    total / 4 * 3 / all_cores * all_cores.min(cores.into())
 }
 
 fn free_bytes(folder: &Path) -> io::Result<u64> {

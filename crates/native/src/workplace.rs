@@ -2,7 +2,7 @@
 
 use crate::{
     OPEN_FOLDER,
-    checkpoints::Checkpoints,
+    checkpoints::{self, Checkpoints},
     confinement, files,
     folder::Folder,
     log::Log,
@@ -238,12 +238,20 @@ impl Workplace {
             self.folder
                 .write(&task.input_name, site.open(&task.stdin)?)?;
         }
+        match checkpoints::restore(task, &*site.blobs, &self.folder) {
+            Ok(()) => {}
+            Err(error) if task.setup.requester == site.me => {
+                site.remark(&format!("warning: {error}; the task begins anew"), streams)?;
+            }
+            // The requester's copy may be sound, and the checkpoints of a new run would replace it.
+            Err(error) => return Err(error.into()),
+        }
         let staging = site.dir.join(crate::FOLDER);
         let checkpoints = self
             .setup
             .native
             .checkpoints
-            .then(|| Checkpoints::restore(task, &*site.blobs, &self.folder, &staging))
+            .then(|| Checkpoints::new(task, &*site.blobs, &self.folder, &staging))
             .transpose()?;
         let is_resident = self.setup.native.resident;
         let len = task.stdin.len().to_le_bytes();

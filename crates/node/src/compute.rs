@@ -229,7 +229,7 @@ impl Compute {
         if let Some(requester) = peer.client_of(run) {
             self.exchange.restrict_tree(files, requester);
         }
-        self.checkpoints.on_saved(files);
+        self.checkpoints.on_saved(files, bytes);
         Input::Checkpointed { run, files, bytes }
     }
 
@@ -315,7 +315,7 @@ impl Compute {
                 job,
                 task,
                 checkpoint,
-            } => self.checkpoints.keep(job, *task, checkpoint.files),
+            } => self.checkpoints.keep(job, *task, checkpoint),
             Record::Submitted {
                 job,
                 origins,

@@ -25,6 +25,7 @@ mod socket;
 mod support;
 
 pub(crate) use binding::{is_foreign_journal, journal_context};
+pub(crate) use config::MEMORY;
 pub use config::{
     Config, ConfigError, DEFAULT_NETWORK, Provide, Sandbox, SandboxBackend, SandboxExecutor,
     Storage,

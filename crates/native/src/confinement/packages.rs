@@ -13,7 +13,7 @@ use crate::{
     python::{self, Request},
     task::{FAILED, Fault},
     variables::{self, Variables},
-    watchdog::{self, Disk, Quota},
+    watchdog::{Disk, Quota},
 };
 use std::{
     env,
@@ -137,7 +137,7 @@ impl Installer<'_> {
         };
         log.add(task, &[&plan.command, lines].concat())?;
         let quota = Quota {
-            memory: watchdog::memory_share(1).max(MEMORY_BYTES_MIN),
+            memory: task.memory_share.max(MEMORY_BYTES_MIN),
             disk: Some(Disk::new(plan.view.scratch(), &self.all, self.loan.disk)?),
         };
         let process = Process::confined(plan, quota)?;

@@ -2,7 +2,7 @@
 
 use crate::device::{Device, PATIENCE};
 use pocketmesh_native::{Lane, Task, loans::Loan};
-use pocketmesh_types::Output;
+use pocketmesh_types::{Output, PeerId};
 use std::sync::mpsc::sync_channel;
 
 fn from(checkpoint: Output, mut task: Task) -> Task {
@@ -33,10 +33,14 @@ pub fn a_task_that_saves_often_gets_whole_copies_and_continues() {
     }
 }
 
-pub fn a_lost_checkpoint_is_an_empty_folder() {
+pub fn a_lost_checkpoint_returns_the_task_or_warns_its_owner() {
     let device = Device::new();
-    let task = from(Output::of(b"lost"), device.confined("ls -A checkpoint"));
-    assert_eq!(device.run(task).unwrap(), "");
+    let [own, mut borrowed] =
+        [(); 2].map(|()| from(Output::of(b"lost"), device.confined("rmdir checkpoint")));
+    assert!(device.run(own).unwrap().contains("the task begins anew"));
+    borrowed.setup.requester = PeerId([2; 32]);
+    let error = device.end_of(borrowed).unwrap_err();
+    assert!(error.to_string().contains("cannot restore"), "{error}");
 }
 
 pub fn an_open_file_gets_a_warning_and_a_large_one_fails() {

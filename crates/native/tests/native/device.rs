@@ -96,6 +96,7 @@ impl Device {
             limits: Native::default_limits(),
             tap: None,
             memory: None,
+            memory_share: 1 << 30,
             checkpoint: Output::default(),
             on_checkpoint: None,
         }
@@ -132,7 +133,7 @@ impl Device {
         assert!(error.to_string().contains(what), "{error}");
     }
 
-    fn end_of(&self, task: Task) -> io::Result<Ended> {
+    pub fn end_of(&self, task: Task) -> io::Result<Ended> {
         self.runner.submit(0, Lane::Members, task);
         self.done.recv_timeout(PATIENCE).unwrap().1
     }

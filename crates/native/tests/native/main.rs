@@ -40,7 +40,7 @@ fn main() -> ExitCode {
     }
     let trials = trials![
         checkpoints::a_task_that_saves_often_gets_whole_copies_and_continues,
-        checkpoints::a_lost_checkpoint_is_an_empty_folder,
+        checkpoints::a_lost_checkpoint_returns_the_task_or_warns_its_owner,
         checkpoints::an_open_file_gets_a_warning_and_a_large_one_fails,
         confinement::each_forbidden_attempt_succeeds_only_unconfined,
         confinement::a_task_has_what_its_loan_names,

@@ -5,7 +5,7 @@ use crate::blobs::{access::for_requesters, trees};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Peer, compute::jobs::Jobs};
-use pocketmesh_types::{BlobId, Hash, JobId, Outcome, Output, TaskIndex};
+use pocketmesh_types::{BlobId, Checkpoint, Hash, JobId, Outcome, Output, TaskIndex};
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},
@@ -13,13 +13,21 @@ use std::{
 
 /// How long a peer may go on downloading a checkpoint that a newer one has replaced. *Guess*.
 const DOWNLOAD_MAX: Duration = Duration::from_secs(600);
+/// A large one gets more time, for a quarter of a DSL line. Otherwise none would ever arrive.
+const SLOWEST_BYTES_PER_SECOND: u64 = 32 << 10;
 
 /// Pins the newest checkpoint of each task, and discards the others.
 pub struct CheckpointBlobs {
     store: Store,
-    /// The list of each checkpoint that is not discarded yet, and when it was last needed.
-    known: Vec<(Output, Instant)>,
+    known: Vec<Known>,
     undelivered: Undelivered,
+}
+
+/// A checkpoint that is not discarded yet.
+struct Known {
+    files: Output,
+    bytes: u64,
+    needed: Instant,
 }
 
 /// What this device holds for the requesters of native tasks.
@@ -39,21 +47,29 @@ impl CheckpointBlobs {
         };
         for job in jobs.iter().filter(|job| job.is_running()) {
             for (&task, checkpoint) in job.checkpoints().saved() {
-                this.keep(&job.id(), task, checkpoint.files);
+                this.keep(&job.id(), task, checkpoint);
             }
         }
         this
     }
 
     /// A checkpoint has entered the store.
-    pub fn on_saved(&mut self, files: Output) {
-        self.known.push((files, Instant::now()));
+    pub fn on_saved(&mut self, files: Output, bytes: u64) {
+        self.known.push(Known {
+            files,
+            bytes,
+            needed: Instant::now(),
+        });
     }
 
     /// Keeps this checkpoint of a task of our own in place of the last, also through a power cut.
-    pub fn keep(&mut self, job: &JobId, task: TaskIndex, files: Output) {
+    pub fn keep(&mut self, job: &JobId, task: TaskIndex, checkpoint: &Checkpoint) {
+        let files = checkpoint.files;
+        if files.is_empty() {
+            return self.release(job, task);
+        }
         self.pin_only(owner(job, task), &blobs_of(&self.store, files));
-        self.on_saved(files);
+        self.on_saved(files, checkpoint.bytes);
         let store = self.store.clone();
         spawn_blocking(move || {
             let mut blobs = blobs_of(&store, files).into_iter();
@@ -78,14 +94,15 @@ impl CheckpointBlobs {
 
     /// Discards the checkpoints that are no longer pinned. They would push useful blobs out.
     pub fn sweep(&mut self, is_serving: bool) {
-        let outdated = self.known.extract_if(.., |(files, needed)| {
-            if self.store.is_pinned(files.id) {
-                *needed = Instant::now();
+        let outdated = self.known.extract_if(.., |known| {
+            if self.store.is_pinned(known.files.id) {
+                known.needed = Instant::now();
                 return false;
             }
-            !is_serving || needed.elapsed() > DOWNLOAD_MAX
+            let transfer = Duration::from_secs(known.bytes / SLOWEST_BYTES_PER_SECOND);
+            !is_serving || known.needed.elapsed() > DOWNLOAD_MAX.max(transfer)
         });
-        for (files, _) in outdated {
+        for Known { files, .. } in outdated {
             let store = self.store.clone();
             spawn_blocking(move || {
                 let mut blobs = blobs_of(&store, files).into_iter();
@@ -112,10 +129,8 @@ impl Undelivered {
         let mut all = Self::default();
         let leases = peer.taken_leases().map(|(_, lease)| lease);
         for lease in leases.filter(|lease| lease.terms().job().is_native()) {
-            for task in lease.backlog().tasks() {
-                let newest = lease.backlog().report(task, Duration::ZERO).checkpoint;
-                all.checkpoints.extend(newest.map(|it| it.files));
-            }
+            all.checkpoints
+                .extend(lease.backlog().checkpoints().map(|it| it.files));
             for task in lease.results().undelivered_tasks() {
                 let result = lease.results().claimed(task);
                 all.outcomes.extend(result.map(|it| it.outcome));

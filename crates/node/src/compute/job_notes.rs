@@ -6,7 +6,10 @@ use pocketmesh_protocol::{
     End, Inputs, ReduceError,
     compute::{Event, LeaseEnded, jobs::Jobs},
 };
-use pocketmesh_types::{JobId, Output, PeerId, Price, TaskIndex, text::count};
+use pocketmesh_types::{
+    JobId, Output, PeerId, Price, TaskIndex,
+    text::{count, span},
+};
 use pocketmesh_wire::message::{DeclineReason, EndReason};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -147,6 +150,7 @@ pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
         | Event::Refuted { .. }
         | Event::Convicted { .. }
         | Event::NotConvicted { .. }
+        | Event::CheckpointLost { .. }
         | Event::NotDeterministic { .. } => return describe_task(event, jobs),
         Event::BudgetSpent { job } => (
             job,
@@ -194,6 +198,17 @@ fn describe_task(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
         }
         Event::NotDeterministic { job, task } => {
             let text = "two executions here had different outcomes: nobody is to blame".to_owned();
+            (job, task, text)
+        }
+        Event::CheckpointLost {
+            job,
+            task,
+            progress,
+        } => {
+            let text = format!(
+                "no worker could continue from its checkpoint, so it begins anew and loses {}",
+                span(*progress)
+            );
             (job, task, text)
         }
         _ => return None,

@@ -2,7 +2,7 @@
 
 use super::input_paths::Namer;
 use super::runner::{Fault, Finished, not_stored};
-use crate::blobs::trees;
+use crate::{blobs::trees, home::MEMORY};
 use pocketmesh_blobs::{Durability, Store};
 use pocketmesh_native::{
     self as native, Blobs, Ended, Lane, Runner, Setup, Task, consent, loans::Loan,
@@ -14,6 +14,8 @@ use std::{
     collections::BTreeSet,
     io::{self, Read},
     path::{Path, PathBuf},
+    sync::LazyLock,
+    thread,
 };
 use tokio::sync::mpsc;
 
@@ -99,6 +101,7 @@ impl NativeRuns {
             });
         };
         let task = Task {
+            memory_share: memory_share(native.needs.cores()),
             job,
             setup: Setup {
                 requester,
@@ -131,6 +134,13 @@ pub fn is_lent(peer: &Peer, run: RunId) -> bool {
     let id = peer.lease_of(run);
     peer.taken_leases()
         .any(|(&it, lease)| Some(it) == id && lease.terms().is_loan())
+}
+
+/// The memory that goes with so many of this device's cores. A quarter stays with its owner.
+fn memory_share(cores: u16) -> u64 {
+    static ALL_CORES: LazyLock<u64> =
+        LazyLock::new(|| thread::available_parallelism().map_or(1, |cores| cores.get() as u64));
+    MEMORY.unwrap_or(1 << 30) / 4 * 3 / *ALL_CORES * ALL_CORES.min(cores.into())
 }
 
 fn fault_of(error: io::Error) -> Fault {

@@ -376,7 +376,7 @@ impl Provide {
 }
 
 /// The memory that this process and its children may use, in bytes.
-static MEMORY: LazyLock<Option<u64>> =
+pub(crate) static MEMORY: LazyLock<Option<u64>> =
     LazyLock::new(|| pocketmesh_device::total_memory("/".as_ref()));
 
 /// An upgrade neither lets a denied runtime in nor shuts an allowed one out.

@@ -1,6 +1,7 @@
 //! What the service of computing reports for the log.
 
 use super::record::{End, ReduceError};
+use core::time::Duration;
 use pocketmesh_types::{JobId, LeaseId, OfferId, PeerId, Price, TaskIndex};
 use pocketmesh_wire::message::{DeclineReason, EndReason, Needs, Refusal, Standing};
 
@@ -121,6 +122,13 @@ pub enum Event {
         requester: PeerId,
         job: JobId,
         task: TaskIndex,
+    },
+    /// Workers cannot continue a task from its checkpoint, so it begins anew.
+    CheckpointLost {
+        job: JobId,
+        task: TaskIndex,
+        /// How long the task had run until that checkpoint.
+        progress: Duration,
     },
 }
 

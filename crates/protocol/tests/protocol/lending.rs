@@ -8,9 +8,9 @@ use crate::{
 use pocketmesh_protocol::{
     End, Input, Inputs, Item, JobOptions, TrustOptions,
     admission::Admission,
-    compute::{self, NativeRun, status::WaitReason},
+    compute::{self, Event, NativeRun, NoOutcome, status::WaitReason},
 };
-use pocketmesh_types::{Bytes, JobSpec, Native, Output, PeerId, TaskInput};
+use pocketmesh_types::{Bytes, JobId, JobSpec, Native, Output, PeerId, TaskInput};
 
 /// A borrower, and lenders of two cores that it trusts. A task takes about 1,000 s.
 fn lab(lenders: usize) -> (World, PeerId, Vec<PeerId>) {
@@ -230,6 +230,57 @@ fn a_checkpoint_outlives_its_devices_and_confines_every_later_run() {
     world.finish(owner, id, seconds(1_500));
     assert!(world.finals(owner, id)[&0].trusted.is_some());
     assert!(world.shown(owner, id).checkpoints().saved().is_empty());
+}
+
+/// The last run on this device ends without an outcome, so many times.
+fn fail(world: &mut World, at: PeerId, times: usize) {
+    for _ in 0..times {
+        let run = last_run(world, at).run.run;
+        let ended = vec![(run, Err(NoOutcome::HostFailed))];
+        world.tell(at, compute::Input::ExecutionsFinished(ended));
+        world.run_for(seconds(10));
+    }
+}
+
+fn losses(world: &World, owner: PeerId) -> usize {
+    world.events(owner, |it| matches!(it, Event::CheckpointLost { .. }))
+}
+
+/// A borrower, its lender, and their job of one task with checkpoints, which has begun.
+fn saving() -> (World, PeerId, PeerId, JobId) {
+    let (mut world, owner, lenders) = lab(1);
+    // The model does not know of the failures, and keeps a slot for each.
+    world.node_mut(lenders[0]).slots = 16;
+    let job = long(1, |it| it.checkpoints = true);
+    let id = world.submit_with(owner, &job, Inputs::None, None, with_own_slot());
+    world.run_for(seconds(60));
+    (world, owner, lenders[0], id)
+}
+
+#[test]
+fn a_checkpoint_that_fails_three_times_is_lost_once_and_its_owner_is_told() {
+    let (mut world, owner, lender, id) = saving();
+    save(&mut world, lender, "first");
+    fail(&mut world, lender, 3);
+    assert_eq!(losses(&world, owner), 1);
+    assert!(last_run(&world, lender).checkpoint.is_empty());
+    save(&mut world, lender, "anew");
+    fail(&mut world, lender, 3);
+    assert_eq!(world.finals(owner, id)[&0].outcome, None);
+}
+
+#[test]
+fn a_checkpoint_stays_while_its_task_advances_or_its_owner_can_continue() {
+    let (mut world, owner, lender, _) = saving();
+    save(&mut world, lender, "first");
+    fail(&mut world, lender, 2);
+    let saved = save(&mut world, lender, "second");
+    fail(&mut world, lender, 2);
+    assert_eq!(last_run(&world, lender).checkpoint, saved);
+    allow(&mut world, owner, &[owner]);
+    fail(&mut world, lender, 1);
+    assert_eq!(last_run(&world, owner).checkpoint, saved);
+    assert_eq!(losses(&world, owner), 0);
 }
 
 #[test]

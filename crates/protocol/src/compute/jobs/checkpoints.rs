@@ -1,11 +1,15 @@
 //! How far the tasks of a native job have come. specs/native.md §5.
 
 use crate::{
-    compute::{Effect, Record},
+    compute::{Effect, Event, Record},
     context::Context,
     input::Item,
 };
-use alloc::{collections::BTreeMap, vec, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec,
+    vec::Vec,
+};
 use core::time::Duration;
 use pocketmesh_types::{Checkpoint, Instant, JobId, Output, PeerId, TaskIndex};
 
@@ -18,6 +22,10 @@ pub struct Checkpoints {
     fetching: BTreeMap<TaskIndex, Checkpoint>,
     /// When each run on this device began, and with how much progress.
     own: BTreeMap<TaskIndex, (Instant, Duration)>,
+    /// The tasks that have saved other files since a worker last returned them.
+    advanced: BTreeSet<TaskIndex>,
+    /// The tasks that have begun anew. Each does that once, or a hopeless one would never end.
+    lost: BTreeSet<TaskIndex>,
 }
 
 impl Checkpoints {
@@ -27,6 +35,8 @@ impl Checkpoints {
             saved: BTreeMap::new(),
             fetching: BTreeMap::new(),
             own: BTreeMap::new(),
+            advanced: BTreeSet::new(),
+            lost: BTreeSet::new(),
         }
     }
 
@@ -105,13 +115,25 @@ impl Checkpoints {
         }
     }
 
-    /// Workers cannot get the files of a task's checkpoint. Returns whether it had any.
-    pub fn lose(&mut self, task: TaskIndex) -> bool {
-        let saved = self.saved.get_mut(&task);
-        let Some(saved) = saved.filter(|saved| !saved.files.is_empty()) else {
+    /// A worker has returned a task. Returns whether it has advanced since that last happened.
+    pub fn on_returned(&mut self, task: TaskIndex) -> bool {
+        self.advanced.remove(&task)
+    }
+
+    /// Workers cannot continue from a task's checkpoint. Returns whether the task begins anew.
+    pub fn lose(&mut self, context: &mut Context, task: TaskIndex) -> bool {
+        let has_files = self.of(task).is_some_and(|saved| !saved.files.is_empty());
+        if !has_files || !self.lost.insert(task) {
             return false;
-        };
-        *saved = Checkpoint::after(Duration::ZERO, Output::default(), 0, saved.lender);
+        }
+        context.notify(Event::CheckpointLost {
+            job: self.job,
+            task,
+            progress: self.progress_of(task),
+        });
+        // The lender stays on record: an absent worker may still deliver a run with its files.
+        let empty = Checkpoint::after(Duration::ZERO, Output::default(), 0, self.lender_of(task));
+        self.store(context, task, empty);
         true
     }
 
@@ -127,6 +149,8 @@ impl Checkpoints {
     pub fn release(&mut self, context: &mut Context, task: TaskIndex) {
         self.own.remove(&task);
         self.fetching.remove(&task);
+        self.advanced.remove(&task);
+        self.lost.remove(&task);
         if self.saved.remove(&task).is_some() {
             let job = self.job;
             context.emit(Effect::ReleaseCheckpoint { job, task });
@@ -152,6 +176,16 @@ impl Checkpoints {
         }
         // A lender's files can take over the run that reads them, and so all later checkpoints.
         checkpoint.lender = checkpoint.lender.or(self.lender_of(task));
+        if self
+            .of(task)
+            .is_none_or(|saved| saved.files != checkpoint.files)
+        {
+            self.advanced.insert(task);
+        }
+        self.store(context, task, checkpoint);
+    }
+
+    fn store(&mut self, context: &mut Context, task: TaskIndex, checkpoint: Checkpoint) {
         self.saved.insert(task, checkpoint);
         // Nothing waits for this record. Without it, a task only repeats more.
         let job = self.job;

@@ -161,6 +161,12 @@ impl Backlog {
         Some(self.saved.get(&task)?.first)
     }
 
+    /// The newest checkpoint of each task, if its files are here.
+    pub fn checkpoints(&self) -> impl Iterator<Item = Checkpoint> {
+        let here = self.saved.values().filter(|it| !it.is_being_fetched);
+        here.map(|it| it.last.unwrap_or(it.first))
+    }
+
     /// A task has saved these files, after it `ran` here for so long.
     pub fn on_checkpoint(&mut self, task: TaskIndex, ran: Duration, files: Output, bytes: u64) {
         let saved = self.saved.entry(task).or_default();

@@ -212,6 +212,10 @@ impl Job {
                 if let Some(granted) = self.roster.get_mut(&lease) {
                     granted.add_returned(context.now);
                 }
+                // A task of days may meet many failures, and get further between them.
+                if self.checkpoints.on_returned(task) {
+                    self.tally.open(task).forget_returns();
+                }
                 if self.tally.add_returned(task) {
                     self.take_over(context, task);
                 }
@@ -236,16 +240,16 @@ impl Job {
     }
 
     /// Workers have returned a task too often, so this device runs it if it may.
-    fn take_over(&mut self, context: &Context, task: TaskIndex) {
+    fn take_over(&mut self, context: &mut Context, task: TaskIndex) {
         if !self.spec.is_native() {
             self.run_here(task);
-        } else if self.checkpoints.lose(task) {
-            // The disk may have lost its files. The task can still begin anew.
-            self.tally.open(task).forget_returns();
-        } else if self.seating().may_run_here(context) && self.tally.may_take_here(task) {
+        } else if self.seating().may_run_here(context) && self.seating().may_take_here(task) {
             // No worker gets a task that this device has taken, so it has only one outcome.
             self.tally.take_here(task);
             self.own_runs.request(task);
+        } else if self.checkpoints.lose(context, task) {
+            // The disk may have lost its files.
+            self.tally.open(task).forget_returns();
         } else {
             let why = b"no member could finish it: see `pocketmesh doctor` and the log there\n";
             self.finals().give_up(task, Some(Bytes(why.into())));

@@ -111,6 +111,13 @@ impl Seating<'_> {
             && context.consent.covers(&context.config.me, self.spec)
     }
 
+    /// Whether this task suits this device. One with a lender's checkpoint needs confinement.
+    pub fn may_take_here(&self, task: TaskIndex) -> bool {
+        let can_confine = self.own_runs.fitness() == Fitness::All;
+        self.tally.may_take_here(task)
+            && (can_confine || self.checkpoints.lender_of(task).is_none())
+    }
+
     /// This device lacks something that a native task needs, so the task waits for another.
     pub fn on_unfit(&mut self, context: &mut Context, task: TaskIndex) {
         self.own_runs
@@ -171,11 +178,7 @@ impl Seating<'_> {
         {
             return Some(task);
         }
-        let can_confine = self.own_runs.fitness() == Fitness::All;
-        let may_take = |task: &TaskIndex| {
-            self.tally.may_take_here(*task)
-                && (can_confine || self.checkpoints.lender_of(*task).is_none())
-        };
+        let may_take = |task: &TaskIndex| self.may_take_here(*task);
         let mut open = self.tally.wanting().iter().copied();
         open.find(may_take)
             .or_else(|| {

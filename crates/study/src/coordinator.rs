@@ -76,6 +76,8 @@ struct Waiting {
     answered: u32,
     /// Whether it knows the extended form of the terms.
     is_extended: bool,
+    /// Whether it has said that it reads delicate columns exactly.
+    is_exact: bool,
     channel: Channel,
 }
 
@@ -141,7 +143,8 @@ pub async fn serve(
     // By their hashes, so that the time tells nothing.
     let study = find(hello.study)
         .filter(|study| Hash::of(&study.invitation.secret.0) == Hash::of(&hello.secret.0));
-    let is_extended = matches!(hello.purpose, Purpose::AttendExtended { .. });
+    let is_exact = matches!(hello.purpose, Purpose::AttendExact { .. });
+    let is_extended = is_exact || matches!(hello.purpose, Purpose::AttendExtended { .. });
     let call = match (study, hello.purpose) {
         (None, _) => Call::Over,
         // A study counts as over while its last round is still under way.
@@ -162,12 +165,18 @@ pub async fn serve(
             tracing::warn!(study = %study.terms.name, holder = %from, "a holder needs a newer release");
             Call::Over
         }
-        (Some(study), Purpose::Attend { answered } | Purpose::AttendExtended { answered }) => {
+        (
+            Some(study),
+            Purpose::Attend { answered }
+            | Purpose::AttendExtended { answered }
+            | Purpose::AttendExact { answered },
+        ) => {
             if study.present().len() < 2 * limits::HOLDERS_MAX {
                 study.unmark_spent(from).await?;
                 let waiting = Waiting {
                     answered,
                     is_extended,
+                    is_exact,
                     channel,
                 };
                 study.waiting.lock().insert(from, waiting);
@@ -331,6 +340,7 @@ impl Study {
             if self.begun() == 0 && self.basic.is_some() {
                 self.learner.lock().is_basic = holders.values().any(|holder| !holder.is_extended);
             }
+            self.learner.lock().may_be_inexact |= holders.values().any(|holder| !holder.is_exact);
             let holders = holders
                 .into_iter()
                 .map(|(holder, waiting)| (holder, waiting.channel))

@@ -410,6 +410,7 @@ fn columns(written: &BTreeMap<Spanned<String>, WrittenKind>) -> Result<Vec<Colum
             name,
             kind: kind.clone(),
             role: (kind != Kind::Text).then_some(Role::Counted),
+            is_delicate: kind.is_delicate(),
         }));
     }
     Ok(columns)

@@ -313,8 +313,10 @@ impl Participant {
         let terms = &self.terms;
         let activity = self.measure();
         let mut session = Session::new(self, &activity);
-        // Only a coordinator that writes extended terms knows the first purpose.
-        let purpose = if terms.is_extended() {
+        // The terms show which purposes their coordinator knows.
+        let purpose = if terms.columns.iter().any(|column| column.is_delicate) {
+            Purpose::AttendExact { answered }
+        } else if terms.is_extended() {
             Purpose::AttendExtended { answered }
         } else {
             Purpose::Attend { answered }

@@ -75,6 +75,9 @@ pub struct Learner {
     /// Whether a holder of the first round has made the study fall back on [`Terms::basic`].
     #[serde(default)]
     pub(crate) is_basic: bool,
+    /// Whether a holder of any round has not said that it reads delicate columns exactly.
+    #[serde(default)]
+    pub(crate) may_be_inexact: bool,
     /// Of a regression by Newton's method, from its first sum on.
     pub(crate) fit: Option<Fit>,
     #[serde(default)]
@@ -100,6 +103,7 @@ impl Learner {
             moments: Vec::new(),
             report,
             is_basic: false,
+            may_be_inexact: false,
             fit: None,
             cells: Average::default(),
         }

@@ -101,6 +101,10 @@ pub enum Purpose {
     Resume {
         received: u64,
     },
+    /// Like `AttendExtended`, and it reads the delicate columns of the terms exactly.
+    AttendExact {
+        answered: u32,
+    },
 }
 
 /// The coordinator's answer to a [`Hello`].

@@ -44,6 +44,7 @@ pub(crate) fn warnings(terms: &Terms, learner: &Learner) -> Vec<String> {
         }
     }
     warnings.extend(learner.is_basic.then(|| BASIC.into()));
+    warnings.extend(misread(terms).filter(|_| learner.may_be_inexact));
     warnings.extend(misfits(&report.cells));
     warnings
 }
@@ -67,6 +68,16 @@ fn unconverged(learner: &Learner) -> String {
         Some(names) => format!("the fit has not converged for {names}: {advice}"),
         None => format!("the fit has not converged: {advice}"),
     }
+}
+
+fn misread(terms: &Terms) -> Option<String> {
+    let delicate = terms.columns.iter().filter(|column| column.is_delicate);
+    Some(format!(
+        "the result may be wrong, because a holder's older release can misread {}: it rounds \
+         numbers to seven digits, and takes the code 1.10 for 1.1; ask all to update, and repeat \
+         the study",
+        list(delicate.map(|column| column.name.clone()))?
+    ))
 }
 
 fn misfits(cells: &[Figure]) -> Option<String> {

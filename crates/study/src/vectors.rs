@@ -127,6 +127,7 @@ async fn the_stream_has_its_golden_bytes() {
         ),
         ("hello-spent", Purpose::Spent),
         ("hello-resume", Purpose::Resume { received: 300 }),
+        ("hello-attend-exact", Purpose::AttendExact { answered: 300 }),
     ] {
         vectors
             .add(

@@ -5,7 +5,7 @@ import shlex
 import shutil
 
 import pytest
-from lab import get, write
+from lab import Lab, get, write
 from sites import Site, edge
 
 SCRIPT = "".join(f"export const value{it} = 1;\n" for it in range(500))
@@ -187,3 +187,22 @@ def test_a_port_never_passes_to_another_site(lab):
     second = Site(server, [server], {"index.html": "2"}, label="second")
     assert second.own(server).endswith(f":8080/{second.name}/")
     assert server.json("edge", "list")["findings"][0]["code"] == "no_site_port"
+
+
+def test_no_secret_of_a_rule_file_reaches_an_edge(lab: Lab) -> None:
+    server = edge(lab)
+    names = "_headers", "_redirects", "_redirects.gz", "docs/_redirects", "netlify.toml"
+    files = dict.fromkeys(names, "/old /new # sesame")
+    Site(lab.peer(), [server], files | {"index.html": "front"})
+    held = b"".join(it.read_bytes() for it in server.home.glob("site*/**/*") if it.is_file())
+    assert b"/old /new" in held and b"sesame" not in held
+
+
+def test_a_netlify_file_above_the_folder_is_reviewed(site: Site) -> None:
+    rule = '[[headers]]\nfor = "/*"\n'
+    write(site.folder.parent, {"netlify.toml": rule, "other/index.html": ""})
+    assert "../netlify.toml are ignored" in update(site, {})
+    rule += 'values.Basic-Auth = "ana:sesame"\n'
+    for folder, code in {site.folder.name: 2, "other": 0}.items():
+        write(site.folder.parent, {"netlify.toml": f'{rule}[build]\npublish = "{folder}"'})
+        site.owner.cli("site", "publish", site.folder, "--as", site.label, code=code)

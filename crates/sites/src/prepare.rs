@@ -98,9 +98,6 @@ impl Preparation {
             if Review::wants(path) && (1..=rules::REVIEWED_BYTES_MAX).contains(&file.len) {
                 review.read(path, &self.shelf.store.get(file.id, file.len)?);
             }
-            if rules::is_rule_file(path) {
-                self.additions.unserved.insert(path.clone());
-            }
         }
         review.refusal().map(Error::Invalid).map_or(Ok(()), Err)
     }
@@ -148,7 +145,10 @@ impl Preparation {
 
     fn find_stale(&mut self, draft: &Version) -> Result<()> {
         let mut stale = Vec::new();
-        for (path, &plain) in draft.own_files() {
+        for (path, &plain) in draft
+            .own_files()
+            .filter(|(path, _)| !rules::is_rule_file(path))
+        {
             for coding in Coding::ALL {
                 let path = coding.path_of(path);
                 if let Some(&packed) = draft.files.get(&path)
@@ -187,11 +187,28 @@ impl Preparation {
         Ok(())
     }
 
+    /// The owner's files, of whose rule files only the rules remain.
+    fn public_files(&mut self, draft: &Version) -> Result<Vec<File>> {
+        let mut files = Vec::new();
+        for (path, &file) in draft.own_files() {
+            let content = match path.as_str() {
+                rules::HEADERS | rules::REDIRECTS if (1..=rules::BYTES_MAX).contains(&file.len) => {
+                    self.additions.unserved.insert(path.clone());
+                    let bytes = self.shelf.store.get(file.id, file.len)?;
+                    self.put(rules::public_form(path, &bytes).as_bytes())?
+                }
+                // Edges read neither a compressed form nor a file that is too long.
+                _ if rules::is_rule_file(path) => continue,
+                _ => file,
+            };
+            let path = path.clone();
+            files.push(File { path, content });
+        }
+        Ok(files)
+    }
+
     fn trees(&mut self, draft: &Version) -> Result<Vec<Output>> {
-        let mut files = Vec::from_iter(draft.own_files().map(|(path, &content)| File {
-            path: path.clone(),
-            content,
-        }));
+        let mut files = self.public_files(draft)?;
         let mut left_out = Vec::new();
         for file in self.additions.files(self.put(b"")?) {
             if files.len() < limits::SITE_FILES_MAX && tree::is_path(&file.path) {

@@ -13,7 +13,7 @@ mod tests;
 pub(crate) use headers::Headers;
 pub(crate) use pattern::Place;
 pub(crate) use redirects::{Action, Redirects};
-pub use review::{REVIEWED_BYTES_MAX, Review};
+pub use review::{NETLIFY, REVIEWED_BYTES_MAX, Review};
 
 use crate::media::Coding;
 use std::collections::BTreeSet;
@@ -45,12 +45,7 @@ impl Rules {
     pub fn read(&mut self, name: &str, bytes: &[u8]) -> Reading {
         let mut reading = Reading::default();
         let Reading { followed, faults } = &mut reading;
-        let text = if bytes.len() as u64 > BYTES_MAX {
-            Err(format!("shorten it to {} KiB", BYTES_MAX >> 10))
-        } else {
-            pocketmesh_text::clean(bytes).map_err(|fault| fault.to_string())
-        };
-        let text = text.map_err(|why| faults.push(format!("{name} is ignored: {why}")));
+        let text = text_of(bytes).map_err(|why| faults.push(format!("{name} is ignored: {why}")));
         let mut lines = lines(text.as_deref().unwrap_or_default());
         for (line, number) in lines.by_ref().take(LINES_MAX) {
             let added = match name {
@@ -69,6 +64,45 @@ impl Rules {
         }
         reading
     }
+}
+
+/// What is published of one of the two files: only the rules that edges follow. Anybody can fetch
+/// it, and comments and ignored lines may hold secrets.
+pub(crate) fn public_form(name: &str, bytes: &[u8]) -> String {
+    let followed = Rules::default().read(name, bytes).followed;
+    let text = text_of(bytes).unwrap_or_default();
+    let mut rules = lines(&text)
+        .filter_map(|(line, number)| followed.contains(&number).then_some(line))
+        .peekable();
+    let mut kept = Vec::new();
+    while let Some(line) = rules.next() {
+        if name == REDIRECTS {
+            kept.push(Vec::from_iter(words(line)).join(" "));
+        } else if !is_path(line) || rules.peek().is_some_and(|next| !is_path(next)) {
+            kept.push(line.into());
+        }
+    }
+    kept.join("\n")
+}
+
+fn text_of(bytes: &[u8]) -> Result<String, String> {
+    let text = pocketmesh_text::clean(bytes).map_err(|fault| fault.to_string())?;
+    // Edges get it in UTF-8, which can be longer.
+    if bytes.len().max(text.len()) as u64 > BYTES_MAX {
+        return Err(format!("shorten it to {} KiB", BYTES_MAX >> 10));
+    }
+    Ok(text)
+}
+
+/// Whether a line of `_headers` begins a block.
+fn is_path(line: &str) -> bool {
+    line.starts_with('/') || pattern::split_scheme(line).is_some() || !line.contains([':', '!'])
+}
+
+/// Those before any comment.
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    line.split_whitespace()
+        .take_while(|it| !it.starts_with('#'))
 }
 
 /// With their numbers, and without comments.

@@ -46,10 +46,7 @@ impl Action {
 
 impl Redirects {
     pub(super) fn add(&mut self, line: &str) -> Result<(), &'static str> {
-        let words = line
-            .split_whitespace()
-            .take_while(|it| !it.starts_with('#'));
-        let (from, to, status) = match Vec::from_iter(words)[..] {
+        let (from, to, status) = match Vec::from_iter(super::words(line))[..] {
             [from, to] => (from, to, "301"),
             [from, to, status] => (from, to, status),
             _ => return Err("write FROM TO STATUS, without conditions"),

@@ -4,10 +4,8 @@
 //! line, which may have a password.
 
 use super::{
-    HEADERS, Place, REDIRECTS, Reading, Rules,
-    headers::is_protective,
-    is_rule_file, lines,
-    pattern::{Pattern, split_scheme},
+    HEADERS, Place, REDIRECTS, Reading, Rules, headers::is_protective, is_path, is_rule_file,
+    lines, pattern::Pattern, words,
 };
 use crate::http::path;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +13,7 @@ use unicode_normalization::UnicodeNormalization;
 
 /// A file that is too long for edges may still ask for protection.
 pub const REVIEWED_BYTES_MAX: u64 = 64 << 20;
-const NETLIFY: &str = "netlify.toml";
+pub const NETLIFY: &str = "netlify.toml";
 const APACHE: &str = ".htaccess";
 /// Where browsers give up.
 const HOPS_MAX: usize = 20;
@@ -50,7 +48,7 @@ impl Review {
         [HEADERS, REDIRECTS, NETLIFY, APACHE].contains(&split(path).1)
     }
 
-    /// Reads a file that it [wants](Self::wants).
+    /// Reads a file that it [wants](Self::wants). The path of one above the site begins with `../`.
     pub fn read(&mut self, path: &str, bytes: &[u8]) {
         let Reading { followed, faults } = if is_rule_file(path) {
             self.rules.read(path, bytes)
@@ -62,7 +60,13 @@ impl Review {
             pocketmesh_text::clean(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into());
         let (folder, name) = split(path);
         let has_sections = text.to_lowercase().contains("<files");
-        let everything = format!("/{folder}*");
+        if name == NETLIFY && lines(&text).any(|(line, _)| begins_netlify_rule(line)) {
+            self.notes.push(format!(
+                "the rules of {path} are ignored, even those that protect pages: move them to \
+                 {HEADERS} and {REDIRECTS}"
+            ));
+        }
+        let everything = format!("/{}*", folder.trim_start_matches("../"));
         let mut scope = everything.as_str();
         for (line, number) in lines(&text) {
             if name == REDIRECTS || name == HEADERS && is_path(line) {
@@ -172,18 +176,9 @@ fn split(path: &str) -> (&str, &str) {
     path.split_at(path.rfind('/').map_or(0, |at| at + 1))
 }
 
-fn is_path(line: &str) -> bool {
-    line.starts_with('/') || split_scheme(line).is_some() || !line.contains([':', '!'])
-}
-
 /// Cloudflare's own hosts, at which no edge serves.
 fn is_preview(pattern: &str) -> bool {
     pattern.contains(".pages.dev/") || pattern.contains(".workers.dev/")
-}
-
-fn words(line: &str) -> impl Iterator<Item = &str> {
-    line.split_whitespace()
-        .take_while(|it| !it.starts_with('#'))
 }
 
 fn asks_for_login(name: &str, line: &str) -> bool {
@@ -210,6 +205,13 @@ fn asks_for_login(name: &str, line: &str) -> bool {
         .iter()
         .any(|it| dense.starts_with(it)),
     }
+}
+
+fn begins_netlify_rule(line: &str) -> bool {
+    let key = line.trim_start_matches(['[', ' ']);
+    ["headers", "redirects", "edge_functions"]
+        .iter()
+        .any(|it| key.starts_with(it))
 }
 
 fn denies(line: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Rule files as people write them for other hosts. specs/guides/site-rules.md.
 
-use super::{HEADERS, Place, REDIRECTS, Review, Rules};
+use super::{HEADERS, Place, REDIRECTS, Review, Rules, public_form};
 use crate::hashed;
 
 fn review(name: &str, text: impl AsRef<[u8]>) -> Review {
@@ -152,5 +152,24 @@ fn words_are_no_hash() {
     }
     for end in ["BUKvEFiA.js", "D-x3_k9Q.css", "Cq7xT2mZ.png", "5XK2QZ7A.js"] {
         assert!(hashed::is(&format!("assets/a-{end}")), "{end}");
+    }
+}
+
+#[test]
+fn only_the_rules_that_edges_follow_are_published() {
+    for (name, text, expected) in [
+        (
+            REDIRECTS,
+            "# sesame\n/a  /b#top # sesame\n/api https://a.org/sesame 200",
+            "/a /b#top",
+        ),
+        (
+            HEADERS,
+            "/sesame\nSet-Cookie: sesame\n/*\n X-A: 1\n ! X-B\nsesame\nX-C: sesame",
+            "/*\nX-A: 1\n! X-B",
+        ),
+    ] {
+        assert_eq!(public_form(name, text.as_bytes()), expected);
+        assert_eq!(public_form(name, expected.as_bytes()), expected);
     }
 }

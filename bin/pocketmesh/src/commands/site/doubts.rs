@@ -10,15 +10,20 @@ use crate::{
 };
 use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
 use pocketmesh_node::{site_hashed, site_rules};
-use std::{fs::File, io::Read, path::Path};
+use std::{
+    fs::{self, File},
+    io::Read,
+    path::{Path, PathBuf},
+};
 
 const PROJECT: &str = "package.json";
 
 /// Names each rule that edges will not follow, and fails if one was meant to protect a page.
 pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
     let mut review = site_rules::Review::new(folder.files.keys());
+    let above = netlify_file_above(dir);
     // A `.htaccess` is left out, unlike the files that it protects.
-    for path in folder.files.keys().chain(&folder.left_out) {
+    for path in folder.files.keys().chain(&folder.left_out).chain(&above) {
         let place = dir.join(path);
         if site_rules::Review::wants(path) && place.is_file() {
             let mut bytes = Vec::new();
@@ -35,6 +40,32 @@ pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
         output::note(one_line(note));
     }
     review.refusal().map(Error::usage).map_or(Ok(()), Err)
+}
+
+/// The path from `dir` to the `netlify.toml` of its project, unless that is for another folder.
+fn netlify_file_above(dir: &Path) -> Option<String> {
+    let dir = dir.canonicalize().ok()?;
+    let mut above = dir.ancestors().enumerate().skip(1);
+    let (levels, top) = above.find(|(_, it)| it.join(site_rules::NETLIFY).is_file())?;
+    netlify_folder(top)
+        .is_none_or(|it| dir.starts_with(&it) || it.starts_with(&dir))
+        .then(|| "../".repeat(levels) + site_rules::NETLIFY)
+}
+
+/// The folder that the `netlify.toml` in `top` publishes, if it names one that exists.
+fn netlify_folder(top: &Path) -> Option<PathBuf> {
+    let text = fs::read_to_string(top.join(site_rules::NETLIFY)).ok()?;
+    let file: toml::Table = text.parse().ok()?;
+    let setting = |key: &str| {
+        Some(
+            file.get("build")?
+                .get(key)?
+                .as_str()?
+                .trim_start_matches('/'),
+        )
+    };
+    let base = top.join(setting("base").unwrap_or_default());
+    base.join(setting("publish")?).canonicalize().ok()
 }
 
 /// Warns of an update that looks like the wrong folder, and returns whether it has.

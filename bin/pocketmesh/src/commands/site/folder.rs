@@ -2,7 +2,10 @@
 
 use crate::{exit::Error, terminal::one_line};
 use glob::Pattern;
-use pocketmesh_node::{Home, site_rules::is_rule_file};
+use pocketmesh_node::{
+    Home,
+    site_rules::{NETLIFY, is_rule_file},
+};
 use pocketmesh_types::{limits, size::Size, tree};
 use std::{
     collections::BTreeMap,
@@ -15,7 +18,8 @@ pub const INDEX: &str = "index.html";
 pub const LISTING_START: &str =
     "<!doctype html>\n<meta name=\"viewport\" content=\"width=device-width\">\n<title>/";
 /// Besides all that begins with a dot, these often hold secrets or are of no use to readers.
-const PRIVATE_NAMES: [&str; 9] = [
+const PRIVATE_NAMES: [&str; 10] = [
+    NETLIFY,
     "icon\r",
     "node_modules",
     "__pycache__",
@@ -65,7 +69,11 @@ fn is_public(entry: &DirEntry, root: &Path) -> bool {
             .strip_prefix(root)
             .is_ok_and(|it| !it.iter().any(|name| is_private(&name.to_string_lossy())))
     };
-    !is_private(&entry.file_name().to_string_lossy())
+    let name = entry.file_name().to_string_lossy();
+    // Edges follow only the rules at the top, and would serve others like any text.
+    let has_unused_rules = entry.depth() > 1 && entry.file_type().is_file() && is_rule_file(&name);
+    !is_private(&name)
+        && !has_unused_rules
         && (!entry.path_is_symlink() || entry.path().canonicalize().is_ok_and(leads_to_public))
 }
 

@@ -56,5 +56,5 @@ class Account(Peer):
 
     def leave(self) -> None:
         self.cli("stop", code=None)
-        for log in self.home.glob("daemon.log"):
-            shutil.copy(log, self.lab.folder / f"user{self.user}.log")
+        for log in [*self.home.glob("daemon.log"), *self.home.parent.glob("*.log")]:
+            shutil.copy(log, self.lab.folder / f"user{self.user}-{log.name}")

@@ -75,6 +75,13 @@ export function clock(time: number, fractionalSecondDigits?: 3): string {
 export const moment = (time: number) =>
   new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
+/** The same with the day of the week, and to the second. */
+export function weekdayMoment(time: number): string {
+  const weekday = new Date(time).toLocaleDateString("en-GB", { weekday: "short" });
+  const date = new Date(time).toLocaleDateString("en-GB", { dateStyle: "medium" });
+  return `${weekday} ${date}, ${clock(time)}`;
+}
+
 /** The date in UTC, as the command line writes it. A peer may state a time that has none. */
 export const day = (time: number) => new Date(time).toJSON()?.split("T")[0] ?? "–";
 

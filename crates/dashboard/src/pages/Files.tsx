@@ -12,6 +12,7 @@ import { Badge, PeerName, Problem, Reasons, Sentence, type Tone } from "../ui/te
 import { Backups } from "./files/Backups";
 import { Begin, Words } from "./files/Begin";
 import { Folders } from "./files/Folders";
+import { Snapshots } from "./files/Snapshots";
 
 const TONES: Record<KeeperState, Tone> = {
   unasked: "plain",
@@ -97,6 +98,7 @@ function Own({ locker, onChanged }: { locker: Locker; onChanged: () => void }) {
         />
       </dl>
       <Backups />
+      <Snapshots onChanged={onChanged} />
       <Folders changed={changed} onChanged={onChanged} />
       {keepers.length > 0 && (
         <Card

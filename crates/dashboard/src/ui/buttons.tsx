@@ -45,6 +45,15 @@ export function Copy({ text }: { text: string }) {
   return <Action action={copy}>{copied === text ? "Copied" : "Copy"}</Action>;
 }
 
+/** Hands bytes to the browser as a download. */
+export function save(name: string, bytes?: Blob) {
+  // With this type, the browser never takes a program's output for a page of our origin.
+  const file = new Blob([bytes ?? ""], { type: "application/octet-stream" });
+  const href = URL.createObjectURL(file);
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), SAVED_WITHIN_MS);
+}
+
 interface DownloadProps {
   /** The name of the file. */
   name: string;
@@ -54,15 +63,8 @@ interface DownloadProps {
 
 /** Saves a file. A plain link cannot do this, because it would not carry the token. */
 export function Download({ name, load, children }: DownloadProps) {
-  async function save() {
-    // With this type, the browser never takes a program's output for a page of our origin.
-    const file = new Blob([(await load()) ?? ""], { type: "application/octet-stream" });
-    const href = URL.createObjectURL(file);
-    Object.assign(document.createElement("a"), { href, download: name }).click();
-    setTimeout(() => URL.revokeObjectURL(href), SAVED_WITHIN_MS);
-  }
   return (
-    <Action action={save}>
+    <Action action={async () => save(name, await load())}>
       <Icon name="download" />
       {children}
     </Action>

@@ -1,7 +1,7 @@
 // The folders that the daemon stores on a schedule. Only the command line can change them.
 
 import { answer, api } from "../../api";
-import { ago, printable, span } from "../../format";
+import { ago, bytes, count, printable, span } from "../../format";
 import { SELDOM_MS, usePoll } from "../../hooks";
 import type { Backup } from "../../schema";
 import { Card } from "../../ui/layout";
@@ -11,6 +11,8 @@ import { Badge, Reasons } from "../../ui/text";
 export function Backups() {
   const backups = usePoll(() => answer(api.GET("/v1/storage/backups")), SELDOM_MS, []).data;
   if (!backups?.length) return null;
+  // Holds have a card of their own, right below.
+  const findings = backups.flatMap((it) => it.findings).filter((it) => it.code !== "snapshot_held");
   return (
     <Card title="Scheduled backups">
       <Table
@@ -28,11 +30,17 @@ export function Backups() {
               </>
             ),
           },
+          {
+            title: "Contents",
+            kind: "number",
+            cell: ({ snapshot }) =>
+              snapshot ? `${count(snapshot.files, "file")}, ${bytes(snapshot.bytes)}` : "–",
+          },
           { title: "Every", kind: "number", cell: (it) => span(it.every_ms) },
           { title: "Stored", kind: "number", cell: (it) => (it.stored ? ago(it.stored) : "never") },
         ]}
       />
-      <Reasons findings={backups.flatMap((it) => it.findings)} />
+      <Reasons findings={findings} />
     </Card>
   );
 }

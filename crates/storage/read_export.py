@@ -1,35 +1,49 @@
 """Turns an export of a pocketmesh storage into files, without pocketmesh.
 
-    pip install blake3 cbor2 cryptography mnemonic
-    python read_export.py EXPORT TARGET        # asks for the twelve words
+    pip install blake3 cbor2 cryptography mnemonic zstandard
+    python read_export.py EXPORT --snapshots            # lists the snapshots of backups
+    python read_export.py EXPORT TARGET --snapshot ID   # restores one
+    python read_export.py EXPORT TARGET                 # restores the stored files
 
-TARGET must be new or empty. If a file cannot be restored, this names it, restores the others, and
-exits with 1. It holds the index and one pack in memory. specs/storage.md §1-2 has the formats.
+It asks for the twelve words. TARGET must be new or empty. If a file cannot be restored, this names
+it, restores the others, and exits with 1. It holds the index and one pack in memory.
+specs/storage.md §1-2 and specs/backups.md have the formats.
 """
 
+import argparse
 import getpass
 import os
 import re
 import stat
 import sys
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 try:
     import cbor2
+    import zstandard
     from blake3 import blake3
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms
     from mnemonic import Mnemonic
 except ImportError:
-    sys.exit("first run: pip install blake3 cbor2 cryptography mnemonic")
+    sys.exit("first run: pip install blake3 cbor2 cryptography mnemonic zstandard")
 
 GROUP_BYTES = 16 * 1024
 HASH_BYTES = 32
+FRAME_BYTES = 128 * 1024
+CONTENTS_BYTES_MAX = 64 * 1024 * 1024
+PAGE_ID_BYTES = 16
+# How the paths of hidden entries begin.
+HIDDEN = "\0"
+SNAPSHOT = "\0s"
+PAGE = "\0t"
+NEWER = "the format is newer: use the script inside the export"
 # Python's file functions turn these surrogates into the bytes 0x80 to 0xFF.
 RAW_BYTES = {0xF700 + byte: 0xDC00 + byte for byte in range(0x80, 0x100)}
 
@@ -38,6 +52,31 @@ def decrypt(data: bytes, key: bytes, salt: bytes, index: int = 0) -> bytes:
     counter_and_nonce = bytes(4) + bytes([index]) + bytes(11)
     chacha = algorithms.ChaCha20(blake3(salt, key=key).digest(), counter_and_nonce)
     return Cipher(chacha, None).decryptor().update(data)
+
+
+def decompress(data: bytes, limit: int) -> bytes:
+    try:
+        if zstandard.frame_content_size(data) > limit:
+            raise ValueError("compressed data is too long")
+        return zstandard.decompress(data, max_output_size=limit)
+    except zstandard.ZstdError as error:
+        raise ValueError(error) from None
+
+
+def unpack(stored: bytes, frames: Any) -> bytes:
+    """Returns the plain bytes of a compressed pack."""
+    plain = bytearray()
+    offset = 0
+    for length in frames["lens"]:
+        frame = stored[offset : offset + length]
+        offset += length
+        expected = min(FRAME_BYTES, frames["plain_len"] - len(plain))
+        if length < expected:
+            frame = decompress(frame, expected)
+        if len(frame) != expected:
+            raise ValueError("a frame has a wrong length")
+        plain += frame
+    return bytes(plain)
 
 
 class Export:
@@ -54,21 +93,14 @@ class Export:
         # We walk backwards, so the first that we see of a pack or a change counts.
         digest = self.head()
         while digest:
-            commit = cbor2.loads(self.block(digest))
-            if commit["v"] != 1:
-                raise ValueError("the format is newer: use the script inside the export")
+            commit = self.commit(digest)
             for pack in reversed(commit["packs"]):
                 self.packs.setdefault(pack["id"], pack)
-            changes = cbor2.loads(decrypt(commit["sealed"], self.key("content"), commit["salt"]))
-            for change in reversed(changes):
+            for change in reversed(commit["changes"]):
                 if change["at"] > latest.setdefault(change["path"], change)["at"]:
                     latest[change["path"]] = change
             digest = commit["previous"]
-        self.entries = {
-            path: change["entry"]
-            for path, change in latest.items()
-            if change["entry"] and not path.startswith("\0")
-        }
+        self.entries = {path: it["entry"] for path, it in latest.items() if it["entry"]}
 
     def key(self, use: str) -> bytes:
         return blake3(self.entropy, derive_key_context=f"pocketmesh storage 1 {use}").digest()
@@ -95,13 +127,81 @@ class Export:
             raise ValueError(f"block {digest.hex()} is damaged")
         return data
 
+    def commit(self, digest: bytes) -> Any:
+        """Adds its `changes`, and the `frames` of its packs."""
+        commit = cbor2.loads(self.block(digest))
+        if commit["v"] != 1:
+            raise ValueError(NEWER)
+        sealed = decrypt(commit["sealed"], self.key("content"), commit["salt"])
+        # Format 1 is a list in CBOR. Later ones begin with their number.
+        if sealed[0] >= 0x80:
+            return commit | {"changes": cbor2.loads(sealed)}
+        if sealed[0] != 2:
+            raise ValueError(NEWER)
+        contents = cbor2.loads(decompress(sealed[1:], CONTENTS_BYTES_MAX))
+        for pack, frames in zip(commit["packs"], contents["frames"], strict=True):
+            pack["frames"] = frames
+        return commit | {"changes": contents["changes"]}
+
     def pack(self, pack_id: Any) -> bytes:
+        if pack_id not in self.packs:
+            raise ValueError("its pack is lost")
         pack = self.packs[pack_id]
         runs = b"".join(
             decrypt(self.block(digest), self.key("mask"), pack["salt"], index)
             for index, digest in enumerate(pack["shards"][: len(pack["shards"]) // 3])
         )
-        return decrypt(runs[: pack["len"]], self.key("content"), pack["salt"])
+        stored = decrypt(runs[: pack["len"]], self.key("content"), pack["salt"])
+        return unpack(stored, pack["frames"]) if pack.get("frames") else stored
+
+
+def snapshots(export: Export) -> dict[str, Any]:
+    """Returns their records by their ids, the oldest first."""
+    records = [
+        (path.removeprefix(SNAPSHOT), cbor2.loads(bytes.fromhex(entry["etag"])))
+        for path, entry in export.entries.items()
+        if path.startswith(SNAPSHOT)
+    ]
+    return dict(sorted(records, key=lambda it: it[1]["time"]))
+
+
+def describe(record: Any) -> str:
+    time = datetime.fromtimestamp(record["time"] // 1000).astimezone()
+    source = f"{record['source']['place']!r} as {record['source']['path']!r}"
+    unread = f", {record['unread']} not read" if record["unread"] else ""
+    return f"{time}  {source}  {record['files']} files, {record['bytes']} bytes{unread}"
+
+
+def rows(page: Any) -> Iterator[Any]:
+    """Gives each row of a page the next of the page's bytes, as its `extents`."""
+    extents = deque(page["extents"])
+    for row in cbor2.loads(decompress(page["inline"], CONTENTS_BYTES_MAX)):
+        row["extents"] = []
+        missing = row["len"]
+        while missing:
+            pack_id, offset, length = extents.popleft()
+            if length > missing:
+                extents.appendleft((pack_id, offset + missing, length - missing))
+                length = missing
+            row["extents"].append((pack_id, offset, length))
+            missing -= length
+        yield row
+
+
+def select(export: Export, snapshot: str | None) -> dict[str, Any]:
+    """Returns the entries of a snapshot, or else the stored files, by their paths."""
+    if snapshot is None:
+        return {path: it for path, it in export.entries.items() if not path.startswith(HIDDEN)}
+    if SNAPSHOT + snapshot not in export.entries:
+        raise ValueError(f"there is no snapshot {snapshot!r}: --snapshots lists them")
+    ids = export.entries[SNAPSHOT + snapshot]["inline"]
+    entries = {}
+    for at in range(0, len(ids), PAGE_ID_BYTES):
+        page = export.entries.get(PAGE + ids[at : at + PAGE_ID_BYTES].hex())
+        if page is None:
+            raise ValueError("a page of the snapshot's listing is lost")
+        entries.update({row["path"]: row for row in rows(page)})
+    return entries
 
 
 def create(target: Path, path: str) -> Path:
@@ -131,7 +231,7 @@ def finish(file: Path, entry: Any) -> None:
         os.utime(file, ns=(time, time), follow_symlinks=False)
 
 
-def restore(export: Export, target: Path) -> set[str]:
+def restore(export: Export, entries: dict[str, Any], target: Path) -> set[str]:
     """Returns the paths that failed."""
     failed: set[str] = set()
 
@@ -147,11 +247,13 @@ def restore(export: Export, target: Path) -> set[str]:
     files = {}
     pieces = defaultdict(list)
     # In this order a folder follows its content, which would otherwise change its time.
-    for path in sorted(export.entries, reverse=True):
+    for path in sorted(entries, reverse=True):
         with restoring(path):
+            if problem := entries[path].get("problem"):
+                raise ValueError(f"the backup could not read it: {problem}")
             files[path] = create(target, path)
             position = 0
-            for pack_id, offset, length in export.entries[path]["extents"]:
+            for pack_id, offset, length in entries[path]["extents"]:
                 pieces[pack_id].append((path, position, slice(offset, offset + length)))
                 position += length
     for pack_id, wanted in pieces.items():
@@ -167,7 +269,7 @@ def restore(export: Export, target: Path) -> set[str]:
             if path in failed:
                 file.unlink()
             else:
-                finish(file, export.entries[path])
+                finish(file, entries[path])
     return failed
 
 
@@ -180,19 +282,40 @@ def read_words() -> str:
     return " ".join(re.findall("[a-z]+", text.lower()))
 
 
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("export", type=Path, metavar="EXPORT")
+    parser.add_argument("target", type=Path, metavar="TARGET", nargs="?")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--snapshots", action="store_true")
+    choice.add_argument("--snapshot", metavar="ID")
+    args = parser.parse_intermixed_args()
+    if args.snapshots == bool(args.target):
+        parser.error("give either TARGET or --snapshots")
+    return args
+
+
 def main() -> None:
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    target = Path(sys.argv[2])
+    args = parse_arguments()
+    target = args.target
     words = read_words()
     try:
-        export = Export(Path(sys.argv[1]), words)
+        export = Export(args.export, words)
+        if args.snapshots:
+            for name, record in snapshots(export).items():
+                print(f"{name}  {describe(record)}")
+            return
+        entries = select(export, args.snapshot)
         target.mkdir(parents=True, exist_ok=True)
         if any(target.iterdir()):
             raise ValueError(f"{target} is not empty")
     except (OSError, ValueError, cbor2.CBORDecodeError) as error:
         sys.exit(f"failed to restore: {error}")
-    sys.exit(1 if restore(export, target) else 0)
+    if args.snapshot is None and any(path.startswith(SNAPSHOT) for path in export.entries):
+        print("note: only a snapshot gives a folder as it was: see --snapshots", file=sys.stderr)
+    sys.exit(1 if restore(export, entries, target) else 0)
 
 
 if __name__ == "__main__":

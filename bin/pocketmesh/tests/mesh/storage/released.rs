@@ -2,20 +2,30 @@
 
 use super::tree;
 use crate::rig::{self, DAEMON, Testnet, assert_succeeded};
+use serde_json::Value;
 use std::{fs::File, process::Command, time::Duration};
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 
 #[test]
 fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
+    assert_restores(1, &[]);
+}
+
+#[test]
+fn compressed_files_and_snapshots_of_format_2_come_back_too() {
+    assert_restores(2, &["earlier", "files"]);
+}
+
+/// `originals` are the folders with what each snapshot holds, the oldest first.
+fn assert_restores(format: u8, originals: &[&str]) {
     let _turn = Testnet::turn();
     let dir = tempfile::tempdir().unwrap();
-    let path = |name| dir.path().join(name);
-    let fixture = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/fixtures/storage-1.tar.gz"
-    );
+    let path = |name: &str| dir.path().join(name);
+    let fixture = format!("{FIXTURES}/storage-{format}.tar.gz");
     assert_succeeded(
         &Command::new("tar")
-            .args(["--no-same-owner", "-xpf", fixture])
+            .args(["--no-same-owner", "-xpf", &fixture])
             .current_dir(&dir)
             .output()
             .unwrap(),
@@ -28,7 +38,7 @@ fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
             .args(args);
         command
     };
-    let ok = |peer, args: &[&str]| {
+    let ok = |peer: &str, args: &[&str]| {
         let output = command(peer, args)
             .stdin(File::open(path("words")).unwrap())
             .output()
@@ -36,9 +46,11 @@ fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
         assert_succeeded(&output);
         output.stdout
     };
+    let json = |peer, args: &[&str]| -> Value {
+        serde_json::from_slice(&ok(peer, &[&["--json"], args].concat())).unwrap()
+    };
     let _first = Testnet::started(command("keeper-a", &DAEMON));
-    let status: serde_json::Value =
-        serde_json::from_slice(&ok("keeper-a", &["--json", "status"])).unwrap();
+    let status = json("keeper-a", &["status"]);
     let join = [
         "--network",
         "fixture",
@@ -56,13 +68,17 @@ fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
     rig::poll(
         Duration::from_secs(120),
         "the new device has joined",
-        || {
-            let status: serde_json::Value =
-                serde_json::from_slice(&ok("new", &["--json", "status"])).unwrap();
-            status["peers"].as_u64() > Some(0)
-        },
+        || json("new", &["status"])["peers"].as_u64() > Some(0),
     );
     ok("new", &["storage", "restore"]);
     ok("new", &["storage", "get", "files", "restored"]);
     assert_eq!(tree(&path("restored")), tree(&path("files")));
+
+    let snapshots = json("new", &["storage", "snapshots"]);
+    assert_eq!(snapshots.as_array().unwrap().len(), originals.len());
+    for (at, original) in originals.iter().enumerate() {
+        let id = snapshots[at]["id"].as_str().unwrap();
+        ok("new", &["storage", "get", "files", id, "--snapshot", id]);
+        assert_eq!(tree(&path(id)), tree(&path(original)));
+    }
 }

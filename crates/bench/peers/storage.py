@@ -83,13 +83,14 @@ class System:
         return sum(path.stat().st_blocks * 512 for node in self.nodes for path in node.rglob("*"))
 
 
-class Pocketmesh(System):
+class Mesh(System):
+    """An owner and its keepers."""
+
     def __init__(self, stack: ExitStack) -> None:
         super().__init__(stack)
         self.owner = self.start(self.folder / "owner")
         self.keepers = [self.start(node, self.owner) for node in self.nodes]
         self.words = self.owner.init_storage(self.keepers)
-        self.connect(**self.owner.json("storage", "s3"))
 
     def start(self, home: Path, near: Daemon | None = None) -> Daemon:
         daemon = Daemon(self.stack, "pocketmesh", home).init("bench")
@@ -97,6 +98,12 @@ class Pocketmesh(System):
 
     def sync(self) -> None:
         self.owner.cli("storage", "sync", timeout=None)
+
+
+class Pocketmesh(Mesh):
+    def __init__(self, stack: ExitStack) -> None:
+        super().__init__(stack)
+        self.connect(**self.owner.json("storage", "s3"))
 
 
 class Garage(System):

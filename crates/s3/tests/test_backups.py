@@ -11,11 +11,11 @@ import pytest
 from conftest import BINARY, MIB, content, run, survey
 
 ROOT = Path(__file__).parents[3]
+READER = ROOT / "crates/storage/read_export.py"
 
 
-def read_export(export, target, words, code=0):
-    script = ROOT / "crates/storage/read_export.py"
-    return run(sys.executable, script, export, target, input=words, code=code)
+def read_export(export, target, words, *flags, code=0):
+    return run(sys.executable, READER, export, target, *flags, input=words, code=code)
 
 
 def test_rclone_syncs_and_checks(owner, tree, tmp_path):
@@ -104,6 +104,7 @@ def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
     (tree / "link").symlink_to("../nowhere")
     (tree / os.fsdecode(b"latin \xe4")).write_text("not UTF-8")
     (tree / "shares chunks").write_bytes(b"x" + (tree / "large").read_bytes())
+    (tree / "half compressible").write_bytes(bytes(MIB // 2) + os.urandom(MIB // 2))
     (tree / "a+b").write_text("changed")
     (tree / "a+b").chmod(0o4750)
     owner.cli("storage", "put", "--delete", tree)
@@ -125,8 +126,9 @@ def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
     assert (tmp_path / "rest/tree/a+b").read_text() == "changed"
 
 
-def test_the_words_alone_open_an_export_of_format_1(mesh, tmp_path):
-    fixture = ROOT / "bin/pocketmesh/tests/fixtures/storage-1.tar.gz"
+@pytest.mark.parametrize(("version", "snapshots"), [(1, []), (2, ["earlier", "files"])])
+def test_the_words_alone_open_an_export_of_each_format(mesh, tmp_path, version, snapshots):
+    fixture = ROOT / f"bin/pocketmesh/tests/fixtures/storage-{version}.tar.gz"
     run("tar", "--no-same-owner", "-xpf", fixture, "-C", tmp_path)
     words = (tmp_path / "words").read_text()
     mesh.network = "fixture"
@@ -135,6 +137,14 @@ def test_the_words_alone_open_an_export_of_format_1(mesh, tmp_path):
     mesh.heir(words, first).cli("storage", "export", tmp_path / "export")
     read_export(tmp_path / "export", tmp_path / "back", words)
     assert survey(tmp_path / "back/files") == survey(tmp_path / "files")
+
+    export = tmp_path / "export"
+    listed = run(sys.executable, READER, export, "--snapshots", input=words)
+    for line, original in zip(listed.splitlines(), snapshots, strict=True):
+        name = line.split()[0]
+        read_export(export, tmp_path / name, words, "--snapshot", name)
+        assert survey(tmp_path / name / "files") == survey(tmp_path / original)
+    assert "no snapshot" in read_export(export, tmp_path / "no", words, "--snapshot=x", code=1)
 
 
 def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_path):
@@ -154,3 +164,10 @@ def test_the_benchmark_of_listings_runs_at_a_tiny_size(monkeypatch):
     monkeypatch.setenv("PATH", str(Path(BINARY).parent), prepend=os.pathsep)
     line = run(sys.executable, ROOT / "crates/bench/peers/storage.py", "listing", "--scale=0.0001")
     assert json.loads(line)["files"] == 10
+
+
+def test_the_benchmark_beside_restic_runs_at_a_tiny_size(monkeypatch):
+    monkeypatch.setenv("PATH", str(Path(BINARY).parent), prepend=os.pathsep)
+    lines = run(sys.executable, ROOT / "crates/bench/peers/backups.py", "small", "--scale=0.001")
+    ours, _restic, _ratios = map(json.loads, lines.splitlines())
+    assert min(ours["sent_bytes"], ours["stored_bytes"], ours["fetched_bytes"]) > 100 * 1024

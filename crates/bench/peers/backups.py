@@ -1,0 +1,157 @@
+"""Measures a backup and its restore beside restic, and compares what both give back.
+
+We have three chosen keepers on the loopback, and restic has a local repository. Our processor time
+is that of the owner's daemon and its command, and our memory the sum of their peaks. Bytes sent and
+fetched are those of the daemon's connections. It needs `pocketmesh`, `restic` and `ss` on the path.
+"""
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import tempfile
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, nullcontext
+from math import ceil
+from pathlib import Path
+
+from daemons import until
+from storage import MIB, NODES, Figures, Mesh, random_tree, run
+
+# Each of our figures, with that of restic by which it is divided.
+RATIOS = {
+    "backup_cpu_s": "backup_cpu_s",
+    "restore_cpu_s": "restore_cpu_s",
+    "stored_bytes": "stored_bytes",
+    "sent_bytes": "stored_bytes",
+    "fetched_bytes": "stored_bytes",
+}
+
+
+def measure(step: str, command: Sequence[object], env: Mapping[str, str]) -> Figures:
+    args = list(map(str, command))
+    process = subprocess.Popen(args, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    if process.returncode:
+        raise subprocess.CalledProcessError(process.returncode, args)
+    return {
+        f"{step}_cpu_s": usage.ru_utime + usage.ru_stime,
+        f"{step}_peak_mib": usage.ru_maxrss * 1024 / MIB,
+    }
+
+
+def cpu_seconds(pid: int) -> float:
+    """With those of the children that have ended."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+
+
+def peak_mib(pid: int) -> float:
+    [kib] = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())
+    return int(kib) * 1024 / MIB
+
+
+def traffic(pid: int, counter: str) -> Counter[str]:
+    """A counter of each TCP connection of a process, by the address of its other end."""
+    found: Counter[str] = Counter()
+    for line in run("ss", "--tcp", "--info", "--numeric", "--processes", "--oneline").splitlines():
+        if f"pid={pid}," in line and (count := re.search(rf"\b{counter}:(\d+)", line)):
+            found[line.split()[4]] += int(count[1])
+    return found
+
+
+def file_bytes(folder: Path) -> int:
+    return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
+
+
+def assert_equal(tree: Path, back: Path) -> None:
+    subprocess.run(["diff", "--recursive", "--brief", "--no-dereference", tree, back], check=True)
+
+
+def measure_owner(mesh: Mesh, step: str, *args: object) -> Figures:
+    """The step lasts until all keepers have everything, though the command waits only for two."""
+    pid = mesh.owner.process.pid
+    # This resets the daemon's peak.
+    Path(f"/proc/{pid}/clear_refs").write_text("5")
+    began = cpu_seconds(pid)
+    figures = measure(step, mesh.owner.command("--quiet", "storage", *args), mesh.env)
+    blocks = f"storage/kept/*/{'?' * 64}"
+    until(lambda: len({len(list(node.glob(blocks))) for node in mesh.nodes}) == 1)
+    for name, value in {"cpu_s": cpu_seconds(pid) - began, "peak_mib": peak_mib(pid)}.items():
+        figures[f"{step}_{name}"] += value
+        figures[f"{step}_daemon_{name}"] = value
+    return figures
+
+
+def pocketmesh(tree: Path) -> Figures:
+    with ExitStack() as stack:
+        mesh = Mesh(stack)
+        mesh.owner.cli("storage", "with", *(keeper.id for keeper in mesh.keepers))
+        until(lambda: len(mesh.owner.json("storage", "status")["own"]["keepers"]) == NODES)
+        pid = mesh.owner.process.pid
+        back = mesh.folder / "back"
+
+        before = traffic(pid, "bytes_acked")
+        figures = measure_owner(mesh, "backup", "backup", tree)
+        figures["sent_bytes"] = (traffic(pid, "bytes_acked") - before).total()
+        figures["stored_bytes"] = max(file_bytes(node / "storage/kept") for node in mesh.nodes)
+
+        before = traffic(pid, "bytes_received")
+        figures |= measure_owner(mesh, "restore", "get", tree.name, back, "--snapshot=latest")
+        figures["fetched_bytes"] = (traffic(pid, "bytes_received") - before).total()
+        assert_equal(tree, back)
+        return figures | measure_owner(mesh, "unchanged", "backup", tree)
+
+
+def restic(tree: Path) -> Figures:
+    with tempfile.TemporaryDirectory() as folder:
+        repository = Path(folder, "repository")
+        back = Path(folder, "back")
+        env = {"PATH": os.environ["PATH"], "RESTIC_PASSWORD": "bench"}
+        command = ["restic", "--quiet", f"--repo={repository}", f"--cache-dir={folder}/cache"]
+        run(*command, "init", env=env)
+        figures = measure("backup", [*command, "backup", tree], env)
+        figures["stored_bytes"] = file_bytes(repository)
+        figures |= measure("restore", [*command, "restore", f"latest:{tree}", "-t", back], env)
+        assert_equal(tree, back)
+        return figures | measure("unchanged", [*command, "backup", tree], env)
+
+
+def report(work: str, system: str, figures: Figures) -> None:
+    rounded = {name: round(value, 2) for name, value in figures.items()}
+    print(json.dumps({"work": work, "system": system, **rounded}), flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "works",
+        nargs="*",
+        default=["tree", "small"],
+        help="some of: tree, small (100,000 files of 1 KiB), memory (500,000, without restic)",
+    )
+    parser.add_argument("--tree", type=Path, default="/usr/include", help="a real folder")
+    parser.add_argument("--scale", type=float, default=1, help="multiplies the numbers of files")
+    args = parser.parse_args()
+    trees: dict[str, AbstractContextManager[Path]] = {
+        "tree": nullcontext(args.tree.resolve()),
+        "small": random_tree(ceil(100_000 * args.scale), 1024),
+        "memory": random_tree(ceil(500_000 * args.scale), 1024),
+    }
+    if unknown := set(args.works) - set(trees):
+        parser.error(f"unknown works: {', '.join(unknown)}")
+    for work in args.works:
+        with trees[work] as tree:
+            ours = pocketmesh(tree)
+            report(work, "pocketmesh", ours)
+            if work != "memory":
+                theirs = restic(tree)
+                report(work, "restic", theirs)
+                report(work, "ratio", {it: ours[it] / theirs[by] for it, by in RATIOS.items()})
+
+
+if __name__ == "__main__":
+    main()

@@ -12,6 +12,7 @@ from lab import BINARY, MIB, STRICT, Lab, get, until, write
 from sites import Site
 from studies import invite
 from test_members import Member
+from uses import Files
 
 RELEASE = os.environ["POCKETMESH_RELEASE"]
 both_ways = pytest.mark.parametrize(
@@ -20,6 +21,7 @@ both_ways = pytest.mark.parametrize(
     ids=["old-new", "new-old"],
 )
 MIRRORED = [("done_for_us", "done_by_us"), ("owed_by_us", "owes_us")]
+TEXT = "".join(f"line {number}\n" for number in range(100_000))
 
 
 def public(lab, binary):
@@ -125,21 +127,28 @@ def test_a_relay_is_paid_by_both_releases(lab, binary):
         wallets_agree(client, relay)
 
 
-@both_ways
-def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
+def owner_and_keepers(lab, client, server):
+    """Also returns the words of their storage."""
     start_relay(lab)
     owner = at_home(lab, binary=client)
     keepers = [public(lab, server) for _ in range(3)]
-    for keeper in keepers:
-        keeper.cli("keep", "space", "1GiB")
-        keeper.cli("keep", "allow", owner.id)
-    words = owner.json("storage", "init", *(f"--with={it.id}" for it in keepers))[
-        "words"
-    ]
-    files = {"large": random.randbytes(9 * MIB), "small": b"hello"}
-    until(
-        lambda: len(owner.json("storage", "status")["own"]["keepers"]) == len(keepers)
-    )
+    return owner, keepers, Files(owner, keepers).words
+
+
+def fetched(peer, path, *flags):
+    return peer.cli("storage", "get", path, "-", *flags).stdout
+
+
+def upgrade(peer):
+    peer.stop()
+    peer.binary = BINARY
+    peer.start()
+
+
+@both_ways
+def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
+    owner, keepers, words = owner_and_keepers(lab, client, server)
+    files = {"large": random.randbytes(9 * MIB), "text": TEXT.encode(), "small": b"hello"}
     owner.cli("storage", "put", write(lab.folder / "files", files))
     owner.cli("storage", "check", "--all")
     owner.cli("storage", "get", "files", lab.folder / "back")
@@ -163,6 +172,65 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     assert heir.json("storage", "get", "files", lab.folder / "healed")["files"] == len(
         files
     )
+
+
+def test_files_versions_the_spool_and_a_schedule_outlive_an_upgrade(lab):
+    owner, keepers, words = owner_and_keepers(lab, RELEASE, RELEASE)
+    folder = write(lab.folder / "files", {"kept": TEXT, "edited": "first"})
+    owner.cli("storage", "put", folder)
+    time.sleep(1)
+    then = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    time.sleep(1)
+    owner.cli("storage", "schedule", write(folder, {"edited": "second"}), "--every=1m")
+    until(lambda: owner.json("storage", "schedule")[0]["stored"])
+    for keeper in keepers:
+        keeper.stop()
+    unsent = write(lab.folder / "more", {"unsent": TEXT.upper()})
+    owner.cli("storage", "put", unsent, "--timeout=2s", code=3)
+
+    upgrade(owner)
+    write(folder, {"edited": "third"})
+    for keeper in keepers:
+        keeper.start()
+    latest = "storage", "get", "files/edited", "-", "--snapshot=latest"
+    until(lambda: owner.cli(*latest, code=None).stdout == "third")
+    owner.cli("storage", "sync")
+    owner.stop()
+    heir = at_home(lab)
+    heir.cli("storage", "restore", input=words)
+    assert heir.cli(*latest).stdout == "third"
+    assert fetched(heir, "files/edited", "--at", then) == "first"
+    assert fetched(heir, "files/kept") == TEXT
+    assert fetched(heir, "more/unsent") == TEXT.upper()
+
+
+def test_old_devices_with_the_words_refuse_compressed_files_and_destroy_nothing(lab):
+    displaced, _, words = owner_and_keepers(lab, RELEASE, RELEASE)
+    files = {"old": "first", "new": TEXT, "late": "last"}
+    folder = write(lab.folder / "files", files)
+    displaced.cli("storage", "put", folder / "old")
+    follower = public(lab, RELEASE)
+    follower.cli("storage", "restore", "--read-only", input=words)
+    displaced.stop()
+    writer = public(lab, BINARY)
+    writer.cli("storage", "restore", input=words)
+    writer.cli("storage", "put", folder / "new")
+
+    displaced.start()
+    refusal = "a format that this release does not know"
+    late = displaced.cli("storage", "put", folder / "late", "--timeout=10s", code=3)
+    assert refusal in late.stderr
+    assert refusal in public(lab, RELEASE).cli("storage", "restore", input=words, code=1).stderr
+    for old in (displaced, follower):
+        old.cli("storage", "restore", input=words, code=None)
+        asked = old.cli("storage", "get", "new", "-", code=None)
+        assert asked.returncode and not asked.stdout
+    writer.cli("storage", "check", "--all")
+
+    upgrade(displaced)
+    displaced.cli("storage", "restore", input=words)
+    displaced.cli("storage", "put", folder / "late")
+    assert {name: fetched(displaced, name) for name in files} == files
 
 
 @both_ways
@@ -208,6 +276,17 @@ def test_a_released_study_file_runs_with_holders_of_both_releases(lab, client, s
         invite(researcher, holders, name, terms + work)
     [total] = researcher.json("study", "run", "sum")["table"]
     assert total["value"] == pytest.approx(270, abs=0.01)
+
+
+def test_a_researcher_is_warned_of_a_holder_that_rounds(lab: Lab) -> None:
+    researcher, new, old = (public(lab, it) for it in (BINARY, BINARY, RELEASE))
+    write(lab.folder, {"rows.csv": "day\n20240305\n"})
+    terms = 'holders = 1\nepsilon = "none"\nstatistics = [{ mean = "day" }]\n'
+    terms += "columns.day = { min = 20240301, max = 20240331 }"
+    for name, peer in {"new": new, "old": old}.items():
+        peer.cli("data", "add", "rows", lab.folder / "rows.csv", "--epsilon", "none")
+        invite(researcher, [peer], name, terms)
+        assert ("misread" in researcher.cli("study", "run", name).stdout) == (peer is old)
 
 
 @both_ways

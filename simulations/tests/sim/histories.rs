@@ -5,10 +5,10 @@
 //! episodes of each. A seed decides the steps, the ids of packs, and which requests are late.
 #![cfg(test)]
 
-mod daemon;
-mod disks;
+pub mod daemon;
+pub mod disks;
 mod model;
-mod owner;
+pub mod owner;
 mod steps;
 mod world;
 
@@ -50,7 +50,7 @@ fn run(chosen: usize, steps: &[Step]) -> Result<(), String> {
     run_seeded(0, chosen, steps)
 }
 
-fn setting(name: &str, default: u64) -> u64 {
+pub fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 

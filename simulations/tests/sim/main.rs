@@ -1,5 +1,5 @@
 //! Tests of the simulator: runs repeat exactly, checkers find planted bugs, and scenarios pass.
-//! `histories`, `members` and `studies` drive real parts that the simulator leaves out.
+//! `histories`, `members`, `snapshots` and `studies` drive real parts that the simulator lacks.
 
 mod edges;
 mod figures;
@@ -11,6 +11,7 @@ mod planted;
 mod rentals;
 mod repeats;
 mod restores;
+mod snapshots;
 mod speedup;
 mod studies;
 

@@ -47,10 +47,20 @@ fn entries(folder: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
     entries.into_iter()
 }
 
-pub fn blocks(keeper: usize, folder: &Path) -> Vec<Block> {
+/// A temporary folder, if possible in memory, where a sync costs nothing.
+pub fn scratch() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm")
+        .or_else(|_| tempfile::tempdir())
+        .unwrap()
+}
+
+pub fn block_files(folder: &Path) -> impl Iterator<Item = fs::DirEntry> {
     let files = entries(&folder.join("kept")).flat_map(|locker| entries(&locker.path()));
-    let blocks = files.filter(|file| file.file_name().len() >= 2 * HASH_BYTES);
-    blocks
+    files.filter(|file| file.file_name().len() >= 2 * HASH_BYTES)
+}
+
+pub fn blocks(keeper: usize, folder: &Path) -> Vec<Block> {
+    block_files(folder)
         .filter_map(|file| inspect(keeper, file.path()))
         .collect()
 }

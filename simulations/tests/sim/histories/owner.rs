@@ -1,4 +1,4 @@
-//! The owner's commands, as the daemon carries them out. Only this file uses a locker.
+//! The owner's commands, as the daemon carries them out.
 
 use super::daemon::{Daemon, settle};
 use futures::{TryStreamExt, stream};
@@ -25,7 +25,7 @@ fn words() -> Words {
 }
 
 impl Owner {
-    fn locker(&self) -> Arc<Locker> {
+    pub fn locker(&self) -> Arc<Locker> {
         self.0.storage().locker().unwrap()
     }
 
@@ -46,7 +46,10 @@ impl Owner {
         };
         let range = 0..bytes.len() as u64;
         let body = stream::iter([Ok(bytes.into())]);
-        self.locker().put(path, Entry::default(), range, body).await
+        self.locker()
+            .put(path, Entry::default(), range, body)
+            .await
+            .map(drop)
     }
 
     /// Whether the device has handed all changes to the keepers, and deleted its own copy.

@@ -41,10 +41,7 @@ pub struct World {
 impl World {
     pub async fn new(seed: u64, chosen: usize) -> Self {
         let mut world = Self {
-            // In memory, a sync costs nothing.
-            folder: tempfile::tempdir_in("/dev/shm")
-                .or_else(|_| tempfile::tempdir())
-                .unwrap(),
+            folder: disks::scratch(),
             mesh: Mesh::new(seed),
             machines: 0,
             keepers: Vec::new(),

@@ -1,0 +1,87 @@
+//! A plain copy of a folder in memory, made without the code under test.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, Metadata},
+    io,
+    os::unix::{ffi::OsStringExt, fs::MetadataExt},
+    path::{Path, PathBuf},
+};
+
+/// A file, a link or a folder.
+#[derive(Clone)]
+pub struct Node {
+    about: Metadata,
+    /// A link has its target, and a folder has `None`.
+    pub bytes: Option<Vec<u8>>,
+}
+
+/// Its paths are relative, and that of the folder itself is empty.
+#[derive(Clone, Default)]
+pub struct PlainCopy {
+    pub nodes: BTreeMap<PathBuf, Node>,
+    pub unread: BTreeSet<PathBuf>,
+}
+
+impl PlainCopy {
+    pub fn of(folder: &Path) -> Self {
+        let mut copy = Self::default();
+        copy.add(folder, Path::new("")).unwrap();
+        copy
+    }
+
+    fn add(&mut self, place: &Path, path: &Path) -> io::Result<()> {
+        let about = place.symlink_metadata()?;
+        let bytes = if about.is_symlink() {
+            Some(fs::read_link(place)?.into_os_string().into_vec())
+        } else if about.is_file() {
+            Some(fs::read(place)?)
+        } else {
+            for entry in fs::read_dir(place)? {
+                let name = entry?.file_name();
+                if self.add(&place.join(&name), &path.join(&name)).is_err() {
+                    self.unread.insert(path.join(name));
+                }
+            }
+            None
+        };
+        self.nodes.insert(path.into(), Node { about, bytes });
+        Ok(())
+    }
+
+    /// Files and links.
+    pub fn files(&self) -> impl Iterator<Item = (&Path, &[u8])> {
+        let nodes = self.nodes.iter();
+        nodes.filter_map(|(path, node)| Some((&**path, node.bytes.as_deref()?)))
+    }
+
+    pub fn file(&self, path: &Path) -> Option<&[u8]> {
+        self.nodes.get(path)?.bytes.as_deref()
+    }
+
+    pub fn is_empty_folder(&self, path: &Path) -> bool {
+        let mut paths = self.nodes.keys().chain(&self.unread);
+        self.nodes.get(path).is_some_and(|it| it.about.is_dir())
+            && !paths.any(|it| it.parent() == Some(path))
+    }
+
+    /// Compares names, bytes, kinds, modes and times.
+    pub fn assert_equals(&self, restored: &Self, is_exempt: impl Fn(&Path) -> bool) {
+        assert_eq!(restored.unread, BTreeSet::new());
+        for path in restored.nodes.keys().filter(|it| !is_exempt(it)) {
+            assert!(self.nodes.contains_key(path), "{path:?} has appeared");
+        }
+        for (path, node) in self.nodes.iter().filter(|(it, _)| !is_exempt(it)) {
+            let Some(Node { about, bytes }) = restored.nodes.get(path) else {
+                panic!("{path:?} is missing");
+            };
+            assert!(node.bytes == *bytes, "{path:?} has other bytes");
+            assert_eq!(node.about.mode(), about.mode(), "the mode of {path:?}");
+            assert_eq!(
+                node.about.modified().ok(),
+                about.modified().ok(),
+                "{path:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Retention and holds, as specs/backups.md §4 and §5 state them.
+
+use super::{copy::PlainCopy, model::Ids};
+use jiff::{Timestamp, tz::TimeZone};
+use pocketmesh_api::snapshot::Snapshot;
+use pocketmesh_types::UnixTime;
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+pub const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
+pub const DEFAULT_KEEP: &str = "last=10,hourly=24,daily=14,weekly=8,monthly=12";
+
+/// The snapshots that one `--keep` promises. `series` ends with the newest.
+pub fn promised(keep: &str, series: &[&Snapshot]) -> Ids {
+    let now = series[series.len() - 1].time;
+    let mut complete = series.to_vec();
+    complete.retain(|it| it.files > 0 && it.unread == 0);
+    let mut kept = Vec::new();
+    for some in [series, &complete] {
+        kept.extend(some.last().copied());
+        kept.extend(keep.split(',').flat_map(|rule| kept_by(rule, some, now)));
+    }
+    kept.into_iter().map(|it| it.id.clone()).collect()
+}
+
+fn kept_by<'a>(rule: &str, series: &[&'a Snapshot], now: UnixTime) -> Vec<&'a Snapshot> {
+    if rule == "retention" {
+        let recent = series.windows(2).filter(|pair| pair[1].time + WEEK >= now);
+        return recent.map(|pair| pair[0]).collect();
+    }
+    let (unit, count) = rule.split_once('=').unwrap();
+    let count = count.parse().unwrap();
+    let periods = series.chunk_by(|one, next| period(unit, one) == period(unit, next));
+    let mut kept = Vec::from_iter(periods.rev().take(count).map(|it| it[it.len() - 1]));
+    if kept.len() < count {
+        kept.extend(series.first());
+    }
+    kept
+}
+
+fn period(unit: &str, snapshot: &Snapshot) -> String {
+    let format = match unit {
+        "last" => return snapshot.id.clone(),
+        "hourly" => "%F %H",
+        "daily" => "%F",
+        "weekly" => "%G %V",
+        "monthly" => "%Y %m",
+        _ => "%Y",
+    };
+    // A run takes its offset from the machine's real clock.
+    let zone = TimeZone::fixed(jiff::ZonedDateTime::now().offset());
+    let time = Timestamp::from_millisecond(snapshot.time.0 as i64).unwrap();
+    time.to_zoned_datetime(zone).strftime(format).to_string()
+}
+
+/// Whether a run must hold the snapshot before it. `None` if that depends on the borders of chunks.
+/// No folder here has 1,000 files or 1 MiB.
+pub fn holds(old: &PlainCopy, new: &PlainCopy) -> Option<bool> {
+    let arrived = Vec::from_iter(
+        new.files()
+            .filter(|&(path, bytes)| old.file(path) != Some(bytes)),
+    );
+    let lost = old.files().filter(|&(path, bytes)| {
+        new.file(path) != Some(bytes) && !is_log(path) && !arrived.iter().any(|it| it.1 == bytes)
+    });
+    let (replaced, vanished): (BTreeMap<_, _>, _) = lost.partition(|it| new.file(it.0).is_some());
+    let files = old.files().count();
+    let bytes: usize = old.files().map(|it| it.1.len()).sum();
+    let vanished_bytes: usize = vanished.values().map(|it| it.len()).sum();
+    let is_much = 4 * vanished.len() >= files || 4 * vanished_bytes >= bytes.max(1);
+    let mut folders = vanished.keys().flat_map(|it| it.ancestors().skip(1));
+    if (vanished.len() >= 3 && is_much)
+        || (replaced.len() >= 10 && 4 * replaced.len() >= files)
+        || folders.any(|it| is_hollow(new, it))
+    {
+        return Some(true);
+    }
+    (replaced.len() < 10).then_some(false)
+}
+
+fn is_log(path: &Path) -> bool {
+    let path = path.to_string_lossy();
+    path.ends_with("-wal") || path.ends_with("-shm")
+}
+
+fn is_hollow(copy: &PlainCopy, folder: &Path) -> bool {
+    let is_hidden = folder
+        .iter()
+        .any(|it| it.as_encoded_bytes().starts_with(b"."));
+    let is_bare = copy.is_empty_folder(folder) || copy.unread.contains(folder);
+    copy.file(folder).is_some() || (is_bare && !is_hidden)
+}

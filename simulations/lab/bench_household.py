@@ -73,7 +73,7 @@ def test_backup(lab, line, record_property):
     usual_job = job_seconds(owner)
     usual_ping = median(pings_ms(neighbour, server, SECONDS / 10))
 
-    data = write(lab.folder, {"data": random.randbytes(sized(1, 8) << 20)}) / "data"
+    data = write(lab.folder, {"data": random.randbytes(sized(3, 24) << 20)}) / "data"
     share = Share(owner.host)
     lab.spawn(owner.host, *owner.command("storage", "put", data), stderr=subprocess.DEVNULL)
     until(lambda: share.sent() > BYTES_PER_S * SECONDS / 5)
@@ -93,7 +93,7 @@ def test_backup(lab, line, record_property):
 @pytest.mark.parametrize("rival", sized(["TCP"], ["plain upload", "QUIC", "TCP"]))
 def test_what_another_upload_keeps(lab, rival, queue_ms, record_property):
     link = Link(16_000, 4_000, rtt_ms=30, queue_ms=queue_ms, passes_udp=rival != "TCP")
-    data = write(lab.folder, {"data": random.randbytes(sized(2, 32) << 20)}) / "data"
+    data = write(lab.folder, {"data": random.randbytes(sized(6, 96) << 20)}) / "data"
 
     def upload(host):
         server = lab.server()

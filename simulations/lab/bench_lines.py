@@ -159,8 +159,8 @@ def test_large_outputs(cell):
 def test_put(cell):
     owner, keepers = cell.mesh()
     rent(owner, keepers)
-    data = cell.noise("data", cell.size() // PARTNERS)
-    with cell.beside_curl("put, three copies", cell.size()):
+    data = cell.noise("data", cell.size())
+    with cell.beside_curl("put, three keepers", cell.size()):
         blameless(owner, "storage", "put", data)
 
 

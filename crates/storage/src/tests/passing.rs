@@ -101,18 +101,16 @@ async fn the_keepers_take_turns_as_the_source() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_writer_on_a_faster_line_hardly_waits_for_its_keepers() {
-    for factor in [5, 30] {
-        let scene = among_friends(1).await;
-        scene.network.up.set_rate(factor * BYTES_PER_S);
-        let direct = 3 * 2 * MB / (factor * BYTES_PER_S);
-        let time = time_to_store(&scene, 2 * MB).await;
-        assert!(
-            time.as_secs() < direct * 14 / 10 + 8,
-            "{time:?} for {direct} s"
-        );
-        assert_eq!(scene.locker.confirm().await, Ok(3));
+async fn a_writer_on_a_faster_line_soon_stops_waiting_for_its_keepers() {
+    let scene = among_friends(1).await;
+    let strangers = Scene::new(1, Mode::Current).await;
+    for it in [&scene, &strangers] {
+        it.network.up.set_rate(5 * BYTES_PER_S);
     }
+    let direct = time_to_store(&strangers, 2 * MB).await;
+    let time = time_to_store(&scene, 2 * MB).await;
+    assert!(time < direct * 3 / 2, "{time:?} for {direct:?}");
+    assert_eq!(scene.locker.confirm().await, Ok(3));
 }
 
 #[tokio::test(start_paused = true)]

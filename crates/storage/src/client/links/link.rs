@@ -8,9 +8,9 @@ use pocketmesh_types::{
     Hash, PeerId,
     rental::{DAY, HOUR},
 };
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{
-    sync::{MutexGuard, Semaphore, SemaphorePermit},
+    sync::{MutexGuard, OwnedMutexGuard, Semaphore, SemaphorePermit},
     time::Instant,
 };
 
@@ -31,6 +31,8 @@ pub struct Link {
     pub activity: Activity,
     calls: Semaphore,
     committing: tokio::sync::Mutex<()>,
+    /// By source.
+    gathering: Mutex<HashMap<PeerId, Arc<tokio::sync::Mutex<()>>>>,
     notes: Mutex<Notes>,
 }
 
@@ -64,6 +66,7 @@ impl Default for Link {
             activity: Activity::default(),
             calls: Semaphore::new(CALLS_MAX),
             committing: ().into(),
+            gathering: Mutex::default(),
             notes: Mutex::default(),
         }
     }
@@ -81,6 +84,12 @@ impl Link {
     /// A flush and a visit may offer the same commit. The second then finds it there.
     pub(super) async fn begin_commit(&self) -> MutexGuard<'_, ()> {
         self.committing.lock().await
+    }
+
+    /// Two shards at once from one source would both seem slow.
+    pub async fn begin_gathering(&self, source: PeerId) -> OwnedMutexGuard<()> {
+        let turn = Arc::clone(self.gathering.lock().entry(source).or_default());
+        turn.lock_owned().await
     }
 
     pub fn calls_in_flight(&self) -> usize {

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 pub const PASSED_BYTES_MIN: u64 = 64 << 10;
 /// A source serves two keepers for each that we serve. So between equal lines, gathering takes twice
 /// as long as our upload. It may take this many times as long.
-const GATHER_FACTOR: u32 = 3;
+const GATHER_FACTOR: u32 = 4;
 /// The further time for round trips and disks. *Guess*.
 const GATHER_GRACE: Duration = Duration::from_secs(2);
 /// A keeper waits for its sources as long as this many uploads to itself would take.
@@ -153,7 +153,7 @@ impl Passing<'_> {
 
     /// The time that a keeper gets which has come this far. One that is far too slow ends early.
     fn patience(&self, done: u64) -> Duration {
-        let earned = (0.125 + 2.0 * self.share(done)).min(1.0);
+        let earned = (0.1 + 1.5 * self.share(done)).min(1.0);
         GATHER_GRACE + (GATHER_FACTOR * self.upload_time).mul_f64(earned)
     }
 

@@ -107,15 +107,20 @@ impl<'a> Route<'a> {
         let sources = self.sources.values().copied();
         let began = Instant::now();
         match passing::wait_for_sources(links, keeper, len, self.are_sources_ready()).await {
-            Some(true)
-                if sources
-                    .clone()
-                    .all(|it| passing::is_open(links, it, keeper)) => {}
-            Some(_) => return false,
+            Some(true) => {}
+            Some(false) => return false,
             None => {
                 for slow in sources.filter(|it| !self.uploaded.borrow().contains_key(it)) {
                     links.link(keeper).avoid(slow, began.elapsed());
                 }
+                return false;
+            }
+        }
+        // All packs take these in the order of places, so none waits for another in a circle.
+        let mut turns = Vec::new();
+        for source in sources.clone() {
+            turns.push(links.link(keeper).begin_gathering(source).await);
+            if !passing::is_open(links, source, keeper) {
                 return false;
             }
         }

@@ -74,7 +74,8 @@ pub fn holds(old: &PlainCopy, new: &PlainCopy) -> Option<bool> {
     {
         return Some(true);
     }
-    (replaced.len() < 10).then_some(false)
+    let are_all = files >= 3 && replaced.len() == files;
+    (replaced.len() < 10 && !are_all).then_some(false)
 }
 
 fn is_log(path: &Path) -> bool {

@@ -22,10 +22,14 @@ impl Driver {
         match command {
             Command::Publish { key, depth, bytes } => self.publish(&key, depth, bytes),
             Command::Reach { peer, contacts } => {
-                let addresses = contacts
+                let mut addresses: Vec<_> = contacts
                     .into_iter()
                     .filter_map(|contact| Multiaddr::try_from(contact).ok())
                     .collect();
+                // Nothing tells us the addresses of a lender on mobile data that we have never met.
+                if addresses.is_empty() && self.partners.contains(&peer) {
+                    addresses = self.likely_circuits();
+                }
                 self.reach(peer, addresses);
             }
             Command::Reached { peer, reply } => {

@@ -16,6 +16,8 @@ use std::{
 
 /// With two relays, this peer stays reachable while one of them fails.
 const RELAYS_WANTED: usize = 2;
+/// The relays at which we look for a peer without an address. A small mesh has no more. *Guess*.
+const RELAYS_TRIED_MAX: usize = 4;
 /// The pause after a reservation has ended or failed. The first is short: the request may have
 /// taken a dead connection, and a home refuses us until it has identified us.
 const PAUSE_FIRST: Duration = Duration::from_secs(2);
@@ -59,6 +61,17 @@ impl Driver {
         self.shared.meters.relayed.set_relays(relays);
         accepted.sort();
         accepted
+    }
+
+    /// The addresses through public relays among our neighbours, which other peers may use too.
+    pub(super) fn likely_circuits(&self) -> Vec<Multiaddr> {
+        self.peers
+            .iter()
+            .filter(|(_, entry)| entry.roles.is_relay && !entry.roles.is_home)
+            .filter(|(peer, _)| !self.shared.meters.relayed.is_denied(peer))
+            .filter_map(|(&peer, entry)| through(peer, entry))
+            .take(RELAYS_TRIED_MAX)
+            .collect()
     }
 
     /// Lets every home among our neighbours introduce us to its own. Nobody else can dial a home,

@@ -20,6 +20,7 @@ use pocketmesh_api::storage::StoredFile;
 use pocketmesh_io::blocking;
 use std::{
     cell::{Cell, RefCell},
+    collections::HashSet,
     fs::Metadata,
     path::Path,
     slice,
@@ -43,6 +44,8 @@ pub struct Fetcher<'a> {
     force: bool,
     done: Cell<u64>,
     report: RefCell<Report>,
+    failed: RefCell<HashSet<String>>,
+    replaced: RefCell<HashSet<String>>,
 }
 
 impl<'a> Fetcher<'a> {
@@ -59,6 +62,8 @@ impl<'a> Fetcher<'a> {
             force,
             done: Cell::new(0),
             report: RefCell::default(),
+            failed: RefCell::default(),
+            replaced: RefCell::default(),
         }
     }
 
@@ -84,11 +89,36 @@ impl<'a> Fetcher<'a> {
             self.attempt(folder, stamp(&place, folder))?;
         }
         fetched?;
-        let mut report = self.report.take();
         if had_files {
-            self.target.report_others(&mut report);
+            self.report_others();
         }
-        Ok(report)
+        Ok(self.report.take())
+    }
+
+    /// Names the files of the target that do not fit the fetched ones.
+    fn report_others(&self) {
+        let is_past = self.found.view.at.is_some() || self.found.view.snapshot.is_some();
+        let is_fetched = |path: &&str| {
+            let is_there = self.found.has(path) && !self.failed.borrow().contains(*path);
+            is_there && (is_past || self.replaced.borrow().contains(*path))
+        };
+        let mut report = self.report.borrow_mut();
+        let mut others = Vec::new();
+        for (place, path) in self.target.others() {
+            let place = place.display();
+            match paths::database_of(&path).filter(is_fetched) {
+                Some(database) => report.problems.push(format!(
+                    "{database}: {place} is its log of another time; move that away before you open it"
+                )),
+                None => others.extend(is_past.then(|| place.to_string())),
+            }
+        }
+        if let Some(others) = paths::some(others.iter().map(String::as_str)) {
+            report.warnings.push(format!(
+                "the target also has {others} that the backup lacked then; for exactly that \
+                 state, fetch into a new folder"
+            ));
+        }
     }
 
     async fn fetch_all(&self) -> Result<()> {
@@ -104,15 +134,15 @@ impl<'a> Fetcher<'a> {
             goes_on
         });
         let fetching = stream::iter(batches).map(|batch| self.fetch(batch));
-        let links = fetching
+        let last = fetching
             .buffer_unordered(REQUESTS_AT_ONCE)
             .try_concat()
             .await?;
-        // Links come last, so nothing is written through one.
-        self.finish(links)
+        self.finish(last)
     }
 
-    /// Returns the links among these files, which are fetched but not in their places.
+    /// Returns those that must get their names last: links, so that nothing is written through
+    /// one, and logs, which depend on their databases.
     async fn fetch(&self, batch: &[&'a StoredFile]) -> Result<Vec<Part<'a>>> {
         let mut wanted = Vec::<Part>::new();
         let mut twins = Vec::new();
@@ -134,10 +164,10 @@ impl<'a> Fetcher<'a> {
             whole.extend(self.attempt(twin.file, filled)?.map(|()| twin));
         }
         part::sync(&whole).await?;
-        let (links, files) = whole
-            .into_iter()
-            .partition(|it| Kind::of(it.file) == Kind::Link);
-        self.finish(files).map(|()| links)
+        let (last, files) = whole.into_iter().partition(|it| {
+            Kind::of(it.file) == Kind::Link || paths::database_of(&it.file.path).is_some()
+        });
+        self.finish(files).map(|()| last)
     }
 
     /// Returns the parts that are whole. One that fails does not keep the later ones from coming.
@@ -214,7 +244,17 @@ impl<'a> Fetcher<'a> {
 
     fn finish(&self, parts: Vec<Part<'_>>) -> Result<()> {
         for part in parts {
-            if let Some(bytes) = self.attempt(part.file, part.finish())? {
+            let path = &part.file.path;
+            let finished = match paths::database_of(path) {
+                Some(database) if self.failed.borrow().contains(database) => {
+                    part.refuse("it would corrupt any other state of its database")
+                }
+                _ => part.finish(),
+            };
+            if let Some(bytes) = self.attempt(part.file, finished)? {
+                self.replaced
+                    .borrow_mut()
+                    .extend(part.replaces.then(|| path.clone()));
                 let mut report = self.report.borrow_mut();
                 report.files += 1;
                 report.bytes += bytes;
@@ -239,6 +279,7 @@ impl<'a> Fetcher<'a> {
     }
 
     fn fail(&self, file: &StoredFile, why: String) {
+        self.failed.borrow_mut().insert(file.path.clone());
         let problems = &mut self.report.borrow_mut().problems;
         problems.push(format!("{}: {why}", file.path));
     }

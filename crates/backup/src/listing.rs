@@ -2,7 +2,7 @@
 
 use crate::{
     Error, Result, Store,
-    paths::{Kind, folder, typed},
+    paths::{Kind, folder, folders_of, typed},
 };
 use pocketmesh_api::{
     snapshot::Snapshot,
@@ -112,6 +112,15 @@ impl Found {
             .is_ok()
     }
 
+    /// The stored log without which a single file is only a part of its database.
+    pub async fn missing_log(&self, store: &dyn Store) -> Result<Option<StoredFile>> {
+        let (None, [only]) = (&self.folder, &self.files[..]) else {
+            return Ok(None);
+        };
+        let log = file(store, &format!("{}-wal", only.path), &self.view).await?;
+        Ok(log.filter(|it| it.len > 0 || it.problem.is_some()))
+    }
+
     /// For the last run of each backup, those of these present files that it no longer saw.
     pub async fn unseen(&self, store: &dyn Store) -> Result<Vec<(Snapshot, Vec<&str>)>> {
         let mut snapshots = store.snapshots().await?;
@@ -179,13 +188,28 @@ pub async fn find(store: &dyn Store, path: &str, recursive: bool, view: View) ->
         .all()
         .await?;
     if files.is_empty() && !path.is_empty() {
-        return Err(absent(path, &view));
+        return unread_above(store, path, view).await;
     }
     Ok(Found {
         view,
         folder: Some(folder),
         files,
     })
+}
+
+/// A path is not known to be absent from a snapshot whose run could not read a folder above it.
+async fn unread_above(store: &dyn Store, path: &str, view: View) -> Result<Found> {
+    for above in folders_of(path).filter(|_| view.snapshot.is_some()) {
+        let first = Cursor::under(store, above, &view).next().await?;
+        if let Some(unread) = first.filter(|it| it.path == above && it.problem.is_some()) {
+            return Ok(Found {
+                view,
+                folder: None,
+                files: vec![unread],
+            });
+        }
+    }
+    Err(absent(path, &view))
 }
 
 fn absent(path: &str, view: &View) -> Error {

@@ -7,7 +7,7 @@ use std::{
     ffi::{OsStr, OsString},
     ops::RangeInclusive,
     os::unix::ffi::{OsStrExt, OsStringExt},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 /// These private characters stand for the bytes from 0x80 on, in names that are not UTF-8.
@@ -106,6 +106,12 @@ pub fn is_file(path: &str) -> bool {
 /// The database whose log a path may be.
 pub(crate) fn database_of(path: &str) -> Option<&str> {
     LOG_SUFFIXES.iter().find_map(|it| path.strip_suffix(it))
+}
+
+pub(crate) fn with_suffix(place: &Path, suffix: &str) -> PathBuf {
+    let mut longer = place.to_owned();
+    longer.as_mut_os_string().push(suffix);
+    longer
 }
 
 /// Counts paths and names the first, as in `2 files (a, b)`. `None` if there are none.

@@ -33,7 +33,7 @@ use pocketmesh_types::text::count;
 use seen::Seen;
 use send::Sender;
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::HashSet,
     fs,
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
@@ -142,7 +142,8 @@ impl Run {
             .extend(paths::some(aside.map(|it| &*it.path)).map(|files| {
             format!(
                 "conflict: the storage has a newer or another device's version of {files}, which \
-                 stays; take it with `storage get --force`, or replace it with `storage put`"
+                 stays; fetch it with `storage get PATH TARGET --force`, replace it with `storage \
+                 put SOURCE`, or give this backup another path"
             )
         }));
         let spared = removals
@@ -154,7 +155,7 @@ impl Run {
             .extend(paths::some(spared.filter(|it| is_file(it))).map(|files| {
                 format!(
                     "only the storage has {files}, of which nothing is removed; take them with \
-                 `storage get`, or remove them with `storage put --delete`"
+                 `storage get PATH`, or remove them with `storage put SOURCE --delete`"
                 )
             }));
         if self.mode != Mode::Put && !tree.items.iter().any(|it| is_file(&it.path)) {
@@ -272,7 +273,6 @@ impl Run {
             plan: &mut self.plan,
             report: &mut report,
             progress,
-            warnings: BTreeSet::new(),
         };
         sender.send_all().await?;
         self.spare_renamed();
@@ -281,8 +281,12 @@ impl Run {
         let done = self.forecast();
         report.removed = done.removed;
         report.problems = done.problems;
-        report.warnings.splice(..0, done.warnings);
+        report.warnings = done.warnings;
 
+        if self.mode != Mode::Put {
+            // Another run may have chosen what to keep meanwhile.
+            self.previous = store.baseline(self.source.clone()).await?.previous;
+        }
         let keep = self.keep();
         let items = self.plan.tree.items;
         self.plan

@@ -36,8 +36,9 @@ pub use contacts::Contacts;
 pub use error::{Error, Result};
 pub use format::commit::{Change, Entry, Extent};
 pub use locker::{
-    Backlog, Locker, check_path,
+    Backlog, Locker,
     bulk::Bulk,
+    check_path,
     draft::Draft,
     index::{File, Index, Listed, Query},
     progress::Traffic,

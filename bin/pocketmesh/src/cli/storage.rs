@@ -31,7 +31,7 @@ pub enum Storage {
     },
     /// Store a folder, and record a snapshot that gives it back as it is now
     ///
-    /// This is one run of a schedule. Afterwards, the folder's earlier snapshots are thinned out as
+    /// If the folder has a schedule, its options apply too. Earlier snapshots are thinned out as
     /// --keep says. The exit code is 3 if a file could not be read.
     Backup(Backup),
     /// List the snapshots of backups; compare, accept or delete them
@@ -194,7 +194,7 @@ pub struct Policy {
 
 #[derive(Debug, Args)]
 pub struct Snapshots {
-    /// Only those that have this stored file or folder
+    /// Only those of the backups that this stored path belongs to
     pub path: Option<String>,
     #[command(subcommand)]
     pub action: Option<SnapshotAction>,

@@ -101,7 +101,7 @@ declare! {
     BACKUP_INCOMPLETE = "backup_incomplete":
         "the last run of a scheduled backup has left files out, has found none, or has met \
          stored files that are not its own",
-        "run `pocketmesh storage backup` with the same arguments, which names all";
+        "run `pocketmesh storage backup` for its folder, which names all";
     SNAPSHOT_HELD = "snapshot_held":
         "much of a folder has vanished or was replaced, so the snapshot before is held",
         "see `pocketmesh storage snapshots`; then fetch what you miss, and answer with \
@@ -110,6 +110,9 @@ declare! {
         "the keepers have lost files of a snapshot",
         "see `pocketmesh storage snapshots`; if the next run does not mend it, fetch what is \
          left, and delete it with `pocketmesh storage snapshots forget`";
+    ALERT_FAILED = "alert_failed":
+        "the command of `--on-alert` has failed",
+        "try it in a shell, and set the schedule up again";
     BACKUP_VOID = "backup_void":
         "a schedule is a copy or damaged, and does not run",
         "run `pocketmesh storage schedule` for its folder again";

@@ -24,7 +24,7 @@ pub struct Part<'a> {
     pub file: &'a StoredFile,
     place: PathBuf,
     temporary: PathBuf,
-    replaces: bool,
+    pub replaces: bool,
     /// The bytes that an earlier command has written.
     inherited: u64,
     len: u64,
@@ -113,14 +113,19 @@ impl<'a> Part<'a> {
         blocking(compare).await
     }
 
+    /// Removes it, and fails.
+    pub fn refuse<T>(&self, why: impl ToString) -> Result<T> {
+        fs::remove_file(&self.temporary)?;
+        Err(Error::File(why.to_string()))
+    }
+
     /// Gives it its name. Returns the number of bytes that this command has written.
     pub fn finish(&self) -> Result<u64> {
         let Self {
             place, temporary, ..
         } = self;
         if !self.replaces && place.symlink_metadata().is_ok() {
-            fs::remove_file(temporary)?;
-            return Err(clash(place).into());
+            return self.refuse(clash(place));
         }
         if Kind::of(self.file) == Kind::Link {
             let target = OsString::from_vec(fs::read(temporary)?);
@@ -129,10 +134,9 @@ impl<'a> Part<'a> {
         }
         stamp(temporary, self.file)?;
         if let Err(error) = fs::rename(temporary, place) {
-            fs::remove_file(temporary)?;
-            return Err(Error::File(format!(
+            return self.refuse(format!(
                 "the file system refuses this name ({error}); fetch it by itself, to another target"
-            )));
+            ));
         }
         Ok(self.len - self.inherited)
     }

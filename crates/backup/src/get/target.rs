@@ -2,7 +2,6 @@
 
 use super::names::{Names, in_the_way};
 use crate::{
-    Report,
     listing::Found,
     paths::{self, Kind},
     put::Root,
@@ -99,38 +98,11 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    /// Names what keeps the target from being as it was at an earlier time.
-    pub fn report_others(&self, report: &mut Report) {
-        let view = &self.found.view;
-        if view.at.is_none() && view.snapshot.is_none() {
-            return;
-        }
-        let mut others = Vec::new();
-        for (place, path) in self.others() {
-            let database = paths::database_of(&path).filter(|it| self.found.has(it));
-            let place = place.display();
-            match database {
-                Some(database) => report.problems.push(format!(
-                    "{database}: {place} is its log of another time; remove that before you open it"
-                )),
-                None => others.push(place.to_string()),
-            }
-        }
-        let others = paths::some(others.iter().map(String::as_str));
-        report.warnings.extend(others.map(|others| {
-            format!(
-                "the target also has {others} that the backup lacked then; for exactly that \
-                 state, fetch into a new folder"
-            )
-        }));
-    }
-
     /// The files and topmost folders that are not stored, each with the path that it would have.
-    fn others(&self) -> Vec<(PathBuf, String)> {
+    pub fn others(&self) -> Vec<(PathBuf, String)> {
         let Some(top) = self.found.folder.clone() else {
             let logs = paths::LOG_SUFFIXES.map(|suffix| {
-                let mut place = self.top.to_owned();
-                place.as_mut_os_string().push(suffix);
+                let place = paths::with_suffix(self.top, suffix);
                 (place, self.found.files[0].path.clone() + suffix)
             });
             return logs

@@ -17,8 +17,7 @@ pub const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 const ATTEMPTS: usize = 3;
 const BUSY: &str = "the database changed whenever it was read; close it, or store a dump that \
     `storage backup --before` makes";
-const LOG_LEFT_OUT: &str = "its log has a part of the database, and is left out; close it, or \
-    store the folder with both";
+const LOG_LEFT_OUT: &str = "it has a part of its database, but is excluded or outside the source";
 
 fn is_database(tree: &Tree, path: &str) -> bool {
     let mut start = [0; MAGIC.len()];
@@ -69,19 +68,16 @@ async fn attempt(
     let is_aside = tree.get(database).is_some_and(|it| it.is_aside);
     let before = Stat::at(&place).ok();
     let mut problem = refresh(sender, database, before, is_aside).await?;
-    for (log, suffix) in logs.iter().zip(LOG_SUFFIXES) {
-        let mut beside = place.clone();
-        beside.as_mut_os_string().push(suffix);
+    for log in logs {
+        let tree = &mut sender.plan.tree;
+        let beside = tree.root.place_of(log);
         let stat = Stat::at(&beside).ok();
-        let tree = &sender.plan.tree;
-        if tree.root.is_file() || tree.excludes(&beside, false) {
-            let is_needed = suffix == "-wal" && stat.is_some_and(|it| it.len > 0);
-            sender
-                .warnings
-                .extend(is_needed.then(|| format!("{}: {LOG_LEFT_OUT}", place.display())));
-            continue;
+        if !(tree.root.is_file() || tree.excludes(&beside, false)) {
+            problem = problem.or(refresh(sender, log, stat, is_aside).await?);
+        } else if let Some(stat) = stat.filter(|it| it.len > 0 && log.ends_with("-wal")) {
+            let at = tree.insert(log, stat);
+            tree.items[at].fail(LOG_LEFT_OUT);
         }
-        problem = problem.or(refresh(sender, log, stat, is_aside).await?);
     }
     let is_untouched = Stat::at(&place).ok() == before;
     Ok(if is_untouched {
@@ -101,7 +97,7 @@ async fn refresh(
     let plan = &mut *sender.plan;
     let found = plan.tree.search(path);
     let Some(stat) = stat.filter(|it| it.kind() != Some(Kind::Folder)) else {
-        if let Ok(at) = found.as_ref().copied()
+        if let Ok(at) = found
             && paths::database_of(path).is_some()
         {
             plan.tree.items[at].state = State::Gone;
@@ -111,10 +107,7 @@ async fn refresh(
         return Ok(found.ok().map(|_| "it vanished during the run".into()));
     };
     plan.removals.logs.remove(path);
-    let at = found.unwrap_or_else(|at| {
-        plan.tree.items.insert(at, Item::new(path.into(), stat));
-        at
-    });
+    let at = plan.tree.insert(path, stat);
     let item = &mut plan.tree.items[at];
     if item.stat != stat || !matches!(item.state, State::Stored(_)) {
         item.stat = stat;

@@ -37,7 +37,6 @@ pub struct Sender<'a> {
     pub report: &'a mut Report,
     /// The bytes that were read.
     pub progress: Arc<AtomicU64>,
-    pub warnings: BTreeSet<String>,
     /// The paths of the databases that it has met.
     pub databases: BTreeSet<String>,
 }
@@ -72,7 +71,6 @@ impl Sender<'_> {
         for database in mem::take(&mut self.databases) {
             databases::settle(&mut self, &database).await?;
         }
-        self.report.warnings.extend(self.warnings);
         Ok(())
     }
 

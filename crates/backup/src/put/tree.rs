@@ -71,6 +71,7 @@ impl Root {
     pub fn place_of(&self, path: &str) -> PathBuf {
         match &path[self.top.len()..] {
             "" => self.place.clone(),
+            suffix if self.is_file() => paths::with_suffix(&self.place, suffix),
             inside => self.place.join(paths::unescaped(inside)),
         }
     }
@@ -118,7 +119,8 @@ impl Tree {
                 Ok(entry) => entry,
                 Err(error) => {
                     let place = error.path().unwrap_or_else(|| &folders[error.depth()]);
-                    tree.add_unread(tree.root.path_of(place, place.is_dir()), &error);
+                    let is_folder = place.is_dir() || folders.last().is_some_and(|it| it == place);
+                    tree.add_unread(tree.root.path_of(place, is_folder), &error);
                     continue;
                 }
             };
@@ -190,6 +192,14 @@ impl Tree {
     /// The position of a path, or else the one at which it belongs.
     pub fn search(&self, path: &str) -> Result<usize, usize> {
         self.items.binary_search_by_key(&path, |item| &item.path)
+    }
+
+    /// The position of a path, which gets an item if it has none.
+    pub fn insert(&mut self, path: &str, stat: Stat) -> usize {
+        self.search(path).unwrap_or_else(|at| {
+            self.items.insert(at, Item::new(path.into(), stat));
+            at
+        })
     }
 
     pub fn get(&self, path: &str) -> Option<&Item> {

@@ -93,6 +93,11 @@ class CollectBlobs(TypedDict):
     check: NotRequired[bool]
 
 
+CompareSnapshots = TypedDict(
+    "CompareSnapshots", {"after": NotRequired[str], "from": str, "to": str}
+)
+
+
 class CompletionDetails(TypedDict):
     reasoning_tokens: int
 
@@ -718,6 +723,16 @@ class SiteFiles(TypedDict):
 SiteName: TypeAlias = str
 
 
+SnapshotChange: TypeAlias = (
+    Literal["added", "removed"] | Literal["changed"] | Literal["metadata"] | Literal["unread"]
+)
+
+
+class SnapshotSource(TypedDict):
+    path: str
+    source: str
+
+
 class Spending(TypedDict):
     budget: Credits | None
     expected: Credits | None
@@ -772,11 +787,10 @@ class Storage(TypedDict):
     used: int
 
 
-class StorageRetention(TypedDict):
-    days: int
-
-
 ModifiedItem: TypeAlias = int
+
+
+PositionItem: TypeAlias = int
 
 
 class StreamOptions(TypedDict):
@@ -958,18 +972,6 @@ class ArrangeStorage(TypedDict):
     custodian: NotRequired[PeerId | None]
 
 
-class Backup(TypedDict):
-    every_ms: int
-    findings: list[Finding]
-    is_at_risk: bool
-    is_overdue: bool
-    is_running: bool
-    path: str
-    paused_by: str | None
-    source: str
-    stored: UnixTime | None
-
-
 class Balance(TypedDict):
     owed_by_us: Credits
     owed_to_us: Credits
@@ -1134,6 +1136,13 @@ class Function(TypedDict):
     type: NotRequired[ToolKind | None]
 
 
+class GetStored(TypedDict):
+    at: NotRequired[UnixTime | None]
+    offset: NotRequired[int]
+    path: str
+    snapshot: NotRequired[str | None]
+
+
 class Gift(TypedDict):
     amount: Credits
     core_hours: float
@@ -1272,6 +1281,7 @@ class ListStored(TypedDict):
     at: NotRequired[UnixTime | None]
     prefix: NotRequired[str]
     recursive: NotRequired[bool]
+    snapshot: NotRequired[str | None]
     versions: NotRequired[bool]
 
 
@@ -1507,6 +1517,11 @@ class Reach(TypedDict):
     warning: Finding | None
 
 
+class ReadStored(TypedDict):
+    files: list[GetStored]
+    offset: NotRequired[int]
+
+
 class RecentPayments(TypedDict):
     balances: list[Balance]
     items: list[PaymentSum]
@@ -1612,6 +1627,24 @@ class ServiceTurnover(TypedDict):
     unit: Unit
 
 
+class Snapshot(TypedDict):
+    added: int
+    bytes: int
+    device: PeerId
+    files: int
+    hold: str | None
+    id: str
+    is_damaged: bool
+    is_pending: bool
+    keep: str
+    path: str
+    replaced: int
+    source: str
+    time: UnixTime
+    unread: int
+    vanished: int
+
+
 class Source(TypedDict):
     blob: BlobId
     len: int
@@ -1622,6 +1655,11 @@ class Start1(TypedDict):
     not_agreed: Quote
 
 
+class StorageRetention(TypedDict):
+    complete_since: NotRequired[UnixTime | None]
+    days: int
+
+
 class StoredFile(TypedDict):
     etag: str
     is_lost: bool
@@ -1629,6 +1667,8 @@ class StoredFile(TypedDict):
     mode: int | None
     modified: tuple[int, ModifiedItem] | None
     path: str
+    position: NotRequired[tuple[PositionItem, PositionItem] | None]
+    problem: NotRequired[str | None]
     removed: UnixTime | None
     source: str | None
     stored: UnixTime | None
@@ -1769,6 +1809,24 @@ class AddModel(TypedDict):
     blob: BlobId
     description: ModelDescription
     name: str
+
+
+class Backup(TypedDict):
+    every_ms: int
+    findings: list[Finding]
+    is_at_risk: bool
+    is_overdue: bool
+    is_running: bool
+    path: str
+    paused_by: str | None
+    snapshot: Snapshot | None
+    source: str
+    stored: UnixTime | None
+
+
+class Baseline(TypedDict):
+    previous: Snapshot | None
+    writer_since: UnixTime
 
 
 class Blob(TypedDict):
@@ -2144,6 +2202,13 @@ class Sites(TypedDict):
     opened: list[OpenedSite]
     own: list[Site]
     restoring: NotRequired[Transfer | None]
+
+
+class SnapshotDifference(TypedDict):
+    after: StoredFile | None
+    before: StoredFile | None
+    change: SnapshotChange
+    path: str
 
 
 class SubmittedModel(TypedDict):

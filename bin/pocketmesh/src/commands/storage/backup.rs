@@ -1,6 +1,6 @@
 //! `storage backup`: one run with a snapshot, for a person or for a schedule.
 
-use super::put;
+use super::{put, schedule};
 use crate::{
     activity::Activity,
     cli::storage::Backup,
@@ -22,6 +22,9 @@ use tokio::process::Command;
 const QUOTED_BYTES: u64 = 300;
 
 pub async fn run(context: &Context, mut args: Backup) -> Outcome {
+    if !args.scheduled {
+        schedule::inherit(context, &mut args)?;
+    }
     let mode = Mode::Backup(args.policy.keep);
     let command = args.policy.before.filter(|_| !args.put.dry_run);
     let prepared = before(context, command.as_deref(), &args.put.source).await;

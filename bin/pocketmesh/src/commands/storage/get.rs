@@ -22,14 +22,23 @@ pub async fn run(context: &Context, args: &Get) -> Outcome {
     let state = State::find(context, &args.path, true, &args.when).await?;
     let leftovers = state.leftovers(context, &args.path).await?;
     let found = &state.found;
+    let log = found.missing_log(&context.client()).await?.map(|log| {
+        let remedy = log
+            .problem
+            .map_or("fetch their folder", |_| "the backup lacks it");
+        format!(
+            "{} has the latest changes of this database; {remedy}",
+            log.path
+        )
+    });
     if found.folder.is_none() && args.target.as_ref().is_some_and(|it| *it == *"-") {
-        tally::warn(leftovers);
+        tally::warn(leftovers.into_iter().chain(log));
         return print(context, found, args.how).await;
     }
     let target = target(args, found)?;
     let mut report = fetch(context, found, &target, args.how).await?;
     report.snapshot = state.snapshot;
-    report.problems.splice(..0, state.gap);
+    report.problems.splice(..0, state.gap.or(log));
     report.warnings.extend(leftovers);
     tally::warn(&report.warnings);
     tally::report(

@@ -32,7 +32,11 @@ pub async fn run(context: &Context, args: &Put, mode: Mode) -> Outcome {
     let (top, report) = store(context, args, mode).await?;
     let mut done = format!("safe at the keepers, as {top}");
     if let Some(snapshot) = &report.snapshot {
-        done += &format!(" and in snapshot {}", snapshot.id);
+        done += &format!(
+            "; snapshot {} has {}",
+            snapshot.id,
+            count(snapshot.files, "file")
+        );
         super::snapshots::warn_of_holds(context, snapshot).await?;
     }
     tally::report(context, &report, &done)

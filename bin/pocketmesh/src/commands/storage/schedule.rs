@@ -2,7 +2,7 @@
 
 use super::{backup, put};
 use crate::{
-    cli::storage::{Put, ScheduleArgs, Selection},
+    cli::storage::{self as cli, Put, ScheduleArgs, Selection},
     context::Context,
     exit::{Error, Exit, Outcome},
     output,
@@ -14,6 +14,7 @@ use crate::{
 use pocketmesh_api::{
     ClientError,
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
+    reason,
 };
 use pocketmesh_backup::{Keep, paths, put::Mode};
 use pocketmesh_node::{Schedule, Schedules};
@@ -67,10 +68,8 @@ pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
     }
     schedule.save(&context.dir).map_err(unwritable)?;
     context.client().call(RELOAD_BACKUPS, ()).await?;
-    if let Some(former) = former.filter(|&it| it != keep) {
-        context.note(format!(
-            "--keep {former} applies for another week, so you can go back to it"
-        ));
+    if let Some(old) = replaced {
+        name_changes(context, old, &schedule);
     }
     let (files, bytes) = run.size();
     let note = format!(
@@ -139,6 +138,82 @@ fn options(selection: &Selection) -> Result<Vec<String>, Error> {
     Ok(options)
 }
 
+/// Adds the options of its schedule to a run by hand. Both make snapshots of one series, and what
+/// the schedule excludes may be private.
+pub fn inherit(
+    context: &Context,
+    cli::Backup { put, policy, .. }: &mut cli::Backup,
+) -> Result<(), Error> {
+    let source = put::absolute(&put.source)?;
+    let path = put
+        .path
+        .as_deref()
+        .map(|it| paths::folder(paths::typed(it)));
+    let is_meant = |it: &Schedule| {
+        source == *it.source
+            && path
+                .as_ref()
+                .is_none_or(|path| *path == paths::folder(&it.path))
+    };
+    let Some(schedule) = Schedules::read(&context.dir)
+        .valid
+        .into_iter()
+        .find(is_meant)
+    else {
+        return Ok(());
+    };
+    let values = |flag: &'static str| {
+        schedule
+            .options
+            .iter()
+            .filter_map(move |it| it.strip_prefix(flag))
+    };
+    let has = |flag| values(flag).next().is_some();
+    let selection = &mut put.selection;
+    selection
+        .exclude
+        .splice(..0, values("--exclude=").map(Into::into));
+    selection
+        .exclude_from
+        .splice(..0, values("--exclude-from=").map(Into::into));
+    selection.delete |= has("--delete");
+    selection.checksum |= has("--checksum");
+    selection.ignore_room |= has("--ignore-room");
+    policy.keep = policy.keep.or(schedule.keep().parse().ok());
+    policy.before = policy
+        .before
+        .take()
+        .or(values("--before=").next().map(Into::into));
+    put.path = Some(format!("storage:/{}", schedule.path));
+    context.note("this run has the options of the folder's schedule too");
+    Ok(())
+}
+
+/// All that a person has chosen for a schedule, but for its interval.
+fn all_options(schedule: &Schedule) -> Vec<String> {
+    let alert = schedule
+        .on_alert
+        .iter()
+        .map(|it| format!("--on-alert={it}"));
+    schedule.options.iter().cloned().chain(alert).collect()
+}
+
+fn name_changes(context: &Context, old: &Schedule, new: &Schedule) {
+    if old.keep() != new.keep() {
+        let keep = old.keep();
+        context.note(format!(
+            "--keep {keep} applies for another week, so you can go back to it"
+        ));
+    }
+    let mut dropped = all_options(old);
+    dropped.retain(|it| !it.starts_with("--keep=") && !all_options(new).contains(it));
+    super::tally::warn(
+        dropped
+            .iter()
+            .map(|it| format!("the schedule no longer has {it}")),
+    );
+}
+
 fn absolute(path: &Path) -> Result<String, Error> {
     let whole = put::absolute(path)?;
     let text = whole.to_str().map(String::from);
@@ -167,16 +242,8 @@ struct Listed {
 
 impl Listed {
     fn new(backup: Backup, schedules: &[Schedule]) -> Self {
-        let mut options = Vec::new();
-        if let Some(schedule) = schedules.iter().find(|it| it.path == backup.path) {
-            options.clone_from(&schedule.options);
-            options.extend(
-                schedule
-                    .on_alert
-                    .iter()
-                    .map(|it| format!("--on-alert={it}")),
-            );
-        }
+        let schedule = schedules.iter().find(|it| it.path == backup.path);
+        let options = schedule.map(all_options).unwrap_or_default();
         Self { backup, options }
     }
 
@@ -208,8 +275,15 @@ async fn list(context: &Context) -> Outcome {
 /// The end of `storage status`. It is empty without schedules.
 pub async fn page(context: &Context) -> String {
     let backups = context.client().call(LIST_BACKUPS, ()).await;
-    let backups = backups.iter().flatten();
+    let mut backups = backups.unwrap_or_default();
+    for backup in &mut backups {
+        // The page has these among the findings of the storage.
+        backup
+            .findings
+            .retain(|it| !it.is(reason::storage::SNAPSHOT_HELD));
+    }
     backups
+        .iter()
         .map(|it| format!("\nbackup  {}\n{}", line(it), findings(&it.findings)))
         .collect()
 }

@@ -112,6 +112,21 @@ pub fn choose<'a>(all: &'a [Snapshot], name: &str, path: &str) -> Result<&'a Sna
     })
 }
 
+/// The newest snapshot may be of after an accident, or of a device that had old files.
+pub fn name_alternatives(context: &Context, all: &[Snapshot], chosen: &Snapshot, path: &str) {
+    for series in all.chunk_by(Snapshot::has_source_of) {
+        let mut earlier = series.iter().filter(|it| it.time < chosen.time);
+        if series[0].has_source_of(chosen) {
+            tally::warn(earlier.filter_map(|it| hold(context, it)));
+        } else if let Some(other) = earlier.next_back().filter(|it| covers(it, path)) {
+            context.note(one_line(&format!(
+                "another backup has this path too: {}",
+                title(other)
+            )));
+        }
+    }
+}
+
 fn list(context: &Context, all: &[Snapshot], name: &str) -> Outcome {
     let path = paths::typed(name);
     let is_meant = |it: &&Snapshot| {

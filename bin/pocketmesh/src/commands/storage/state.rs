@@ -48,6 +48,9 @@ impl State {
             let all = snapshots::all(context).await?;
             let chosen = snapshots::choose(&all, name, paths::typed(path))?;
             context.note(one_line(&snapshots::title(chosen)));
+            if !chosen.id.starts_with(name) {
+                snapshots::name_alternatives(context, &all, chosen, paths::typed(path));
+            }
             snapshot = Some(chosen.clone());
         }
         let view = View {

@@ -20,7 +20,7 @@ fn compressed_files_and_snapshots_of_format_2_come_back_too() {
 /// `originals` are the folders with what each snapshot holds, the oldest first.
 fn assert_restores(format: u8, originals: &[&str]) {
     let _turn = Testnet::turn();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().expect("a folder");
     let path = |name: &str| dir.path().join(name);
     let fixture = format!("{FIXTURES}/storage-{format}.tar.gz");
     assert_succeeded(
@@ -28,7 +28,7 @@ fn assert_restores(format: u8, originals: &[&str]) {
             .args(["--no-same-owner", "-xpf", &fixture])
             .current_dir(&dir)
             .output()
-            .unwrap(),
+            .expect("it runs"),
     );
     let command = |peer: &str, args: &[&str]| {
         let mut command = rig::command();
@@ -40,14 +40,14 @@ fn assert_restores(format: u8, originals: &[&str]) {
     };
     let ok = |peer: &str, args: &[&str]| {
         let output = command(peer, args)
-            .stdin(File::open(path("words")).unwrap())
+            .stdin(File::open(path("words")).expect("the words"))
             .output()
-            .unwrap();
+            .expect("it runs");
         assert_succeeded(&output);
         output.stdout
     };
     let json = |peer, args: &[&str]| -> Value {
-        serde_json::from_slice(&ok(peer, &[&["--json"], args].concat())).unwrap()
+        serde_json::from_slice(&ok(peer, &[&["--json"], args].concat())).expect("JSON")
     };
     let _first = Testnet::started(command("keeper-a", &DAEMON));
     let status = json("keeper-a", &["status"]);
@@ -55,7 +55,7 @@ fn assert_restores(format: u8, originals: &[&str]) {
         "--network",
         "fixture",
         "--bootstrap",
-        status["addresses"][0].as_str().unwrap(),
+        status["addresses"][0].as_str().expect("an address"),
     ];
     let _others = ["keeper-b", "writer", "new"]
         .map(|peer| Testnet::started(command(peer, &[&DAEMON[..], &join].concat())));
@@ -75,9 +75,9 @@ fn assert_restores(format: u8, originals: &[&str]) {
     assert_eq!(tree(&path("restored")), tree(&path("files")));
 
     let snapshots = json("new", &["storage", "snapshots"]);
-    assert_eq!(snapshots.as_array().unwrap().len(), originals.len());
+    assert_eq!(snapshots.as_array().expect("a list").len(), originals.len());
     for (at, original) in originals.iter().enumerate() {
-        let id = snapshots[at]["id"].as_str().unwrap();
+        let id = snapshots[at]["id"].as_str().expect("an id");
         ok("new", &["storage", "get", "files", id, "--snapshot", id]);
         assert_eq!(tree(&path(id)), tree(&path(original)));
     }

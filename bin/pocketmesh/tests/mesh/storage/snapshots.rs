@@ -95,11 +95,46 @@ fn the_state_before_ransomware_is_held(scene: &Scene) {
     let last = back_up(scene, "h");
     assert_eq!(ids(scene, "h"), [good, last]);
     assert_contains(&scene.ok(OWNER, "storage status"), "is held");
+    scene.fails(OWNER, "storage get h/0 - --snapshot latest", 0, "is held");
     scene.ok(OWNER, "storage snapshots accept");
     let last = back_up(scene, "h");
     assert_eq!(ids(scene, "h"), [&*last]);
     scene.ok(OWNER, &format!("storage snapshots forget {last} --yes"));
     scene.fails(OWNER, "storage snapshots h", 2, "no snapshot has");
+}
+
+fn a_database_and_its_log_stay_together(scene: &Scene) {
+    scene.write("q/db", b"SQLite format 3\0open");
+    scene.write("q/db-wal", b"rows");
+    let open = back_up(scene, "q");
+    scene.fails(OWNER, "storage get q/db alone", 3, "fetch their folder");
+    scene.fails(OWNER, "storage backup q/db", 3, "q/db-wal: it has a part");
+    scene.write("q/db", b"SQLite format 3\0closed");
+    fs::remove_file(scene.path("q/db-wal")).expect("removed");
+    scene.fails(
+        OWNER,
+        &format!("storage get q --snapshot {open}"),
+        3,
+        "would corrupt",
+    );
+    assert!(!scene.path("q/db-wal").exists());
+    back_up(scene, "q");
+    scene.assert_has(OWNER, "q");
+    scene.ok(OWNER, &format!("storage get q --force --snapshot {open}"));
+    scene.fails(OWNER, "storage get q --force", 3, "its log of another time");
+}
+
+fn a_run_by_hand_obeys_the_schedule(scene: &Scene) {
+    scene.write("p/private", b"secret");
+    scene.ok(OWNER, "storage schedule p --every 1h --exclude private");
+    scene.fails(OWNER, "storage backup p", 0, "has 0 files");
+    scene.fails(
+        OWNER,
+        "storage schedule p --every 1h",
+        0,
+        "no longer has --exclude",
+    );
+    scene.ok(OWNER, "storage unschedule p");
 }
 
 /// The newcomer's folder is older than what the keepers have.
@@ -130,5 +165,7 @@ fn a_backup_gives_back_the_folder_as_it_was() {
     let scene = Scene::new(3);
     each_run_comes_back_as_it_was(&scene);
     the_state_before_ransomware_is_held(&scene);
+    a_database_and_its_log_stay_together(&scene);
+    a_run_by_hand_obeys_the_schedule(&scene);
     a_successor_spares_newer_files(&scene);
 }

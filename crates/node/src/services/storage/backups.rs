@@ -174,7 +174,9 @@ impl Backups {
             let findings = [backup.findings, self.risks().await].concat();
             for finding in alarm.due(findings, schedule.every, Instant::now(), wall()) {
                 tracing::warn!("{}: {}", finding.text, finding.remedy);
-                if let Err(error) = process::alert(&schedule, &finding).await {
+                let alerted = process::alert(&schedule, &finding).await;
+                self.update(&schedule, |it| it.has_alert_failed = alerted.is_err());
+                if let Err(error) = alerted {
                     tracing::warn!(%error, "the command of --on-alert has failed");
                     alarm.retry(&finding, Instant::now());
                 }
@@ -198,7 +200,12 @@ impl Backups {
         let record = self.record(schedule);
         let overdue = record.overdue(schedule, wall(), pause);
         let mut series = self.snapshots(schedule).await;
-        let troubles = Vec::from_iter(snapshots::held(&series).chain(record.trouble()));
+        let mut troubles = Vec::from_iter(snapshots::held(&series).chain(record.trouble()));
+        troubles.extend(
+            record
+                .has_alert_failed
+                .then(|| reason::storage::ALERT_FAILED.finding()),
+        );
         Backup {
             source: schedule.source.clone(),
             path: schedule.path.clone(),

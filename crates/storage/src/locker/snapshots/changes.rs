@@ -100,8 +100,9 @@ impl Comparison {
             record.changes.replaced < REPLACED_FILES_MIN
                 && 2 * record.changes.replaced_bytes > bytes
         });
+        let are_all = files >= VANISHED_FILES_MIN && files == before.files;
         if (files >= REPLACED_FILES_MIN && (are_many(files) || is_much(bytes)))
-            || (bytes >= BYTES_MIN && is_much(bytes) && !is_habit)
+            || ((bytes >= BYTES_MIN || are_all) && is_much(bytes) && !is_habit)
         {
             return Some(format!("{} got other contents", amount(files, bytes)));
         }

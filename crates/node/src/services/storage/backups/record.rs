@@ -26,6 +26,9 @@ pub struct Record {
     trouble: Option<Finding>,
     #[serde(skip)]
     is_running: bool,
+    /// Whether the last command of `--on-alert` has failed.
+    #[serde(skip)]
+    pub has_alert_failed: bool,
 }
 
 impl Record {

@@ -138,7 +138,7 @@ impl Merge {
         let theirs = branch.index.last_change(path)?;
         let knows = |chain: &Chain, change: &Change| {
             let version = chain.index.version(path, change.at);
-            version.is_some_and(|it| is_same(it.entry.as_ref(), change.entry.as_ref()))
+            version.is_some_and(|it| is_same(it.entry().as_ref(), change.entry.as_ref()))
         };
         let is_settled = path.starts_with(HIDDEN)
             || is_same(ours.entry.as_ref(), theirs.entry.as_ref())

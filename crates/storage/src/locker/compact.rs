@@ -70,13 +70,13 @@ async fn expire(locker: &Arc<Locker>) -> Result<()> {
 }
 
 /// The versions that keep their packs from being dropped.
-fn rented_entries(index: &Index) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
+fn rented_entries(index: &Index) -> impl Iterator<Item = (&str, UnixTime, &[Extent])> {
     let since = Retention::at_least(index).rented_since(index.clock.confirmed());
-    index.entries_since(since.unwrap_or(UnixTime(u64::MAX)))
+    index.extents_since(since.unwrap_or(UnixTime(u64::MAX)))
 }
 
 fn used_extents(index: &Index) -> Vec<Extent> {
-    let extents = rented_entries(index).flat_map(|(_, _, entry)| &entry.extents);
+    let extents = rented_entries(index).flat_map(|(_, _, extents)| extents);
     union(extents.copied().collect())
 }
 
@@ -223,9 +223,9 @@ async fn round(locker: &Arc<Locker>) -> Result<()> {
     let (draft, copy) = plan.copy(locker).await?;
     let rewrite = move |index: &Index| {
         // With its old time, a version neither shows as new nor replaces a later one.
-        let changes = rented_entries(index).filter_map(|(path, at, entry)| {
+        let changes = rented_entries(index).filter_map(|(path, at, _)| {
             Some(Change {
-                entry: Some(plan.relocate(entry, &copy)?),
+                entry: Some(plan.relocate(&index.entry_at(path, at)?, &copy)?),
                 path: path.into(),
                 at,
             })

@@ -23,9 +23,9 @@ fn files_in(state: &State, packs: &HashSet<PackId>) -> Vec<String> {
         return Vec::new();
     }
     let is_meant = |Extent(pack, ..): &Extent| packs.contains(pack);
-    let present = state.index.entries_since(UnixTime(u64::MAX));
+    let present = state.index.extents_since(UnixTime(u64::MAX));
     present
-        .filter(|(path, _, entry)| !path.starts_with(HIDDEN) && entry.extents.iter().any(is_meant))
+        .filter(|(path, _, extents)| !path.starts_with(HIDDEN) && extents.iter().any(is_meant))
         .map(|(path, ..)| path.to_owned())
         .collect()
 }

@@ -1,6 +1,7 @@
 //! The paths of a locker, each with what it has held lately.
 
 pub(crate) mod lineage;
+pub(crate) mod packed;
 pub(crate) mod version;
 
 use super::{
@@ -19,6 +20,7 @@ use crate::{
     },
 };
 use lineage::Lineage;
+use packed::Packed;
 use pocketmesh_types::UnixTime;
 use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
@@ -95,14 +97,14 @@ fn file(path: &str, versions: &[Version], at: Option<UnixTime>) -> Option<File> 
 
 fn file_of(path: &str, (stored, version): (UnixTime, &Version)) -> Option<File> {
     Some(File {
-        entry: version.entry.clone()?,
+        entry: version.entry()?,
         path: path.into(),
         stored,
     })
 }
 
-fn present(versions: &[Version]) -> Option<&Entry> {
-    versions.last()?.entry.as_ref()
+fn present(versions: &[Version]) -> Option<&Packed> {
+    versions.last()?.packed.as_ref()
 }
 
 fn hold(live: &mut HashMap<PackId, u64>, extents: &[Extent]) {
@@ -119,7 +121,7 @@ fn release(live: &mut HashMap<PackId, u64>, extents: &[Extent]) {
 }
 
 fn extents(versions: &[Version]) -> &[Extent] {
-    present(versions).map_or(&[], |entry| &entry.extents)
+    present(versions).map_or(&[], Packed::extents)
 }
 
 impl Index {
@@ -180,7 +182,7 @@ impl Index {
                 let oldest = versions.iter().rposition(|it| it.at < horizon).unwrap_or(0);
                 let mut removed = None;
                 dated(&versions[oldest..]).filter_map(move |(date, version)| {
-                    if version.entry.is_none() {
+                    if version.packed.is_none() {
                         removed = Some(date);
                     }
                     Some((file_of(path, (date, version))?, removed.take()))
@@ -206,7 +208,8 @@ impl Index {
             .paths
             .iter()
             .filter(|(path, _)| !path.starts_with(HIDDEN) && !path.ends_with('/'));
-        files.filter_map(|(_, versions)| present(versions).map(Entry::size))
+        let size = |it: &Packed| it.extents().iter().map(|it| u64::from(it.2)).sum();
+        files.filter_map(move |(_, versions)| present(versions).map(size))
     }
 
     /// The date of the latest change. Dates in the future count only if there is no other.
@@ -247,9 +250,9 @@ impl Index {
     }
 
     /// All that a path is known to have held, the newest first.
-    pub(super) fn entries_of(&self, path: &str) -> impl Iterator<Item = &Entry> {
+    pub(super) fn entries_of(&self, path: &str) -> impl Iterator<Item = Entry> {
         let versions = self.paths.get(path).into_iter().flatten();
-        versions.rev().filter_map(|version| version.entry.as_ref())
+        versions.rev().filter_map(Version::entry)
     }
 
     /// The last change of a path, which may be its removal.
@@ -258,7 +261,7 @@ impl Index {
         Some(Change {
             path: path.into(),
             at: last.at,
-            entry: last.entry.clone(),
+            entry: last.entry(),
         })
     }
 
@@ -270,7 +273,7 @@ impl Index {
             let earliest = postponed.get(&change.path).map_or(0, |at| at.0 + 1);
             let mut at = change.at.max(UnixTime(earliest));
             while let Some(taken) = self.version(&change.path, at)
-                && !version::is_same(taken.entry.as_ref(), change.entry.as_ref())
+                && !version::is_same(taken.entry().as_ref(), change.entry.as_ref())
             {
                 at.0 += 1;
             }
@@ -314,7 +317,11 @@ impl Index {
     /// The pages of the snapshot that a path holds, if it holds one.
     pub(crate) fn pages_at(&self, path: &str) -> Vec<PageId> {
         let entry = self.paths.get(path).and_then(|it| present(it));
-        entry.into_iter().flat_map(pages::named_by).collect()
+        entry
+            .map(Packed::unpack)
+            .iter()
+            .flat_map(pages::named_by)
+            .collect()
     }
 
     fn update_page(&mut self, id: PageId, update: impl FnOnce(&mut Slot)) {
@@ -325,19 +332,20 @@ impl Index {
     }
 
     fn add_version(&mut self, path: String, at: UnixTime, entry: Option<Entry>) {
+        let packed = entry.map(Packed::new);
         let versions = self
             .paths
             .entry(path)
             .or_insert_with(|| Vec::with_capacity(1));
         release(&mut self.live, extents(versions));
         match versions.binary_search_by_key(&at, |version| version.at) {
-            Ok(same) => versions[same].entry = entry,
+            Ok(same) => versions[same].packed = packed,
             Err(next) => versions.insert(
                 next,
                 Version {
                     at,
                     clock: None,
-                    entry,
+                    packed,
                 },
             ),
         }
@@ -380,18 +388,27 @@ impl Index {
         release(&mut self.live, extents);
     }
 
-    /// The present entries, also hidden ones, and the versions of files that ended after `since`.
-    /// Each comes with its path and the `at` of its change.
-    pub(super) fn entries_since(
+    /// The bytes of the present entries, also hidden ones, and of the versions of files that ended
+    /// after `since`. Each comes with its path and the `at` of its change.
+    pub(super) fn extents_since(
         &self,
         since: UnixTime,
-    ) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
+    ) -> impl Iterator<Item = (&str, UnixTime, &[Extent])> {
         let versions = self.paths.iter().flat_map(move |(path, versions)| {
             let is_old = |version: &Version| version.at <= since || path.starts_with(HIDDEN);
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
-            kept.filter_map(move |it| Some((path.as_str(), it.at, it.entry.as_ref()?)))
+            kept.filter_map(move |it| Some((path.as_str(), it.at, it.packed.as_ref()?.extents())))
         });
-        versions.chain(self.pages.used())
+        let pages = self.pages.used();
+        versions.chain(pages.map(|(path, at, page)| (path, at, &page.extents[..])))
+    }
+
+    /// The entry of one of these.
+    pub(super) fn entry_at(&self, path: &str, at: UnixTime) -> Option<Entry> {
+        match pages::id_of(path) {
+            Some(id) => self.pages.get(id).map(|page| Entry::clone(page)),
+            None => self.version(path, at)?.entry(),
+        }
     }
 
     /// All that was present at any time of the retention.
@@ -400,7 +417,7 @@ impl Index {
         self.paths.iter().flat_map(move |(path, versions)| {
             let is_old = |version: &Version| version.at < horizon || path.starts_with(HIDDEN);
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
-            kept.skip_while(|version| version.entry.is_none())
+            kept.skip_while(|version| version.packed.is_none())
                 .map(move |version| (path, version))
         })
     }
@@ -412,7 +429,7 @@ impl Index {
             changes.push(Change {
                 path: path.clone(),
                 at: it.at,
-                entry: it.entry.clone(),
+                entry: it.entry(),
             });
             changes.extend(
                 it.clock
@@ -430,21 +447,13 @@ impl Index {
 
     /// Estimates the encoded length of [`lasting`](Self::lasting).
     pub(super) fn lasting_bytes(&self, now: UnixTime) -> usize {
-        let of_entry = |entry: &Entry| {
-            let headers = entry
-                .headers
-                .iter()
-                .map(|(name, value)| 4 + name.len() + value.len());
-            let inline = entry.inline.as_ref().map_or(0, |it| it.0.len());
-            48 + entry.etag.len() + inline + 20 * entry.extents.len() + headers.sum::<usize>()
-        };
         self.recent(now)
-            .map(|(path, it)| 30 + path.len() + it.entry.as_ref().map_or(0, of_entry))
+            .map(|(path, it)| 30 + path.len() + it.packed.as_ref().map_or(0, Packed::encoded_bytes))
             .sum::<usize>()
             + self
                 .pages
                 .used()
-                .map(|(.., page)| of_entry(page))
+                .map(|(.., page)| packed::encoded_bytes(page))
                 .sum::<usize>()
             + self.chunks.listed_bytes(|pack| self.is_used(pack))
     }

@@ -139,8 +139,8 @@ pub fn retained_packs(index: &Index, now: UnixTime) -> Result<HashSet<PackId>> {
     let since = Retention::of(index)?.rented_since(now);
     let packs = since
         .into_iter()
-        .flat_map(|since| index.entries_since(since))
-        .flat_map(|(_, _, entry)| &entry.extents)
+        .flat_map(|since| index.extents_since(since))
+        .flat_map(|(_, _, extents)| extents)
         .map(|&Extent(pack, ..)| pack);
     Ok(packs.collect())
 }

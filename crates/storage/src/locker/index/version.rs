@@ -3,6 +3,7 @@
 //! A version's `at` orders it, and only rises. After a clock has been ahead, `at` therefore stays
 //! in the future. A hidden entry then records what the clock showed.
 
+use super::packed::Packed;
 use crate::format::commit::{Change, Entry};
 use pocketmesh_types::UnixTime;
 
@@ -14,7 +15,14 @@ pub struct Version {
     pub at: UnixTime,
     /// What the clock showed, if that was before `at`.
     pub clock: Option<UnixTime>,
-    pub entry: Option<Entry>,
+    /// `None` for a removal.
+    pub packed: Option<Packed>,
+}
+
+impl Version {
+    pub fn entry(&self) -> Option<Entry> {
+        self.packed.as_ref().map(Packed::unpack)
+    }
 }
 
 /// Whether two entries have the same bytes, wherever those are stored, or are both removals.
@@ -55,7 +63,7 @@ mod tests {
         let versions = versions.map(|(at, clock)| Version {
             at: UnixTime(at),
             clock: clock.map(UnixTime),
-            entry: None,
+            packed: None,
         });
         dated(&versions).map(|(date, _)| date.0).collect()
     }

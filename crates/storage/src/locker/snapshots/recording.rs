@@ -120,10 +120,10 @@ fn extents_of(state: &State, row: &Row) -> Option<Vec<Extent>> {
     let aside = format!("{ASIDE}{}", row.path);
     let waiting = index.get(&aside, None).map(|file| file.entry);
     let versions = index.entries_of(&row.path).chain(index.entries_of(&aside));
-    let mut candidates = waiting.iter().chain(versions);
+    let mut candidates = waiting.into_iter().chain(versions);
     candidates
         .find(|it| it.etag == row.etag && it.size() == row.len && it.extents.iter().all(is_kept))
-        .map(|entry| entry.extents.clone())
+        .map(|entry| entry.extents)
 }
 
 /// Makes `record` the next of its series. A replaced choice of what to keep applies for another

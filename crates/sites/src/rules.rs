@@ -85,11 +85,20 @@ pub(crate) fn public_form(name: &str, bytes: &[u8]) -> String {
     kept.join("\n")
 }
 
-fn text_of(bytes: &[u8]) -> Result<String, String> {
-    let text = pocketmesh_text::clean(bytes).map_err(|fault| fault.to_string())?;
+/// Why a whole file is ignored.
+#[derive(Debug, thiserror::Error)]
+enum Unusable {
+    #[error("{0}")]
+    NoText(pocketmesh_text::Fault),
+    #[error("shorten it to {} KiB", BYTES_MAX >> 10)]
+    TooLong,
+}
+
+fn text_of(bytes: &[u8]) -> Result<String, Unusable> {
+    let text = pocketmesh_text::clean(bytes).map_err(Unusable::NoText)?;
     // Edges get it in UTF-8, which can be longer.
     if bytes.len().max(text.len()) as u64 > BYTES_MAX {
-        return Err(format!("shorten it to {} KiB", BYTES_MAX >> 10));
+        return Err(Unusable::TooLong);
     }
     Ok(text)
 }

@@ -74,8 +74,9 @@ def listings(files: dict[Path, bytes]) -> dict[Path, bytes]:
 
 def compress(files: dict[Path, bytes]) -> dict[Path, bytes]:
     """Also writes the dictionary for src/science/unpack.c."""
-    import zstandard  # type: ignore[import-not-found]
+    import zstandard
 
+    samples: list[bytes | bytearray | memoryview]
     samples = [data for path, data in files.items() if path.suffix == ".pyc"]
     shared = zstandard.train_dictionary(DICTIONARY_BYTES, samples, k=1000, d=8, f=23, split_point=1)
     Path(f"{SCIENCE}.dictionary").write_bytes(zstandard.compress(shared.as_bytes(), 19))

@@ -16,6 +16,7 @@ use pocketmesh_backup::{
     Report,
     put::{Mode, Options, Run},
 };
+use pocketmesh_node::Home;
 use pocketmesh_types::size::Size;
 use std::{
     path::{Path, PathBuf},
@@ -107,7 +108,7 @@ async fn prepare(context: &Context, args: &Put, mode: Mode) -> Result<Run, Error
     activity.show("asking the keepers what they have");
     activity.wait_for(client.call(SURVEY_STORAGE, ())).await?;
     activity.show("comparing the files with the storage");
-    let folders = pocketmesh_node::backup_folders(&context.dir);
+    let folders = pocketmesh_node::backup_folders(&context.dir, Home::is_data_folder);
     let run = activity
         .wait_for(Run::prepare(client, &options, folders))
         .await?;

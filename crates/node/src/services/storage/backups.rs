@@ -6,7 +6,7 @@ mod record;
 pub mod schedule;
 
 use super::{Host, entries, snapshots, views};
-use crate::{Home, answers::on_disk, clock::wall, services::Health};
+use crate::{answers::on_disk, clock::wall, services::Health};
 use alarm::{Alarm, is_risk};
 use parking_lot::Mutex;
 use pocketmesh_api::{
@@ -226,7 +226,7 @@ fn tick(schedule: &Schedule) -> Duration {
 }
 
 /// Where the runs of a data folder find their caches, and what they leave out.
-pub fn folders(data_folder: &Path) -> Folders {
+pub fn folders(data_folder: &Path, is_data_folder: fn(&Path) -> bool) -> Folders {
     Folders {
         seen: entries::SEEN_FILES.path(data_folder),
         held: entries::HELD_REMOVALS.path(data_folder),
@@ -235,7 +235,7 @@ pub fn folders(data_folder: &Path) -> Folders {
             .join("kept")
             .canonicalize()
             .ok(),
-        is_data_folder: Home::is_data_folder,
+        is_data_folder,
     }
 }
 

@@ -246,7 +246,9 @@ impl<'a> Fetcher<'a> {
         for part in parts {
             let path = &part.file.path;
             let finished = match paths::database_of(path) {
-                Some(database) if self.failed.borrow().contains(database) => {
+                Some(database)
+                    if self.failed.borrow().contains(database) && part.lies_beside(database) =>
+                {
                     part.refuse("it would corrupt any other state of its database")
                 }
                 _ => part.finish(),

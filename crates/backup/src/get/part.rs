@@ -1,7 +1,11 @@
 //! A file under a temporary name, which a later command can continue.
 
 use super::{names::clash, target::stamp};
-use crate::{Error, Result, contents, download::Download, paths::Kind};
+use crate::{
+    Error, Result, contents,
+    download::Download,
+    paths::{self, Kind},
+};
 use pocketmesh_api::storage::StoredFile;
 use pocketmesh_io::blocking;
 use pocketmesh_types::Hash;
@@ -59,6 +63,12 @@ impl<'a> Part<'a> {
     pub fn has_bytes_of(&self, other: &Self) -> bool {
         let content = |it: &Self| (it.file.position, it.file.len, it.file.etag.clone());
         content(self) == content(other) && self.file.mode.is_some() == other.file.mode.is_some()
+    }
+
+    /// Whether its folder in the target has a file with the name of this stored path.
+    pub fn lies_beside(&self, path: &str) -> bool {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        self.place.with_file_name(paths::unescaped(name)).exists()
     }
 
     /// Takes its missing bytes from a download, and adds their number to `done`.

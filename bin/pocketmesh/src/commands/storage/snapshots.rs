@@ -286,7 +286,7 @@ async fn forget(context: &Context, all: &[Snapshot], ids: &[String], yes: bool) 
         )));
     }
     let snapshots = count(meant.len() as u64, "snapshot");
-    question::confirm(&format!("delete {snapshots} for good?"), yes)?;
+    question::confirm(&format!("permanently delete {snapshots}?"), yes)?;
     let ids = Vec::from_iter(meant.iter().map(|it| it.id.clone()));
     context.client().call(FORGET_SNAPSHOTS, &ids).await?;
     sync::until_sent(context, Patience::default()).await?;

@@ -1,6 +1,7 @@
 //! Stored paths: what a person means by one, and how names of this machine become one.
 
 use pocketmesh_api::storage::StoredFile;
+pub(crate) use pocketmesh_storage::snapshots::LOG_SUFFIXES;
 use pocketmesh_types::text::count;
 use rustix::fs::FileType;
 use std::{
@@ -12,8 +13,6 @@ use std::{
 
 /// These private characters stand for the bytes from 0x80 on, in names that are not UTF-8.
 const ESCAPES: RangeInclusive<char> = '\u{f780}'..='\u{f7ff}';
-/// How the files end that SQLite keeps beside a database.
-pub(crate) const LOG_SUFFIXES: [&str; 3] = ["-wal", "-journal", "-shm"];
 /// The most paths that one sentence names.
 const NAMED_MAX: usize = 3;
 

@@ -10,7 +10,7 @@ mod page;
 pub(crate) mod pages;
 mod recording;
 
-pub use changes::Changes;
+pub use changes::{Changes, LOG_SUFFIXES};
 pub use contents::{Contents, Difference};
 pub use keep::Keep;
 pub use page::{Item, Row};

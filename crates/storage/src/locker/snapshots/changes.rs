@@ -17,7 +17,7 @@ const VANISHED_FILES_MIN: u64 = 3;
 const REPLACED_FILES_MIN: u64 = 10;
 const BYTES_MIN: u64 = 1 << 20;
 /// A database removes and rewrites these files by itself.
-const LOG_SUFFIXES: [&str; 3] = ["-wal", "-journal", "-shm"];
+pub const LOG_SUFFIXES: [&str; 3] = ["-wal", "-journal", "-shm"];
 
 /// Files and links, compared with the snapshot before. Content that has only moved is not counted
 /// as vanished or replaced.

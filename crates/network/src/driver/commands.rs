@@ -26,9 +26,10 @@ impl Driver {
                     .into_iter()
                     .filter_map(|contact| Multiaddr::try_from(contact).ok())
                     .collect();
-                // Nothing tells us the addresses of a lender on mobile data that we have never met.
-                if addresses.is_empty() && self.partners.contains(&peer) {
-                    addresses = self.likely_circuits();
+                // Nothing tells us the addresses of a peer on mobile data that we have never met.
+                if addresses.is_empty() {
+                    addresses.extend_from_slice(self.discovery.addresses_of(&peer));
+                    addresses.extend(self.likely_circuits(peer));
                 }
                 self.reach(peer, addresses);
             }

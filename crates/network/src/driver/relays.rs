@@ -11,6 +11,7 @@ use libp2p::{Multiaddr, core::transport::ListenerId, relay::client};
 use pocketmesh_types::{Direction, Nat, PeerId};
 use std::{
     collections::BTreeSet,
+    hash::{BuildHasher, RandomState},
     time::{Duration, Instant},
 };
 
@@ -63,15 +64,33 @@ impl Driver {
         accepted
     }
 
-    /// The addresses through public relays among our neighbours, which other peers may use too.
-    pub(super) fn likely_circuits(&self) -> Vec<Multiaddr> {
-        self.peers
+    /// The addresses through some public relays at which `sought` may have a reservation. They are
+    /// drawn anew each time, so repeated dials try them all.
+    pub(super) fn likely_circuits(&self, sought: PeerId) -> Vec<Multiaddr> {
+        let neighbours = self
+            .peers
             .iter()
             .filter(|(_, entry)| entry.roles.is_relay && !entry.roles.is_home)
-            .filter(|(peer, _)| !self.shared.meters.relayed.is_denied(peer))
-            .filter_map(|(&peer, entry)| through(peer, entry))
-            .take(RELAYS_TRIED_MAX)
-            .collect()
+            .filter_map(|(&relay, entry)| Some((relay, through(relay, entry)?)));
+        // The few neighbours of a frugal device may include no relay of that peer.
+        let book = self.shared.book.lock();
+        let members = book
+            .iter()
+            .filter(|(member, _)| !self.peers.contains_key(member))
+            .filter_map(|(member, listing)| {
+                let socket = most_dialable(&listing.public)?;
+                Some((member, address::circuit(socket, member)))
+            });
+        let mut circuits: Vec<_> = neighbours
+            .chain(members)
+            .filter(|(relay, _)| ![sought, self.shared.me].contains(relay))
+            .filter(|(relay, _)| !self.shared.meters.relayed.is_denied(relay))
+            .map(|(_, circuit)| circuit)
+            .collect();
+        let order = RandomState::new();
+        circuits.sort_by_key(|circuit| order.hash_one(circuit));
+        circuits.truncate(RELAYS_TRIED_MAX);
+        circuits
     }
 
     /// Lets every home among our neighbours introduce us to its own. Nobody else can dial a home,
@@ -193,22 +212,24 @@ impl Driver {
     }
 }
 
-/// The address through a relay that has answered our dial. Everybody can dial IPv4 and TCP, so we
-/// prefer those among its `known` addresses.
+/// The address through a relay that has answered our dial.
 fn circuit(relay: PeerId, entry: &Peer, known: &[Multiaddr]) -> Option<Multiaddr> {
     let dialled = entry
         .links
         .values()
         .filter(|link| link.direction == Direction::Outbound);
     let answered = dialled.filter_map(|link| Socket::of(&link.address)).min()?;
-    let public = known
+    let best = most_dialable(known).unwrap_or(answered);
+    Some(address::circuit(best, relay))
+}
+
+/// Everybody can dial IPv4 and TCP, so we prefer those among the public addresses.
+fn most_dialable(addresses: &[Multiaddr]) -> Option<Socket> {
+    addresses
         .iter()
         .filter_map(Socket::of)
-        .filter(Socket::is_public);
-    let best = public
+        .filter(Socket::is_public)
         .min_by_key(|socket| (socket.ip.is_ipv6(), *socket))
-        .unwrap_or(answered);
-    Some(address::circuit(best, relay))
 }
 
 /// The address through a neighbour, which works while we are connected with it.

@@ -1,12 +1,13 @@
 """A folder on DSL is backed up with no person at hand. The long forms print their figures."""
 
+import mmap
 import random
 import shlex
 import subprocess
 import time
 
 import pytest
-from lab import CABLE, DSL, IS_LONG, MIB, get, run, sized, until, write
+from lab import CABLE, DSL, IS_LONG, MIB, Lab, get, run, sized, until, write
 from village import Village
 
 
@@ -30,9 +31,13 @@ def backup(owner):
 
 
 def metric(peer, name):
-    url, token = ((peer.home / it).read_text().strip() for it in ("api.url", "metrics.token"))
+    url, token = (
+        (peer.home / it).read_text().strip() for it in ("api.url", "metrics.token")
+    )
     with peer.host.inside():
-        page = get(f"{url.rstrip('/')}/metrics", Authorization=f"Bearer {token}").body.decode()
+        page = get(
+            f"{url.rstrip('/')}/metrics", Authorization=f"Bearer {token}"
+        ).body.decode()
     return float(page.split(f"\npocketmesh_{name} ")[1].split()[0])
 
 
@@ -51,7 +56,9 @@ def test_a_backup_outlasts_an_outage_and_a_restart_and_comes_back(lab):
         owner = lab.install(lab.home(DSL)).start()
     words = rent(owner, keepers)
     size = sized(MIB // 8, 2 * MIB)
-    folder = write(lab.folder / "photos", {"old": noise(1, size), "gone": "x", "a.tmp": "y"})
+    folder = write(
+        lab.folder / "photos", {"old": noise(1, size), "gone": "x", "a.tmp": "y"}
+    )
     alerts = lab.folder / "alerts"
     options = ["--every", sized("4s", "30s"), "--delete", "--exclude", "*.tmp"]
     command = f"echo $POCKETMESH_ALERT >> {alerts}"
@@ -76,6 +83,55 @@ def test_a_backup_outlasts_an_outage_and_a_restart_and_comes_back(lab):
     heir.cli("storage", "get", "photos", lab.folder / "back", "--snapshot=latest")
     (folder / "a.tmp").unlink()
     run("diff", "--recursive", folder, lab.folder / "back")
+
+
+def test_writes_through_a_memory_map_are_stored(lab: Lab) -> None:
+    keeper, owner = (lab.install(lab.server()).start() for _ in range(2))
+    rent(owner, [keeper])
+    table = write(lab.folder, {"table": "000"}) / "table"
+    with table.open("r+b") as file, mmap.mmap(file.fileno(), 0) as memory:
+        memory[:] = b"one"
+        # The coarsest clock of a file system ticks meanwhile, and the page stays dirty.
+        time.sleep(3)
+        owner.cli("storage", "put", table)
+        memory[:] = b"two"
+        owner.cli("storage", "put", table)
+    assert owner.cli("storage", "get", "table", "-").stdout == "two"
+
+
+def test_a_keeper_may_be_off_for_three_days_and_a_failed_alert_is_repeated(
+    lab: Lab,
+) -> None:
+    *keepers, owner = (lab.install(lab.server()).start() for _ in range(4))
+    rent(owner, keepers)
+    folder = write(lab.folder / "letters", {"first": "text"})
+    alerts = lab.folder / "missing/alerts"
+    command = f"echo $POCKETMESH_ALERT >> {alerts}"
+    owner.cli("storage", "schedule", folder, "--every=2s", "--on-alert", command)
+    until(lambda: backup(owner)["stored"])
+
+    def findings() -> set[str]:
+        views = owner.json("storage", "status")["own"], backup(owner)
+        return {it["code"] for view in views for it in view["findings"]}
+
+    keepers[-1].stop()
+    until(lambda: "keeper_silent" in findings())
+    for hours, is_away in [(71, False), (73, True)]:
+        owner.stop()
+        clock = [
+            "env",
+            "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1",
+            f"FAKETIME=+{hours}h",
+        ]
+        owner.start(wrapper=[*clock, "DONT_FAKE_MONOTONIC=1"])
+        until(lambda: "keeper_silent" in findings())
+        assert ("keeper_away" in findings()) == is_away
+
+    until(lambda: "alert_failed" in findings())
+    alerts.parent.mkdir()
+    until(lambda: alerts.exists() and "keeper_away" in alerts.read_text())
+    until(lambda: "alert_failed" not in findings())
+    assert "keeper_silent" not in alerts.read_text()
 
 
 def test_one_address_leads_a_new_device_to_all_keepers_of_a_private_fleet(lab):
@@ -127,7 +183,9 @@ def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
         film.seek(size // 2)
         film.write(b"!")
     changed = sent_by(*store)
-    print(f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB")
+    print(
+        f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB"
+    )
     assert renamed < MIB
     assert changed < 4 * MIB
 

@@ -18,6 +18,11 @@ use std::{
 
 /// The coarsest clock of a file system. A second change within one tick leaves no trace.
 const TICK_SECONDS: i64 = 2;
+/// Linux's settings for how long a page stays dirty, with their defaults.
+const WRITE_BACK_CENTISECONDS: [(&str, u32); 2] = [
+    ("/proc/sys/vm/dirty_expire_centisecs", 3000),
+    ("/proc/sys/vm/dirty_writeback_centisecs", 500),
+];
 const UNUSED_MAX: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 /// An interruption repeats the reading of about this much. Opening a file counts as a page.
 const UNSAVED_BYTES_MAX: u64 = 16 << 20;
@@ -29,8 +34,8 @@ type Fingerprint = [u8; blake3::OUT_LEN];
 pub struct Seen {
     folder: PathBuf,
     file: PathBuf,
-    /// Seconds since 1970, before the walk.
-    began: i64,
+    /// Seconds since 1970. A file that has changed since may change again without a trace.
+    settled_before: i64,
     /// Sorted.
     earlier: Vec<Fingerprint>,
     unsaved: Vec<Fingerprint>,
@@ -47,7 +52,7 @@ impl Seen {
         Self {
             folder: folder.into(),
             file,
-            began: jiff::Timestamp::now().as_second(),
+            settled_before: jiff::Timestamp::now().as_second() - settling_seconds(),
             earlier,
             unsaved: Vec::new(),
             unsaved_bytes: 0,
@@ -60,7 +65,7 @@ impl Seen {
     }
 
     fn is_settled(&self, stat: &Stat) -> bool {
-        stat.changed().0.saturating_add(TICK_SECONDS) < self.began
+        stat.changed().0 < self.settled_before
     }
 
     /// Notes a file that was read. `stat` must be from before that.
@@ -122,6 +127,18 @@ impl Seen {
     }
 }
 
+/// How long after a change another one may leave a file's times as they are.
+///
+/// A write through a memory map sets them only if its page is clean, that is, written back. A busy
+/// disk may be late with that, so the kernel's delay counts twice.
+fn settling_seconds() -> i64 {
+    let delays = WRITE_BACK_CENTISECONDS.map(|(file, default)| {
+        let setting = fs::read_to_string(file).unwrap_or_default();
+        i64::from(setting.trim().parse().unwrap_or(default))
+    });
+    TICK_SECONDS + 2 * delays.iter().sum::<i64>() / 100
+}
+
 fn log(error: io::Error) {
     tracing::debug!(%error, "failed to save the cache of compared files");
 }
@@ -143,9 +160,9 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         let now = || Stat::of(&file.metadata().unwrap());
         let stat = now();
-        for (age, is_known) in [(0, false), (10, true)] {
+        for (age, is_known) in [(0, false), (settling_seconds() + 1, true)] {
             let mut seen = load();
-            seen.began = stat.changed().0 + age;
+            seen.settled_before += age;
             seen.note(&stat, "etag");
             seen.flush();
             assert_eq!(load().knows(&stat, "etag"), is_known);

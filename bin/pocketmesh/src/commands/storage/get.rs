@@ -1,6 +1,10 @@
 //! `storage get`: the target, the progress and the report of a fetch.
 
-use super::{state::State, sync, tally};
+use super::{
+    snapshots,
+    state::{self, State},
+    sync, tally,
+};
 use crate::{
     activity::Activity,
     cli::storage::{Get, Retrieval},
@@ -11,6 +15,7 @@ use crate::{
 use pocketmesh_api::{storage::StorageTransfers, transfer::Wait};
 use pocketmesh_backup::{Report, download::Downloads, get::Fetcher, listing::Found, paths};
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -19,6 +24,57 @@ use std::{
 const DIALLING: Duration = Duration::from_secs(15);
 
 pub async fn run(context: &Context, args: &Get) -> Outcome {
+    if args
+        .when
+        .snapshot
+        .as_deref()
+        .and_then(snapshots::time_of)
+        .is_some()
+    {
+        state::refresh(context).await?;
+        let all = snapshots::all(context).await?;
+        let tops = snapshots::tops_below(&all, paths::typed(&args.path));
+        if tops.len() > 1 {
+            return get_several(context, args, &tops).await;
+        }
+    }
+    get_one(context, args).await
+}
+
+/// Fetches one snapshot of each backup below the path, to its place in the target.
+async fn get_several(context: &Context, args: &Get, tops: &BTreeSet<&str>) -> Outcome {
+    let target = target(args, true)?;
+    let above = paths::folder(paths::typed(&args.path));
+    let mut total = Report::default();
+    // Nothing is written unless each backup has a snapshot of that time.
+    let mut parts = Vec::new();
+    for &top in tops {
+        // No folder is ever a mixture of two snapshots.
+        if let Some(outer) = paths::folders_of(top).find(|it| *it != top && tops.contains(it)) {
+            total.warnings.push(format!(
+                "{top} comes only as the snapshot of {outer} has it; its own backup may have more"
+            ));
+        } else if let Some(inside) = paths::local(&top[above.len()..]) {
+            parts.push((inside, State::find(context, top, true, &args.when).await?));
+        } else {
+            total
+                .problems
+                .push(format!("{top}: no folder can have this name"));
+        }
+    }
+    for (inside, state) in parts {
+        let report = fetch(context, &state.found, &target.join(inside), args.how).await?;
+        total.files += report.files;
+        total.bytes += report.bytes;
+        total.unchanged += report.unchanged;
+        total.replaced += report.replaced;
+        total.problems.extend(report.problems);
+        total.warnings.extend(report.warnings);
+    }
+    conclude(context, &total, &target)
+}
+
+async fn get_one(context: &Context, args: &Get) -> Outcome {
     let state = State::find(context, &args.path, true, &args.when).await?;
     let leftovers = state.leftovers(context, &args.path).await?;
     let found = &state.found;
@@ -35,28 +91,28 @@ pub async fn run(context: &Context, args: &Get) -> Outcome {
         tally::warn(leftovers.into_iter().chain(log));
         return print(context, found, args.how).await;
     }
-    let target = target(args, found)?;
+    let target = target(args, found.folder.is_some())?;
     let mut report = fetch(context, found, &target, args.how).await?;
     report.snapshot = state.snapshot;
     report.problems.splice(..0, state.gap.or(log));
     report.warnings.extend(leftovers);
-    tally::warn(&report.warnings);
-    tally::report(
-        context,
-        &report,
-        &format!("fetched to {}", target.display()),
-    )
+    conclude(context, &report, &target)
 }
 
-fn target(args: &Get, found: &Found) -> Result<PathBuf, Error> {
+fn conclude(context: &Context, report: &Report, target: &Path) -> Outcome {
+    tally::warn(&report.warnings);
+    tally::report(context, report, &format!("fetched to {}", target.display()))
+}
+
+fn target(args: &Get, is_folder: bool) -> Result<PathBuf, Error> {
     let name = args
         .path
         .rsplit('/')
         .find(|name| !name.is_empty())
         .map(paths::typed);
     let name = name.and_then(paths::local).filter(|name| *name != *"");
-    let target = match (args.target.clone(), name, &found.folder) {
-        (Some(target), Some(name), None)
+    let target = match (args.target.clone(), name, is_folder) {
+        (Some(target), Some(name), false)
             if target.is_dir() || target.to_string_lossy().ends_with('/') =>
         {
             target.join(name)

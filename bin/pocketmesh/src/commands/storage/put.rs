@@ -40,6 +40,9 @@ pub async fn run(context: &Context, args: &Put, mode: Mode) -> Outcome {
         );
         super::snapshots::warn_of_holds(context, snapshot).await?;
     }
+    if report.files == 0 && report.unchanged > 0 && report.problems.is_empty() {
+        return tally::conclude(context, &report, format!("nothing new; all is {done}"));
+    }
     tally::report(context, &report, &done)
 }
 

@@ -75,27 +75,38 @@ fn is_below(snapshot: &Snapshot, path: &str) -> bool {
     snapshot.path.starts_with(&paths::folder(path))
 }
 
+/// The time that `--snapshot` names, unless it names an id.
+pub fn time_of(name: &str) -> Option<UnixTime> {
+    match name {
+        "latest" => Some(UnixTime(u64::MAX)),
+        _ => local_time::end_of(name),
+    }
+}
+
+/// The paths of the backups below `path`. There are none if one backup has all of it.
+pub fn tops_below<'a>(all: &'a [Snapshot], path: &str) -> BTreeSet<&'a str> {
+    if all.iter().any(|it| covers(it, path)) {
+        return BTreeSet::new();
+    }
+    let below = all.iter().filter(|it| is_below(it, path));
+    below.map(|it| &*it.path).collect()
+}
+
 /// `name` is an id, `latest`, or a local time. The last two choose among the snapshots of `path`.
 pub fn choose<'a>(all: &'a [Snapshot], name: &str, path: &str) -> Result<&'a Snapshot, Error> {
-    let until = match local_time::end_of(name) {
-        _ if name == "latest" => UnixTime(u64::MAX),
-        Some(time) => time,
-        None => {
-            let advice = "or write latest, tuesday, 3d or '2030-01-31 18:00'";
-            return by_id(all, name).map_err(|error| error.advise(advice));
-        }
+    let Some(until) = time_of(name) else {
+        let advice = "or write latest, tuesday, 3d or '2030-01-31 18:00'";
+        return by_id(all, name).map_err(|error| error.advise(advice));
     };
-    let mut meant = Vec::from_iter(all.iter().filter(|it| covers(it, path)));
-    if meant.is_empty() {
-        meant.extend(all.iter().filter(|it| is_below(it, path)));
-        let tops = BTreeSet::from_iter(meant.iter().map(|it| &*it.path));
-        if tops.len() > 1 {
-            let tops = Vec::from_iter(tops).join(", ");
-            return Err(Error::usage(format!(
-                "several folders have snapshots ({tops}): name one of them, or an id"
-            )));
-        }
+    let tops = tops_below(all, path);
+    if tops.len() > 1 {
+        let tops = Vec::from_iter(tops).join(", ");
+        return Err(Error::usage(format!(
+            "several folders have snapshots ({tops}): name one of them, or an id"
+        )));
     }
+    let top = tops.first().unwrap_or(&path);
+    let meant = Vec::from_iter(all.iter().filter(|it| covers(it, top)));
     let Some(oldest) = meant.iter().map(|it| it.time).min() else {
         return Err(Error::usage(format!(
             "no snapshot has /{path}: {LISTED_BY}"

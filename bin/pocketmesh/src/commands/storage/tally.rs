@@ -20,6 +20,16 @@ pub fn warn(warnings: impl IntoIterator<Item = impl AsRef<str>>) {
 }
 
 pub fn report(context: &Context, tally: &Report, done: &str) -> Outcome {
+    let files = quantity::count(tally.files, "file");
+    conclude(
+        context,
+        tally,
+        format!("{files} ({}) {done}", Size(tally.bytes)),
+    )
+}
+
+/// Names the problems, and prints `line` with the other counts.
+pub fn conclude(context: &Context, tally: &Report, mut line: String) -> Outcome {
     for problem in tally.problems.iter().take(if context.verbose > 0 {
         usize::MAX
     } else {
@@ -27,11 +37,6 @@ pub fn report(context: &Context, tally: &Report, done: &str) -> Outcome {
     }) {
         output::note(format!("left out: {}", one_line(problem)));
     }
-    let mut line = format!(
-        "{} ({}) {done}",
-        quantity::count(tally.files, "file"),
-        Size(tally.bytes)
-    );
     let counts = [
         (tally.replaced, "replaced"),
         (tally.removed, "removed"),

@@ -20,6 +20,23 @@ fn ids(scene: &Scene, path: &str) -> Vec<String> {
         .collect()
 }
 
+fn several_backups_come_back_together(scene: &Scene) {
+    for name in ["one", "two"] {
+        scene.write(&format!("both/{name}/file"), name.as_bytes());
+        back_up(scene, &format!("both/{name} both/{name}"));
+    }
+    assert_contains(
+        &scene.ok(OWNER, "storage backup both/one both/one"),
+        "nothing new",
+    );
+    let report = scene.json(OWNER, "storage get both together --snapshot latest");
+    assert_eq!(report["files"], 2);
+    for name in ["one", "two"] {
+        let [fetched, source] = ["together", "both"].map(|it| tree(&scene.path(it).join(name)));
+        assert_eq!(fetched, source);
+    }
+}
+
 fn each_run_comes_back_as_it_was(scene: &Scene) {
     for name in ["a", "a.b", "gone", "tax/2029", "tax/deep/er", "tax0"] {
         scene.write(&format!("d/{name}"), name.as_bytes());
@@ -164,6 +181,7 @@ fn a_successor_spares_newer_files(scene: &Scene) {
 fn a_backup_gives_back_the_folder_as_it_was() {
     let scene = Scene::new(3);
     each_run_comes_back_as_it_was(&scene);
+    several_backups_come_back_together(&scene);
     the_state_before_ransomware_is_held(&scene);
     a_database_and_its_log_stay_together(&scene);
     a_run_by_hand_obeys_the_schedule(&scene);

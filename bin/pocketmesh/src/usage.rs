@@ -95,6 +95,9 @@ fn line(error: &clap::Error, command: &str) -> String {
             }
             format!("unexpected argument `{arg}`: {advice}")
         }
+        ErrorKind::MissingRequiredArgument if lacks_native(command, &arg) => {
+            "no program comes before `--`: name one, or add `--native` to run a command".into()
+        }
         ErrorKind::MissingRequiredArgument => {
             format!("an argument is missing: add {arg}, or {help}")
         }
@@ -143,6 +146,13 @@ pub fn why_invalid(error: &clap::Error) -> String {
         (None, Some(choices)) if !choices.is_empty() => format!("write one of {choices}"),
         (None, _) => "write a value that is not empty".into(),
     }
+}
+
+/// Whether the arguments look like `run -- Rscript`.
+fn lacks_native(command: &str, missing: &str) -> bool {
+    command == "pocketmesh run"
+        && missing.contains("PROGRAM")
+        && std::env::args_os().any(|arg| arg == "--")
 }
 
 /// Whether two arguments that conflict are `--native` and a program, in either order.

@@ -15,7 +15,9 @@ mod matmul;
 mod processor;
 mod product;
 mod simd;
+mod transpose;
 mod unpack;
+mod weights;
 
 pub use attention::Attention;
 pub use crew::Crew;

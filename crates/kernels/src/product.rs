@@ -129,13 +129,16 @@ impl<const FORMAT: usize> Work for In<'_, FORMAT> {
                 }
                 panel = &filled;
             }
-            if vectors == 1 {
-                // Its total needs no memory.
-                let mut total = [S::splat(0)];
-                call.add_panel(format, panel, stride, &mut total);
-                totals[0] = total[0];
-            } else {
-                call.add_panel(format, panel, stride, totals);
+            match (format.is_float(), vectors) {
+                (true, 1) => {
+                    // Its total needs no memory.
+                    let mut total = [S::splat(0)];
+                    call.add_floats(format, panel, stride, &mut total);
+                    totals[0] = total[0];
+                }
+                (true, _) => call.add_floats(format, panel, stride, totals),
+                (false, 1) => totals[0] = call.single_total(format, panel, stride),
+                (false, _) => call.add_groups(format, panel, stride, totals),
             }
             call.finish(first, totals);
         }
@@ -144,34 +147,49 @@ impl<const FORMAT: usize> Work for In<'_, FORMAT> {
 
 impl Call<'_> {
     #[inline(always)]
-    fn add_panel<S: Simd>(&self, format: Format, panel: &[u8], stride: usize, totals: &mut [S]) {
+    fn add_floats<S: Simd>(&self, format: Format, panel: &[u8], stride: usize, totals: &mut [S]) {
         let columns = self.shape.columns;
         let step = step(format);
-        let groups = format.block_values() / GROUP;
         for block in 0..stride / step {
-            // A panel is read across its rows, which no processor predicts.
-            let next = panel
-                .as_ptr()
-                .wrapping_add(S::LANES * (stride + block * step));
-            for line in 0..(S::LANES * step).div_ceil(CACHE_LINE) {
-                S::prefetch(next.wrapping_add(line * CACHE_LINE));
-            }
+            prefetch::<S>(format, panel, stride, block, 0);
             let packed = Packed::<S>::new(format, &panel[block * step..], stride);
-            if format.is_float() {
-                let weights = &packed.floats()[..step / format.block_bytes()];
-                for (vector, total) in totals.iter_mut().enumerate() {
-                    let inputs = &self.floats[vector * columns..][block * weights.len()..columns];
-                    for (weight, &input) in weights.iter().zip(inputs) {
-                        *total = total.add_float(weight.times(input));
-                    }
+            let weights = &packed.floats()[..step / format.block_bytes()];
+            for (vector, total) in totals.iter_mut().enumerate() {
+                let inputs = &self.floats[vector * columns..][block * weights.len()..columns];
+                for (weight, &input) in weights.iter().zip(inputs) {
+                    *total = total.add_float(weight.times(input));
                 }
             }
+        }
+    }
+
+    #[inline(always)]
+    fn add_groups<S: Simd>(&self, format: Format, panel: &[u8], stride: usize, totals: &mut [S]) {
+        let groups = format.block_values() / GROUP;
+        let vectors = totals.len();
+        for block in 0..stride / step(format) {
+            let mut packed = Packed::new(format, &panel[block * step(format)..], stride);
             for group in 0..groups {
-                let inputs =
-                    &self.groups[(block * groups + group) * totals.len()..][..totals.len()];
-                add_group(format, &packed, group, inputs, totals);
+                prefetch::<S>(format, panel, stride, block, group);
+                let inputs = &self.groups[(block * groups + group) * vectors..][..vectors];
+                packed.group(group).add_terms(inputs, totals);
             }
         }
+    }
+
+    /// The same for one vector, whose total needs no memory.
+    #[inline(always)]
+    fn single_total<S: Simd>(&self, format: Format, panel: &[u8], stride: usize) -> S {
+        let groups = format.block_values() / GROUP;
+        let mut total = S::splat(0);
+        for (block, inputs) in self.groups.chunks_exact(groups).enumerate() {
+            let mut packed = Packed::new(format, &panel[block * step(format)..], stride);
+            for (group, inputs) in inputs.iter().enumerate() {
+                prefetch::<S>(format, panel, stride, block, group);
+                total = total.add_float(packed.group(group).term(inputs));
+            }
+        }
+        total
     }
 
     /// Writes the outputs of a panel, and clears its totals.
@@ -203,43 +221,13 @@ impl Call<'_> {
     }
 }
 
+/// Asks for the share of the next panel that matches a group. A panel is read across its rows,
+/// which no processor predicts. Asking for a whole block of eight groups at once would stall.
 #[inline(always)]
-fn add_group<S: Simd>(
-    format: Format,
-    packed: &Packed<S>,
-    group: usize,
-    inputs: &[Inputs],
-    totals: &mut [S],
-) {
-    let weights = packed.integers(group);
-    let [scale, offset] = packed.factors(group);
-    let halves = if format == Format::Q6K {
-        Some(packed.halves(group))
-    } else {
-        None
-    };
-    for (
-        Inputs {
-            words,
-            scale: input_scale,
-            sums,
-        },
-        total,
-    ) in inputs.iter().zip(totals)
-    {
-        let start = S::splat(if format.has_offset() { 0 } else { sums[0] });
-        let sum = match halves {
-            Some([first, second]) => {
-                let low = start.add_dot(&weights[..4], 6, &words[..4]);
-                let high = S::splat(sums[1]).add_dot(&weights[4..], 6, &words[4..]);
-                low.mul(first).add(high.mul(second))
-            }
-            None => start.add_dot(&weights, format.bits(), words),
-        };
-        let mut term = scale.times(*input_scale).mul_float(sum.to_float());
-        if format.has_offset() {
-            term = term.add_float(offset.mul_float(S::splat(sums[0])));
-        }
-        *total = total.add_float(term);
+fn prefetch<S: Simd>(format: Format, panel: &[u8], stride: usize, block: usize, group: usize) {
+    let share = S::LANES * step(format) / format.block_values().div_ceil(GROUP);
+    let next = S::LANES * (stride + block * step(format)) + group * share;
+    for line in 0..share.div_ceil(CACHE_LINE) {
+        S::prefetch(panel.as_ptr().wrapping_add(next + line * CACHE_LINE));
     }
 }

@@ -18,24 +18,46 @@ pub(crate) const CACHE_LINE: usize = 64;
 /// a *part*. Integers wrap.
 pub(crate) trait Simd: Pod {
     const LANES: usize = size_of::<Self>() / 4;
-    /// Whether [`Self::add_dot`] takes weights of 8 bits as signed.
+    /// Whether [`Self::add_products`] takes weights of 8 bits as signed.
     const IS_SIGNED: bool;
+    /// Whether it keeps two sums of 16 bits in a lane, each for two of the bytes.
+    const IS_NARROW: bool = false;
 
     fn splat(bits: u32) -> Self;
     /// Fills each part with the bytes for its number.
     fn load(part: impl Fn(usize) -> [u8; 16]) -> Self;
+    /// The same for two registers.
+    #[inline(always)]
+    fn load_two(part: impl Fn(usize) -> [[u8; 16]; 2]) -> [Self; 2] {
+        [
+            Self::load(
+                #[inline(always)]
+                |at| part(at)[0],
+            ),
+            Self::load(
+                #[inline(always)]
+                |at| part(at)[1],
+            ),
+        ]
+    }
     /// In each part, turns `abcd` and `ABCD` into `aAbB` and `cCdD`.
     fn zip(self, other: Self) -> [Self; 2];
     fn and(self, other: Self) -> Self;
     fn xor(self, other: Self) -> Self;
     fn add(self, other: Self) -> Self;
     fn mul(self, other: Self) -> Self;
+    fn max(self, other: Self) -> Self;
     fn shl(self, bits: usize) -> Self;
     /// Keeps the sign.
     fn shr(self, bits: usize) -> Self;
-    /// Adds the products of all bytes of up to 8 words. Weights have so many bits, and inputs are
-    /// within ±127.
-    fn add_dot(self, weights: &[Self], bits: usize, inputs: &[u32]) -> Self;
+    /// Adds the products of four bytes to a [run](crate::weights). Inputs are within ±127. In a
+    /// narrow form, weights are below 128.
+    fn add_products(self, weights: Self, inputs: Self) -> Self;
+    /// The sum of a run, times a factor that fits 16 bits.
+    #[inline(always)]
+    fn end_run(self, factor: Self) -> Self {
+        self.mul(factor)
+    }
     fn to_float(self) -> Self;
     fn add_float(self, other: Self) -> Self;
     fn mul_float(self, other: Self) -> Self;
@@ -46,12 +68,6 @@ pub(crate) trait Simd: Pod {
             *a = crate::functions::max(*b, *a);
         }
         self
-    }
-
-    /// Packs integers that are within ±127.
-    #[inline(always)]
-    fn to_bytes(integers: [i32; 32]) -> [u32; 8] {
-        bytemuck::cast(integers.map(|integer| integer as i8))
     }
 
     /// Asks for the line of the cache with this address, which need not be valid.

@@ -6,8 +6,8 @@
 use crate::functions::{exp, max};
 use crate::processor::Output;
 use crate::simd::{LANES_MAX, Simd, Work};
-use crate::unpack::Packed;
-use crate::{Attention, Float, Format, Interrupted, Processor};
+use crate::transpose::Rows;
+use crate::{Attention, Float, Interrupted, Processor};
 use bytemuck::{cast_slice, pod_read_unaligned};
 
 /// Bounds the memory for scores and weights. It suffices for 64 heads and 32,768 keys.
@@ -126,8 +126,7 @@ impl Scores<'_> {
         for part in 0..parts {
             let column = 4 * (key_head * parts + part);
             S::prefetch_floats(keys, S::LANES * (width + column), 4 * S::LANES);
-            let floats =
-                Packed::<S>::new(Format::F32, cast_slice(&keys[column..]), 4 * width).floats();
+            let floats = Rows::<S>::new(cast_slice(&keys[column..]), 16, 4 * width).four_words(0);
             for (head, sum) in (head..).zip(&mut sums) {
                 for (float, &factor) in floats.iter().zip(&query[head * parts + part]) {
                     *sum = sum.add_float(float.times(factor));

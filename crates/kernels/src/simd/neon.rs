@@ -47,7 +47,7 @@ impl<const HAS_DOT: bool> Simd for Neon<HAS_DOT> {
     const IS_SIGNED: bool = true;
 
     binary! {
-        and = vandq_s32, xor = veorq_s32, add = vaddq_s32, mul = vmulq_s32,
+        and = vandq_s32, xor = veorq_s32, add = vaddq_s32, mul = vmulq_s32, max = vmaxq_s32,
         add_float = vaddq_f32, mul_float = vmulq_f32
     }
 
@@ -78,19 +78,17 @@ impl<const HAS_DOT: bool> Simd for Neon<HAS_DOT> {
         unsafe { Self(arch::vshlq_s32(self.0, arch::vdupq_n_s32(-(bits as i32)))) }
     }
     #[inline(always)]
-    fn add_dot(mut self, weights: &[Self], _: usize, inputs: &[u32]) -> Self {
-        for (&weights, &inputs) in weights.iter().zip(inputs) {
-            let [a, b] = [cast(weights), cast(Self::splat(inputs))];
-            self.0 = unsafe {
-                if HAS_DOT {
-                    dot(self.0, a, b)
-                } else {
-                    // Two products fit 16 bits, because no input is −128.
-                    let low = arch::vmull_s8(arch::vget_low_s8(a), arch::vget_low_s8(b));
-                    arch::vpadalq_s16(self.0, arch::vpaddq_s16(low, arch::vmull_high_s8(a, b)))
-                }
-            };
-        }
+    fn add_products(mut self, weights: Self, inputs: Self) -> Self {
+        let [a, b] = [cast(weights), cast(inputs)];
+        self.0 = unsafe {
+            if HAS_DOT {
+                dot(self.0, a, b)
+            } else {
+                // Two products fit 16 bits, because no input is −128.
+                let low = arch::vmull_s8(arch::vget_low_s8(a), arch::vget_low_s8(b));
+                arch::vpadalq_s16(self.0, arch::vpaddq_s16(low, arch::vmull_high_s8(a, b)))
+            }
+        };
         self
     }
     #[inline(always)]

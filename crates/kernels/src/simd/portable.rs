@@ -24,6 +24,7 @@ impl Simd for Portable {
         xor = |a: i32, b: i32| a ^ b,
         add = i32::wrapping_add,
         mul = i32::wrapping_mul,
+        max = <i32 as Ord>::max,
         add_float = |a: f32, b: f32| a + b,
         mul_float = |a: f32, b: f32| a * b,
     }
@@ -48,17 +49,10 @@ impl Simd for Portable {
     fn shr(self, bits: usize) -> Self {
         self.map(|lane| lane >> bits)
     }
-    #[inline(always)]
-    fn add_dot(mut self, weights: &[Self], _: usize, inputs: &[u32]) -> Self {
-        for (weights, &inputs) in weights.iter().zip(inputs) {
-            for shift in [0, 8, 16, 24] {
-                self = self.add(
-                    weights
-                        .shl(shift)
-                        .shr(24)
-                        .mul(Self::splat(inputs).shl(shift).shr(24)),
-                );
-            }
+    #[inline]
+    fn add_products(mut self, weights: Self, inputs: Self) -> Self {
+        for shift in [0, 8, 16, 24] {
+            self = self.add(weights.shl(shift).shr(24).mul(inputs.shl(shift).shr(24)));
         }
         self
     }

@@ -99,17 +99,27 @@ fn the_largest_integers_do_not_overflow() {
     for format in Format::ALL {
         let shape = Product {
             format,
-            rows: 4,
+            rows: 25,
             columns: 256,
-            vectors: 2,
+            vectors: 5,
             activation: Activation::None,
         };
-        let rows = [0x01, 0x7f, 0x80, 0xff].map(|byte| vec![byte; format.bytes(256).unwrap()]);
+        // Scales are at the ends of a block, and must not be 0 where the integers are.
+        let len = format.bytes(256).unwrap();
+        let extremes = [0x00, 0x01, 0x7f, 0x80, 0xff];
+        let rows = extremes.map(|ends| {
+            extremes.map(|middle| {
+                let mut row = vec![ends; len];
+                row[2..len - 18].fill(middle);
+                row
+            })
+        });
+        let inputs = [1.0, -1.0, 1.0, -1.0, 1.0].map(|input| [input; 256]);
         compare(
             processors(),
             shape,
-            &rows.concat(),
-            [[1.0; 256], [-1.0; 256]].as_flattened(),
+            &rows.as_flattened().concat(),
+            inputs.as_flattened(),
             &[],
         );
     }
@@ -168,7 +178,7 @@ fn the_widest_form_reads_every_format() {
     println!("{:?}", on.form);
     for (format, vectors) in Format::ALL
         .into_iter()
-        .flat_map(|format| [(format, 1), (format, 2)])
+        .flat_map(|format| [(format, 1), (format, 5)])
     {
         let columns = (19..).find(|&len| format.bytes(len).is_some()).unwrap();
         let shape = Product {

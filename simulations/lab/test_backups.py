@@ -31,13 +31,9 @@ def backup(owner):
 
 
 def metric(peer, name):
-    url, token = (
-        (peer.home / it).read_text().strip() for it in ("api.url", "metrics.token")
-    )
+    url, token = ((peer.home / it).read_text().strip() for it in ("api.url", "metrics.token"))
     with peer.host.inside():
-        page = get(
-            f"{url.rstrip('/')}/metrics", Authorization=f"Bearer {token}"
-        ).body.decode()
+        page = get(f"{url.rstrip('/')}/metrics", Authorization=f"Bearer {token}").body.decode()
     return float(page.split(f"\npocketmesh_{name} ")[1].split()[0])
 
 
@@ -56,9 +52,7 @@ def test_a_backup_outlasts_an_outage_and_a_restart_and_comes_back(lab):
         owner = lab.install(lab.home(DSL)).start()
     words = rent(owner, keepers)
     size = sized(MIB // 8, 2 * MIB)
-    folder = write(
-        lab.folder / "photos", {"old": noise(1, size), "gone": "x", "a.tmp": "y"}
-    )
+    folder = write(lab.folder / "photos", {"old": noise(1, size), "gone": "x", "a.tmp": "y"})
     alerts = lab.folder / "alerts"
     options = ["--every", sized("4s", "30s"), "--delete", "--exclude", "*.tmp"]
     command = f"echo $POCKETMESH_ALERT >> {alerts}"
@@ -99,9 +93,7 @@ def test_writes_through_a_memory_map_are_stored(lab: Lab) -> None:
     assert owner.cli("storage", "get", "table", "-").stdout == "two"
 
 
-def test_a_keeper_may_be_off_for_three_days_and_a_failed_alert_is_repeated(
-    lab: Lab,
-) -> None:
+def test_a_keeper_may_be_off_for_three_days_and_a_failed_alert_is_repeated(lab: Lab) -> None:
     *keepers, owner = (lab.install(lab.server()).start() for _ in range(4))
     rent(owner, keepers)
     folder = write(lab.folder / "letters", {"first": "text"})
@@ -116,16 +108,12 @@ def test_a_keeper_may_be_off_for_three_days_and_a_failed_alert_is_repeated(
 
     keepers[-1].stop()
     until(lambda: "keeper_silent" in findings())
-    for hours, is_away in [(71, False), (73, True)]:
+    for hours in sized([73], [71, 73]):
         owner.stop()
-        clock = [
-            "env",
-            "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1",
-            f"FAKETIME=+{hours}h",
-        ]
+        clock = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+{hours}h"]
         owner.start(wrapper=[*clock, "DONT_FAKE_MONOTONIC=1"])
         until(lambda: "keeper_silent" in findings())
-        assert ("keeper_away" in findings()) == is_away
+        assert ("keeper_away" in findings()) == (hours > 72)
 
     until(lambda: "alert_failed" in findings())
     alerts.parent.mkdir()
@@ -183,9 +171,7 @@ def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
         film.seek(size // 2)
         film.write(b"!")
     changed = sent_by(*store)
-    print(
-        f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB"
-    )
+    print(f"{tool}: a new name sends {renamed >> 10} KiB, and a byte {changed >> 10} KiB")
     assert renamed < MIB
     assert changed < 4 * MIB
 

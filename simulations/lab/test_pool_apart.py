@@ -22,7 +22,7 @@ COUNT = f"""touch checkpoint/steps
     cat checkpoint/steps"""
 
 
-def pool(lab: Lab, lenders: int) -> list[Account]:
+def pool(lab: Lab, lenders: int, is_ana_frugal: bool = False) -> list[Account]:
     """Ana, and then her lenders. Only the founder is public, and it lends nothing."""
     founder = Account(lab, lab.server())
     founder.cli("mesh", "create", "lab", "--closed")
@@ -34,11 +34,14 @@ def pool(lab: Lab, lenders: int) -> list[Account]:
         member.cli("join", founder.cli("invite", name).stdout.strip(), "--yes")
         # As a child of the test, a daemon can lose its power.
         member.cli("stop")
+        if member is ana and is_ana_frugal:
+            ana.cli("config", "set", "frugal", "true")
         member.launch()
     for lender in others:
         lender.cli("lend", "ana", "--yes")
     until(lambda: ana.cli("trust", *names[1:], code=None).returncode == 0)
-    until(lambda: ana.json("native", "list")["lent_slots"])
+    # A frugal device dials its lenders only for a job.
+    until(lambda: is_ana_frugal or ana.json("native", "list")["lent_slots"])
     return members
 
 
@@ -66,6 +69,13 @@ def test_trusted_homes_run_each_task_once(lab: Lab) -> None:
     ffmpeg_gives_the_local_result(ana, ffmpeg)
     ana.types("pocketmesh run --native --range 0..8 -- sleep 5")
     assert workers_of_last_job(ana) == {it.id for it in lenders}
+
+
+def test_a_frugal_borrower_finds_a_lender_on_mobile_data_once_it_has_a_job(lab: Lab) -> None:
+    ana, ben, cleo = pool(lab, 2, is_ana_frugal=True)
+    ben.kill()
+    assert not ana.connection(cleo)
+    assert ana.types("pocketmesh run --native -- id -u") == f"{cleo.user}\n"
 
 
 def test_a_task_loses_three_lenders_and_its_requester(lab: Lab) -> None:
@@ -114,7 +124,9 @@ def test_checkpoints_arrive_even_if_the_task_saves_faster_than_its_line(lab: Lab
     until(lambda: len(steps_at(ben)) >= STEPS - 2)
     ben.kill()
     ana.cli("native", "allow", "self", "--yes")
-    steps = ana.cli("job", "watch", job.stdout.strip()).stdout.split()
+    watched = ana.cli("job", "watch", job.stdout.strip())
+    assert "faster than they arrive" in watched.stderr
+    steps = watched.stdout.split()
     kept = steps.count(str(ben.user))
     print(f"{kept} of {STEPS - 2} steps were kept")
     assert len(steps) == STEPS and kept > 1

@@ -285,6 +285,8 @@ fn perform_compute(model: &mut impl Model, at: u32, effect: compute::Effect) {
         Effect::ReadParts { job, table, tasks } => blobs::read_parts(model, at, job, table, &tasks),
         Effect::ReadChecks { job, checks, .. } => blobs::read_checks(model, at, job, &checks),
         Effect::Gather { job, from, fan_in } => blobs::gather(model, at, job, from, fan_in),
+        Effect::FindLargeFile { job, files } => blobs::find_large_file(model, at, job, files),
+        Effect::SearchFile { asker, query } => blobs::search_file(model, at, asker, query),
         Effect::Discard { .. }
         | Effect::ReleaseCheckpoint { .. }
         | Effect::ReleaseParts { .. }

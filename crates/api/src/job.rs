@@ -5,7 +5,7 @@ use crate::{
     CheckedBy, Cost, Estimate, FailedTask, Finding, Promise, Spending, Unchecked,
     transfer::Transfer,
 };
-use pocketmesh_types::{Credits, JobId, PeerId, Price, UnixTime};
+use pocketmesh_types::{Credits, JobId, Native, PeerId, Price, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
@@ -122,9 +122,16 @@ pub struct JobSummary {
     /// Absent unless data is on its way to the workers, or from them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<JobTransfer>,
+    /// The bytes of its programs and files that this device has sent to workers since the daemon's
+    /// start. Absent below 1 MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uploaded: Option<u64>,
     /// One warning for each trusted worker of this job whose trust a wrong result has suspended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspensions: Vec<Finding>,
+    /// What else the owner should know while the job runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// The data that a job moves just now.
@@ -233,6 +240,9 @@ pub struct JobDetail {
     /// if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_kept: Vec<String>,
+    /// How the command runs. Absent if the job is not native.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub native: Option<Box<Native>>,
 }
 
 /// One worker's part in a job.

@@ -4,8 +4,9 @@
 
 mod plan;
 mod prompts;
+pub mod refusal;
 
-pub use plan::{DEFAULT_CONTEXT, Plan};
+pub use plan::{DEFAULT_CONTEXT, Plan, Tokens};
 pub use prompts::Prompts;
 
 use crate::endpoint::{Endpoint, Json, SUBMIT};
@@ -24,9 +25,13 @@ pub const LIST_MODELS: Endpoint<(), Vec<Model>> = Endpoint::get(
 pub const ADD_MODEL: Endpoint<Json<AddModel>, Model> =
     Endpoint::post("/v1/named-models/add", "Keep a blob as a model").within(SUBMIT);
 
-/// Jobs that use the model continue.
+/// Jobs that use the model continue. Its memory is free when they have ended.
 pub const REMOVE_MODEL: Endpoint<Json<RemoveModel>, ()> =
     Endpoint::post("/v1/named-models/rm", "Remove a model");
+
+/// The same, but the model stays, and the next request loads it again.
+pub const STOP_MODEL: Endpoint<Json<StopModel>, ()> =
+    Endpoint::post("/v1/named-models/stop", "Free the memory of a model");
 
 /// It then answers the requests of its kind that name no model.
 pub const PREFER_MODEL: Endpoint<Json<PreferModel>, Model> =
@@ -122,6 +127,14 @@ pub struct AddModel {
 pub struct RemoveModel {
     /// The whole name.
     pub name: String,
+}
+
+/// A request to free the memory of a model.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StopModel {
+    /// Its name, or a part of it. Without one, all models go, also those of other peers' jobs.
+    pub name: Option<String>,
 }
 
 /// A request to make a model the default of its kind.

@@ -18,13 +18,13 @@ mod slots;
 mod streams;
 pub mod trees;
 
-pub use announcements::record_key;
+pub use announcements::{ANNOUNCED_BYTES_MIN, record_key};
 pub use holders::Holders;
 pub use streams::PROTOCOL;
 
 use crate::admission::{Admitted, Gate};
 use access::AccessControl;
-use announcements::{ANNOUNCED_BYTES_MIN, Announcements};
+use announcements::Announcements;
 use fault::ItemFault;
 use flows::Flows;
 use futures::{
@@ -442,7 +442,14 @@ impl Exchange {
         self.own_fetches.available_permits() < OWN_FETCHES_MAX
     }
 
-    fn admits(&self, peer: PeerId, blob: BlobId) -> bool {
+    /// Lets the workers to which a requester names this peer find it behind its router.
+    pub fn expect_fetchers(&self) {
+        let streams = self.streams.clone();
+        spawn(async move { streams.announce().await });
+    }
+
+    /// Whether a peer may download a blob now.
+    pub fn admits(&self, peer: PeerId, blob: BlobId) -> bool {
         // A pin for a requester opens no blob to strangers. Our own workers may need the same bytes.
         let is_withheld = || {
             self.uplink.promised_to(&peer) == 0

@@ -7,6 +7,7 @@ pub mod input_names;
 pub mod input_paths;
 pub mod job_blobs;
 pub mod job_notes;
+mod large_files;
 pub mod last_words;
 pub mod local;
 pub mod models;
@@ -30,6 +31,7 @@ use crate::{
     home::Config,
 };
 use checkpoints::CheckpointBlobs;
+use large_files::Insight;
 use native::Saved;
 use outputs::Outputs;
 use parts::{InputReader, InputsRead};
@@ -43,7 +45,10 @@ use pocketmesh_protocol::{
     },
 };
 use pocketmesh_types::{BlobId, JobId, Output, PeerId};
-use pocketmesh_wire::{Message, Verified, envelope, message::Void};
+use pocketmesh_wire::{
+    Message, Verified, envelope,
+    message::{FileQuery, Void},
+};
 use proofs::{Claims, Parts, ProofStore};
 use provisional::{Transcript, Transcripts};
 use results::{ResultFilter, Results};
@@ -55,12 +60,14 @@ use tokio::sync::{mpsc, watch};
 /// Prepared inputs that wait for the event loop. Beyond this number, reading waits.
 const PREPARED_MAX: usize = 64;
 
-/// Inputs for a job of ours, which another thread has prepared.
+/// What another thread has prepared for the protocol.
 pub enum Prepared {
-    /// For its tasks or its checks.
+    /// Inputs for the tasks or the checks of a job of ours.
     Parts(JobId, InputsRead),
     /// For its reduction, or why that failed.
     Gathered(JobId, Result<Gathered, String>),
+    /// The result of a search among the large files.
+    Searched(Input),
 }
 
 impl Prepared {
@@ -68,6 +75,7 @@ impl Prepared {
         match self {
             Self::Parts(_, read) => read.parts.iter().any(|(_, input)| input.is_none()),
             Self::Gathered(_, result) => result.is_err(),
+            Self::Searched(_) => false,
         }
     }
 }
@@ -170,7 +178,31 @@ impl Compute {
             }
             Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in, peer.jobs()),
             Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
+            Effect::FindLargeFile { job, files } => self.search(move |store| {
+                let file = large_files::largest(store, files);
+                Input::LargeFileFound { job, file }
+            }),
+            Effect::SearchFile { asker, query } => {
+                self.search_for(asker, query, Insight::of(asker, peer, config))
+            }
         }
+    }
+
+    fn search_for(&self, asker: PeerId, query: FileQuery, insight: Insight) {
+        let exchange = self.exchange.clone();
+        self.search(move |store| Input::FileSearched {
+            asker,
+            job: query.job,
+            file: large_files::search(store, &exchange, asker, query, insight),
+        });
+    }
+
+    /// Searches the store, without blocking the loop.
+    fn search(&self, search: impl FnOnce(&Store) -> Input + Send + 'static) {
+        let store = self.store.clone();
+        let done = self.prepared.clone();
+        // Sending fails only when the daemon stops.
+        spawn_blocking(move || done.blocking_send(Prepared::Searched(search(&store))).ok());
     }
 
     /// Reads inputs for one of our jobs, without blocking the loop.
@@ -208,6 +240,7 @@ impl Compute {
                 Input::PartsRead { job, parts }
             }
             Prepared::Gathered(job, result) => Input::Gathered { job, result },
+            Prepared::Searched(input) => input,
         }
     }
 

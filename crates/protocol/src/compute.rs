@@ -15,6 +15,7 @@ pub mod bidding;
 mod effect;
 mod event;
 pub mod execution;
+mod file_queries;
 mod fuel_clock;
 pub mod fuel_mean;
 mod input;
@@ -46,6 +47,7 @@ use crate::{
 use alloc::collections::BTreeSet;
 use bidding::Bidding;
 use execution::Execution;
+use file_queries::FileQueries;
 use jobs::{Jobs, job::steering, lease::Relation};
 use offers::Gate;
 use pocketmesh_types::{Acceptance, ClaimId, JobId, LeaseId, OfferId, PeerId, limits};
@@ -62,6 +64,7 @@ pub struct State {
     gate: Gate,
     bidding: Bidding,
     execution: Execution,
+    file_queries: FileQueries,
     jobs: Jobs,
 }
 
@@ -119,6 +122,10 @@ impl State {
             }
             Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
             Input::FilesMeasured { tree, bytes } => self.execution.on_files_measured(tree, bytes),
+            Input::LargeFileFound { job, file } => self.jobs.on_large_file(context, job, file),
+            Input::FileSearched { asker, job, file } => {
+                file_queries::reply(context, asker, job, file)
+            }
             Input::PartsRead { job, parts } => self.jobs.on_parts_read(context, job, parts),
             Input::Gathered { job, result } => self.jobs.on_gathered(context, job, result),
             Input::Expired { job, why } => {
@@ -326,6 +333,10 @@ impl State {
             Message::Quote(quote) => self
                 .jobs
                 .on_answer(context, from, quote.inquiry, Some(quote)),
+            Message::FileQuery(query) => {
+                self.file_queries.on_query(context, from, is_member, query)
+            }
+            Message::FileReply(reply) => self.jobs.on_file_reply(context, from, is_member, reply),
             Message::Probe(probe) => {
                 let busy = self.execution.leases().busy();
                 let programs = self.execution.programs();

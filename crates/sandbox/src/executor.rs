@@ -103,6 +103,10 @@ pub trait Executor: Send + Sync {
     /// From now on, a task of this priority begins only while fewer than `cores` of them run.
     fn set_cores(&self, priority: Priority, cores: NonZeroUsize);
 
+    /// Frees the memory that keeps this input file loaded, or with `None` any file. A running task
+    /// ends first, and a later one loads its files again.
+    fn unload(&self, file: Option<BlobId>);
+
     /// Queues a task. If the queue is full, the submission comes back and its callback is not
     /// called.
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>>;

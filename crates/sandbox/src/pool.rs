@@ -154,6 +154,11 @@ impl Executor for Pool {
         }
     }
 
+    fn unload(&self, _file: Option<BlobId>) {
+        // The cache knows trees only by their hashes.
+        self.shared.trees.clear();
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         let stop = StopFlag::default();
         match self.push(Work::Run(Box::new(submission), stop.clone())) {

@@ -216,6 +216,10 @@ impl Executor for Sabotaged {
         self.executor.set_cores(priority, cores);
     }
 
+    fn unload(&self, file: Option<BlobId>) {
+        self.executor.unload(file);
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         let Submission {
             mut task,

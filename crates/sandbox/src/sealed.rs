@@ -240,6 +240,15 @@ impl Executor for Sealed {
         self.cores.allow(priority, cores.get());
     }
 
+    fn unload(&self, file: Option<BlobId>) {
+        for group in [&self.normal, &self.idle] {
+            match file {
+                Some(file) => group.shared().unload(file),
+                None => group.shared().evict_idle_runners(),
+            }
+        }
+    }
+
     fn submit(&self, submission: Submission) -> Result<Ticket, Box<Submission>> {
         self.group(submission.priority).submit(submission)
     }

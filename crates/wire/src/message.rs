@@ -3,6 +3,7 @@
 pub mod auction;
 pub mod credit;
 pub mod fleet;
+pub mod holders;
 pub mod inquiry;
 pub mod lease;
 pub mod membership;
@@ -15,6 +16,7 @@ pub mod verdict;
 pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
 pub use credit::{DebtLimits, Gift};
 pub use fleet::{FleetJoin, FleetList};
+pub use holders::{FileQuery, FileReply};
 pub use inquiry::{Inquiry, Quote};
 pub use lease::{
     Assign, Assigned, Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport,
@@ -196,6 +198,10 @@ messages! {
     NativeReport, "native-report", sealed: false, max: 2 * limits::MESSAGE_BYTES_TARGET;
     /// The requester takes native tasks back.
     Recall, "recall", sealed: false, max: limits::MESSAGE_BYTES_TARGET;
+    /// Asks a neighbour whether it has the largest file of a job.
+    FileQuery, "file-query", sealed: false, max: limits::BID_BYTES_MAX;
+    /// The answer to that.
+    FileReply, "file-reply", sealed: false, max: limits::BID_BYTES_MAX;
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

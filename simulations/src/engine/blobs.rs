@@ -5,7 +5,8 @@ use pocketmesh_protocol::{
     Check, FanIn, FinalTask, Gathered, Input, Item,
     compute::{self, Record},
 };
-use pocketmesh_types::{JobId, Outcome, Output, PeerId, TaskIndex, TaskInput};
+use pocketmesh_types::{BlobId, JobId, Outcome, Output, PeerId, TaskIndex, TaskInput};
+use pocketmesh_wire::message::FileQuery;
 use std::collections::BTreeMap;
 
 /// How blob stores behave. By default, jobs have no inputs.
@@ -30,6 +31,16 @@ pub trait Blobs: State {
         None
     }
 
+    /// The largest file of a list, unless all are small.
+    fn large_file(&self, _files: Output) -> Option<BlobId> {
+        None
+    }
+
+    /// The large files that a peer has.
+    fn large_files_at(&self, _at: u32) -> Vec<BlobId> {
+        Vec::new()
+    }
+
     /// How long it takes to read some inputs.
     fn read_time(&mut self) -> u64 {
         0
@@ -40,6 +51,22 @@ pub(super) fn fetch(model: &mut impl Model, at: u32, item: Item, len: u64, from:
     let (found, took) = model.fetch(at, item, len, from);
     let fetched = Input::Fetched { item, found };
     model.core_mut().answer(at, took, fetched);
+}
+
+pub(super) fn find_large_file(model: &mut impl Model, at: u32, job: JobId, files: Output) {
+    let file = model.large_file(files);
+    model
+        .core_mut()
+        .answer(at, 0, compute::Input::LargeFileFound { job, file });
+}
+
+pub(super) fn search_file(model: &mut impl Model, at: u32, asker: PeerId, query: FileQuery) {
+    let job = query.job;
+    let mut files = model.large_files_at(at).into_iter();
+    let file = files.find(|&file| FileQuery::new(asker, job, file) == query);
+    model
+        .core_mut()
+        .answer(at, 0, compute::Input::FileSearched { asker, job, file });
 }
 
 pub(super) fn read_parts(

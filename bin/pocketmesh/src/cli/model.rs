@@ -59,6 +59,13 @@ pub enum Model {
         /// The model's name, or a part of it
         name: String,
     },
+    /// Free the memory of a model; the next request loads it again
+    ///
+    /// Answers that are under way end first.
+    Stop {
+        /// The model's name, or a part of it [default: all, also those of other peers' jobs]
+        name: Option<String>,
+    },
     /// Remove a model
     Rm {
         /// The model's whole name
@@ -76,6 +83,8 @@ pub struct AddModel {
     #[arg(value_name = "FILE|DIR", group = "source", value_parser = path())]
     pub path: Option<PathBuf>,
     /// Download a model from Hugging Face, or with /FILE one GGUF or ONNX file of it
+    ///
+    /// OWNER/NAME:Q4_K_M takes the GGUF file in that format.
     ///
     /// A broken download continues. HF_ENDPOINT names another hub. HF_TOKEN, or the token of
     /// `hf auth login`, opens gated and private models.
@@ -179,6 +188,9 @@ pub struct Chat {
     pub mesh: bool,
     #[command(flatten)]
     pub privacy: Privacy,
+    /// The highest price to pay, in nano-credits per gigafuel [default: 1000]
+    #[arg(long, value_name = "X")]
+    pub max_price: Option<u64>,
     /// Agree that an answer may cost more than the setting jobs.ask_above
     #[arg(short, long)]
     pub yes: bool,

@@ -1,5 +1,7 @@
 //! `chat`: a conversation through the daemon's chat endpoint. Each answer is a job of one task.
 
+mod waiting;
+
 use super::{infer, run::row};
 use crate::activity::Activity;
 use crate::cli::{Chat, Privacy, RunOptions};
@@ -14,7 +16,7 @@ use pocketmesh_openai::{
     ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role, ThinkingSwitch,
 };
 use pocketmesh_text::Items;
-use pocketmesh_types::text::quoted;
+use pocketmesh_types::{Price, text::quoted};
 use serde_json::json;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal};
@@ -59,6 +61,7 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
             mesh: args.mesh,
             fleet_only: Some(fleet_only),
             agreed: args.yes,
+            max_price: args.max_price.map(Price),
             ..JobOptions::default()
         },
         ..ChatRequest::default()
@@ -188,6 +191,7 @@ impl Conversation<'_> {
             }
             output::in_memory(format!("{text}\n").as_bytes()).await?;
         }
+        waiting::show_upload(self.context, last.pocketmesh.job).await;
         self.show_ending(&last, began.elapsed());
         self.request
             .messages
@@ -197,17 +201,21 @@ impl Conversation<'_> {
 
     async fn receive(&self, is_live: bool) -> Result<Received, Error> {
         let activity = Activity::new(self.context, &[]);
-        activity.show(format!(
-            "waiting for an answer: `{} job list` says more",
-            self.context.program
-        ));
+        activity.show_unlogged("waiting for an answer");
         let mut waiting = Some(activity);
         let mut chunks = pocketmesh_openai::chat(&self.context.client(), &self.request).await?;
         let shows_thoughts = is_live && !self.context.quiet;
         let mut thoughts = String::new();
         let mut text = String::new();
+        let mut job = None;
         loop {
-            let chunk = match chunks.try_next().await {
+            let next = match waiting.as_ref().zip(job) {
+                Some((activity, job)) => {
+                    waiting::explain(self.context, activity, job, chunks.try_next()).await
+                }
+                None => chunks.try_next().await,
+            };
+            let chunk = match next {
                 Ok(chunk) => chunk.expect("the client ends with a checked chunk or an error"),
                 Err(error) => {
                     if waiting.is_none() {
@@ -216,6 +224,7 @@ impl Conversation<'_> {
                     return Err(error.into());
                 }
             };
+            job = Some(chunk.pocketmesh.job);
             thoughts += chunk.thoughts();
             if shows_thoughts && !thoughts.is_empty() && text.is_empty() {
                 if waiting.take().is_some() {

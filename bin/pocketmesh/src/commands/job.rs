@@ -20,6 +20,7 @@ use pocketmesh_api::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow, status::GET_STATUS,
 };
 use pocketmesh_node::{home::Size, reasons};
+use pocketmesh_types::Native;
 use set_aside::Found;
 use std::path::Path;
 use std::time::Duration;
@@ -333,6 +334,7 @@ fn description(detail: &JobDetail) -> String {
         job.voided,
         quantity::span(wait::since(job.created)),
     );
+    text.extend(detail.native.as_deref().map(native_rows));
     if let Some(transfer) = &job.transfer {
         text += &format!("transfer    {}\n", run::progress::transfer_line(transfer));
     }
@@ -364,14 +366,28 @@ fn description(detail: &JobDetail) -> String {
     {
         text += &format!("            {line}\n");
     }
-    for suspension in &job.suspensions {
-        text += &format!("warning     {}\n", reasons::line(suspension));
+    for finding in job.suspensions.iter().chain(&job.warnings) {
+        text += &format!("warning     {}\n", reasons::line(finding));
     }
     if !detail.not_kept.is_empty() {
         let fields = one_line(&detail.not_kept.join(", "));
         text += &format!("not kept    {fields} from before the daemon's last start\n");
     }
     text + &sections(detail)
+}
+
+/// The needs have the names of `--needs`.
+fn native_rows(native: &Native) -> String {
+    let needs = &native.needs;
+    let mut items = vec![format!("cores={}", needs.cores())];
+    items.extend(needs.memory.map(|it| format!("memory={}", Size(it))));
+    items.extend(needs.labels.iter().map(|it| format!("label={it}")));
+    items.extend(needs.commands.iter().map(|it| format!("command={it}")));
+    let checkpoints = if native.checkpoints { "on" } else { "off" };
+    format!(
+        "needs       {}\ncheckpoints {checkpoints}\n",
+        items.join(", ")
+    )
 }
 
 /// The lists below the figures of a description.

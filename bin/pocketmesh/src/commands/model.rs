@@ -4,6 +4,7 @@ mod available;
 mod download;
 mod file;
 mod hub;
+mod quantisation;
 
 use crate::activity::Activity;
 use crate::cli::{self, AddModel};
@@ -14,7 +15,7 @@ use crate::terminal::one_line;
 use crate::{output, quantity, sources, wait};
 use download::{Download, Fetched};
 use pocketmesh_api::model::{
-    ADD_MODEL, LIST_MODELS, PREFER_MODEL, Plan, PreferModel, REMOVE_MODEL,
+    ADD_MODEL, LIST_MODELS, PREFER_MODEL, Plan, PreferModel, REMOVE_MODEL, STOP_MODEL, StopModel,
 };
 use pocketmesh_api::{self as api, Model, ModelKind, RemoveModel, blob::PUT_BLOB};
 use pocketmesh_io::spawn_blocking;
@@ -47,6 +48,10 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
         )?,
         cli::Model::List { .. } => list(context, &client.call(LIST_MODELS, ()).await?)?,
         cli::Model::Show { name } => show(context, &client.model(&name, None).await?)?,
+        cli::Model::Stop { name } => {
+            client.call(STOP_MODEL, &StopModel { name }).await?;
+            list(context, &client.call(LIST_MODELS, ()).await?)?;
+        }
         cli::Model::Rm { name } => {
             client.call(REMOVE_MODEL, &RemoveModel { name }).await?;
             list(context, &client.call(LIST_MODELS, ()).await?)?;

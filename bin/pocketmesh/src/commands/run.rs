@@ -22,7 +22,7 @@ use crate::result_folder::ResultFolder;
 use crate::terminal::one_line;
 use crate::{failed, job_files, output, quantity, staged, wait};
 use clap::{ArgMatches, CommandFactory};
-pub use ending::{state_name, state_text};
+pub use ending::{state_name, state_text, upload};
 use forecast::Forecast;
 use futures::future::OptionFuture;
 pub use plan::Plan;
@@ -461,9 +461,10 @@ fn verdict(context: &Context, report: &Report, which: ResultScope) -> Exit {
         ));
         return Exit::Partial;
     }
-    context.note(format!("partial: {}", one_line(&report.message)));
+    // Also with --quiet: these are errors.
+    output::note(format!("partial: {}", one_line(&report.message)));
     for line in failed::lines(&report.failed, FAILED_SHOWN) {
-        context.note(line);
+        output::note(line);
     }
     // A native job has no program. Its tasks have other limits, and cannot be replayed.
     if report.program == BlobId::default() {

@@ -154,3 +154,56 @@ fn all_files_come_from_the_commit_that_the_hub_names_first() {
     let commit = commit_of("/a/b/resolve/main/c-00001-of-00002.gguf");
     assert_contains(&requests[1], &format!("{commit}/c-00002-of-00002.gguf"));
 }
+
+#[test]
+fn a_format_after_the_name_chooses_the_file() {
+    let place = Place::cold();
+    let _daemon = LoneDaemon::start(&place);
+    let whole = |file: &[u8]| part(file, 0, file.len());
+    let files = ["../Q4_K_M.gguf", "model.Q4_K_M.gguf", "model.Q8_0.gguf"]
+        .map(|name| serde_json::json!({"rfilename": name}));
+    let list = whole(
+        serde_json::json!({"siblings": files})
+            .to_string()
+            .as_bytes(),
+    );
+    let no_list = answer("404 Not Found", 0, b"");
+    for (first, file) in [
+        (list.clone(), "/model.Q4_K_M.gguf"),
+        (no_list, "/b-Q4_K_M.gguf"),
+    ] {
+        let (ended, requests) = add(
+            &place,
+            "hf.co/a/b-GGUF:q4_k_m",
+            vec![first, whole(&made::bert(1))],
+        );
+        assert_eq!(ended.json()["name"], "b-gguf");
+        assert_contains(&requests[1], file);
+    }
+    let (ended, _) = add(&place, "a/b:Q5_0", vec![list]);
+    ended.fails(2, &["no GGUF file in Q5_0", "Q4_K_M, Q8_0"]);
+}
+
+#[test]
+fn a_refusal_names_the_architecture_or_the_format_and_another_way() {
+    let place = Place::cold();
+    let _daemon = LoneDaemon::start(&place);
+    // Between a name and its value are a type and a length, or a count and two sizes.
+    for (name, gap, value, reason) in [
+        (
+            "general.architecture",
+            12,
+            &b"mamba"[..],
+            "`mamba` is not supported",
+        ),
+        ("token_embd.weight", 20, &[23], "format IQ4_XS"),
+    ] {
+        let mut file = made::llama(1);
+        let at = file
+            .windows(name.len())
+            .position(|it| it == name.as_bytes());
+        file[at.unwrap() + name.len() + gap..][..value.len()].copy_from_slice(value);
+        let (ended, _) = add(&place, "a/b/c.gguf", vec![part(&file, 0, file.len())]);
+        ended.fails(2, &[reason, "model share NAME --from URL"]);
+    }
+}

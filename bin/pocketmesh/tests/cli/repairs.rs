@@ -34,6 +34,7 @@ fn a_changed_file_is_noticed_after_a_restart_and_taken_only_on_request() {
     let replaced = rerun("-q -i other:shared");
     assert_eq!((replaced.succeeds(), &*replaced.stderr), ("3\n", ""));
     rerun("-i other").fails(2, &["SRC:DST"]);
+    assert_contains(&run("-q -- /in/absent").stderr, "partial: ");
     rerun(&format!(
         "-i {}:shared",
         place.home().join("config.toml").display()

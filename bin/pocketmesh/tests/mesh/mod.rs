@@ -12,6 +12,7 @@ mod denial;
 mod disk;
 mod executors;
 mod fleet;
+mod holders;
 mod hostile;
 mod housekeeping;
 mod large;

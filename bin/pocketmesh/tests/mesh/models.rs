@@ -1,13 +1,40 @@
 //! The commands for models, on real processes and with made models. specs/models.md.
 
 use super::checks::{plant, write};
+use crate::program::assert_contains;
 use crate::rig::Testnet;
 use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::made;
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
 use pocketmesh_types::BlobId;
 use serde_json::{Value, json};
-use std::fs;
+use std::{fs, os::unix::fs::MetadataExt};
+
+pub const LARGE_BYTES: u64 = 16 << 20;
+pub const CHAT: [&str; 4] = ["chat", "--mesh", "--max-tokens=1", "Hello"];
+
+/// Adds a language model of [`LARGE_BYTES`], whose name is `m` and the seed.
+pub fn add_large(mesh: &Testnet, peer: usize, seed: u64) {
+    let mut model = made::llama(seed);
+    model.resize(LARGE_BYTES as usize, 0);
+    mesh.ok(
+        peer,
+        &[
+            "model",
+            "add",
+            &write(mesh, &format!("m{seed}.gguf"), model),
+        ],
+    );
+}
+
+/// The number of such models that a daemon holds in memory.
+fn loaded(mesh: &Testnet, peer: usize) -> usize {
+    let open = fs::read_dir(format!("/proc/{}/fd", mesh.pid(peer))).expect("its files");
+    open.flatten()
+        .filter_map(|file| fs::metadata(file.path()).ok())
+        .filter(|file| file.nlink() == 0 && file.len() >> 20 == LARGE_BYTES >> 20)
+        .count()
+}
 
 fn add(mesh: &Testnet, name: &str, model: &[u8]) {
     mesh.ok(1, &["model", "add", &write(mesh, name, model)]);
@@ -89,4 +116,36 @@ fn a_stranger_fills_the_longest_context_and_no_more() {
     );
     let said = mesh.fails(1, 3, &["generate", "-i", &prompts(32_769)]);
     assert!(said.contains("32768") && said.contains("32769"), "{said}");
+}
+
+#[test]
+fn stopping_or_removing_a_model_frees_its_memory() {
+    let mesh = Testnet::start(2);
+    add_large(&mesh, 1, 1);
+    for (peer, command) in [
+        (0, &["model", "stop"][..]),
+        (1, &["model", "stop", "m1"]),
+        (1, &["model", "rm", "m1"]),
+    ] {
+        mesh.ok(1, &CHAT);
+        assert_eq!(loaded(&mesh, peer), 1);
+        mesh.ok(peer, command);
+        mesh.wait_until("the memory is free", || loaded(&mesh, peer) == 0);
+    }
+}
+
+#[test]
+fn a_chat_that_all_peers_refuse_names_each_reason_and_a_remedy_that_works() {
+    let mesh = Testnet::start(3);
+    add(&mesh, "llama.gguf", &made::llama(1));
+    mesh.ok(0, &["config", "set", "provide.max_task_time", "1m"]);
+    mesh.ok(2, &["config", "set", "provide.price", "5000"]);
+    let said = mesh.fails(1, 1, &CHAT);
+    assert_contains(&said, "provide.max_task_time");
+    assert_contains(&said, "--max-price");
+    assert!(!said.contains("--timeout"), "{said}");
+
+    mesh.ok(1, &[&CHAT[..], &["--max-price=5000"]].concat());
+    mesh.ok(0, &["config", "set", "provide.max_task_time", "10m"]);
+    mesh.ok(1, &CHAT);
 }

@@ -15,6 +15,10 @@ const FUEL_PER_WEIGHT: u64 = 2;
 /// A model of this size fills the default context within the default time limit. *Guess*. Strangers
 /// refuse a longer one by default.
 const BYTES_PER_DEFAULT_TIME: u64 = 2 << 30;
+/// Beside the average token of a full context, one of a prompt is this many times as fast, because
+/// many share a pass over the weights. One of an answer is that many times as slow. *Guesses*.
+const PROMPT_SPEEDUP: u64 = 3;
+const ANSWER_SLOWDOWN: u64 = 2;
 /// Fuel for the warm-up and for reading the input. *Guess*.
 const SPARE_FUEL: u64 = 10_000_000_000;
 
@@ -27,6 +31,15 @@ pub struct Plan {
     pub context: u32,
     /// Whether a worker keeps the beginning of a chat. Each prompt must be known to fit.
     pub reads_ahead: bool,
+    /// `None` unless the prompts are known.
+    pub tokens: Option<Tokens>,
+}
+
+/// The most tokens that any prompt of a job has, and that any answer may have.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tokens {
+    pub prompt: u64,
+    pub answer: u64,
 }
 
 impl Plan {
@@ -41,6 +54,7 @@ impl Plan {
                 _ => own,
             },
             reads_ahead: false,
+            tokens: None,
         }
     }
 
@@ -84,17 +98,15 @@ impl Plan {
     /// The fuel limit of a task, with which each of its items may fill the context. It does not
     /// depend on the items, because only jobs with equal limits share a warm-up.
     pub fn fuel(&self) -> u64 {
-        let items = match (self.model.description.kind, self.split) {
+        if self.model.description.kind == ModelKind::Classify {
             // A convolution uses each weight many times, so their number says little.
-            (ModelKind::Classify, _) => return limits::DEFAULT_TASK_FUEL,
-            (_, Split::Lines(lines) | Split::Records(lines) | Split::RawLines(lines)) => lines,
-            _ => 1,
-        };
+            return limits::DEFAULT_TASK_FUEL;
+        }
         let weights = self.model.description.parameters;
         let products = weights.saturating_mul(FUEL_PER_WEIGHT * u64::from(self.context));
         let fuel = products
-            .saturating_add(self.attention_fuel(0))
-            .saturating_mul(items);
+            .saturating_add(self.attention_fuel(0, self.context))
+            .saturating_mul(self.items());
         let fuel = fuel.min(limits::TASK_FUEL_MAX / 2);
         fuel.next_multiple_of(SPARE_FUEL) + SPARE_FUEL
     }
@@ -104,20 +116,46 @@ impl Plan {
         let bytes = self.model.len.min(limits::SHARED_FILE_BYTES_MAX);
         let usual = u64::from(DEFAULT_CONTEXT);
         let tokens = match self.model.description.kind {
-            ModelKind::Generate => usual.max(self.context.into()),
+            ModelKind::Generate => usual.max(self.context.into()).min(self.passes()),
             _ => usual,
         };
         // A unit of attention's fuel takes no longer than reading a byte of the weights.
         let work = bytes
             .saturating_mul(tokens)
-            .saturating_add(self.attention_fuel(DEFAULT_CONTEXT));
+            .saturating_add(self.attention_fuel(DEFAULT_CONTEXT, self.filled()));
         let times = work.div_ceil(BYTES_PER_DEFAULT_TIME * usual);
         (times > 1).then_some((times * limits::DEFAULT_TASK_WALL_MS).min(limits::TASK_WALL_MS_MAX))
     }
 
-    /// The most fuel for the attention of the tokens from `first` to the end of the context.
-    fn attention_fuel(&self, first: u32) -> u64 {
-        let [all, before] = [self.context, first].map(|tokens| u64::from(tokens).pow(2) / 2);
+    /// The items of one task.
+    fn items(&self) -> u64 {
+        match self.split {
+            Split::Lines(lines) | Split::Records(lines) | Split::RawLines(lines) => lines,
+            _ => 1,
+        }
+    }
+
+    /// The time for the prompts and answers of a task, in average tokens.
+    fn passes(&self) -> u64 {
+        self.tokens.map_or(u64::MAX, |Tokens { prompt, answer }| {
+            answer
+                .saturating_mul(ANSWER_SLOWDOWN)
+                .saturating_add(prompt / PROMPT_SPEEDUP)
+                .saturating_mul(self.items())
+        })
+    }
+
+    /// How many tokens of the context a task may fill.
+    fn filled(&self) -> u32 {
+        let each = self
+            .tokens
+            .map_or(u64::MAX, |it| it.prompt.saturating_add(it.answer));
+        each.saturating_mul(self.items()).min(self.context.into()) as u32
+    }
+
+    /// The most fuel for the attention of the tokens from `first` to `end`.
+    fn attention_fuel(&self, first: u32, end: u32) -> u64 {
+        let [all, before] = [end, first].map(|tokens| u64::from(tokens).pow(2) / 2);
         all.saturating_sub(before)
             .saturating_mul(self.generation().pair_fuel)
     }

@@ -3,7 +3,7 @@
 //! A short line cannot have many tokens. Long ones are counted first, by a job of their own,
 //! because a model's tokenizer and template run only in the sandbox.
 
-use super::{Model, Plan};
+use super::{Model, Plan, Tokens};
 use crate::{Split, SubmitJob};
 use pocketmesh_types::Output;
 use serde::Deserialize;
@@ -35,6 +35,7 @@ pub struct Prompts {
     most_tokens: u64,
     /// The same as it is likely for short lines, or beyond any context if one is long.
     likely_tokens: u64,
+    tokens: Option<Tokens>,
     may_not_fit: bool,
     refusal: Option<String>,
 }
@@ -62,6 +63,7 @@ impl Prompts {
             count: 0,
             most_tokens: 0,
             likely_tokens: 1,
+            tokens: None,
             may_not_fit: false,
             refusal: None,
         }
@@ -117,6 +119,9 @@ impl Prompts {
                 }
                 prompt = counted.prompt_tokens.unwrap_or(prompt);
             }
+            let most = self.tokens.get_or_insert_default();
+            most.prompt = most.prompt.max(prompt);
+            most.answer = most.answer.max(answer);
             self.most_tokens = self.most_tokens.max(prompt.saturating_add(needed));
             self.likely_tokens = self
                 .likely_tokens
@@ -153,6 +158,7 @@ impl Prompts {
             split: Split::Lines(lines),
             context: context as u32,
             reads_ahead: lines == 1 && context >= enough && !self.may_not_fit,
+            tokens: self.tokens,
             ..usual
         }
     }

@@ -28,10 +28,10 @@ declare! {
         "raise `--per-gib`";
     MEMORY_TOO_LARGE = "memory_too_large":
         "a task may use 1 GiB of memory, and they allow at most 64 MiB",
-        "lower `--memory`";
+        "lower `--memory` if the tasks need less, or ask them to raise `provide.memory`";
     TIME_TOO_LONG = "time_too_long":
         "a task may take 10 min 00 s, and they allow strangers at most 1 min 00 s",
-        "lower `--timeout`, or ask for `pocketmesh support --long-tasks`";
+        "lower `--timeout`, or ask them to raise `provide.max_task_time`";
     EXPIRED = "expired":
         "the offer is out of date by their clocks, which differ from this device's by 2 h 00 min",
         "correct the clock that is wrong";

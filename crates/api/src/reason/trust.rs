@@ -1,4 +1,4 @@
-//! Why trust or a loan is not in force.
+//! Why trust or a loan is not in force, or falls short.
 
 use super::declare;
 
@@ -12,4 +12,8 @@ declare! {
         "correct that, or run `pocketmesh lend --remove --all`; the Debian package's service needs \
          `sudo systemctl edit pocketmesh` with RestrictNamespaces=no and ProtectKernelTunables=no, \
          and for a GPU PrivateDevices=no";
+    CHECKPOINTS_LAG = "checkpoints_lag":
+        "a task saves checkpoints faster than they arrive here, so it repeats more than one step \
+         if its device is lost",
+        "save less data, or less often";
 }

@@ -63,6 +63,25 @@ fn no_description_leads_beyond_the_limits_of_a_task() {
 }
 
 #[test]
+fn the_time_of_a_task_follows_its_prompt_and_its_answer() {
+    let mut model = model("8b", ModelKind::Generate);
+    model.len = 4700 << 20;
+    model.description.context = 30_000;
+    model.description.generation = Some(Generation::default());
+    let long = format!("{{\"prompt\":\"{}\"}}\n", "a".repeat(9000));
+    for (line, counts, minutes) in [
+        (r#"{"max_tokens":1}"#, "", None),
+        ("{}", "", None),
+        (r#"{"max_tokens":700}"#, "", Some(20)),
+        (&long, r#"{"prompt_tokens":6000}"#, Some(30)),
+    ] {
+        let mut prompts = Prompts::new(&model, None);
+        prompts.add(line, counts.as_bytes());
+        assert_eq!(prompts.plan(None).time_ms().map(|ms| ms / 60_000), minutes);
+    }
+}
+
+#[test]
 fn a_job_gets_the_context_that_its_prompts_need() {
     let mut model = model("long", ModelKind::Generate);
     model.description.context = 30_000;

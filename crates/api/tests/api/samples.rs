@@ -43,10 +43,12 @@ pub fn summary(n: u8) -> JobSummary {
         disk: None,
         waits_for: None,
         refused_for: None,
+        uploaded: None,
         alone_ms: None,
         paused: false,
         ending: false,
         suspensions: Vec::new(),
+        warnings: Vec::new(),
         transfer: None,
         estimate: Some(Estimate {
             task_us: 250_000,
@@ -219,6 +221,7 @@ pub fn detail() -> JobDetail {
             text: "offered".into(),
         }],
         not_kept: Vec::new(),
+        native: None,
         unchecked: Vec::new(),
     }
 }

@@ -99,6 +99,13 @@ impl Store {
             .try_for_each(|id| self.remove_unpinned(id).map(drop))
     }
 
+    /// The whole blobs of at least this length.
+    pub fn large(&self, len_min: u64) -> Vec<BlobId> {
+        let catalogue = self.catalogue();
+        let large = catalogue.all().filter(|(_, entry)| entry.len >= len_min);
+        large.map(|(id, _)| id).collect()
+    }
+
     /// One blob, which may be partly fetched.
     pub fn blob(&self, id: BlobId) -> Option<Blob> {
         let (held, len) = self.held(id)?;

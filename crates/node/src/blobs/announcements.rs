@@ -74,6 +74,11 @@ impl Announcements {
         kept.for_each(|blob| self.add(blob.id));
     }
 
+    /// Whether the mesh was told of a blob.
+    pub fn contains(&self, id: BlobId) -> bool {
+        self.announced.lock().blobs.contains(&id)
+    }
+
     /// Withdraws the announcement of a blob.
     pub fn withdraw(&self, id: BlobId) {
         self.announced.lock().blobs.remove(&id);

@@ -14,6 +14,8 @@ use std::sync::{
 
 /// The latest jobs are remembered: more than can run at once.
 const JOBS_MAX: usize = 1024;
+/// A smaller upload is not worth a word to the owner.
+const NOTABLE_BYTES: u64 = 1 << 20;
 
 /// The data of one job since the daemon's start.
 #[derive(Debug, Default)]
@@ -22,6 +24,13 @@ pub struct JobFlows {
     pub files: Flow,
     pub inputs: Activity,
     pub outputs: Flow,
+}
+
+impl JobFlows {
+    /// The bytes of the programs and files that were sent, if they are notable.
+    pub fn uploaded(&self) -> Option<u64> {
+        Some(self.files.activity.bytes()).filter(|&bytes| bytes >= NOTABLE_BYTES)
+    }
 }
 
 /// What has moved of some blobs, and their length. Clones share both.

@@ -12,7 +12,8 @@ const SHARED_BYTES_MIN: u64 = 512 << 10;
 pub struct Holders {
     /// Peers that should have the blob, the preferred ones first.
     pub from: Vec<PeerId>,
-    /// Peers that fetch the blob from the first one at the same time as we do.
+    /// Peers that fetch the blob from the first one at the same time as we do, or that it has
+    /// named as holders.
     pub co_fetchers: Vec<PeerId>,
     /// Whether a fetch waits while the quota has no room for the blob. Otherwise it fails.
     pub waits_for_room: bool,

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use pocketmesh_api::{AddModel, Answer, Code, Failure, Model, Refusal};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::{OnDamage, StateFile};
-use pocketmesh_types::Hash;
+use pocketmesh_types::{BlobId, Hash};
 use std::path::PathBuf;
 
 /// The list of models. Its file is the only state, so every method blocks on the disk.
@@ -27,6 +27,7 @@ impl Models {
         };
         match models.read() {
             Ok(list) => {
+                models.mark_named(&list);
                 for model in list {
                     models.store.pin(model.blob, owner(&model.name));
                 }
@@ -122,21 +123,39 @@ impl Models {
         self.save(list).map(|()| chosen)
     }
 
-    /// Removes a model. Its blob stays until its space is needed.
-    pub fn remove(&self, name: &str) -> Answer<()> {
+    /// Removes a model, and returns its blob. That stays until its space is needed.
+    pub fn remove(&self, name: &str) -> Answer<BlobId> {
         let name = Model::untagged(name);
         let _editing = self.editing.lock();
         let mut list = self.read()?;
         let place = list.iter().position(|model| model.name == name);
-        list.remove(place.ok_or_else(|| Model::missing(name, None))?);
+        let model = list.remove(place.ok_or_else(|| Model::missing(name, None))?);
         self.save(list)?;
         self.store.unpin_all(owner(name));
-        Ok(())
+        Ok(model.blob)
     }
 
     fn save(&self, list: Vec<Model>) -> Answer<()> {
-        self.file.save(&list).map_err(Failure::internal)
+        self.file.save(&list).map_err(Failure::internal)?;
+        self.mark_named(&list);
+        Ok(())
     }
+
+    fn mark_named(&self, list: &[Model]) {
+        self.store.unpin_all(all_names());
+        for model in list {
+            self.store.pin(model.blob, all_names());
+        }
+    }
+}
+
+/// Whether a blob is one of the owner's models. This reads no file.
+pub fn is_named(store: &Store, blob: BlobId) -> bool {
+    store.pinned_by(all_names()).contains(&blob)
+}
+
+fn all_names() -> Hash {
+    Hash::of(b"pocketmesh all named models")
 }
 
 fn list_file(path: PathBuf) -> StateFile<Vec<Model>> {

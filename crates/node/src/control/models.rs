@@ -1,10 +1,13 @@
-//! Requests that list, add and remove named models.
+//! Requests that list, add, stop and remove named models.
 
-use super::ControlServer;
-use crate::compute::models::Models;
-use pocketmesh_api::model::{ADD_MODEL, LIST_MODELS, PREFER_MODEL, PreferModel, REMOVE_MODEL};
+use super::{ControlServer, server::ask};
+use crate::{blobs::trees, compute::models::Models, driver::Driver};
+use pocketmesh_api::model::{
+    ADD_MODEL, LIST_MODELS, PREFER_MODEL, PreferModel, REMOVE_MODEL, STOP_MODEL, StopModel,
+};
 use pocketmesh_api::{AddModel, Answer, Api, Failure, Model, RemoveModel};
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_io::{spawn, spawn_blocking};
+use pocketmesh_types::{BlobId, JobId};
 use std::sync::Arc;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
@@ -12,6 +15,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(ADD_MODEL, server, add);
     api.on(PREFER_MODEL, server, prefer);
     api.on(REMOVE_MODEL, server, remove);
+    api.on(STOP_MODEL, server, stop);
 }
 
 pub(super) async fn list(server: &ControlServer, (): ()) -> Answer<Vec<Model>> {
@@ -27,7 +31,57 @@ async fn prefer(server: &ControlServer, PreferModel { name }: PreferModel) -> An
 }
 
 async fn remove(server: &ControlServer, RemoveModel { name }: RemoveModel) -> Answer<()> {
-    with_models(server, move |models| models.remove(&name)).await
+    let blob = with_models(server, move |models| models.remove(&name)).await?;
+    unload(server, blob).await
+}
+
+async fn stop(server: &ControlServer, StopModel { name }: StopModel) -> Answer<()> {
+    let Some(name) = name else {
+        server.executor.unload(None);
+        return Ok(());
+    };
+    let models = with_models(server, Models::list).await?;
+    unload(server, Model::find(&models, &name, None)?.blob).await
+}
+
+/// Frees a model's memory now, and again after the running jobs, whose next tasks load it anew.
+async fn unload(server: &ControlServer, model: BlobId) -> Answer<()> {
+    server.executor.unload(Some(model));
+    for job in jobs_with(server, model).await? {
+        let executor = Arc::clone(&server.executor);
+        let requests = server.requests.clone();
+        let mut ends = server.ends.clone();
+        let runs = move |driver: &Driver| {
+            driver
+                .peer()
+                .jobs()
+                .get(&job)
+                .is_some_and(|it| !it.is_over())
+        };
+        spawn(async move {
+            while ask(&requests, runs).await == Some(true) && ends.changed().await.is_ok() {}
+            executor.unload(Some(model));
+        });
+    }
+    Ok(())
+}
+
+/// The running jobs that have this file.
+async fn jobs_with(server: &ControlServer, file: BlobId) -> Answer<Vec<JobId>> {
+    let running = |driver: &Driver| {
+        let jobs = driver.peer().jobs().iter().filter(|job| job.is_running());
+        Vec::from_iter(jobs.map(|job| (job.id(), job.spec().files)))
+    };
+    let jobs = server.with_driver(running).await?;
+    let store = server.store.clone();
+    let read = spawn_blocking(move || {
+        let having = jobs.into_iter().filter(|&(_, list)| {
+            let tree = trees::read(&store, list).unwrap_or_default();
+            tree.files().iter().any(|it| it.content.id == file)
+        });
+        having.map(|(job, _)| job).collect()
+    });
+    read.await.map_err(Failure::internal)
 }
 
 async fn with_models<T: Send + 'static>(

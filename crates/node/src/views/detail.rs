@@ -74,6 +74,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     let wait = wait_of(facts, current);
     let refusal = refusal_of(facts, view).filter(|_| wait.is_none() && loss.is_none());
     let flows = facts.flows.of(&current.id());
+    let has_lagged = view.checkpoints().has_lagged();
     Some(JobSummary {
         id: *id,
         name: view.spec().name.clone(),
@@ -104,7 +105,9 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         transfer: flows
             .as_ref()
             .and_then(|flows| job_transfer::current(facts.network, current, flows)),
+        uploaded: flows.and_then(|flows| flows.uploaded()),
         suspensions: trust::suspensions_in(facts.peer, facts.grants, view),
+        warnings: Vec::from_iter(has_lagged.then(|| reason::trust::CHECKPOINTS_LAG.finding())),
         paused: current.is_running() && current.is_paused(),
         ending: !current.is_over() && (current.is_ending() || !current.is_running()),
     })
@@ -415,6 +418,7 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
             .map(|notes| notes.events.iter().cloned().collect())
             .unwrap_or_default(),
         not_kept: not_kept(facts.peer, view, &[("offers", true), ("events", true)]),
+        native: view.spec().native.clone(),
     })
 }
 

@@ -1,5 +1,7 @@
 //! The job behind a request: its start, its results, and how they were checked.
 
+mod refusal;
+
 use super::Daemon;
 use crate::types::{Checked, JobOptions, Provenance, invalid};
 use futures::{AsyncReadExt, StreamExt, TryStreamExt, stream};
@@ -132,6 +134,7 @@ pub(super) struct Pending {
     id: JobId,
     starts_here: bool,
     stops: bool,
+    watch: refusal::Watch,
 }
 
 impl Pending {
@@ -141,6 +144,7 @@ impl Pending {
         let started = tokio::spawn(async move {
             match start(&daemon, job, input, agreed).await? {
                 Start::Submitted { job, quote } => Ok(Self {
+                    watch: refusal::Watch::new(daemon.clone(), job.id),
                     daemon,
                     id: job.id,
                     starts_here: quote.starts_here,
@@ -166,6 +170,9 @@ impl Pending {
     pub async fn finish(self) -> Answer<Results> {
         let updates = self.daemon.api.call(FOLLOW_JOB, self.id).await?;
         updates.count().await;
+        if let Some(failure) = self.watch.failure() {
+            return Err(failure);
+        }
         let results = Results::read(&self.daemon, self.id, 1).await?;
         release(&self.daemon, self.id).await;
         self.detach();

@@ -7,6 +7,7 @@ use pocketmesh_types::{
     BlobId, Checkpoint, ClaimId, Hash, JobId, JobSpec, Native, Output, PeerId, TaskIndex,
     TaskInput, UnixTime, job::TaskLimits,
 };
+use pocketmesh_wire::message::FileQuery;
 
 /// Something for the driver to do that only computing needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +70,12 @@ pub enum Effect {
     /// Keep the claim that is being handled in its original bytes. If it is refuted later, they are
     /// the evidence.
     KeepClaim { job: JobId, claim: ClaimId },
+    /// Name the largest file of our own job, if it is worth a search for its holders. Answer with
+    /// [`LargeFileFound`](super::Input::LargeFileFound).
+    FindLargeFile { job: JobId, files: Output },
+    /// Search the files of which the asker may know for the one that it means. Answer with
+    /// [`FileSearched`](super::Input::FileSearched).
+    SearchFile { asker: PeerId, query: FileQuery },
 }
 
 impl Effect {

@@ -137,6 +137,7 @@ impl Execution {
         );
         let owner = context.settlement.owner(context.applicant(from));
         let price = lease.price;
+        let sources = [lease.holders(), co_fetchers].concat();
         let terms = LeaseTerms::new(from, owner, offer.contacts, lease);
         // A project gets time and not fuel, so no program of it is too slow for its price.
         let (terms, ask) = match context.admission.support_of(&from) {
@@ -145,7 +146,7 @@ impl Execution {
         };
         let cost = Cost::new(ask, price, offer.expected_fuel);
         let lease = WorkerLease::new(context, terms, cost, slots);
-        Some(self.add_lease(context, id, lease, &co_fetchers))
+        Some(self.add_lease(context, id, lease, &sources))
     }
 
     /// Accepts or declines the lease of a member or a borrower. Returns the job if we accept it.
@@ -176,12 +177,13 @@ impl Execution {
         let owner = context.settlement.owner(context.applicant(from));
         // With a price of zero, no task is dearer than was agreed.
         let cost = Cost::new(Price(0), Price(0), None);
+        let sources = lease.holders();
         let mut terms = LeaseTerms::new(from, owner, Vec::new(), lease);
         if !(terms.job().is_native() && context.consent.lends_to(&from)) {
             terms = terms.for_member();
         }
         let lease = WorkerLease::new(context, terms, cost, slots);
-        Some(self.add_lease(context, id, lease, &[]))
+        Some(self.add_lease(context, id, lease, &sources))
     }
 
     /// Begins a lease that we accept, and returns its job.
@@ -675,7 +677,7 @@ fn slots_for(context: &Context, requester: &PeerId, lease: &Lease) -> u16 {
 }
 
 /// Fetches the programs and the files of a job. All winners of an auction do that at the same time,
-/// so each fetch names the others.
+/// so each fetch names the others, and the peers that have the files already.
 fn fetch_program(context: &mut Context, job: &JobSpec, from: PeerId, co_fetchers: &[PeerId]) {
     let programs = job
         .programs()

@@ -7,7 +7,7 @@ use super::{
 use alloc::{boxed::Box, string::String, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{
-    BlobId, Bytes, Credits, JobId, JobSpec, Outcome, Output, RangeSet, TaskIndex, TaskInput,
+    BlobId, Bytes, Credits, JobId, JobSpec, Outcome, Output, PeerId, RangeSet, TaskIndex, TaskInput,
 };
 
 /// Identifies an execution that the peer has asked for.
@@ -61,6 +61,14 @@ pub enum Input {
         tasks: RangeSet,
         /// Whether the output of its reduction is lost.
         is_merged_lost: bool,
+    },
+    /// Answers [`Effect::FindLargeFile`](super::Effect::FindLargeFile).
+    LargeFileFound { job: JobId, file: Option<BlobId> },
+    /// Answers [`Effect::SearchFile`](super::Effect::SearchFile).
+    FileSearched {
+        asker: PeerId,
+        job: JobId,
+        file: Option<BlobId>,
     },
 }
 

@@ -14,7 +14,8 @@
 //! | [`upload`] | how long data has been on its way to the workers |
 //! | [`outputs`] | the outputs that are being fetched |
 //! | [`market`] | offers and their auctions |
-//! | [`inquiries`] | the prices of trusted workers |
+//! | [`holders`] | the neighbours that have the job's largest file |
+//! | [`inquiries`] | the prices of trusted workers and of holders |
 //! | [`roster`] | who works on the job, and what each [`lease`] has produced |
 //! | [`tally`] | what workers say about each task |
 //! | [`own_runs`] | the tasks that wait to be run here |
@@ -46,6 +47,7 @@ mod faults;
 mod first_tasks;
 pub mod groups;
 pub mod heartbeats;
+pub mod holders;
 pub mod inquiries;
 pub mod job;
 pub mod keeping;
@@ -88,11 +90,12 @@ use decisions::Decisions;
 use job::{Job, resuming, spot_checking, steering};
 use lease::Relation;
 use pocketmesh_types::{
-    Bytes, ClaimId, Credits, Hash, JobId, LeaseId, OfferId, Output, PeerId, TaskIndex, TaskInput,
+    BlobId, Bytes, ClaimId, Credits, Hash, JobId, LeaseId, OfferId, Output, PeerId, TaskIndex,
+    TaskInput,
 };
 use pocketmesh_wire::message::{
-    Bid, Claim, Commit, Decline, EndReason, Heartbeat, LeaseEnd, NativeReport, NoBid, Quote,
-    ReturnTasks,
+    Bid, Claim, Commit, Decline, EndReason, FileReply, Heartbeat, LeaseEnd, NativeReport, NoBid,
+    Quote, ReturnTasks,
 };
 use reduction::Reduction;
 use reductions::Reductions;
@@ -621,7 +624,32 @@ impl Jobs {
         self.after(context);
     }
 
-    /// A trusted worker answers an inquiry, with its price if it would work.
+    /// The driver has read the list of a job's files.
+    pub fn on_large_file(&mut self, context: &mut Context, id: JobId, file: Option<BlobId>) {
+        if self.table.find(|job| job.id() == id).is_some() {
+            self.table
+                .with(&id, |job| job.holders().on_large_file(file));
+            self.on_offer_again(context, id);
+        }
+    }
+
+    /// A neighbour says whether it has the largest file of a job.
+    pub fn on_file_reply(
+        &mut self,
+        context: &mut Context,
+        from: PeerId,
+        is_member: bool,
+        reply: FileReply,
+    ) {
+        let take = |job: &mut Job| job.holders().on_reply(context.now, from, is_member, reply);
+        if let Some(id) = self.table.find(|job| job.id() == reply.job)
+            && self.table.with(&id, take) == Some(true)
+        {
+            self.on_offer_again(context, id);
+        }
+    }
+
+    /// A worker answers an inquiry, with its price if it would work.
     pub fn on_answer(
         &mut self,
         context: &mut Context,

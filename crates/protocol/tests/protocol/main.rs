@@ -15,6 +15,7 @@ mod execution;
 mod fleet;
 mod given;
 mod groups;
+mod holders;
 mod jobs;
 mod keeping;
 mod leases;

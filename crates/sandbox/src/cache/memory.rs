@@ -74,6 +74,11 @@ impl<T: Cacheable> MemoryCache<T> {
         lock(&self.entries).retain(|entry| entry.id != id);
     }
 
+    /// Removes all items.
+    pub(crate) fn clear(&self) {
+        lock(&self.entries).clear();
+    }
+
     /// The slot of an item, created if necessary and marked as the most recently used.
     fn slot(&self, id: BlobId) -> Arc<Slot<T>> {
         let mut entries = lock(&self.entries);

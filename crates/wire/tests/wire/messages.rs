@@ -11,11 +11,12 @@ use pocketmesh_wire::{
     membership::{self, Fact},
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit,
-        Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FleetJoin, FleetList, Gift,
-        Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport, MeshDigest, MeshSightings,
-        MeshStatements, NativeConsent, NativeLease, NativeOffer, NativeReport, NativeTerms, NoBid,
-        Offer, OfferClosed, Piece, Probe, ProbeReply, Quote, Recall, RelayBill, ReturnReason,
-        ReturnTasks, Reveal, Sighting, Standing, Turn, Verdicts, Void, verdict::commitment,
+        Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FileQuery, FileReply,
+        FleetJoin, FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport,
+        MeshDigest, MeshSightings, MeshStatements, NativeConsent, NativeLease, NativeOffer,
+        NativeReport, NativeTerms, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, Quote,
+        Recall, RelayBill, ReturnReason, ReturnTasks, Reveal, Sighting, Standing, Turn, Verdicts,
+        Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -369,6 +370,13 @@ fn samples_of_trust(worker: PeerId) -> Vec<Message> {
             lease,
             tasks: vec![7],
         }
+        .into(),
+        FileQuery::new(PeerId([1; 32]), JobId(hash("job")), BlobId::of(b"model")).into(),
+        FileReply::new(
+            PeerId([2; 32]),
+            JobId(hash("job")),
+            Some(BlobId::of(b"model")),
+        )
         .into(),
     ]
 }

@@ -1,7 +1,7 @@
 //! Downloads a model from a hub, or with pip. Nothing that is fetched is executed.
 
 use super::file::{self, is_model_file};
-use super::hub::Repository;
+use super::{hub::Repository, quantisation};
 use crate::activity::Activity;
 use crate::exit::{Error, Exit};
 use crate::sources::{self, Source};
@@ -39,7 +39,7 @@ pub enum Download {
     /// A repository of the hub, or one file of it.
     Hub {
         repository: String,
-        file: Option<String>,
+        wanted: Wanted,
         /// A branch, a tag or a commit.
         revision: String,
     },
@@ -47,22 +47,41 @@ pub enum Download {
     Package(String),
 }
 
+/// Which part of a repository is the model.
+#[derive(Clone)]
+pub enum Wanted {
+    /// What transformers has saved.
+    Folder,
+    File(String),
+    /// The GGUF file in this format, such as `Q4_K_M`.
+    Format(String),
+}
+
 impl Download {
-    /// Parses `OWNER/NAME[/FILE]`.
+    /// Parses `OWNER/NAME[/FILE]` or `OWNER/NAME:FORMAT`, also after the host that Ollama needs.
     pub fn hub(id: &str, revision: Option<String>) -> Result<Self, Error> {
-        let parts: Vec<_> = id.splitn(3, '/').collect();
-        let file = parts.get(2).map(ToString::to_string);
-        let is_valid = parts.len() >= 2
-            && id.split('/').all(is_plain)
-            && file
-                .as_ref()
-                .is_none_or(|file| is_model_file(file.as_ref()));
-        if !is_valid {
+        let path = id
+            .trim_start_matches("hf.co/")
+            .trim_start_matches("huggingface.co/");
+        let (path, format) = path
+            .split_once(':')
+            .map_or((path, None), |(path, format)| (path, Some(format)));
+        let parts: Vec<_> = path.splitn(3, '/').collect();
+        let wanted = match (&parts[..], format) {
+            ([_, _], None) => Some(Wanted::Folder),
+            ([_, _], Some("latest")) => Some(Wanted::Format(quantisation::USUAL.into())),
+            ([_, _], Some(format)) if is_plain(format) => Some(Wanted::Format(format.into())),
+            (&[_, _, file], None) if is_model_file(file.as_ref()) => {
+                Some(Wanted::File(file.into()))
+            }
+            _ => None,
+        };
+        let Some(wanted) = wanted.filter(|_| path.split('/').all(is_plain)) else {
             return Err(Error::usage(format!(
-                "`{id}` names no model of a hub: write OWNER/NAME, or OWNER/NAME/FILE for a GGUF \
-                 or ONNX file"
+                "`{id}` names no model of a hub: write OWNER/NAME, OWNER/NAME:Q4_K_M, or \
+                 OWNER/NAME/FILE for a GGUF or ONNX file"
             )));
-        }
+        };
         let repository = parts[..2].join("/");
         let revision = revision.unwrap_or_else(|| "main".into());
         if !revision.split('/').all(is_plain) {
@@ -72,7 +91,7 @@ impl Download {
         }
         Ok(Self::Hub {
             repository,
-            file,
+            wanted,
             revision,
         })
     }
@@ -105,14 +124,14 @@ impl Download {
         let done = match self {
             Self::Hub {
                 repository,
-                file,
+                wanted,
                 revision,
             } => {
                 activity
                     .wait_for(from_hub(
                         repository.clone(),
                         revision.clone(),
-                        file.clone(),
+                        wanted.clone(),
                         folder.into(),
                         activity,
                     ))
@@ -134,11 +153,14 @@ impl Download {
     /// The folder for its files, which may have some of an earlier run.
     pub fn folder(&self) -> Result<Fetched, Error> {
         if let Self::Hub {
-            repository, file, ..
+            repository, wanted, ..
         } = self
             && let Some(cache) = Home::shared_cache()
         {
-            let name = format!("{repository}/{}", file.as_deref().unwrap_or_default());
+            let name = match wanted {
+                Wanted::Folder => format!("{repository}/"),
+                Wanted::File(part) | Wanted::Format(part) => format!("{repository}/{part}"),
+            };
             let path = cache
                 .with_file_name("downloads")
                 .join(name.replace('/', "+"));
@@ -209,7 +231,7 @@ fn is_plain(name: &str) -> bool {
 async fn from_hub(
     name: String,
     revision: String,
-    only: Option<String>,
+    wanted: Wanted,
     folder: PathBuf,
     activity: &Activity,
 ) -> Result<Option<String>, Error> {
@@ -218,7 +240,7 @@ async fn from_hub(
     // Unlike a task of the runtime, a thread does not keep Ctrl-C from ending the command.
     let thread = std::thread::spawn(move || {
         let repository = Repository::new(&name, revision, folder, progress);
-        fetch_files(&repository, &name, only).map(|()| repository.into_commit())
+        fetch_files(&repository, &name, wanted).map(|()| repository.into_commit())
     });
     while news.changed().await.is_ok() {
         activity.show(one_line(&news.borrow_and_update()));
@@ -230,7 +252,7 @@ async fn from_hub(
 }
 
 /// The weights come last, when all settings have passed.
-fn fetch_files(repository: &Repository, name: &str, only: Option<String>) -> Result<(), Error> {
+fn fetch_files(repository: &Repository, name: &str, wanted: Wanted) -> Result<(), Error> {
     let fetch = |file: &str, max| {
         repository
             .fetch(file, max)
@@ -244,10 +266,18 @@ fn fetch_files(repository: &Repository, name: &str, only: Option<String>) -> Res
         let missing = || Error::usage(format!("the hub has no {file} in {place}: {advice}"));
         fetch(file, max)?.ok_or_else(missing)
     };
-    if let Some(file) = only {
+    let only = match wanted {
+        Wanted::Folder => None,
+        Wanted::File(file) => Some((file, "check the name")),
+        Wanted::Format(format) => Some((
+            file_in(repository, name, &format)?,
+            "check the name, or write OWNER/NAME/FILE",
+        )),
+    };
+    if let Some((file, advice)) = only {
         let mut left = SHARED_FILE_BYTES_MAX;
         for part in parts::names(&file).unwrap_or(vec![file]) {
-            left -= need(&part, left, "check the name")?;
+            left -= need(&part, left, advice)?;
         }
         return Ok(());
     }
@@ -268,6 +298,17 @@ fn fetch_files(repository: &Repository, name: &str, only: Option<String>) -> Res
         left -= need(&file, left, SAVE_AGAIN)?;
     }
     Ok(())
+}
+
+/// The GGUF file of a repository that has this format.
+fn file_in(repository: &Repository, name: &str, format: &str) -> Result<String, Error> {
+    let Some(mut files) = repository.files() else {
+        // If the hub is down or refuses us, the download says so.
+        return Ok(quantisation::usual_file(name, format));
+    };
+    // The hub's word becomes a path on this disk.
+    files.retain(|file| file.split('/').all(is_plain));
+    quantisation::choose(name, &files, format)
 }
 
 async fn from_package(requirement: &str, folder: &Path) -> Result<(), Error> {

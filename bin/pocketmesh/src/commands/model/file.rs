@@ -1,5 +1,6 @@
 //! Finds the model in a file or folder, and loads it as a task would.
 
+use super::quantisation;
 use crate::exit::Error;
 use crate::sources::{self, Source};
 use crate::whole_file;
@@ -15,7 +16,8 @@ use tempfile::NamedTempFile;
 const MODEL: Limit = Limit {
     bytes: SHARED_FILE_BYTES_MAX,
     of: "a model",
-    remedy: "choose a smaller one, or a smaller quantisation",
+    remedy: "choose a smaller one, or a smaller quantisation; or run it in another engine, and \
+             offer that with `pocketmesh model share NAME --from URL`",
 };
 /// No conversion shrinks a file to less than a quarter: from 32 bits for a weight to 8.
 const HUB_FILE: Limit = Limit {
@@ -179,6 +181,22 @@ pub fn check_config(folder: &Path, shown: &str) -> Result<(), Error> {
 }
 
 pub fn unusable(shown: &str, why: impl Display) -> Error {
-    Error::usage(format!("cannot use {shown} as a model: {why}"))
-        .advise("`pocketmesh model list --available` suggests others")
+    // The guests say this of any unknown architecture, also of one for embeddings.
+    let why = why.to_string().replace(
+        "cannot generate text here: use",
+        "is not supported: use bert,",
+    );
+    let why = with_format_named(&why).unwrap_or(why);
+    Error::usage(format!("cannot use {shown} as a model: {why}")).advise(
+        "`pocketmesh model list --available` suggests others; if llama.cpp, Ollama or vLLM runs \
+         it, use `pocketmesh model share NAME --from URL`",
+    )
+}
+
+/// The guests know a format that they lack only by its number.
+fn with_format_named(why: &str) -> Option<String> {
+    let (before, rest) = why.rsplit_once("unsupported format ")?;
+    let (number, after) = rest.split_once(':')?;
+    let name = quantisation::name_of(number.parse().ok()?)?;
+    Some(format!("{before}unsupported format {name}:{after}"))
 }

@@ -4,6 +4,7 @@ use crate::{exit::Error, progress};
 use pocketmesh_api::transfer::Transfer;
 use pocketmesh_io::{Activity, dns};
 use pocketmesh_node::home::Size;
+use serde::Deserialize;
 use std::cell::OnceCell;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -27,6 +28,17 @@ const PAUSES: [u64; 4] = [0, 1, 2, 4];
 /// The hub counts requests in windows of five minutes.
 const WAIT_SECONDS_MAX: u64 = 600;
 const REDIRECTS_MAX: u32 = 10;
+
+/// What the hub says about a revision.
+#[derive(Deserialize)]
+struct Listing {
+    siblings: Vec<Listed>,
+}
+
+#[derive(Deserialize)]
+struct Listed {
+    rfilename: String,
+}
 
 /// One repository, and the folder for its files. All calls block.
 pub struct Repository {
@@ -110,6 +122,23 @@ impl Repository {
         self.commit.into_inner().flatten()
     }
 
+    /// The paths of all files. `None` if the hub does not tell, as some mirrors do not.
+    pub fn files(&self) -> Option<Vec<String>> {
+        let mut url = format!("{}/api/models/{}", self.hub, self.name);
+        if self.revision != "main" {
+            url += &format!("/revision/{}", urlencoding::encode(&self.revision));
+        }
+        let mut body = self.send(self.agent.get(url)).ok()?.into_body();
+        let listing: Listing = serde_json::from_slice(&body.read_to_vec().ok()?).ok()?;
+        Some(
+            listing
+                .siblings
+                .into_iter()
+                .map(|it| it.rfilename)
+                .collect(),
+        )
+    }
+
     /// Brings a file of at most `max` bytes up to date. Returns its length, if the hub has it.
     pub fn fetch(&self, name: &str, max: u64) -> Result<Option<u64>, Error> {
         let path = self.folder.join(name);
@@ -190,7 +219,8 @@ impl Repository {
         };
         let too_large = || {
             Setback::Final(Error::usage(format!(
-                "{name} has more than {}: choose a smaller model",
+                "{name} has more than {}: choose a smaller model; or run it in another engine, \
+                 and offer that with `pocketmesh model share NAME --from URL`",
                 Size(max)
             )))
         };

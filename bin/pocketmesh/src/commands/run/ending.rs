@@ -6,6 +6,7 @@ use crate::{
     cli::Layout, context::Context, gain, quantity, spending, staged, terminal::one_line, trust,
 };
 use pocketmesh_api::{JobSummary, Promise, Report, Spending, Unchecked, task::LIST_ORIGINS};
+use pocketmesh_node::home::Size;
 use pocketmesh_types::text::quoted;
 use std::iter::{once, repeat};
 use std::path::{Path, PathBuf};
@@ -74,7 +75,21 @@ pub fn done(job: &JobSummary, took: Duration) -> String {
     let gain = labels
         .zip(gain::lines(job))
         .map(|(label, line)| row(label, line));
-    once(done).chain(gain).collect::<Vec<_>>().join("\n")
+    upload(job)
+        .into_iter()
+        .chain([done])
+        .chain(gain)
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// Says how much this device has sent, because workers lacked the job's program or files.
+pub fn upload(job: &JobSummary) -> Option<String> {
+    let size = Size(job.uploaded?);
+    Some(row(
+        "upload",
+        format!("{size} of files that the workers lacked"),
+    ))
 }
 
 /// Says how many results may be wrong, and what they cost if anybody is owed something. `refuted`

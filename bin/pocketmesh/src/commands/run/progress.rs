@@ -75,7 +75,7 @@ impl Progress {
         {
             self.line(&super::row("alone", &job.message));
         }
-        self.warn_of_suspensions(job);
+        self.warn(job);
         match &mut self.display {
             Display::Bar(bar) => {
                 // The terminal may have changed its width.
@@ -107,12 +107,12 @@ impl Progress {
         }
     }
 
-    /// Also with `--quiet`, because the result may be wrong.
-    fn warn_of_suspensions(&mut self, job: &JobSummary) {
-        for suspension in &job.suspensions {
+    /// Also with `--quiet`, because the result may be wrong, or work may be lost.
+    fn warn(&mut self, job: &JobSummary) {
+        for finding in job.suspensions.iter().chain(&job.warnings) {
             // The remedy names the device, and has no number that could change.
-            if self.explained.insert(suspension.remedy.clone()) {
-                let warning = format!("warning: {}", reasons::line(suspension));
+            if self.explained.insert(finding.remedy.clone()) {
+                let warning = format!("warning: {}", reasons::line(finding));
                 match self.display {
                     Display::Nothing => crate::output::note(warning),
                     _ => self.line(&warning),
@@ -300,10 +300,12 @@ mod tests {
             disk: None,
             waits_for: None,
             refused_for: None,
+            uploaded: None,
             alone_ms: None,
             paused: false,
             ending: false,
             suspensions: Vec::new(),
+            warnings: Vec::new(),
             transfer: None,
             estimate: None,
         }

@@ -49,10 +49,12 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         disk: None,
         waits_for: None,
         refused_for: None,
+        uploaded: None,
         alone_ms: None,
         paused: false,
         ending: false,
         suspensions: Vec::new(),
+        warnings: Vec::new(),
         transfer: None,
         estimate: Some(estimate),
     }

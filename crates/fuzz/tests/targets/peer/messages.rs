@@ -15,10 +15,10 @@ use pocketmesh_wire::{
     fleet::{Member, MemberList, SignedList},
     message::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
-        Committed, DebtLimits, Decline, DeclineReason, EndReason, FleetJoin, FleetList, Gift,
-        Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease, Needs, NoBid, Offer,
-        OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason, ReturnTasks, Reveal,
-        Standing, Verdicts, Void, verdict::commitment,
+        Committed, DebtLimits, Decline, DeclineReason, EndReason, FileQuery, FileReply, FleetJoin,
+        FleetList, Gift, Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease,
+        Needs, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason,
+        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -372,6 +372,16 @@ fn auction_message(
 
 fn probe_message(rng: &mut Unstructured<'_>, wall: UnixTime) -> Result<Message> {
     let id = rng.arbitrary()?;
+    if rng.ratio(1, 4)? {
+        let job = JobId(Hash([1; 32]));
+        let tag = Hash([rng.arbitrary()?; 32]);
+        let proof = rng.ratio(1, 2)?.then_some(tag);
+        let messages = [
+            FileQuery { job, tag }.into(),
+            FileReply { job, proof }.into(),
+        ];
+        return rng.choose(&messages).cloned();
+    }
     if rng.ratio(1, 4)? {
         let refusal = Some((*rng.choose(&NoBidReason::ALL)?).into());
         return Ok(ProbeReply { id, refusal }.into());

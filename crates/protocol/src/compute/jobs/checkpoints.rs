@@ -13,13 +13,17 @@ use alloc::{
 use core::time::Duration;
 use pocketmesh_types::{Checkpoint, Instant, JobId, Output, PeerId, TaskIndex};
 
+/// If a checkpoint arrives sooner, the work that is at stake is not worth a warning. *Guess*.
+const SLOW_FETCH: Duration = Duration::from_secs(10);
+
 /// The newest checkpoint of each unfinished task, and the progress of those that run here.
 #[derive(Debug)]
 pub struct Checkpoints {
     job: JobId,
     saved: BTreeMap<TaskIndex, Checkpoint>,
     /// One at a time for each task. On a slow line, newer ones would otherwise never arrive.
-    fetching: BTreeMap<TaskIndex, Checkpoint>,
+    fetching: BTreeMap<TaskIndex, Fetch>,
+    has_lagged: bool,
     /// When each run on this device began, and with how much progress.
     own: BTreeMap<TaskIndex, (Instant, Duration)>,
     /// The tasks that have saved other files since a worker last returned them.
@@ -28,12 +32,19 @@ pub struct Checkpoints {
     lost: BTreeSet<TaskIndex>,
 }
 
+#[derive(Debug)]
+struct Fetch {
+    checkpoint: Checkpoint,
+    began: Instant,
+}
+
 impl Checkpoints {
     pub fn new(job: JobId) -> Self {
         Self {
             job,
             saved: BTreeMap::new(),
             fetching: BTreeMap::new(),
+            has_lagged: false,
             own: BTreeMap::new(),
             advanced: BTreeSet::new(),
             lost: BTreeSet::new(),
@@ -43,6 +54,11 @@ impl Checkpoints {
     /// The checkpoints whose files are on this device.
     pub fn saved(&self) -> &BTreeMap<TaskIndex, Checkpoint> {
         &self.saved
+    }
+
+    /// Whether a task has saved again while its last checkpoint was still on a slow way here.
+    pub fn has_lagged(&self) -> bool {
+        self.has_lagged
     }
 
     /// What the next run of a task begins with.
@@ -93,22 +109,28 @@ impl Checkpoints {
         task: TaskIndex,
         checkpoint: Checkpoint,
     ) {
-        if self.is_ahead(task, &checkpoint) && !self.fetching.contains_key(&task) {
-            self.fetching.insert(task, checkpoint);
+        if let Some(fetch) = self.fetching.get(&task) {
+            let is_outdated = checkpoint.files != fetch.checkpoint.files;
+            self.has_lagged |= is_outdated && context.now.since(fetch.began) >= SLOW_FETCH;
+        } else if self.is_ahead(task, &checkpoint) {
+            let began = context.now;
+            self.fetching.insert(task, Fetch { checkpoint, began });
             context.fetch_tree(checkpoint.files, checkpoint.bytes, vec![worker]);
         }
     }
 
     pub fn awaited(&self) -> impl Iterator<Item = Item> {
-        self.fetching.values().map(|it| Item::Tree(it.files.id))
+        self.fetching
+            .values()
+            .map(|it| Item::Tree(it.checkpoint.files.id))
     }
 
     /// A fetch has ended. If it has failed, the worker's next report begins another.
     pub fn on_fetched(&mut self, context: &mut Context, item: Item, is_found: bool) {
         let ended = self
             .fetching
-            .extract_if(.., |_, it| Item::Tree(it.files.id) == item);
-        for (task, checkpoint) in Vec::from_iter(ended) {
+            .extract_if(.., |_, it| Item::Tree(it.checkpoint.files.id) == item);
+        for (task, Fetch { checkpoint, .. }) in Vec::from_iter(ended) {
             if is_found {
                 self.keep(context, task, checkpoint);
             }

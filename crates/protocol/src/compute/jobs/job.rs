@@ -32,6 +32,7 @@ mod estimating;
 pub mod finals;
 pub mod hearing;
 pub mod hiring;
+mod holder_hiring;
 pub mod judging;
 mod late;
 pub mod own_tasks;
@@ -52,6 +53,7 @@ use crate::{
             checkpoints::Checkpoints,
             estimate::Bottleneck,
             faults::{Fault, fault_of},
+            holders::Holders,
             inquiries::Inquiries,
             lease::{GrantedLease, Relation},
             life::Life,
@@ -121,6 +123,7 @@ pub struct Job {
     /// Who works on the job, and who may not.
     roster: Roster,
     market: Market,
+    holders: Holders,
     inquiries: Inquiries,
     /// Whether nobody outside the fleet is hired.
     fleet_only: bool,
@@ -163,6 +166,7 @@ impl Job {
             market: Market::new(id),
             fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
             trust: options.trust,
+            holders: Holders::new(id, &spec),
             inquiries: Inquiries::default(),
             bottleneck: None,
             require: options.require,
@@ -188,6 +192,7 @@ impl Job {
             market: &mut self.market,
             fleet_only: self.fleet_only,
             trust: self.trust,
+            holders: &mut self.holders,
             inquiries: &mut self.inquiries,
             require: &self.require,
             own_runs: &self.own_runs,
@@ -196,6 +201,11 @@ impl Job {
             tally: &self.tally,
             tasks: &self.tasks,
         }
+    }
+
+    /// The neighbours that have the job's largest file.
+    pub fn holders(&mut self) -> &mut Holders {
+        &mut self.holders
     }
 
     /// The part that gives out tasks.
@@ -207,6 +217,7 @@ impl Job {
             audits: &self.audits,
             budget: &self.budget,
             checkpoints: &mut self.checkpoints,
+            holders: &self.holders,
             waits_until: self.waits_until,
             own_runs: &mut self.own_runs,
             parts: &mut self.parts,

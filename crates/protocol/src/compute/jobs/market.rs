@@ -26,7 +26,7 @@ use pocketmesh_types::{
 };
 use pocketmesh_wire::{
     Message, envelope,
-    message::{Bid, Ext, Inquiry, Lease, NativeLease, NoBid, Offer, OfferClosed, Standing},
+    message::{Bid, Ext, Inquiry, Lease, NativeLease, NoBid, Offer, OfferClosed, Quote, Standing},
 };
 
 /// The time between an auction and the next offer of a job without enough workers. It doubles while
@@ -77,13 +77,15 @@ pub struct Demand {
 }
 
 /// What a lease states besides the job and its price.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct LeaseTerms {
     /// The time between two heartbeats of the worker.
     pub(super) heartbeat: Duration,
     /// Whether the worker has to commit to results before it claims them.
     pub(super) commits_first: bool,
     pub(super) payment: PaymentTerms,
+    /// The peers from which the worker can fetch the job's files.
+    pub(super) holders: Vec<PeerId>,
 }
 
 /// Whether a bidder can win.
@@ -105,6 +107,22 @@ pub struct Winner {
     pub(super) worker: PeerId,
     pub(super) price: Price,
     pub(super) device: Device,
+}
+
+impl Winner {
+    /// A worker that is hired at the price that it has quoted.
+    pub(super) fn quoted(worker: PeerId, quote: &Quote) -> Self {
+        let device = Device {
+            slots: quote.slots,
+            arch: quote.arch,
+            speed: quote.speed,
+        };
+        Self {
+            worker,
+            price: quote.price,
+            device,
+        }
+    }
 }
 
 /// A closed auction.
@@ -674,7 +692,7 @@ pub fn lease_for(
     offer: OfferId,
     terms: LeaseTerms,
 ) -> Message {
-    let lease = Lease {
+    let mut lease = Lease {
         offer,
         worker,
         job: job.clone(),
@@ -686,6 +704,7 @@ pub fn lease_for(
         fee: price.fee(job.programs_len()),
         ext: Ext::new(),
     };
+    lease.set_holders(&terms.holders);
     if job.is_native() {
         NativeLease(lease).into()
     } else {

@@ -206,6 +206,13 @@ impl AuditPlan {
             && !self.stays_small
     }
 
+    /// Whether the job has too few tasks for workers to audit each other. Its error bound then does
+    /// not depend on how they were chosen.
+    pub fn needs_no_draw(&self) -> bool {
+        (self.tasks as usize) < AUDITORS_MIN
+            && self.target().is_some_and(|it| it.by != Auditors::Mesh)
+    }
+
     /// The job had ended under this plan.
     pub fn restore(&mut self, summary: &Summary) {
         self.regime = summary.regime;

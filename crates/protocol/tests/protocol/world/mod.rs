@@ -102,6 +102,11 @@ pub fn with_files(job: JobSpec) -> JobSpec {
     }
 }
 
+/// The only list with a large file. That file has the list's id.
+pub fn large_files() -> Output {
+    Output::of(b"a list with a model")
+}
+
 /// Merges outputs by joining them. So the result shows which outputs were read, and in which order.
 pub fn reduce(fan_in: FanIn) -> ReduceSpec {
     ReduceSpec {
@@ -153,6 +158,8 @@ pub struct Node {
     /// Its owner's lists, from its next start on.
     pub admission: Admission,
     pub grants: Grants,
+    /// The peers besides the requester from which it could fetch the files of its jobs.
+    pub sources: BTreeSet<PeerId>,
     pub native_runs: Vec<compute::NativeRun>,
     /// The services that its release knows.
     pub services: ServiceSet,

@@ -4,7 +4,9 @@
 //! file also asserts for all tests what the protocol promises at all times: nothing leaves a peer
 //! before the records that it relies on are on disk.
 
-use super::{Crash, Node, World, id_of, model, model::Behaviour, sealing::open, seconds};
+use super::{
+    Crash, Node, World, id_of, large_files, model, model::Behaviour, sealing::open, seconds,
+};
 use pocketmesh_protocol::{
     self as protocol, Check, Config, Effect, Event, FanIn, FinalTask, Gathered, Groups, Input,
     Inputs, Item, Run,
@@ -113,6 +115,12 @@ impl Model for World {
             Effect::Compute(compute::Effect::ReleaseParts { blobs, .. }) => node
                 .items
                 .retain(|item| !matches!(item, Item::Blob(blob) if blobs.contains(blob))),
+            Effect::Fetch {
+                ref co_fetchers, ..
+            } => {
+                node.sources.extend(co_fetchers);
+                return Some(effect);
+            }
             Effect::Relay(relay::Effect::Extend { bytes, .. }) => node.extended += bytes,
             Effect::Reply { reply, .. } => node.replies.push(reply),
             Effect::Notify(Event::Compute(event)) => node.events.push((now, event)),
@@ -276,6 +284,20 @@ impl Blobs for World {
         let found = self.node_at(at).items.contains(&item)
             || from.iter().any(|&peer| gives(self.node(peer)));
         (found, self.latency() + self.latency())
+    }
+
+    fn large_file(&self, files: Output) -> Option<BlobId> {
+        (files == large_files()).then_some(files.id)
+    }
+
+    fn large_files_at(&self, at: u32) -> Vec<BlobId> {
+        let id = large_files().id;
+        Vec::from_iter(
+            self.node_at(at)
+                .items
+                .contains(&Item::Tree(id))
+                .then_some(id),
+        )
     }
 
     /// Joins the outputs: in groups if their number is given, and all together if not.

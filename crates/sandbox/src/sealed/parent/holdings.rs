@@ -121,6 +121,12 @@ impl Holdings {
         self.trees.touch(|held| is_same(&held.tree, tree)).is_some()
     }
 
+    /// Whether any of its trees has this file.
+    pub(super) fn has_file(&self, id: BlobId) -> bool {
+        let mut files = self.trees.items.iter().flat_map(|it| it.key.tree.files());
+        files.any(|file| file.content.id == id)
+    }
+
     /// Adds a program. Returns its number, and the numbers of those to forget.
     pub(super) fn add_program(&mut self, id: BlobId, needs: Needs, bytes: u64) -> (u64, Vec<u64>) {
         self.next += 1;

@@ -18,7 +18,7 @@ use crate::deadline::{PauseFlag, StopFlag};
 use crate::executor::{Loader, OnDone, OnPrepared, OutputStore, QueueFull, Submission, call_back};
 use crate::task::{Executed, Failure, OutputData, Task};
 use pocketmesh_types::BlobId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -184,6 +184,8 @@ struct Queue {
     warm: Option<usize>,
     /// The number of runner threads that must stay idle.
     reserved: usize,
+    /// For each runner thread, the files that its runners must no longer hold.
+    unloaded: BTreeMap<usize, BTreeSet<BlobId>>,
 }
 
 impl Queue {
@@ -457,9 +459,22 @@ impl Shared {
     }
 
     /// Has each thread end its runner, unless it starts a further task first.
-    pub(super) fn evict_idle_runners(&self) {
+    pub(in crate::sealed) fn evict_idle_runners(&self) {
         self.evictions.fetch_add(1, Ordering::AcqRel);
         self.wakers.iter().for_each(Waker::wake);
+    }
+
+    /// Has each thread end its runner after the current task, if that runner holds this file.
+    pub(in crate::sealed) fn unload(&self, file: BlobId) {
+        for number in 0..self.runner_threads() {
+            self.lock().unloaded.entry(number).or_default().insert(file);
+            self.wakers[number].wake();
+        }
+    }
+
+    /// The files that were unloaded since runner thread `number` last asked.
+    pub(super) fn take_unloaded(&self, number: usize) -> BTreeSet<BlobId> {
+        self.lock().unloaded.remove(&number).unwrap_or_default()
     }
 
     pub(super) fn evictions(&self) -> u64 {

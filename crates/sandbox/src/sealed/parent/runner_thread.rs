@@ -61,6 +61,7 @@ pub(in crate::sealed) fn drive_runner(
     // The thread also wakes up for the tasks of other threads. That must not keep its runner alive.
     let mut keep_until = Instant::now();
     while !thread.should_exit() {
+        thread.drop_unloaded();
         let mut kept = idle_time;
         match shared.next_task(number) {
             Some(NextTask::Start(entry)) => {
@@ -157,6 +158,14 @@ impl<'a> RunnerThread<'a> {
             Ok(WaitEnd::Ready) => self.end_runner("it ended while idle"),
             Ok(WaitEnd::TimedOut) => self.drop_runners(),
             Ok(WaitEnd::Woken) | Err(_) => {}
+        }
+    }
+
+    /// A runner's snapshots keep a file mapped, so only its end frees all of the memory.
+    fn drop_unloaded(&mut self) {
+        for file in self.shared.take_unloaded(self.number) {
+            self.runner.take_if(|it| it.holdings.has_file(file));
+            self.spare.take_if(|it| it.holdings.has_file(file));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Hires those that need no auction: members of our fleet, lenders, and trusted workers.
 //! specs/fleet.md §5, specs/trust.md §2.
 
-use super::hiring::Hiring;
+use super::{hiring::Hiring, holder_hiring};
 use crate::{
     compute::{
         Event, Timer,
@@ -10,7 +10,7 @@ use crate::{
             heartbeats::HEARTBEAT,
             inquiries::ASK_AGAIN,
             lease::{GrantedLease, Holder, Relation},
-            market::{Device, Eligibility, LeaseTerms, Winner, lease_for},
+            market::{Eligibility, LeaseTerms, Winner, lease_for},
         },
     },
     context::Context,
@@ -64,27 +64,40 @@ impl Hiring<'_> {
             return false;
         }
         let before = self.roster.len();
-        if self.seats_left() > 0 {
-            for holder in unpaid_workers(context, self.spec, self.fleet_only) {
-                // The last native tasks under a lease that it leaves may take days.
-                let has_left =
-                    self.spec.is_native() || self.roster.leases_of(&holder.worker).is_empty();
-                // One that has worked for pay goes on so, because its results are owed.
-                let is_free = self.eligibility(context, &holder.worker) == Eligibility::Eligible
-                    && has_left
-                    && !self.roster.has_worked_for_pay(&holder.worker);
-                if is_free && holder.slots > 0 {
-                    self.hire_unpaid(context, holder);
-                }
-            }
-        }
         // A checked job that anybody may work for treats trusted workers like all others.
         let prefers_trusted = !self.fleet_only && (self.trust.only || !self.trust.checks);
+        let mut unpaid = self.free_unpaid(context);
+        if holder_hiring::delays_leases(self, context, &unpaid, prefers_trusted) {
+            return false;
+        }
+        holder_hiring::spare_others(self, context, &mut unpaid);
+        for holder in unpaid {
+            self.hire_unpaid(context, holder);
+        }
+        holder_hiring::hire_invited(self, context);
         if prefers_trusted && !context.consent.trusted().is_empty() {
             self.hire_quoted(context);
             self.inquire(context);
         }
         self.roster.len() > before
+    }
+
+    /// The members and lenders that could take a lease, if there is work.
+    fn free_unpaid(&self, context: &Context) -> Vec<Holder> {
+        if self.seats_left() == 0 {
+            return Vec::new();
+        }
+        let mut unpaid = unpaid_workers(context, self.spec, self.fleet_only);
+        unpaid.retain(|Holder { worker, slots, .. }| {
+            // The last native tasks under a lease that it leaves may take days.
+            let has_left = self.spec.is_native() || self.roster.leases_of(worker).is_empty();
+            // One that has worked for pay goes on so, because its results are owed.
+            self.eligibility(context, worker) == Eligibility::Eligible
+                && has_left
+                && !self.roster.has_worked_for_pay(worker)
+                && *slots > 0
+        });
+        unpaid
     }
 
     /// Nothing will be owed under this lease, so neither the journal nor the accounts know it.
@@ -94,6 +107,9 @@ impl Hiring<'_> {
             heartbeat: HEARTBEAT,
             commits_first: false,
             payment: budget::terms(),
+            holders: self
+                .holders
+                .named_to(worker, holder.relation == Relation::Member),
         };
         // No offer has this id. It makes the leases of a worker differ.
         let offer = OfferId(context.secret());
@@ -119,7 +135,9 @@ impl Hiring<'_> {
     fn hire_quoted(&mut self, context: &mut Context) {
         let mut seats = self.seats_for_trusted(context);
         let mut winners = Vec::new();
-        for (worker, quote) in self.inquiries.take_quotes(context.now) {
+        let mut quotes = self.inquiries.take_quotes(context.now);
+        quotes.sort_by_cached_key(|(worker, _)| !self.holders.contains(context, self.spec, worker));
+        for (worker, quote) in quotes {
             let may_work = context.consent.trusts(&worker)
                 && quote.price <= self.spec.max_price
                 && self.eligibility(context, &worker) == Eligibility::Eligible;
@@ -129,20 +147,7 @@ impl Hiring<'_> {
             // Checks need several workers, however many slots one has.
             let filled = if self.trust.checks { 1 } else { quote.slots };
             seats = seats.saturating_sub(filled.into());
-            let device = Device {
-                slots: quote.slots,
-                arch: quote.arch,
-                speed: quote.speed,
-            };
-            let price = quote.price;
-            winners.push((
-                quote.inquiry,
-                Winner {
-                    worker,
-                    price,
-                    device,
-                },
-            ));
+            winners.push((quote.inquiry, Winner::quoted(worker, &quote)));
         }
         if !winners.is_empty() {
             self.grant_all(context, &winners);

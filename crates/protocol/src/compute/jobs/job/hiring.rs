@@ -1,6 +1,6 @@
 //! Finding workers: who is wanted, who may bid, and who gets a lease. specs/jobs.md §3.
 
-use super::direct_hiring::unpaid_workers;
+use super::{direct_hiring::unpaid_workers, holder_hiring};
 use crate::{
     compute::{
         Course, Event, LeaseEnded, Timer, TrustOptions,
@@ -9,6 +9,7 @@ use crate::{
             budget,
             groups::Census,
             heartbeats::HEARTBEAT,
+            holders::Holders,
             inquiries::Inquiries,
             lease::{GRACE, GrantedLease, Holder, Relation},
             market::{Demand, Eligibility, LeaseTerms, Market, Winner},
@@ -44,6 +45,7 @@ pub struct Hiring<'a> {
     pub(super) market: &'a mut Market,
     pub(super) fleet_only: bool,
     pub(super) trust: TrustOptions,
+    pub(super) holders: &'a mut Holders,
     pub(super) inquiries: &'a mut Inquiries,
     pub(super) require: &'a Requirements,
     pub(super) own_runs: &'a OwnRuns,
@@ -128,8 +130,9 @@ impl Hiring<'_> {
                 tasks: granted.begun(),
                 time: granted.age(now),
             });
-        let may_ask =
-            !(self.fleet_only || self.trust.only) && self.inquiries.awaited_until(now).is_none();
+        let may_ask = !(self.fleet_only || self.trust.only)
+            && self.inquiries.awaited_until(now).is_none()
+            && !self.holders.are_awaited(now);
         if !may_ask || self.own_runs.suffice(now, self.tasks.left(), efforts) {
             self.market.wait(context);
             return false;
@@ -143,6 +146,9 @@ impl Hiring<'_> {
         let seats = self.wanted(context);
         if self.rehire(context, awards, seats) {
             return true;
+        }
+        if holder_hiring::delays_offer(self, context, seats) {
+            return false;
         }
         let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
         let bidders = context.mesh.connected().filter(may_bid);
@@ -272,7 +278,7 @@ impl Hiring<'_> {
         true
     }
 
-    /// A trusted worker has answered an inquiry. Returns whether no other answer is awaited.
+    /// A worker has answered an inquiry. Returns whether no other answer is awaited.
     pub fn on_answer(&mut self, now: Instant, worker: PeerId, quote: Option<Quote>) -> bool {
         self.inquiries.on_answer(worker, quote);
         self.inquiries.awaited_until(now).is_none()
@@ -376,6 +382,7 @@ impl Hiring<'_> {
             heartbeat: HEARTBEAT,
             commits_first: is_checked && self.audits.plan().rule().commits_first,
             payment: budget::terms(),
+            holders: self.holders.named_to(winner.worker, false),
         };
         let lease = self.market.grant(context, self.spec, offer, winner, terms);
         let holder = Holder {

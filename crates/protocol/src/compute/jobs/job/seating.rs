@@ -12,6 +12,7 @@ use crate::{
             budget::{self, Budget},
             checkpoints::Checkpoints,
             groups,
+            holders::Holders,
             lease::GrantedLease,
             own_runs::OwnRuns,
             parts::Parts,
@@ -50,6 +51,7 @@ pub struct Seating<'a> {
     pub(super) audits: &'a Audits,
     pub(super) budget: &'a Budget,
     pub(super) checkpoints: &'a mut Checkpoints,
+    pub(super) holders: &'a Holders,
     /// Until then, no task is given out.
     pub(super) waits_until: Instant,
     pub(super) own_runs: &'a mut OwnRuns,
@@ -68,7 +70,11 @@ impl Seating<'_> {
         if standing::has_files_for_few(self.spec) {
             leases.sort_by_cached_key(|lease| {
                 let worker = self.roster.get(lease)?.worker();
-                Some(context.reputation.deliveries().rank(worker, self.spec))
+                let lacks_files = !self.holders.contains(context, self.spec, &worker);
+                Some((
+                    lacks_files,
+                    context.reputation.deliveries().rank(worker, self.spec),
+                ))
             });
         }
         leases.sort_by_key(|lease| Reverse(self.roster.get(lease).map(|it| it.holder().speed)));

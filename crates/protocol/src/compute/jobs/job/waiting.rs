@@ -100,6 +100,8 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
         WaitReason::Paused
     } else if context.capacity.is_disk_full() {
         WaitReason::DiskFull
+    } else if workers == 0 && job.holders.are_awaited(context.now) {
+        WaitReason::NextOffer
     } else if job.spec.is_native() && !has_believed {
         reason_of_native(job, context)
     } else if job.fleet_only && !has_believed {

@@ -36,7 +36,7 @@ pub use fleet::Fleet;
 pub use grants::{Extras, Grantees, TrustedWorkers};
 pub use job::{Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
-pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, Sizing};
+pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, ShareModel, Sizing};
 pub use native::{Native, NativeJob, Need};
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;

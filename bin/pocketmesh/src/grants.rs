@@ -158,7 +158,7 @@ async fn own(context: &Context) -> Result<BTreeSet<PeerId>, Error> {
 }
 
 /// An id means only its own device, even if an owner has taken it as a name.
-fn matching(devices: &Devices, wanted: &str) -> Devices {
+pub fn matching(devices: &Devices, wanted: &str) -> Devices {
     let by_id = which_peer::by_id(wanted, devices.keys().copied());
     let wanted = in_ascii(wanted);
     let is_meant = |name: &str| name == wanted || owner_of(name) == wanted;

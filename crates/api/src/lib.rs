@@ -40,6 +40,7 @@ pub mod result;
 pub mod rules;
 pub mod run;
 pub mod server;
+pub mod sharing;
 pub mod site;
 pub mod snapshot;
 pub mod socket;

@@ -15,6 +15,7 @@ pub mod mesh;
 pub mod neighbour;
 pub mod offer;
 pub mod relay;
+pub mod sharing;
 pub mod sites;
 pub mod storage;
 pub mod studies;

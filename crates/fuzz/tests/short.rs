@@ -108,4 +108,4 @@ macro_rules! targets {
     };
 }
 
-targets! { envelope statements cbor frames relay blobs module wasi kernels journal peer storage sites exit study membership }
+targets! { envelope statements cbor frames relay blobs module wasi kernels journal peer storage sites exit sharing study membership }

@@ -2,6 +2,7 @@
 
 pub mod checkpoints;
 pub mod checks;
+pub mod direct;
 pub mod followed;
 pub mod input_names;
 pub mod input_paths;

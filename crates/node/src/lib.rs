@@ -71,6 +71,7 @@ pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
+pub use services::sharing::model_shares;
 pub use services::site_words;
 pub use services::storage::backups::{
     folders as backup_folders,

@@ -23,6 +23,7 @@ pub mod exit;
 mod inbox;
 mod list;
 pub mod relay;
+pub mod sharing;
 pub mod sites;
 pub mod storage;
 pub mod studies;
@@ -132,6 +133,7 @@ impl Services {
             sites: sites::Sites::new(context(ServiceKind::Sites)),
             exit: exit::Exits::new(context(ServiceKind::Exit)),
             studies: studies::Studies::new(context(ServiceKind::Studies)),
+            models: sharing::Sharing::new(context(ServiceKind::Models)),
             relay: relay::Relay::new(context(ServiceKind::Relay)),
             custody: custody::Custody::new(context(ServiceKind::Custody)),
             chain: chain::Chain::new(context(ServiceKind::Chain), plugin),
@@ -185,6 +187,7 @@ impl Services {
             config,
             peer,
             is_paused,
+            pause,
         };
         let kinds = ServiceKind::ALL.into_iter();
         kinds
@@ -245,6 +248,7 @@ mod tests {
             "custody",
             "edge",
             "exit",
+            "model",
             "relay",
             "site-rent",
             "storage",

@@ -1,8 +1,8 @@
 //! The requests that OpenAI's clients send: chats, vectors, files and batches. specs/api.md §9.
 //!
-//! Each becomes an ordinary job. This crate reaches the daemon only through the requests of the
-//! control API, which it calls within the process, and through the [`Documents`] that the daemon
-//! lends it. The daemon calls [`register`]; a tool calls [`chat`].
+//! Each becomes an ordinary job, or a request to a shared model. This crate reaches the daemon only
+//! through the requests of the control API, which it calls within the process, and through the
+//! [`Documents`] that the daemon lends it. The daemon calls [`register`]; a tool calls [`chat`].
 
 mod client;
 mod documents;

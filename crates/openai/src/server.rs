@@ -11,10 +11,13 @@ mod lines;
 mod reply;
 mod rerank;
 mod responses;
+mod shared;
 mod stored;
+mod work;
 
 use crate::Documents;
 use pocketmesh_api::endpoint::{Endpoint, Parameter, Path};
+use pocketmesh_api::sharing::{LIST_SHARED, ListShared, SharedModel};
 use pocketmesh_api::{Answer, Api, Failure, Local, Model, ModelDescription, model::LIST_MODELS};
 use pocketmesh_types::UnixTime;
 use schemars::JsonSchema;
@@ -29,12 +32,9 @@ const DESCRIBE: Endpoint<Path<Id>, ModelEntry> =
     Endpoint::get("/v1/models/{id}", "Describe a model, as OpenAI does");
 
 /// Adds OpenAI's requests to `api`, which must already have the handlers for jobs, blobs, models
-/// and the fleet.
+/// and the fleet. Call it within the runtime.
 pub fn register(api: &mut Api, documents: Arc<dyn Documents>) {
-    let daemon = &Arc::new(Daemon {
-        api: api.local(),
-        documents,
-    });
+    let daemon = &Arc::new(Daemon::new(api.local(), documents));
     api.on(LIST, daemon, list);
     api.on(DESCRIBE, daemon, describe);
     api.on(chat::COMPLETE_CHAT, daemon, chat::answer);
@@ -51,18 +51,39 @@ pub fn register(api: &mut Api, documents: Arc<dyn Documents>) {
 struct Daemon {
     api: Local,
     documents: Arc<dyn Documents>,
+    runs: Arc<batches::Runs>,
+}
+
+impl Daemon {
+    fn new(api: Local, documents: Arc<dyn Documents>) -> Self {
+        Self {
+            api,
+            documents,
+            runs: Arc::default(),
+        }
+    }
 }
 
 async fn list(daemon: &Daemon, (): ()) -> Answer<List<ModelEntry>> {
     let mut models = daemon.api.call(LIST_MODELS, ()).await?;
     // Many tools offer the first one.
     models.sort_by_key(|model| !model.is_default);
-    let entries = models.iter().map(ModelEntry::of).collect();
+    let mut entries = Vec::from_iter(models.iter().map(ModelEntry::of));
+    let shared = daemon.api.call(LIST_SHARED, ListShared::default()).await?;
+    entries.extend(shared.into_iter().map(ModelEntry::of_shared));
     Ok(List::new(entries, false))
 }
 
 async fn describe(daemon: &Daemon, name: String) -> Answer<ModelEntry> {
-    Model::find(&daemon.api.call(LIST_MODELS, ()).await?, &name, None).map(ModelEntry::of)
+    let own = daemon.api.call(LIST_MODELS, ()).await?;
+    let own = Model::find(&own, &name, None).map(ModelEntry::of);
+    let cached = own.is_ok();
+    let shared = daemon.api.call(LIST_SHARED, ListShared { cached }).await?;
+    let is_meant = |it: &SharedModel| it.is_called(&name) && (it.is_chosen || own.is_err());
+    match shared.into_iter().find(is_meant) {
+        Some(model) => Ok(ModelEntry::of_shared(model)),
+        None => own,
+    }
 }
 
 /// The model, file or batch that a path names.
@@ -107,6 +128,9 @@ struct ModelEntry {
     created: u64,
     owned_by: &'static str,
     pocketmesh: ModelDescription,
+    /// Its holders, if other devices run it. Unknown figures of its description are 0 then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shared: Option<SharedModel>,
 }
 
 impl ModelEntry {
@@ -117,6 +141,28 @@ impl ModelEntry {
             created: seconds(model.added),
             owned_by: "pocketmesh",
             pocketmesh: model.description.clone(),
+            shared: None,
+        }
+    }
+
+    fn of_shared(model: SharedModel) -> Self {
+        Self {
+            id: model.name.clone(),
+            object: "model",
+            created: 0,
+            owned_by: "shared",
+            pocketmesh: ModelDescription {
+                kind: model.kind,
+                architecture: "shared".into(),
+                licence: None,
+                parameters: 0,
+                context: model.context,
+                dimensions: model.dimensions,
+                working_memory: 0,
+                generation: None,
+                revision: None,
+            },
+            shared: Some(model),
         }
     }
 }

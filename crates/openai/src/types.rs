@@ -16,7 +16,7 @@ pub use chat::{
 pub(crate) use chat::{ChatCompletion, Choice, Logprobs, TokenLogprob, text_or_parts};
 pub use thinking::{ThinkingSwitch, Thoughts};
 
-use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow};
+use pocketmesh_api::{Answer, Code, Failure, Promise, WorkerRow, sharing::Basis};
 use pocketmesh_types::{BlobId, Credits, JobId, Price};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -61,12 +61,18 @@ pub struct Provenance {
     pub job: JobId,
     /// Whether the text so far may still turn out to be wrong.
     pub provisional: bool,
-    /// Absent while the answer is provisional.
+    /// Absent while the answer is provisional, and for a shared model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checked: Option<Checked>,
     /// The whole right text, if the streamed text was wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correction: Option<String>,
+    /// What the final answer of a shared model rests on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<Basis>,
+    /// The request's new place in the queue of a shared model. With 0, its turn has come.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<u32>,
 }
 
 impl Provenance {
@@ -76,6 +82,8 @@ impl Provenance {
             provisional: true,
             checked: None,
             correction: None,
+            shared: None,
+            queue: None,
         }
     }
 }

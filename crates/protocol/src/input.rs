@@ -11,7 +11,7 @@ use crate::{
     context::Terms,
     fleet, measures, membership,
     record::RecordId,
-    services::{exit, relay, sites, storage, studies},
+    services::{deliveries, exit, relay, sites, storage, studies},
     settlement::StoreId,
 };
 use alloc::{
@@ -196,6 +196,7 @@ pub enum Input {
     Storage(storage::Input),
     Sites(sites::Input),
     Studies(studies::Input),
+    Deliveries(deliveries::Input),
     Exit(exit::Input),
     Measures(measures::Input),
     Membership(membership::Input),

@@ -259,6 +259,7 @@ impl Peer {
             Input::Storage(input) => self.on_storage(input),
             Input::Sites(input) => self.on_sites(input),
             Input::Studies(input) => self.on_studies(input),
+            Input::Deliveries(input) => self.services.deliveries.handle(&mut self.context, input),
             Input::Exit(input) => self.services.exit.handle(&mut self.context, input),
             Input::Measures(input) => self.context.measures.handle(input),
             Input::Membership(input) => {
@@ -363,7 +364,9 @@ impl Peer {
 
     fn on_studies(&mut self, input: studies::Input) {
         let studies = &mut self.services.studies;
-        studies.handle(&mut self.context, &self.fleet, input);
+        if let Some(round) = studies.handle(&mut self.context, &self.fleet, input) {
+            self.services.deliveries.handle(&mut self.context, round);
+        }
     }
 
     fn on_stored(&mut self, record: RecordId) {
@@ -453,7 +456,9 @@ impl Peer {
         self.services.storage.on_connected(&mut self.context, peer);
         self.services.sites.on_connected(&mut self.context, peer);
         self.services.exit.on_connected(&mut self.context, peer);
-        self.services.studies.on_connected(&mut self.context, peer);
+        self.services
+            .deliveries
+            .on_connected(&mut self.context, peer);
         if self.context.consent.trusts(&peer) || self.context.consent.lends_to(&peer) {
             self.review_consent();
         }
@@ -549,7 +554,7 @@ impl Peer {
             Timer::Fleet(fleet::Timer::Join) => self.fleet.on_join_overdue(context),
             Timer::Storage(timer) => self.services.storage.on_timer(context, timer),
             Timer::Sites(timer) => self.services.sites.on_timer(context, timer),
-            Timer::StudyBills => self.services.studies.on_timer(context),
+            Timer::UnpaidLots => self.services.deliveries.on_timer(context),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The list of the services that are sold by the unit. Each is a machine in a module of its own,
 //! and knows credit only through the [meters](crate::settlement::Meters).
 
+pub mod deliveries;
 pub mod exit;
 mod gauge;
 pub mod relay;
@@ -32,6 +33,7 @@ pub struct Services {
     pub sites: sites::State,
     pub exit: exit::State,
     pub studies: studies::State,
+    pub deliveries: deliveries::State,
 }
 
 impl Services {
@@ -41,7 +43,7 @@ impl Services {
             Service::Storage => &mut self.storage,
             Service::Edge | Service::SiteRent => &mut self.sites,
             Service::Exit => &mut self.exit,
-            Service::Study => &mut self.studies,
+            Service::Study | Service::Model => &mut self.deliveries,
         }
     }
 

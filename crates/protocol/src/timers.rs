@@ -18,8 +18,8 @@ pub enum Timer {
     Fleet(fleet::Timer),
     Storage(storage::Timer),
     Sites(sites::Timer),
-    /// Unpaid rounds of studies are to be billed again.
-    StudyBills,
+    /// Unpaid rounds and answers are to be billed again.
+    UnpaidLots,
 }
 
 /// All timers that are set.

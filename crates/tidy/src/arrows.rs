@@ -61,6 +61,7 @@ const BACKUP: &str = "pocketmesh-backup";
 const S3: &str = "pocketmesh-s3";
 const SITES: &str = "pocketmesh-sites";
 const EXIT: &str = "pocketmesh-exit";
+const SHARING: &str = "pocketmesh-sharing";
 const STUDY: &str = "pocketmesh-study";
 const NATIVE: &str = "pocketmesh-native";
 const DEVICE: &str = "pocketmesh-device";
@@ -74,7 +75,7 @@ const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const BASE: &[&str] = &[TYPES, WIRE, LEDGER, IO];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, BACKUP, S3, SITES, EXIT, STUDY, IO,
+    TEXT, STORAGE, BACKUP, S3, SITES, EXIT, SHARING, STUDY, IO,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -177,6 +178,11 @@ const RULES: &[Rule] = &[
         why: WHY_IO,
     },
     Rule {
+        package: SHARING,
+        may_import: &[TYPES, IO, WIRE, API],
+        why: "it plans tasks as the API does, and reaches the sandbox through its host only",
+    },
+    Rule {
         package: STUDY,
         may_import: &[TYPES, IO, TEXT, WIRE],
         why: "private data must not reach the blob store",
@@ -219,14 +225,14 @@ const RULES: &[Rule] = &[
     Rule {
         package: "pocketmesh-fuzz",
         may_import: &[
-            TYPES, WIRE, LEDGER, PROTOCOL, SANDBOX, BLOBS, IO, STORAGE, SITES, EXIT, STUDY,
+            TYPES, WIRE, LEDGER, PROTOCOL, SANDBOX, BLOBS, IO, STORAGE, SITES, EXIT, SHARING, STUDY,
         ],
         why: "it tests the code that reads bytes from strangers",
     },
     Rule {
         package: "pocketmesh",
         may_import: &[
-            TYPES, IO, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN, BACKUP,
+            TYPES, IO, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN, BACKUP, SHARING,
         ],
         why: "the command line reaches the daemon through `node` and `api` only",
     },

@@ -5,6 +5,7 @@ use crate::{Finding, Outline};
 pub(crate) const SERVICES: &[&str] = &[
     "crates/exit/src/",
     "crates/s3/src/",
+    "crates/sharing/src/",
     "crates/sites/src/",
     "crates/storage/src/",
     "crates/study/src/",

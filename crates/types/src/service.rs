@@ -48,6 +48,8 @@ services! {
     Exit, "exit", Bytes;
     /// Answering the rounds of a study.
     Study, "study", Rounds;
+    /// Answering prompts with a shared model.
+    Model, "model", Tokens;
 }
 
 impl fmt::Display for Service {
@@ -87,6 +89,7 @@ pub enum Unit {
     ByteHours,
     Milliseconds,
     Rounds,
+    Tokens,
 }
 
 impl Unit {
@@ -96,6 +99,7 @@ impl Unit {
             Self::Bytes => Size(units).to_string(),
             Self::ByteHours => Size(units).to_string() + "-hours",
             Self::Rounds => crate::text::count(units, "round"),
+            Self::Tokens => crate::text::count(units, "token"),
             Self::Milliseconds => alloc::format!("{:.2} hours", units as f64 / 3.6e6),
         }
     }

@@ -3,7 +3,8 @@
 use super::{Privacy, Run, path};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgGroup, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 /// The options of `run` that also suit a job of a model.
@@ -32,6 +33,8 @@ const SHARED: [&str; 22] = [
     "dry_run",
 ];
 
+const SERVER: &str = "Your own server";
+
 /// `model`
 #[derive(Debug, Subcommand)]
 pub enum Model {
@@ -43,11 +46,36 @@ pub enum Model {
     /// Workers get a copy of the model, so its licence has to allow that. Otherwise use it only
     /// with --fleet-only.
     Add(AddModel),
-    /// List the models
+    /// List your models, and those that other devices share with you
     List {
         /// List models of the hub that are known to work instead
         #[arg(long)]
         available: bool,
+        /// List only the shared ones; without this, --json lists only your own
+        #[arg(long, conflicts_with = "available")]
+        shared: bool,
+    },
+    /// Let other devices ask a model that runs here, or list what you share
+    ///
+    /// They send only their prompts, and need neither the file nor its memory. By default, all
+    /// members of your closed mesh may ask; in an open mesh, only your fleet. Your rules on
+    /// battery, hours and use hold. Sharing a model again replaces all its options.
+    Share(ShareModel),
+    /// Stop sharing a model, and end its answers
+    Unshare {
+        /// The whole name under which it is shared
+        name: String,
+    },
+    /// Choose a model that other devices share, and see who can read your prompts
+    ///
+    /// Only the devices that hold it now are asked. Repeat the command to include later ones.
+    /// `model rm NAME` takes the choice back.
+    Use {
+        /// Its name in `model list`, or a part of it
+        name: String,
+        /// Ask only these holders: an owner, OWNER/DEVICE, or a peer id
+        #[arg(long, value_name = "HOLDER", value_delimiter = ',')]
+        only: Vec<String>,
     },
     /// Choose the model for commands and requests that name none
     Default {
@@ -66,7 +94,7 @@ pub enum Model {
         /// The model's name, or a part of it [default: all, also those of other peers' jobs]
         name: Option<String>,
     },
-    /// Remove a model
+    /// Remove a model, or stop using a shared one
     Rm {
         /// The model's whole name
         name: String,
@@ -99,6 +127,54 @@ pub struct AddModel {
     /// The name for other commands [default: that of the source, in lower case]
     #[arg(long)]
     pub name: Option<String>,
+}
+
+/// `model share`
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("audience").requires("name"))]
+pub struct ShareModel {
+    /// One of your models; with --from, the name that others will see
+    pub name: Option<String>,
+    /// Share it only with your fleet
+    #[arg(long, group = "audience")]
+    pub fleet: bool,
+    /// Share it with your fleet and these: an owner's present devices, OWNER/DEVICE, or a peer id
+    #[arg(long, value_name = "WHO", group = "audience", value_delimiter = ',')]
+    pub with: Vec<String>,
+    /// Share it with everybody in the mesh, even an open one
+    #[arg(long, group = "audience")]
+    pub mesh: bool,
+    /// Nano-credits for each token; the fleet pays nothing [default: 1 for 150 million weights]
+    #[arg(long, value_name = "N", requires = "name", conflicts_with = "from")]
+    pub price: Option<u64>,
+    /// Share a model of your OpenAI-compatible server, such as llama.cpp's, Ollama or vLLM
+    ///
+    /// For Ollama, that is http://127.0.0.1:11434. Others reach only this one model, with text.
+    /// Nobody can check its answers, so they are free.
+    #[arg(long, value_name = "URL", requires = "name", help_heading = SERVER)]
+    pub from: Option<String>,
+    /// The server's name for the model [default: NAME, or its only model]
+    #[arg(long, value_name = "ID", requires = "from", help_heading = SERVER)]
+    pub model: Option<String>,
+    /// A file with the server's API key
+    #[arg(long, value_name = "FILE", requires = "from", help_heading = SERVER)]
+    #[arg(value_parser = path())]
+    pub key_file: Option<PathBuf>,
+    /// The model gives embeddings, and does not chat
+    #[arg(long, requires = "from", help_heading = SERVER)]
+    pub embeddings: bool,
+    /// The requests that the server gets at once, up to 16; further ones wait
+    #[arg(long, value_name = "N", requires = "from", help_heading = SERVER)]
+    #[arg(default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=16))]
+    pub parallel: u16,
+    /// The longest answer
+    #[arg(long, value_name = "N", requires = "from", help_heading = SERVER)]
+    #[arg(default_value_t = 8192, value_parser = clap::value_parser!(u64).range(1..=131_072))]
+    pub max_tokens: u64,
+    /// States that this is the same model as on other devices with this label, so that they all
+    /// share the requests
+    #[arg(long, value_name = "TEXT", requires = "from", help_heading = SERVER)]
+    pub label: Option<String>,
 }
 
 /// `embed`, `generate`, `rerank` and `classify`
@@ -203,9 +279,19 @@ pub struct RunOptions(pub Vec<OsString>);
 impl RunOptions {
     /// Whether a flag is among them, such as `--fuel`.
     pub fn has(&self, flag: &str) -> bool {
-        self.0
-            .iter()
-            .any(|word| word.to_string_lossy().split('=').next() == Some(flag))
+        self.flags().any(|given| given == flag)
+    }
+
+    /// Their names, with the dashes.
+    pub fn flags(&self) -> impl Iterator<Item = String> {
+        let words = self.0.iter().map(|word| word.to_string_lossy());
+        words.filter_map(|word| word.split('=').next().map(Into::into))
+    }
+
+    pub fn value(&self, flag: &str) -> Option<&OsStr> {
+        let start = format!("{flag}=");
+        let mut words = self.0.iter().map(|word| word.as_bytes());
+        words.find_map(|word| word.strip_prefix(start.as_bytes()).map(OsStr::from_bytes))
     }
 
     fn declared() -> Vec<Arg> {

@@ -1,8 +1,8 @@
-//! `chat`: a conversation through the daemon's chat endpoint. Each answer is a job of one task.
+//! `chat`: a conversation through the daemon's chat endpoint.
 
 mod waiting;
 
-use super::{infer, run::row};
+use super::{infer, model::shared, run::row};
 use crate::activity::Activity;
 use crate::cli::{Chat, Privacy, RunOptions};
 use crate::context::Context;
@@ -11,7 +11,7 @@ use crate::sources::Source;
 use crate::terminal::one_line;
 use crate::{output, quantity};
 use futures::TryStreamExt;
-use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts};
+use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts, sharing::Target};
 use pocketmesh_openai::{
     ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role, ThinkingSwitch,
 };
@@ -29,10 +29,7 @@ const HELP: &str = "Each line is a message. /clear forgets them all; /bye or Ctr
 pub async fn run(context: &Context, args: Chat) -> Outcome {
     super::daemon::offer(context).await?;
     let name = args.model.unwrap_or_default();
-    let model = context
-        .client()
-        .model(&name, Some(ModelKind::Generate))
-        .await?;
+    let model = shared::target(context, &name, ModelKind::Generate).await?;
     let system = args.system.map(|text| Message::new(Role::System, text));
     // Decided once, so that the note below holds for the whole conversation.
     let fleet_only = match args.privacy.choice() {
@@ -45,7 +42,7 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
     let fresh = || (args.temperature > 0.0).then(|| RandomState::new().hash_one(()) as u32);
     let seed = args.seed.or_else(fresh).unwrap_or(0);
     let request = ChatRequest {
-        model: model.name.clone(),
+        model: model.name().into(),
         messages: system.into_iter().collect(),
         max_tokens: args.max_tokens,
         top_k: args.top_k,
@@ -66,7 +63,10 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
         },
         ..ChatRequest::default()
     };
-    context.note(row("data", readers(request.pocketmesh)));
+    // For a shared model, `model use` has said that.
+    if matches!(model, Target::Own(_)) {
+        context.note(row("data", readers(request.pocketmesh)));
+    }
     let mut conversation = Conversation {
         context,
         model,
@@ -81,7 +81,7 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
                     "model",
                     format!(
                         "{}; /bye ends the chat, and /help says more",
-                        conversation.model.name
+                        conversation.model.name()
                     ),
                 ));
             }
@@ -132,7 +132,7 @@ struct Received {
 
 struct Conversation<'a> {
     context: &'a Context,
-    model: Model,
+    model: Target,
     /// It holds all turns so far, and only checked answers.
     request: ChatRequest,
     privacy: Privacy,
@@ -141,7 +141,10 @@ struct Conversation<'a> {
 impl Conversation<'_> {
     /// Obeys a line, or answers it.
     async fn take(&mut self, line: String) -> Result<(), Error> {
-        let thinks = self.model.description.generation.is_none_or(|it| it.thinks);
+        let thinks = match &self.model {
+            Target::Own(model) => model.description.generation.is_none_or(|it| it.thinks),
+            Target::Shared(_) => true,
+        };
         match line.trim() {
             "/help" | "/?" => output::note(HELP),
             "/clear" => self.request.messages.retain(|it| it.role == Role::System),
@@ -157,8 +160,10 @@ impl Conversation<'_> {
         self.request
             .messages
             .push(Message::new(Role::User, message));
-        if self.context.verbose > 0 {
-            self.show_run().await?;
+        if let Target::Own(model) = &self.model
+            && self.context.verbose > 0
+        {
+            self.show_run(model).await?;
         }
         // A script could not take back a text that turns out to be wrong.
         let is_live = io::stdout().is_terminal() && !self.context.json;
@@ -180,6 +185,7 @@ impl Conversation<'_> {
                 "seed": self.request.seed,
                 "job": last.pocketmesh.job,
                 "checked": last.pocketmesh.checked,
+                "shared": last.pocketmesh.shared,
             }))?;
         } else if is_live && !is_corrected {
             output::text("\n")?;
@@ -224,7 +230,10 @@ impl Conversation<'_> {
                     return Err(error.into());
                 }
             };
-            job = Some(chunk.pocketmesh.job);
+            job = matches!(self.model, Target::Own(_)).then_some(chunk.pocketmesh.job);
+            if let Some((activity, place)) = waiting.as_ref().zip(chunk.pocketmesh.queue) {
+                activity.show(shared::waiting(place));
+            }
             thoughts += chunk.thoughts();
             if shows_thoughts && !thoughts.is_empty() && text.is_empty() {
                 if waiting.take().is_some() {
@@ -250,15 +259,15 @@ impl Conversation<'_> {
         }
     }
 
-    async fn show_run(&self) -> Result<(), Error> {
+    async fn show_run(&self, model: &Model) -> Result<(), Error> {
         let flags = [
             self.request.pocketmesh.mesh.then_some("--mesh"),
             self.privacy.fleet_only.then_some("--fleet-only"),
             self.privacy.no_fleet_only.then_some("--no-fleet-only"),
         ];
         let options = RunOptions(flags.into_iter().flatten().map(Into::into).collect());
-        let line = self.request.line().map_err(Error::usage)?;
-        let mut prompts = Prompts::new(&self.model, None);
+        let line = self.request.line(&self.model).map_err(Error::usage)?;
+        let mut prompts = Prompts::new(model, None);
         infer::measure(&self.context.client(), &mut prompts, &line).await;
         let words = infer::run_words(&prompts.plan(None), &["-".into()], &options, &[]);
         // The `echo` of some shells would read the backslashes in JSON.
@@ -286,6 +295,9 @@ impl Conversation<'_> {
             done += "; cut by --max-tokens or the context";
         }
         self.context.note(row("done", done));
+        if let Some(basis) = &last.pocketmesh.shared {
+            shared::show_basis(self.context, basis);
+        }
         let Some(checked) = &last.pocketmesh.checked else {
             return;
         };

@@ -6,6 +6,7 @@ mod items;
 mod lines;
 mod npy;
 mod prompts;
+mod shared;
 mod tally;
 
 pub use lines::lines_of;
@@ -25,13 +26,65 @@ use clap::FromArgMatches;
 use items::{Items, Reading};
 use pocketmesh_api::model::{MODEL_PATH, Plan};
 use pocketmesh_api::result::GET_STDOUT;
-use pocketmesh_api::{Model, ModelKind, ResultScope, Split};
+use pocketmesh_api::{ModelKind, ResultScope, Split, sharing::Target};
 use pocketmesh_types::{JobId, text::quoted};
 use serde_json::json;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, IsTerminal};
 use std::path::{Path, PathBuf};
+
+/// What a model reads for a text, and what it writes.
+struct Form {
+    kind: ModelKind,
+    query: Option<String>,
+    /// Whether the input has plain texts, where the program reads JSON.
+    wraps: bool,
+    /// Whether the answers are rows of floats.
+    is_binary: bool,
+}
+
+impl Form {
+    /// Also gives the program the arguments for that.
+    fn choose(
+        context: &Context,
+        kind: ModelKind,
+        query: Option<String>,
+        args: &mut Infer,
+        sources: usize,
+    ) -> Self {
+        let options = &args.options;
+        let is_printed = !(options.has("--output")
+            || is_detached(options)
+            || options.has("--dry-run")
+            || context.json);
+        let is_typed = !args.items.is_empty();
+        let is_for_people = is_printed && (is_typed || io::stdout().is_terminal());
+        let adds_flag =
+            args.args.is_empty() && (query.is_some() || kind == ModelKind::Embed && is_for_people);
+        args.args
+            .extend(kind.json_flag().filter(|_| adds_flag).map(Into::into));
+        // Elsewhere, the names are added here, so that no worker learns them.
+        if kind == ModelKind::Classify && is_printed && sources > 1 {
+            args.args.extend(["--name", "{input.path}"].map(Into::into));
+        }
+        let is_binary = is_binary(kind, &args.args);
+        Self {
+            kind,
+            wraps: query.is_some() || adds_flag || is_typed && !is_binary,
+            query,
+            is_binary,
+        }
+    }
+
+    fn wrap(&self, text: &str) -> String {
+        match (self.kind, &self.query) {
+            (ModelKind::Generate, _) => json!({"prompt": text}).to_string(),
+            (_, Some(query)) => json!([query, text]).to_string(),
+            _ => json!(text).to_string(),
+        }
+    }
+}
 
 /// Runs a model of this kind on an input. Only `rerank` has a query.
 pub async fn run(
@@ -58,38 +111,25 @@ pub async fn run(
     }
     super::daemon::offer(context).await?;
     let client = context.client();
-    let model = client
-        .model(args.model.as_deref().unwrap_or_default(), Some(kind))
-        .await?;
-    let is_printed =
-        !(args.options.has("--output") || is_detached(&args.options) || is_dry || context.json);
-    let is_typed = !args.items.is_empty();
-    let is_for_people = is_printed && (is_typed || io::stdout().is_terminal());
-    let adds_flag =
-        args.args.is_empty() && (query.is_some() || kind == ModelKind::Embed && is_for_people);
-    args.args
-        .extend(kind.json_flag().filter(|_| adds_flag).map(Into::into));
-    // Elsewhere, the names are added here, so that no worker learns them.
-    if kind == ModelKind::Classify && is_printed && sources.len() > 1 {
-        args.args.extend(["--name", "{input.path}"].map(Into::into));
-    }
-    let is_binary = is_binary(kind, &args.args);
-    let wrap = |text: &str| match (kind, &query) {
-        (ModelKind::Generate, _) => json!({"prompt": text}).to_string(),
-        (_, Some(query)) => json!([query, text]).to_string(),
-        _ => json!(text).to_string(),
+    let name = args.model.as_deref().unwrap_or_default();
+    let target = super::model::shared::target(context, name, kind).await?;
+    let form = Form::choose(context, kind, query, &mut args, sources.len());
+    let model = match target {
+        Target::Own(model) => model,
+        Target::Shared(model) => return shared::run(context, &model, &args, &sources, &form).await,
     };
+    let wrap = |text: &str| form.wrap(text);
     let reading = Reading {
         client: &client,
         model: &model,
         args: &args.args,
-        measures: is_binary,
+        measures: form.is_binary,
         is_dry,
-        wrap: (query.is_some() || adds_flag || is_typed && !is_binary).then_some(&wrap),
+        wrap: form.wraps.then_some(&wrap),
     };
     let items = if kind == ModelKind::Classify {
         Items::pictures(sources, args.input)
-    } else if is_typed {
+    } else if !args.items.is_empty() {
         Items::typed(&args.items, reading).await?
     } else {
         let activity = Activity::new(context, &args.input);
@@ -140,17 +180,8 @@ async fn run_items(
         .output
         .clone()
         .filter(|it| stored::output(context, it).is_none());
-    let array = folder
-        .clone()
-        .filter(|it| is_binary && it.to_string_lossy().ends_with(".npy") && !it.is_dir());
-    if let Some(array) = &array {
-        if array.exists() {
-            return Err(Error::usage(format!(
-                "{} exists: choose another name",
-                array.display()
-            )));
-        }
-        folder = Some(array.with_added_extension("part"));
+    let array = npy::divert(&mut folder, is_binary)?;
+    if array.is_some() {
         run.output.clone_from(&folder);
     }
     let mut job = None;
@@ -167,29 +198,11 @@ async fn run_items(
             ..Flaws::default()
         },
     };
+    let about = &plan.model.description;
     if let Some(folder) = folder.filter(|_| is_binary && is_complete) {
-        let stdout = folder.join("stdout");
-        let width = plan.model.description.dimensions;
-        let code = match array {
-            Some(array) => {
-                npy::replace(&folder, width, &array)?;
-                context.note(row(
-                    "saved",
-                    format!("as {array:?}, in the place of that folder"),
-                ));
-                format!("numpy.load({array:?})")
-            }
-            None => format!("numpy.fromfile({stdout:?}, \"<f4\").reshape(-1, {width})"),
-        };
-        context.note(row("load", code));
+        npy::conclude(context, &folder, about.dimensions, array)?;
     }
-    if blank_lines > 0 {
-        // Also with --quiet: a script may pair lines and answers by their number.
-        let lines = quantity::count(blank_lines, "blank line");
-        output::note(row("skipped", format!("{lines}, without an answer")));
-    }
-    show_flaws(context, &plan.model, &flaws);
-    let is_flawed = flaws.failed.count > 0 || flaws.cut.count > 0;
+    let is_flawed = show_ending(context, about.context, blank_lines, &flaws) == Exit::Partial;
     // The exit code of a detached command says only that the job was submitted.
     Ok(if is_flawed && !is_detached {
         Exit::Partial
@@ -231,7 +244,12 @@ async fn read_answers(
 }
 
 /// Ends with the counts. What explains an exit code is an error, so `--quiet` does not hide it.
-fn show_flaws(context: &Context, model: &Model, flaws: &Flaws) {
+fn show_ending(context: &Context, tokens_max: u32, blank_lines: u64, flaws: &Flaws) -> Exit {
+    if blank_lines > 0 {
+        // Also with --quiet: a script may pair lines and answers by their number.
+        let lines = quantity::count(blank_lines, "blank line");
+        output::note(row("skipped", format!("{lines}, without an answer")));
+    }
     if flaws.unfinished > 0 {
         let answers = quantity::count(flaws.unfinished, "answer");
         let text = format!("{answers} cut by `max_tokens` or the context");
@@ -244,7 +262,7 @@ fn show_flaws(context: &Context, model: &Model, flaws: &Flaws) {
         let texts = quantity::count(flaws.cut.count, "text");
         output::note(format!(
             "partial: {texts} cut to the model's {} tokens: divide long texts into several lines",
-            model.description.context
+            tokens_max
         ));
     }
     if flaws.failed.count > 0 {
@@ -252,6 +270,11 @@ fn show_flaws(context: &Context, model: &Model, flaws: &Flaws) {
         output::note(format!(
             "partial: {items} failed: look for \"error\" in the answers"
         ));
+    }
+    if flaws.failed.count + flaws.cut.count > 0 {
+        Exit::Partial
+    } else {
+        Exit::Complete
     }
 }
 

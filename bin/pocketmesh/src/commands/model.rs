@@ -5,6 +5,8 @@ mod download;
 mod file;
 mod hub;
 mod quantisation;
+mod share;
+pub mod shared;
 
 use crate::activity::Activity;
 use crate::cli::{self, AddModel};
@@ -39,21 +41,38 @@ pub async fn dispatch(context: &Context, command: cli::Model) -> Outcome {
             if is_from_hub && model.description.revision.is_none() {
                 context.note("the hub names no commit, so the download was not pinned to one");
             }
-            context.note(next_step(context, &model));
+            context.note(next_step(context, model.description.kind, &model.name));
         }
-        cli::Model::List { available: true } => available::list(context)?,
+        cli::Model::List {
+            available: true, ..
+        } => available::list(context)?,
         cli::Model::Default { name } => show(
             context,
             &client.call(PREFER_MODEL, &PreferModel { name }).await?,
         )?,
-        cli::Model::List { .. } => list(context, &client.call(LIST_MODELS, ()).await?)?,
-        cli::Model::Show { name } => show(context, &client.model(&name, None).await?)?,
+        cli::Model::List { shared: true, .. } => {
+            shared::list(context, &shared::models(context, false).await?)?
+        }
+        cli::Model::List { .. } => list_all(context).await?,
+        cli::Model::Show { name } => show_any(context, &name).await?,
+        cli::Model::Share(args) => share::run(context, args).await?,
+        cli::Model::Unshare { name } => {
+            share::unshare(context, &name).await?;
+            if context.json {
+                output::json(&serde_json::json!({"unshared": name}))?;
+            }
+        }
+        cli::Model::Use { name, only } => shared::choose(context, &name, &only).await?,
         cli::Model::Stop { name } => {
             client.call(STOP_MODEL, &StopModel { name }).await?;
             list(context, &client.call(LIST_MODELS, ()).await?)?;
         }
         cli::Model::Rm { name } => {
-            client.call(REMOVE_MODEL, &RemoveModel { name }).await?;
+            if !shared::forget(context, &name).await? {
+                let request = RemoveModel { name };
+                client.call(REMOVE_MODEL, &request).await?;
+                share::on_removed(context, &request.name).await?;
+            }
             list(context, &client.call(LIST_MODELS, ()).await?)?;
         }
     }
@@ -128,6 +147,39 @@ fn default_name(source: &Path) -> String {
     name.unwrap_or(source.as_os_str())
         .to_string_lossy()
         .to_lowercase()
+}
+
+/// Own models come first, because the search for shared ones takes a moment.
+async fn list_all(context: &Context) -> Result<(), Error> {
+    let own = context.client().call(LIST_MODELS, ()).await?;
+    if context.json {
+        return list(context, &own);
+    } else if !own.is_empty() {
+        list(context, &own)?;
+    }
+    let shared = shared::models(context, false).await?;
+    match (own.is_empty(), shared.is_empty()) {
+        (true, true) => list(context, &own),
+        (true, false) => shared::list(context, &shared),
+        (false, true) => Ok(()),
+        (false, false) => output::text("\n").and_then(|()| shared::list(context, &shared)),
+    }
+}
+
+async fn show_any(context: &Context, name: &str) -> Result<(), Error> {
+    let own = context.client().call(LIST_MODELS, ()).await?;
+    let missing = match Model::find(&own, name, None) {
+        Ok(model) => return show(context, model),
+        Err(failure) => api::ClientError::Failed(failure),
+    };
+    // Scripts ask with `model show` whether they have to add a model.
+    let mut chosen = shared::models(context, true).await?;
+    chosen.retain(|model| model.is_chosen);
+    let name = shared::find(context, chosen, name)
+        .map_err(|_| missing)?
+        .name;
+    let model = shared::find(context, shared::models(context, false).await?, &name)?;
+    shared::show(context, &model)
 }
 
 fn list(context: &Context, models: &[Model]) -> Result<(), Error> {
@@ -227,12 +279,12 @@ fn licence(model: &Model) -> String {
     one_line(model.description.licence.as_deref().unwrap_or("not stated"))
 }
 
-fn next_step(context: &Context, model: &Model) -> String {
-    let command = match model.description.kind {
+fn next_step(context: &Context, kind: ModelKind, name: &str) -> String {
+    let command = match kind {
         ModelKind::Embed => "embed -i texts.txt -o vectors.npy",
         ModelKind::Rerank => "rerank 'a question' -i texts.txt",
         ModelKind::Generate => "chat",
         ModelKind::Classify => "classify -i pictures",
     };
-    format!("try `{} {command} --model {}`", context.program, model.name)
+    format!("try `{} {command} --model {name}`", context.program)
 }

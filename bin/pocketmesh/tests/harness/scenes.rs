@@ -26,6 +26,7 @@ pub fn start(service: ServiceKind, pair: &Pair) -> Checked<Box<dyn Scene>> {
         ServiceKind::Relay => Box::new(Relay),
         ServiceKind::Custody => Box::new(Custody),
         ServiceKind::Chain => Box::new(Chain),
+        ServiceKind::Models => Box::new(Models),
     };
     scene.set_up(pair)?;
     until_served(pair, &*scene)?;
@@ -339,6 +340,33 @@ impl Scene for Studies {
     fn has_stopped(&self, pair: &Pair, _: Switch) -> bool {
         let line = format!("study run {}", self.next.borrow().name);
         pair.client.within(SILENCE, &line).is_err()
+    }
+}
+
+/// The program for embeddings compiles fastest.
+pub struct Models;
+
+impl Scene for Models {
+    fn set_up(&self, Pair { provider, client }: &Pair) -> Checked {
+        provider
+            .place
+            .file("tiny.gguf", pocketmesh_models::made::bert(1));
+        provider.ok("model add tiny.gguf")?;
+        provider.ok("model share tiny --mesh")?;
+        eventually(|| client.ok("model use tiny").map(drop))
+    }
+
+    fn serve(&self, Pair { client, .. }: &Pair, timeout: Duration) -> Checked {
+        client.within(timeout, "embed --model tiny river").map(drop)
+    }
+
+    fn holdings(&self, pair: &Pair) -> Checked<String> {
+        Ok(pair.provider.json("model share")?[0]["audience"].to_string())
+    }
+
+    fn fill(&self, pair: &Pair) -> Checked {
+        pair.provider.place.file("home/sharing/ballast", ballast());
+        Ok(())
     }
 }
 

@@ -16,6 +16,7 @@ mod membership;
 mod module;
 mod peer;
 mod relay;
+mod sharing;
 mod sites;
 mod statements;
 mod storage;
@@ -49,7 +50,7 @@ macro_rules! target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 16] = [
+pub const TARGETS: [Target; 17] = [
     target!(envelope, 100_000),
     target!(statements, 100_000),
     target!(cbor, 200_000),
@@ -64,6 +65,7 @@ pub const TARGETS: [Target; 16] = [
     target!(storage, 3_000),
     target!(sites, 3_000),
     target!(exit, 20_000),
+    target!(sharing, 5_000),
     target!(study, 5_000),
     target!(membership, 1_000),
 ];

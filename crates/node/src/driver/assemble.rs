@@ -6,8 +6,8 @@ use crate::{
     blobs::Exchange,
     clock::Clock,
     compute::{
-        Compute, native::NativeRuns, proofs::ProofStore, provisional::PieceSender,
-        runner::TaskRunner, runs::Runs,
+        Compute, direct::DirectRunner, native::NativeRuns, proofs::ProofStore,
+        provisional::PieceSender, runner::TaskRunner, runs::Runs,
     },
     credit::payments::Payments,
     device::{Device, Enforcer, settings::Settings},
@@ -74,6 +74,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let (exchange, fetched) =
         Exchange::new(store.clone(), network.clone(), gate.clone(), uplink(&home));
     exchange.announcements.add_kept();
+    let direct = DirectRunner::new(&opened.task_executor, &store, opened.dedicated);
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
     let me = network.peer_id();
@@ -106,6 +107,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         gate,
         key: Arc::clone(&key),
         event_loop,
+        runner: direct,
     };
     let services = Services::new(shared, exchange.clone(), opened.chain);
     let settings = Settings::new(Arc::clone(&handles.home));

@@ -117,12 +117,19 @@ impl Driver {
         if activity.needs_network {
             self.rules.stay_online();
         }
-        let mut changes = self
+        let changes = self
             .rules
             .enforce(&self.peer, config, activity.needs_seclusion);
-        let pause = self.rules.device().verdict().pause;
-        changes.extend(self.services.enforce(&self.peer, config, pause));
         self.owner_log.on_pause(self.rules.device().report().paused);
+        // Services read the slots from the protocol, so that learns of them first.
+        let mut effects = self.apply_rules(changes);
+        let pause = self.rules.device().verdict().pause;
+        let changes = self.services.enforce(&self.peer, self.home.config(), pause);
+        effects.extend(self.apply_rules(changes));
+        effects
+    }
+
+    fn apply_rules(&mut self, changes: Vec<Input>) -> Vec<Effect> {
         let mut effects = Vec::new();
         for input in changes {
             effects.extend(self.handle(input));

@@ -3,7 +3,7 @@
 use super::{Declaration, directory::Directory, event_loop::EventLoop};
 use crate::{
     admission::Gate,
-    compute::local::PrivateSandbox,
+    compute::{direct::DirectRunner, local::PrivateSandbox},
     home::{Config, Home, layout::Entry},
 };
 use parking_lot::Mutex;
@@ -25,6 +25,7 @@ pub struct Shared {
     pub gate: Gate,
     pub key: Arc<Key>,
     pub event_loop: EventLoop,
+    pub runner: DirectRunner,
 }
 
 /// The daemon, as one service sees it.
@@ -35,6 +36,7 @@ pub struct Context {
     pub directory: Arc<Directory>,
     pub key: Arc<Key>,
     pub event_loop: EventLoop,
+    pub runner: DirectRunner,
     home: Arc<Mutex<Home>>,
     entries: &'static [Entry],
 }
@@ -47,6 +49,7 @@ impl Context {
             directory: Arc::new(directory),
             key: shared.key,
             event_loop: shared.event_loop,
+            runner: shared.runner,
             home: shared.home,
             entries: declaration.entries,
         }

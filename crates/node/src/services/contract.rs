@@ -78,6 +78,8 @@ pub struct Rules<'a> {
     pub peer: &'a Peer,
     /// Whether the device gives nothing to others, because of `provide never` or of a rule.
     pub is_paused: bool,
+    /// Why it runs no tasks for others. That includes the rules on processor time and memory.
+    pub pause: Option<pocketmesh_device::Reason>,
 }
 
 /// What a service is doing, as far as the protocol does not know it.

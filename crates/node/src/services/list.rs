@@ -1,6 +1,6 @@
 //! The one list of services. All other lists, in the daemon and in its commands, follow from it.
 
-use super::{Declaration, Service, chain, custody, exit, relay, sites, storage, studies};
+use super::{Declaration, Service, chain, custody, exit, relay, sharing, sites, storage, studies};
 use crate::home::layout::Entry;
 use pocketmesh_api::Reason;
 
@@ -52,6 +52,7 @@ services! {
     Relay => relay: relay::Relay,
     Custody => custody: custody::Custody,
     Chain => chain: chain::Chain,
+    Models => models: sharing::Sharing,
 }
 
 impl ServiceKind {

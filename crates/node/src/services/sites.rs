@@ -69,6 +69,7 @@ impl Service for Sites {
             config,
             peer,
             is_paused,
+            ..
         } = rules;
         self.host.enforce(
             config.edge.settings(is_paused, peer, wall()),

@@ -97,6 +97,7 @@ impl Service for Storage {
             config,
             peer,
             is_paused,
+            ..
         } = rules;
         self.host.set_disk_full(peer.capacity().is_disk_full());
         let keep = config.keep.terms(

@@ -88,6 +88,7 @@ fn quantity(service: Option<Service>, units: f64) -> Quantity {
         Some(Unit::ByteHours) => (24.0 * GIB, "GiB-days kept"),
         Some(Unit::Milliseconds) => (3.6e6, "site-hours"),
         Some(Unit::Rounds) => (1.0, "rounds"),
+        Some(Unit::Tokens) => (1.0, "tokens"),
     };
     Quantity {
         amount: units / per,

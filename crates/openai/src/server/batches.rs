@@ -1,7 +1,12 @@
 //! The requests for batches.
 //!
 //! A batch is one job. Nothing watches it: the first request that finds the job ended writes the
-//! output files. So a restart has nothing to resume but the job itself.
+//! output files. So a restart has nothing to resume but the job itself. Only a batch of a shared
+//! model needs a task here.
+
+mod runs;
+
+pub(super) use runs::Runs;
 
 use super::{
     Daemon, Id, List,
@@ -9,19 +14,20 @@ use super::{
     files,
     form::FileForm,
     in_background,
-    job::{self, Draft, Results},
+    job::{self, Draft, Pending, Results},
     lines::{Entry, Requests, Responses},
-    now, seconds,
+    now, seconds, shared,
     stored::{self, Page, Stored},
+    work,
 };
 use crate::types::batch::{
     Batch, BatchErrors, BatchFile, BatchStatus, CreateBatch, Endpoint as Kind, RequestCounts,
 };
-use crate::types::{Provenance, invalid};
+use crate::types::{JobOptions, Provenance, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json, Path, Query};
 use pocketmesh_api::job::{DESCRIBE_JOB, STOP_JOB, StopJob};
-use pocketmesh_api::model::{LIST_MODELS, Plan};
 use pocketmesh_api::{Answer, Api, Code, Failure, JobState, Model, ModelKind, Refusal};
+use pocketmesh_api::{model::Plan, sharing::Target};
 use std::{sync::Arc, time::Duration};
 
 const CREATE: Endpoint<Json<CreateBatch>, Batch> = Endpoint::post("/v1/batches", "Start a batch");
@@ -48,6 +54,8 @@ pub(super) fn register(api: &mut Api, daemon: &Arc<Daemon>) {
     api.on(LIST, daemon, list);
     api.on(DESCRIBE, daemon, current);
     api.on(CANCEL, daemon, cancel);
+    let daemon = Arc::clone(daemon);
+    tokio::spawn(async move { daemon.runs.resume(&daemon).await });
 }
 
 async fn list(daemon: &Daemon, page: Page) -> Answer<List<Batch>> {
@@ -63,7 +71,7 @@ async fn list(daemon: &Daemon, page: Page) -> Answer<List<Batch>> {
 
 async fn cancel(daemon: &Daemon, id: String) -> Answer<Batch> {
     let batch = current(daemon, id).await?;
-    if batch.status == BatchStatus::InProgress {
+    if batch.status == BatchStatus::InProgress && !daemon.runs.cancel(daemon, &batch.id).await? {
         // A cancelled batch has no answers.
         let how = StopJob { now: true };
         daemon
@@ -87,32 +95,30 @@ async fn create(daemon: &Daemon, request: CreateBatch) -> Answer<Batch> {
         Kind::Chat => ModelKind::Generate,
         Kind::Embeddings => ModelKind::Embed,
     };
-    let models = daemon.api.call(LIST_MODELS, ()).await?;
-    let model = Model::find(
-        &models,
-        &requests.model.ok_or(Refusal::EmptyInput)?,
-        Some(kind),
-    )?;
-    crate::types::embedding::check_dimensions(model, requests.dimensions)?;
-    let plan = match request.endpoint {
-        Kind::Chat => job::measure(daemon, model, &requests.tasks.concat())
-            .await
-            .plan(None),
-        Kind::Embeddings => Plan::new(model, 1),
-    };
-    let draft = Draft {
-        plan,
-        lines: requests.tasks,
-        options: request.pocketmesh,
-        deadline: COMPLETION_WINDOW,
-        stream: false,
-    };
+    let name = requests.model.as_ref().ok_or(Refusal::EmptyInput)?;
+    let model = work::target(daemon, name, kind).await?;
+    crate::types::embedding::check_dimensions(&model, requests.dimensions.clone())?;
+    let target = model.clone();
+    let (lines, entries) =
+        in_background(move || Ok((requests.inputs(&target)?, requests.entries))).await?;
+    let id = stored::new_id::<Batch>()?;
     let created = now();
-    let job = draft.submit(daemon).await?;
+    let (job, pending) = match &model {
+        Target::Own(model) => {
+            let job = submit(daemon, model, lines, request.pocketmesh).await?;
+            (job.id(), Some(job))
+        }
+        Target::Shared(model) => {
+            let asked = shared::request(model, lines, request.pocketmesh)?;
+            let job = asked.job;
+            runs::prepare(daemon, &id, asked).await?;
+            (job, None)
+        }
+    };
     let batch = Batch {
-        id: stored::new_id::<Batch>()?,
+        id,
         object: "batch".into(),
-        model: model.name.clone(),
+        model: model.name().into(),
         endpoint: request.endpoint,
         input_file_id: request.input_file_id,
         completion_window: request.completion_window,
@@ -121,22 +127,50 @@ async fn create(daemon: &Daemon, request: CreateBatch) -> Answer<Batch> {
         expires_at: (created + COMPLETION_WINDOW).as_secs(),
         completed_at: None,
         request_counts: RequestCounts {
-            total: requests.entries.len() as u32,
+            total: entries.len() as u32,
             ..RequestCounts::default()
         },
         output_file_id: None,
         error_file_id: None,
         errors: None,
         metadata: request.metadata,
-        pocketmesh: Provenance::provisional(job.id()),
+        pocketmesh: Provenance::provisional(job),
     };
-    let entries = serde_json::to_vec(&requests.entries).map_err(Failure::internal)?;
+    let entries = serde_json::to_vec(&entries).map_err(Failure::internal)?;
     stored::create(daemon, &batch.id, &batch, entries).await?;
-    job.detach();
+    match pending {
+        Some(job) => job.detach(),
+        None => drop(daemon.runs.follow(daemon, &batch.id).await?),
+    }
     Ok(batch)
 }
 
+async fn submit(
+    daemon: &Daemon,
+    model: &Model,
+    lines: Vec<String>,
+    options: JobOptions,
+) -> Answer<Pending> {
+    let plan = match model.description.kind {
+        ModelKind::Generate => job::measure(daemon, model, &lines.concat())
+            .await
+            .plan(None),
+        _ => Plan::new(model, 1),
+    };
+    let draft = Draft {
+        plan,
+        lines,
+        options,
+        deadline: COMPLETION_WINDOW,
+        stream: false,
+    };
+    draft.submit(daemon).await
+}
+
 async fn current(daemon: &Daemon, id: String) -> Answer<Batch> {
+    if let Some(batch) = daemon.runs.follow(daemon, &id).await? {
+        return Ok(batch);
+    }
     let mut batch = stored::description(daemon, &id).await?;
     refresh(daemon, &mut batch).await?;
     Ok(batch)
@@ -175,7 +209,10 @@ async fn follow_job(daemon: &Daemon, batch: &mut Batch) -> Answer<()> {
     if job.state == JobState::Stopped {
         batch.status = BatchStatus::Cancelled;
     } else if job.state.is_final() {
-        write_answers(daemon, batch, job.tasks).await?;
+        // Chats may share a task. Texts never do, and a request has at least one.
+        let lines = batch.request_counts.total.div_ceil(job.tasks) as usize;
+        let results = Results::read(daemon, job.id, lines).await?;
+        write_answers(daemon, batch, results).await?;
         batch.completed_at = job.finished.map(seconds);
         let is_late = job.done < job.tasks && batch.completed_at >= Some(batch.expires_at);
         batch.status = if is_late {
@@ -189,11 +226,9 @@ async fn follow_job(daemon: &Daemon, batch: &mut Batch) -> Answer<()> {
     Ok(())
 }
 
-async fn write_answers(daemon: &Daemon, batch: &mut Batch, tasks: u32) -> Answer<()> {
-    let job = batch.pocketmesh.job;
-    // Chats may share a task. Texts never do, and a request has at least one.
-    let lines = batch.request_counts.total.div_ceil(tasks) as usize;
-    let Results { items, provenance } = Results::read(daemon, job, lines).await?;
+async fn write_answers(daemon: &Daemon, batch: &mut Batch, results: Results) -> Answer<()> {
+    let Results { items, provenance } = results;
+    let job = provenance.job;
     let entries = stored::content::<Batch>(daemon, &batch.id).await?;
     let head = Head {
         job,

@@ -1,10 +1,12 @@
-//! Answers a chat with a job of one task: in one piece, or token by token.
+//! Answers a chat: in one piece, or token by token.
 
 use super::{
     Daemon,
-    job::{self, ANSWER_WITHIN, Draft, Item, Pending, Results},
+    job::{self, ANSWER_WITHIN, Draft, Item, Results},
     now,
     reply::{Chunk, Reply},
+    shared::{self, Asking},
+    work::{self, Work},
 };
 use crate::types::{
     ChatChunk, ChatCompletion, ChatRequest, Choice, CompletionDetails, Delta, DeltaChoice,
@@ -12,10 +14,10 @@ use crate::types::{
     form::{CALL_START, ToolCall},
 };
 
-use futures::{AsyncBufReadExt, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream, stream::BoxStream};
 use pocketmesh_api::endpoint::{Endpoint, Json, SUBMIT};
-use pocketmesh_api::{Answer, Code, Failure, Model, ModelKind};
-use pocketmesh_api::{model::LIST_MODELS, result::FOLLOW_PROVISIONAL};
+use pocketmesh_api::sharing::{AskUpdate, Target};
+use pocketmesh_api::{Answer, Code, Failure, ModelKind};
 use pocketmesh_types::JobId;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -48,29 +50,18 @@ struct Generated {
     completion_tokens: u32,
     thinking_tokens: Option<u64>,
     logprobs: Option<Vec<TokenLogprob>>,
+    /// A holder's server has parsed its calls already.
+    tool_calls: Option<Vec<ToolCall>>,
 }
 
 pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Completion> {
-    let models = daemon.api.call(LIST_MODELS, ()).await?;
-    let model = Model::find(&models, &request.model, Some(ModelKind::Generate))?;
+    let model = work::target(daemon, &request.model, ModelKind::Generate).await?;
     let stream = request.stream.unwrap_or_default();
-    let line = request.line()?;
-    let prompts = job::measure(daemon, model, &line).await;
-    if let Some(error) = prompts.refusal() {
-        return Err(with_code(job::refusal(error), model.renewal()));
-    }
-    let draft = Draft {
-        plan: prompts.plan(None),
-        lines: vec![line],
-        options: request.pocketmesh,
-        deadline: ANSWER_WITHIN,
-        stream,
-    };
-    let job = draft.submit(daemon).await?;
+    let job = start(daemon, &model, &request).await?;
     let head = Head {
         job: job.id(),
         task: 0,
-        model: model.name.clone(),
+        model: model.name().into(),
         created: now().as_secs(),
     };
     if !stream {
@@ -102,9 +93,41 @@ pub(super) async fn answer(daemon: &Daemon, request: ChatRequest) -> Answer<Comp
     ))
 }
 
+async fn start(daemon: &Daemon, target: &Target, request: &ChatRequest) -> Answer<Work> {
+    let stream = request.stream.unwrap_or_default();
+    let line = request.line(target)?;
+    let model = match target {
+        Target::Own(model) => model,
+        Target::Shared(model) => {
+            let mut request = shared::request(model, vec![line], request.pocketmesh)?;
+            request.stream = stream;
+            let mut asking = Asking::start(daemon, request).await?;
+            asking
+                .check_start()
+                .await
+                .map_err(|it| with_code(it, None))?;
+            return Ok(Work::Shared(Box::new(asking)));
+        }
+    };
+    let prompts = job::measure(daemon, model, &line).await;
+    if let Some(error) = prompts.refusal() {
+        return Err(with_code(job::refusal(error), model.renewal()));
+    }
+    let draft = Draft {
+        plan: prompts.plan(None),
+        lines: vec![line],
+        options: request.pocketmesh,
+        deadline: ANSWER_WITHIN,
+        stream,
+    };
+    draft.submit(daemon).await.map(Work::Job)
+}
+
 /// Gives the refusal of a long prompt the code that OpenAI's clients look for, and perhaps advice.
 fn with_code(mut failure: Failure, advice: Option<&str>) -> Failure {
-    if failure.message.contains("maximum context length") {
+    // The second are the words of llama.cpp.
+    let signs = ["maximum context length", "available context size"];
+    if signs.iter().any(|sign| failure.message.contains(sign)) {
         failure.code = Code::ContextLengthExceeded;
         failure
             .message
@@ -134,7 +157,8 @@ impl Head {
         let line: Generated = item.decode()?;
         let mut message = Message::new(Role::Assistant, line.text);
         message.thoughts = Thoughts::new(&line.thinking);
-        if line.finish_reason == FinishReason::ToolCalls {
+        message.tool_calls = line.tool_calls;
+        if line.finish_reason == FinishReason::ToolCalls && message.tool_calls.is_none() {
             let id = format!("call_{}_{}", self.job.short(), self.task);
             message.tool_calls = Some(vec![ToolCall::parse(
                 id,
@@ -201,10 +225,10 @@ struct Streamer {
 }
 
 impl Streamer {
-    async fn run(&self, daemon: &Daemon, job: Pending) -> Answer<()> {
+    async fn run(&self, daemon: &Daemon, mut job: Work) -> Answer<()> {
         self.send(Ok(self.head.chunk(Some(Role::Assistant), "")))
             .await;
-        let sent = self.send_tokens(daemon).await;
+        let sent = self.send_tokens(job.progress(daemon).await).await;
         let Results { items, provenance } = job.finish().await?;
         let ChatCompletion {
             choices: [choice],
@@ -248,18 +272,10 @@ impl Streamer {
 
     /// Sends provisional tokens until anything else comes, and returns their text. Nothing here is
     /// a failure, because only the final result counts.
-    async fn send_tokens(&self, daemon: &Daemon) -> Sent {
-        let output = daemon.api.call(FOLLOW_PROVISIONAL, self.head.job).await;
-        let mut lines = stream::iter(output)
-            .flatten()
-            .boxed()
-            .into_async_read()
-            .lines();
+    async fn send_tokens(&self, mut updates: BoxStream<'_, AskUpdate>) -> Sent {
         let mut sent = Sent::default();
         let mut held = String::new();
-        while let Some(Ok(line)) = lines.next().await
-            && let Ok(Token { text, thinking, .. }) = serde_json::from_str(&line)
-        {
+        while let Some(Token { text, thinking, .. }) = self.next_token(&mut updates).await {
             if !thinking.is_empty() {
                 let mut chunk = self.head.chunk(None, "");
                 chunk.choices[0].delta.thoughts = Thoughts::new(&thinking);
@@ -278,6 +294,21 @@ impl Streamer {
             }
         }
         sent
+    }
+
+    /// Meanwhile, it sends each new place in a queue.
+    async fn next_token(&self, updates: &mut BoxStream<'_, AskUpdate>) -> Option<Token> {
+        loop {
+            match updates.next().await? {
+                AskUpdate::Token { line } => return serde_json::from_str(&line).ok(),
+                AskUpdate::Queued { place } => {
+                    let mut chunk = self.head.chunk(None, "");
+                    chunk.pocketmesh.queue = Some(place);
+                    self.send(Ok(chunk)).await;
+                }
+                AskUpdate::Answered { .. } | AskUpdate::Failed { .. } => return None,
+            }
+        }
     }
 
     async fn send(&self, chunk: Answer<ChatChunk>) {

@@ -2,17 +2,15 @@
 
 use super::{
     Daemon, in_background,
-    job::{ANSWER_WITHIN, Draft, Item, Results},
+    job::{Item, Results},
+    work,
 };
 use crate::types::{
     Usage,
     embedding::{Embedding, EmbeddingRequest, Embeddings, Encoding, check_dimensions},
 };
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{
-    Answer, Model, ModelKind,
-    model::{LIST_MODELS, Plan},
-};
+use pocketmesh_api::{Answer, ModelKind};
 use serde::Deserialize;
 
 pub(super) const EMBED: Endpoint<Json<EmbeddingRequest>, Embeddings> =
@@ -27,19 +25,13 @@ struct Embedded {
 }
 
 pub(super) async fn answer(daemon: &Daemon, request: EmbeddingRequest) -> Answer<Embeddings> {
-    let models = daemon.api.call(LIST_MODELS, ()).await?;
-    let model = Model::find(&models, &request.model, Some(ModelKind::Embed))?;
-    let draft = Draft {
-        plan: Plan::new(model, 1),
-        lines: request.lines()?,
-        options: request.pocketmesh,
-        deadline: ANSWER_WITHIN,
-        stream: false,
-    };
-    check_dimensions(model, request.dimensions)?;
-    let model = model.name.clone();
+    let target = work::target(daemon, &request.model, ModelKind::Embed).await?;
+    let lines = request.lines()?;
+    check_dimensions(&target, request.dimensions)?;
+    let model = target.name().into();
     let encoding = request.encoding_format.unwrap_or_default();
-    let Results { items, provenance } = draft.submit(daemon).await?.finish().await?;
+    let Results { items, provenance } =
+        work::for_texts(daemon, &target, lines, request.pocketmesh).await?;
     let mut answer = in_background(move || collect(model, &items, encoding)).await?;
     answer.pocketmesh = Some(provenance);
     Ok(answer)

@@ -241,10 +241,9 @@ impl Results {
         }
         let checked = Some(checked(daemon, report).await?);
         let provenance = Provenance {
-            job: id,
             provisional: false,
             checked,
-            correction: None,
+            ..Provenance::provisional(id)
         };
         Ok(Self { items, provenance })
     }
@@ -267,16 +266,33 @@ impl Item {
         Self(Err(Failure::new(Code::NoResult, message)))
     }
 
-    /// Decodes the answer. Fails as `invalid` if the program has refused its input.
-    pub fn decode<T: DeserializeOwned>(&self) -> Answer<T> {
+    pub fn of_line(line: String) -> Self {
+        Self(Ok(line.into_bytes()))
+    }
+
+    pub fn failed(failure: Failure) -> Self {
+        Self(Err(failure))
+    }
+
+    /// Fails as `invalid` if the program has refused its input.
+    pub fn check(&self) -> Answer<()> {
         #[derive(Deserialize)]
         struct Refused {
             error: String,
         }
         let line = self.0.as_ref().map_err(Failure::clone)?;
-        serde_json::from_slice(line).map_err(|_| match serde_json::from_slice(line) {
-            Ok(Refused { error }) => refusal(&error),
-            Err(_) => Failure::new(Code::NoResult, "the model's answer is malformed"),
+        serde_json::from_slice(line).map_or(Ok(()), |Refused { error }| Err(refusal(&error)))
+    }
+
+    /// Decodes the answer, or fails as [`check`](Self::check) does.
+    pub fn decode<T: DeserializeOwned>(&self) -> Answer<T> {
+        let line = self.0.as_ref().map_err(Failure::clone)?;
+        serde_json::from_slice(line).or_else(|_| {
+            self.check()?;
+            Err(Failure::new(
+                Code::NoResult,
+                "the model's answer is malformed",
+            ))
         })
     }
 }

@@ -4,7 +4,7 @@ use super::{chat::Head, embeddings, job::Item};
 use crate::types::batch::{Endpoint, RequestCounts};
 use crate::types::embedding::{EmbeddingRequest, Encoding};
 use crate::types::{ChatRequest, JobOptions, invalid};
-use pocketmesh_api::{Answer, Failure};
+use pocketmesh_api::{Answer, Failure, sharing::Target};
 use serde::{Deserialize, Serialize, de::DeserializeOwned, de::IgnoredAny};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -44,14 +44,19 @@ pub(super) struct Entry {
     encoding: Option<Encoding>,
 }
 
+enum Task {
+    /// With the number of its line. Its input depends on the model, which is found later.
+    Chat(u64, Box<ChatRequest>),
+    Text(String),
+}
+
 /// The contents of an input file.
 #[derive(Default)]
 pub(super) struct Requests {
     /// `None` if there are no requests.
     pub model: Option<String>,
     pub entries: Vec<Entry>,
-    /// The input of each task.
-    pub tasks: Vec<String>,
+    tasks: Vec<Task>,
     /// The lengths of vectors for which any request asks.
     pub dimensions: BTreeSet<u32>,
     ids: BTreeSet<String>,
@@ -65,14 +70,23 @@ impl Requests {
         let mut requests = Self::default();
         for (number, line) in (1..).zip(text.lines()) {
             if !line.trim().is_empty() {
-                let added = requests.add(line.as_bytes(), endpoint);
-                added.map_err(|failure| invalid(format!("line {number}: {failure}")))?;
+                let added = requests.add(number, line.as_bytes(), endpoint);
+                added.map_err(|failure| in_line(number, &failure))?;
             }
         }
         Ok(requests)
     }
 
-    fn add(&mut self, line: &[u8], endpoint: Endpoint) -> Answer<()> {
+    /// The input of each task.
+    pub fn inputs(&self, model: &Target) -> Answer<Vec<String>> {
+        let inputs = self.tasks.iter().map(|task| match task {
+            Task::Chat(number, chat) => chat.line(model).map_err(|it| in_line(*number, &it)),
+            Task::Text(line) => Ok(line.clone()),
+        });
+        inputs.collect()
+    }
+
+    fn add(&mut self, number: u64, line: &[u8], endpoint: Endpoint) -> Answer<()> {
         let Line {
             custom_id,
             url,
@@ -88,14 +102,14 @@ impl Requests {
             Endpoint::Chat => {
                 let body: ChatRequest = Line::parse(line)?.body;
                 self.check_same_job(&body.model, body.pocketmesh)?;
-                (vec![body.line()?], None)
+                (vec![Task::Chat(number, Box::new(body))], None)
             }
             Endpoint::Embeddings => {
                 let body: EmbeddingRequest = Line::parse(line)?.body;
                 self.dimensions.extend(body.dimensions);
                 self.check_same_job(&body.model, body.pocketmesh)?;
                 (
-                    body.lines()?,
+                    body.lines()?.into_iter().map(Task::Text).collect(),
                     Some(body.encoding_format.unwrap_or_default()),
                 )
             }
@@ -126,6 +140,10 @@ impl Requests {
         }
         Ok(())
     }
+}
+
+fn in_line(number: u64, failure: &Failure) -> Failure {
+    invalid(format!("line {number}: {failure}"))
 }
 
 /// The contents of a batch's two output files.

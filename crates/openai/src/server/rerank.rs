@@ -1,15 +1,9 @@
 //! Sorts texts by how well they answer a query. OpenAI has no such request, so it is Cohere's.
 
-use super::{
-    Daemon,
-    job::{ANSWER_WITHIN, Draft, Results},
-};
+use super::{Daemon, job::Results, work};
 use crate::types::{JobOptions, Provenance, Unsupported, Usage, embedding::TEXTS_MAX, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{
-    Answer, Model, ModelKind,
-    model::{LIST_MODELS, Plan},
-};
+use pocketmesh_api::{Answer, ModelKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -87,23 +81,12 @@ pub(super) async fn answer(daemon: &Daemon, request: RerankRequest) -> Answer<Ra
             .into_iter()
             .map(|(Passage::Plain(text) | Passage::Object { text })| text),
     );
-    let models = daemon.api.call(LIST_MODELS, ()).await?;
-    let model = Model::find(
-        &models,
-        &request.model.unwrap_or_default(),
-        Some(ModelKind::Rerank),
-    )?;
-    let draft = Draft {
-        plan: Plan::new(model, 1),
-        lines: texts
-            .iter()
-            .map(|text| format!("{}\n", json!([request.query, text])))
-            .collect(),
-        options: request.pocketmesh.unwrap_or_default(),
-        deadline: ANSWER_WITHIN,
-        stream: false,
-    };
-    let Results { items, provenance } = draft.submit(daemon).await?.finish().await?;
+    let name = request.model.unwrap_or_default();
+    let model = work::target(daemon, &name, ModelKind::Rerank).await?;
+    let line = |text| format!("{}\n", json!([request.query, text]));
+    let lines = texts.iter().map(line).collect();
+    let options = request.pocketmesh.unwrap_or_default();
+    let Results { items, provenance } = work::for_texts(daemon, &model, lines, options).await?;
     let mut results = Vec::new();
     let mut tokens = 0;
     for (index, (item, text)) in items.iter().zip(texts).enumerate() {
@@ -120,7 +103,7 @@ pub(super) async fn answer(daemon: &Daemon, request: RerankRequest) -> Answer<Ra
     results.sort_by(|a, b| b.logit.total_cmp(&a.logit));
     results.truncate(request.top_n.unwrap_or(usize::MAX));
     Ok(Ranking {
-        model: model.name.clone(),
+        model: model.name().into(),
         results,
         usage: Usage::new(tokens, 0),
         pocketmesh: provenance,

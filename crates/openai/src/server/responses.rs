@@ -71,8 +71,13 @@ enum InputItem {
         #[serde(deserialize_with = "text_or_parts")]
         content: String,
     },
-    Call(FunctionCall),
+    Call {
+        call_id: Option<String>,
+        #[serde(flatten)]
+        function: FunctionCall,
+    },
     Output {
+        call_id: Option<String>,
         #[serde(deserialize_with = "text_or_parts")]
         output: String,
     },
@@ -90,10 +95,15 @@ fn messages_of(items: Vec<InputItem>) -> Vec<Message> {
     for item in items {
         let mut message = match item {
             InputItem::Message { role, content } => Message::new(role, content),
-            InputItem::Output { output } => Message::new(Role::Tool, output),
-            InputItem::Call(call) => {
+            InputItem::Output { call_id, output } => {
+                let mut message = Message::new(Role::Tool, output);
+                message.tool_call_id = call_id;
+                message
+            }
+            InputItem::Call { call_id, function } => {
                 let mut message = Message::new(Role::Assistant, "");
-                message.tool_calls = Some(vec![ToolCall::new(String::new(), call)]);
+                message.tool_calls =
+                    Some(vec![ToolCall::new(call_id.unwrap_or_default(), function)]);
                 message
             }
             InputItem::Thoughts { text } => {

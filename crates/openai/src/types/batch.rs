@@ -52,7 +52,7 @@ pub(crate) enum CompletionWindow {
 }
 
 /// The state of a batch.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Batch {
     pub id: String,
     pub object: String,
@@ -85,7 +85,7 @@ pub(crate) enum BatchStatus {
     Failed,
 }
 
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RequestCounts {
     pub total: u32,
     /// An estimate until the batch has ended.
@@ -93,8 +93,8 @@ pub(crate) struct RequestCounts {
     pub failed: u32,
 }
 
-/// Why a batch has failed as a whole.
-#[derive(Serialize, Deserialize, JsonSchema)]
+/// Why a batch has failed as a whole, or waits for the holders of a shared model.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct BatchErrors {
     pub data: Vec<Failure>,
 }

@@ -2,7 +2,7 @@
 
 use super::{JobOptions, Provenance, Texts, Unsupported, Usage, invalid, or_default};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use pocketmesh_api::{Answer, Model};
+use pocketmesh_api::{Answer, sharing::Target};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -43,14 +43,25 @@ impl EmbeddingRequest {
 }
 
 /// Fails unless a model's vectors have the wanted length.
-pub(crate) fn check_dimensions(model: &Model, wanted: impl IntoIterator<Item = u32>) -> Answer<()> {
-    let own = model.description.dimensions;
-    if wanted.into_iter().any(|wanted| wanted != own) {
-        return Err(invalid(format!(
+pub(crate) fn check_dimensions(
+    model: &Target,
+    wanted: impl IntoIterator<Item = u32>,
+) -> Answer<()> {
+    let own = match model {
+        Target::Own(model) => model.description.dimensions,
+        Target::Shared(model) => model.dimensions,
+    };
+    if wanted.into_iter().all(|wanted| wanted == own) {
+        Ok(())
+    } else if own == 0 {
+        Err(invalid(
+            "`dimensions` is fixed for this model: leave it out",
+        ))
+    } else {
+        Err(invalid(format!(
             "`dimensions` is always {own} for this model: leave it out"
-        )));
+        )))
     }
-    Ok(())
 }
 
 /// The form of vectors in an answer. The default is `float`.

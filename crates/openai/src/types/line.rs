@@ -1,8 +1,8 @@
 //! Turns a request into the line that `generate.wasm` reads. specs/inference.md §7.
 
 use super::form::{self, Function, ResponseFormat, ToolCall};
-use super::{ChatRequest, Role, Texts, invalid};
-use pocketmesh_api::{Answer, Failure};
+use super::{ChatRequest, Message, Role, Texts, invalid};
+use pocketmesh_api::{Answer, Failure, sharing::Target};
 use serde::Serialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
@@ -27,6 +27,10 @@ struct Turn {
     #[serde(skip_serializing_if = "String::is_empty")]
     thinking: String,
     content: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tool_calls: Option<Vec<ToolCall>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tool_call_id: Option<String>,
 }
 
 impl Turn {
@@ -36,14 +40,29 @@ impl Turn {
             name: None,
             thinking: String::new(),
             content,
+            tool_calls: None,
+            tool_call_id: None,
         }
+    }
+
+    /// A server shows calls and their results with its model's own template.
+    fn for_server(message: &Message) -> Answer<Self> {
+        message.unsupported.check()?;
+        Ok(Self {
+            role: message.role,
+            name: message.name.clone(),
+            thinking: message.thoughts.text().into(),
+            content: message.content.clone(),
+            tool_calls: message.tool_calls.clone(),
+            tool_call_id: message.tool_call_id.clone(),
+        })
     }
 }
 
 impl ChatRequest {
     /// Checks the request, and returns its line. If the request needs a seed and has none, each
     /// call draws one.
-    pub fn line(&self) -> Answer<String> {
+    pub fn line(&self, model: &Target) -> Answer<String> {
         self.unsupported.check()?;
         for (name, value, min, max) in [
             ("temperature", self.temperature, 0.0, 2.0),
@@ -68,12 +87,20 @@ impl ChatRequest {
             self.tools.as_deref().unwrap_or_default(),
             self.tool_choice.as_ref(),
         )?;
-        let messages = self
-            .prompt
-            .is_none()
-            .then(|| self.turns(&calls))
-            .transpose()?;
+        let is_for_server = matches!(model, Target::Shared(it) if it.file.is_none());
+        let messages = match self.prompt {
+            Some(_) => None,
+            None if is_for_server && !self.messages.is_empty() => Some(Answer::from_iter(
+                self.messages.iter().map(Turn::for_server),
+            )?),
+            None => Some(self.turns(&calls)?),
+        };
         let has_logprobs = self.logprobs == Some(true) || self.top_logprobs > Some(0);
+        if has_logprobs && is_for_server {
+            return Err(invalid(
+                "this shared model has no `logprobs`: leave them out",
+            ));
+        }
         let options = json!({
             "prompt": self.prompt,
             "chat": self.prompt.is_some().then_some(false),
@@ -120,10 +147,9 @@ impl ChatRequest {
                     format!("<tool_response>\n{content}\n</tool_response>"),
                 ),
                 role => Turn {
-                    role,
                     name: message.name.clone(),
                     thinking: message.thoughts.text().into(),
-                    content,
+                    ..Turn::new(role, content)
                 },
             });
         }

@@ -52,6 +52,7 @@ fn serving(register: impl FnOnce(&mut Api)) -> Running {
         api.route(LIST_MODELS, async |()| {
             Ok(vec![model("smollm2", ModelKind::Generate)])
         });
+        api.route(sharing::LIST_SHARED, async |_| Ok(Vec::new()));
         api.route(RUN_JOB, async |_| {
             let job = Box::new(submitted());
             let quote = Quote {

@@ -1,23 +1,13 @@
 //! Studies: the privacy budgets of a holder's data, and the pay for rounds. specs/studies.md §3.
 
-use super::{Machine, backoff, is_own};
-use crate::{
-    RecordId,
-    context::Context,
-    fleet::Fleet,
-    settlement::{Agreement, Paid, PurchaseTerms, SaleTerms},
-    timers::Timer,
-};
-use alloc::collections::{BTreeMap, BTreeSet};
+use super::{deliveries, is_own};
+use crate::{RecordId, context::Context, fleet::Fleet, settlement::Agreement};
+use alloc::collections::BTreeMap;
 use pocketmesh_types::{
-    AgreementId, DataId, Hash, PeerId, Service, StudyId, UnitPrice, Usage, limits,
+    AgreementId, DataId, PeerId, Service, StudyId,
     study::{Denial, Disclosure, Rho, Spending},
 };
-use pocketmesh_wire::message::Bill;
 use serde::{Deserialize, Serialize};
-
-/// With [`backoff`], these take two hours. A new round or connection begins them anew.
-const REMINDERS_MAX: u32 = 12;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Input {
@@ -55,11 +45,6 @@ nest!(Studies: Input, Effect, Record);
 pub struct State {
     disclosures: BTreeMap<(DataId, StudyId), Disclosure>,
     storing: BTreeMap<RecordId, u64>,
-    /// Our sales that may have an unpaid bill. No later bill makes up for a study's last one.
-    billed: BTreeSet<Agreement>,
-    reminders: u32,
-    /// The last bill of each connected holder that has overtaken its first [`Input::Received`].
-    early_bills: BTreeMap<PeerId, Usage>,
 }
 
 impl State {
@@ -90,87 +75,21 @@ impl State {
         }
     }
 
-    pub(crate) fn handle(&mut self, context: &mut Context, fleet: &Fleet, input: Input) {
-        let Delivery { study, peer, price } = match input {
-            Input::Spend { ticket, spending } => return self.spend(context, ticket, spending),
-            Input::Delivered(delivery) | Input::Received(delivery) => delivery,
-        };
-        if price == 0 || is_own(context, fleet, peer) {
-            return;
-        }
-        let agreement = Agreement {
-            peer,
-            service: Service::Study,
-            id: AgreementId(study.0),
-        };
-        let price = UnitPrice {
-            nano: price,
-            per: 1,
-        };
+    /// Returns the round that is to be billed or paid.
+    pub(crate) fn handle(
+        &mut self,
+        context: &mut Context,
+        fleet: &Fleet,
+        input: Input,
+    ) -> Option<deliveries::Input> {
         match input {
-            Input::Received(_) => self.buy(context, agreement, price),
-            _ => self.sell(context, agreement, price),
-        }
-    }
-
-    /// Confirms a round, also if its holder is away by now.
-    fn buy(&mut self, context: &mut Context, agreement: Agreement, price: UnitPrice) {
-        let terms = PurchaseTerms {
-            price_max: price,
-            smallest_bill: 1,
-            new_payees_max: 10 * limits::HOLDERS_MAX,
-        };
-        context.settlement.buy(agreement, terms);
-        let meters = context.settlement.meters_mut();
-        meters.confirm(&agreement, 1, Hash::default());
-        if let Some(bill) = self.early_bills.remove(&agreement.peer) {
-            self.on_bill(context, agreement.peer, &bill);
-        }
-    }
-
-    fn sell(&mut self, context: &mut Context, agreement: Agreement, price: UnitPrice) {
-        let terms = SaleTerms {
-            price,
-            smallest_bill: 1,
-        };
-        context.settlement.sell(agreement, terms);
-        if context
-            .settlement
-            .meters_mut()
-            .served(&agreement, 1)
-            .is_some()
-        {
-            self.billed.insert(agreement);
-            self.present_bills(context, 0);
-        }
-    }
-
-    pub(crate) fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
-        if self.billed.iter().any(|agreement| agreement.peer == peer) {
-            self.present_bills(context, 0);
-        }
-    }
-
-    pub(crate) fn on_timer(&mut self, context: &mut Context) {
-        self.present_bills(context, self.reminders + 1);
-    }
-
-    /// Sends all unpaid bills. A repeated one does no harm, since only confirmed rounds are paid.
-    fn present_bills(&mut self, context: &mut Context, reminders: u32) {
-        self.billed.retain(|agreement| {
-            let Some(usage) = context.settlement.meters().unpaid(agreement) else {
-                return false;
-            };
-            if context.mesh.knows(&agreement.peer, Service::Study) {
-                context.send(agreement.peer, Bill(usage));
+            Input::Spend { ticket, spending } => {
+                self.spend(context, ticket, spending);
+                None
             }
-            true
-        });
-        self.reminders = reminders;
-        if !self.billed.is_empty() && reminders < REMINDERS_MAX {
-            context
-                .timers
-                .set(Timer::StudyBills, context.now + backoff(reminders));
+            Input::Delivered(it) | Input::Received(it) if is_own(context, fleet, it.peer) => None,
+            Input::Delivered(round) => Some(deliveries::Input::Delivered(round.lot())),
+            Input::Received(round) => Some(deliveries::Input::Received(round.lot())),
         }
     }
 
@@ -219,20 +138,16 @@ impl State {
     }
 }
 
-impl Machine for State {
-    fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
-        let meters = context.settlement.meters_mut();
-        if meters.is_buying(&Agreement::of(from, bill)) {
-            meters.on_lasting_bill(from, bill);
-        } else if context.mesh.is_connected(&from) {
-            self.early_bills.insert(from, bill.clone());
+impl Delivery {
+    fn lot(self) -> deliveries::Lot {
+        deliveries::Lot {
+            agreement: Agreement {
+                peer: self.peer,
+                service: Service::Study,
+                id: AgreementId(self.study.0),
+            },
+            units: 1,
+            price: self.price,
         }
-    }
-
-    /// The holder has agreed to the study, and leaves it if it is not paid.
-    fn on_paid(&mut self, _: &mut Context, _: Paid) {}
-
-    fn on_disconnected(&mut self, _: &mut Context, peer: PeerId) {
-        self.early_bills.remove(&peer);
     }
 }

@@ -75,6 +75,7 @@ fn figures_of(service: Service) -> Option<[&'static str; 2]> {
         Service::Edge => ["edge_paid_before", "edge_paid_after"],
         Service::SiteRent => ["site_rent_paid_before", "site_rent_paid_after"],
         Service::Study => ["study_paid_before", "study_paid_after"],
+        Service::Model => ["model_paid_before", "model_paid_after"],
         Service::Relay | Service::Exit => return None,
     })
 }

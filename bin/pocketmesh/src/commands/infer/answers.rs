@@ -15,6 +15,18 @@ pub struct Flaws {
     pub unfinished: u64,
 }
 
+impl Flaws {
+    /// Counts those of the answer to the item at `place`.
+    pub fn add(&mut self, answer: &Value, place: Option<String>) {
+        if let Some(error) = answer["error"].as_str() {
+            self.failed.add(place, error);
+        } else if answer["truncated"] == true {
+            self.cut.add(place, "cut");
+        }
+        self.unfinished += u64::from(answer["finish_reason"] == "length");
+    }
+}
+
 /// Finds the flaws, and writes one line for each item: without the tokens that only auditors need,
 /// and with the name of its picture if `has_pictures`.
 ///
@@ -42,12 +54,7 @@ pub fn read(
             answer.insert("file".into(), place.as_str().into());
         }
         let answer = Value::Object(answer);
-        if let Some(error) = answer["error"].as_str() {
-            flaws.failed.add(place, error);
-        } else if answer["truncated"] == true {
-            flaws.cut.add(place, "cut");
-        }
-        flaws.unfinished += u64::from(answer["finish_reason"] == "length");
+        flaws.add(&answer, place);
         writeln!(answers, "{answer}")?;
     }
     answers.flush()?;

@@ -1,16 +1,52 @@
 //! Writes rows of floats in numpy's format, version 1.0.
 
-use crate::exit::Error;
+use crate::{commands::run::row, context::Context, exit::Error};
 use pocketmesh_io::atomic_file::{Access, PendingFile};
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// With the 10 bytes before it, the data begins at a multiple of 64.
 const HEADER_BYTES: u16 = 118;
 
+/// If the output `folder` is meant as an array, returns that, and names a folder beside it instead.
+pub fn divert(folder: &mut Option<PathBuf>, is_binary: bool) -> Result<Option<PathBuf>, Error> {
+    let array =
+        folder.take_if(|it| is_binary && it.to_string_lossy().ends_with(".npy") && !it.is_dir());
+    if let Some(array) = &array {
+        if array.exists() {
+            return Err(Error::usage(format!(
+                "{} exists: choose another name",
+                array.display()
+            )));
+        }
+        *folder = Some(array.with_added_extension("part"));
+    }
+    Ok(array)
+}
+
+/// Writes the `array` if one is wanted, and says how to load the rows.
+pub fn conclude(
+    context: &Context,
+    folder: &Path,
+    width: u32,
+    array: Option<PathBuf>,
+) -> Result<(), Error> {
+    let stdout = folder.join("stdout");
+    let code = match array {
+        Some(array) => {
+            replace(folder, width, &array)?;
+            context.note(row("saved", format!("as {array:?}")));
+            format!("numpy.load({array:?})")
+        }
+        None => format!("numpy.fromfile({stdout:?}, \"<f4\").reshape(-1, {width})"),
+    };
+    context.note(row("load", code));
+    Ok(())
+}
+
 /// Turns the result in `folder` into the new file `target`, and removes the folder.
-pub fn replace(folder: &Path, width: u32, target: &Path) -> Result<(), Error> {
+fn replace(folder: &Path, width: u32, target: &Path) -> Result<(), Error> {
     let write = || {
         let mut floats = File::open(folder.join("stdout"))?;
         let rows = floats.metadata()?.len() / (4 * u64::from(width.max(1)));

@@ -5,17 +5,34 @@ use crate::commands::exec::repeat;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::{output, terminal};
+use futures::TryStreamExt;
+use pocketmesh_api::sharing::{AnswerOf, GET_ANSWER_RECEIPT};
 use pocketmesh_node::proofs::TaskReceipt;
 use serde_json::json;
 use std::path::Path;
 
 /// Writes the receipt of a final result.
 pub async fn export(context: &Context, job: &str, number: u64, path: &Path) -> Outcome {
-    let (task, outcome) = repeat::download(context, job, number, None).await?;
+    let (task, outcome) = match repeat::download(context, job, number, None).await {
+        Ok(found) => found,
+        Err(error) => {
+            let receipt = of_shared_model(context, job, number).await.ok_or(error)?;
+            return super::export(context, receipt.job_id(), &receipt.encode(), path, "replay");
+        }
+    };
     let outcome =
         outcome.ok_or_else(|| Error::failed(format!("task {number} has no final result")))?;
     let receipt = TaskReceipt::new(task, outcome).map_err(Error::failed)?;
     super::export(context, receipt.job_id(), &receipt.encode(), path, "replay")
+}
+
+async fn of_shared_model(context: &Context, job: &str, line: u64) -> Option<TaskReceipt> {
+    let answer = AnswerOf {
+        job: job.into(),
+        line,
+    };
+    let chunks = context.client().call(GET_ANSWER_RECEIPT, answer).await;
+    TaskReceipt::decode(&chunks.ok()?.map_ok(Vec::from).try_concat().await.ok()?)
 }
 
 /// Runs the task of a receipt, and compares the outcomes.
@@ -69,6 +86,7 @@ pub fn replay(context: &Context, args: &Replay) -> Outcome {
         // A limit may have cut the output short.
         ("exit", json!(stated.exit.to_string())),
         ("digest", json!(stated.digest())),
+        ("signed_by", json!(receipt.signer())),
     ];
     if context.json {
         let head = [("verdict", json!(verdict)), ("reason", json!(reason))];

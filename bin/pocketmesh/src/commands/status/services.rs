@@ -6,6 +6,7 @@ use pocketmesh_api::{
     Status,
     backup::LIST_BACKUPS,
     keeping::GET_KEEPING,
+    sharing::LIST_SHARES,
     site::{CHECK_SITE, GET_EDGE, GET_SITES},
     study::GET_STUDIES,
 };
@@ -25,6 +26,7 @@ pub async fn lines(context: &Context) -> String {
             ServiceKind::Storage => [files(context).await, keeping(context).await],
             ServiceKind::Sites => [sites(context).await, hosting(context).await],
             ServiceKind::Studies => [studies(context).await, None],
+            ServiceKind::Models => [models(context).await, None],
             // The daemon's status has these, and jobs in custody count as jobs.
             ServiceKind::Exit | ServiceKind::Relay | ServiceKind::Custody | ServiceKind::Chain => {
                 continue;
@@ -77,6 +79,18 @@ async fn studies(context: &Context) -> Option<String> {
         .then(|| format!("\nstudies    {own} of your own, {joined} joined, {data}"))
 }
 
+async fn models(context: &Context) -> Option<String> {
+    let shares = context.client().call(LIST_SHARES, ()).await.ok()?;
+    let lines = shares.iter().map(|share| {
+        let tokens = count(share.tokens, "token");
+        format!(
+            "\nshares     {} with {}; {tokens} so far",
+            share.name, share.audience
+        )
+    });
+    Some(lines.collect())
+}
+
 /// The warnings about services. The lines about the chain have its own.
 pub fn problems(status: &Status) -> impl Iterator<Item = String> {
     let problems = status.problems.iter();
@@ -108,6 +122,7 @@ pub async fn refresh(context: &Context) {
             // These notice a failure when it happens.
             ServiceKind::Exit
             | ServiceKind::Studies
+            | ServiceKind::Models
             | ServiceKind::Relay
             | ServiceKind::Custody
             | ServiceKind::Chain => continue,

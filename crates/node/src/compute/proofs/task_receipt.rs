@@ -8,11 +8,16 @@ use crate::{
     compute::local::{LocalRun, RepeatedTask},
     home::Sandbox,
 };
+use pocketmesh_api::Builtin;
+use pocketmesh_sharing::{
+    Receipt,
+    message::{Claim, Execution},
+};
 use pocketmesh_types::{
-    BlobId, Bytes, JobId, JobSpec, Outcome, Output, TaskIndex, Tree,
+    BlobId, Bytes, JobId, JobSpec, Outcome, Output, PeerId, TaskIndex, Tree,
     tree::{File, TreeError},
 };
-use pocketmesh_wire::{cbor, envelope};
+use pocketmesh_wire::{Signed, cbor, envelope};
 use serde::{Deserialize, Serialize};
 
 /// The version of the format.
@@ -28,6 +33,9 @@ pub struct TaskReceipt {
     pub outcome: Outcome,
     /// What the task reads, except for large files.
     blobs: Vec<Bytes>,
+    /// The holder's word, if this is the answer of a shared model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    claim: Option<Signed<Claim>>,
 }
 
 impl TaskReceipt {
@@ -55,7 +63,35 @@ impl TaskReceipt {
             input,
             outcome,
             blobs,
+            claim: None,
         })
+    }
+
+    /// The receipt for the answer of a shared model. It lacks the program of another release.
+    pub fn of_answer(receipt: Receipt) -> Option<Self> {
+        let Execution { job, outcome } = receipt.claim.body.execution.clone()?;
+        let program = Builtin::with_id(job.program).map(Builtin::to_vec);
+        let texts = [receipt.model.list_of_files()?, receipt.input].map(String::into_bytes);
+        Some(Self {
+            v: VERSION,
+            job,
+            task: 0,
+            input: receipt.claim.body.input,
+            outcome,
+            blobs: program.into_iter().chain(texts).map(Bytes).collect(),
+            claim: Some(receipt.claim),
+        })
+    }
+
+    /// The holder that has signed this very outcome for this task.
+    pub fn signer(&self) -> Option<PeerId> {
+        let claim = self.claim.as_ref()?;
+        let Execution { job, outcome } = claim.body.execution.as_ref()?;
+        let is_same = *job == self.job
+            && self.task == 0
+            && claim.body.input == self.input
+            && *outcome == self.outcome;
+        Some(claim.body.holder).filter(|&holder| is_same && claim.is_by(holder))
     }
 
     /// The bytes of the receipt's file.
@@ -68,7 +104,8 @@ impl TaskReceipt {
         let receipt: Self = cbor::decode(bytes, PROOF_BYTES_MAX).ok()?;
         let is_valid = receipt.job.check().is_ok()
             && !receipt.job.is_native()
-            && receipt.task < receipt.job.tasks;
+            && receipt.task < receipt.job.tasks
+            && receipt.claim.is_some() == receipt.signer().is_some();
         (receipt.v == VERSION && is_valid).then_some(receipt)
     }
 

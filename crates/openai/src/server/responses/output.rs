@@ -20,7 +20,8 @@ pub(crate) struct ModelResponse {
     status: &'static str,
     error: (),
     incomplete_details: Value,
-    /// Perhaps a `reasoning`, and then one `message` or one `function_call`.
+    /// Perhaps a `reasoning`, and then one `message` or one `function_call`. The server of a
+    /// shared model may give both, and several calls.
     output: Vec<Value>,
     parallel_tool_calls: bool,
     tool_choice: Value,
@@ -56,11 +57,14 @@ impl ModelResponse {
         if !thoughts.is_empty() {
             self.output.push(self.reasoning(Some(thoughts)));
         }
-        self.output
-            .push(match choice.message.tool_calls.as_deref() {
-                Some([call]) => self.call(call, &call.function.arguments),
-                _ => self.message(Some(&choice.message.content)),
-            });
+        let calls = choice.message.tool_calls.unwrap_or_default();
+        if calls.is_empty() || !choice.message.content.is_empty() {
+            self.output
+                .push(self.message(Some(&choice.message.content)));
+        }
+        for call in calls {
+            self.output.push(self.call(&call, &call.function.arguments));
+        }
         self
     }
 
@@ -86,7 +90,7 @@ impl ModelResponse {
     }
 
     fn item_id(&self) -> String {
-        self.id.replace("resp_", "msg_")
+        format!("{}-{}", self.id.replace("resp_", "msg_"), self.output.len())
     }
 
     fn reasoning_id(&self) -> String {
@@ -177,10 +181,15 @@ impl Events {
             if ending.is_some() || !choice.delta.content.is_empty() {
                 self.end_thoughts();
             }
-            match (choice.delta.tool_calls.as_deref(), ending) {
-                (Some([call]), Some(ending)) => self.call(call, ending),
-                _ if choice.delta.content.is_empty() && ending.is_none() => {}
-                _ => self.text(&choice.delta.content, ending),
+            let calls = choice.delta.tool_calls.unwrap_or_default();
+            if !choice.delta.content.is_empty() || ending.is_some() && calls.is_empty() {
+                self.text(&choice.delta.content);
+            }
+            if let Some((reason, usage)) = ending {
+                self.response.end(reason, usage);
+                self.end_text();
+                calls.iter().for_each(|call| self.call(call));
+                self.tell(self.response.status);
             }
         }
         std::mem::take(&mut self.due)
@@ -209,7 +218,7 @@ impl Events {
         }
     }
 
-    fn text(&mut self, delta: &str, ending: Option<(FinishReason, Usage)>) {
+    fn text(&mut self, delta: &str) {
         if self.text.is_none() {
             self.on_item(
                 "output_item.added",
@@ -219,31 +228,29 @@ impl Events {
         }
         self.text.get_or_insert_default().push_str(delta);
         self.on_item("output_text.delta", json!({"delta": delta, "logprobs": []}));
-        if let Some((reason, usage)) = ending {
-            let text = self.text.take().unwrap_or_default();
+    }
+
+    fn end_text(&mut self) {
+        if let Some(text) = self.text.take() {
             self.on_item("output_text.done", json!({"text": text, "logprobs": []}));
             self.on_item("content_part.done", json!({"part": part(&text)}));
-            self.response.end(reason, usage);
             self.finish(self.response.message(Some(&text)));
         }
     }
 
-    fn call(&mut self, call: &ToolCall, (reason, usage): (FinishReason, Usage)) {
+    fn call(&mut self, call: &ToolCall) {
         let arguments = &call.function.arguments;
-        self.on_item(
-            "output_item.added",
-            json!({"item": self.response.call(call, "")}),
-        );
+        let mut item = self.response.call(call, "");
+        item["status"] = "in_progress".into();
+        self.on_item("output_item.added", json!({"item": item}));
         self.on_item("function_call_arguments.delta", json!({"delta": arguments}));
         self.on_item("function_call_arguments.done", json!(call.function));
-        self.response.end(reason, usage);
         self.finish(self.response.call(call, arguments));
     }
 
     fn finish(&mut self, item: Value) {
         self.on_item("output_item.done", json!({"item": item}));
         self.response.output.push(item);
-        self.tell(self.response.status);
     }
 
     fn tell(&mut self, kind: &str) {

@@ -1,0 +1,268 @@
+//! `model share` and `model unshare`: lets other devices ask a model here. specs/sharing.md.
+
+use crate::activity::Activity;
+use crate::cli::{Grantees, ShareModel};
+use crate::commands::run::row;
+use crate::context::Context;
+use crate::exit::Error;
+use crate::table::Table;
+use crate::terminal::one_line;
+use crate::{grants, output, quantity, whole_file};
+use pocketmesh_api::sharing::LIST_SHARES;
+use pocketmesh_api::submit::COMPILE_PROGRAMS;
+use pocketmesh_api::{JobPrograms, Limits, Model, ModelKind, model::Plan, rules::CHECK_RULES};
+use pocketmesh_node::{home::Size, model_shares, reasons};
+use pocketmesh_sharing::{Audience, Engine, Server, Share, message::OFFERS_MAX};
+use pocketmesh_text::Limit;
+use pocketmesh_types::Hash;
+use std::path::Path;
+
+/// At the default price of jobs, a token of a model with so many weights costs about a nano-credit.
+const WEIGHTS_PER_NANO: u64 = 150_000_000;
+const KEY: Limit = Limit {
+    bytes: 4096,
+    of: "a key",
+    remedy: "name a file that holds only the key",
+};
+
+/// Shares a model, or lists the shares.
+pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
+    let Some(name) = &args.name else {
+        return list(context).await;
+    };
+    crate::commands::daemon::offer(context).await?;
+    let audience = audience(context, &args).await?;
+    let (name, engine) = match &args.from {
+        Some(address) => of_server(context, name, address, &args).await?,
+        None => of_sandbox(context, name, args.price).await?,
+    };
+    let shares = model_shares(&context.dir);
+    if shares.names().iter().filter(|it| **it != name).count() >= OFFERS_MAX {
+        let error = Error::usage(format!("a device shares at most {OFFERS_MAX} models"));
+        return Err(error.advise("`pocketmesh model unshare NAME` makes room"));
+    }
+    let share = Share { engine, audience };
+    shares.write(&name, &share).map_err(grants::unusable)?;
+    let rules = context.client().call(CHECK_RULES, ()).await?;
+    list(context).await?;
+    explain(context, &name, &share)?;
+    if let Some(pause) = rules.paused {
+        output::note(row("paused", reasons::line(&pause)));
+    }
+    Ok(())
+}
+
+/// Ends a share and its answers. This needs no daemon.
+pub async fn unshare(context: &Context, name: &str) -> Result<(), Error> {
+    let shares = model_shares(&context.dir);
+    let name = plain_name(name);
+    if !shares.names().contains(&name) {
+        let error = Error::usage(format!("`{}` is not shared here", one_line(&name)));
+        return Err(error.advise(format!("see `{} model share`", context.program)));
+    }
+    shares.withdraw(&name).map_err(grants::unusable)?;
+    grants::apply(context).await?;
+    context.note(format!("`{name}` is no longer shared"));
+    Ok(())
+}
+
+/// Ends the share of an own model that was removed.
+pub async fn on_removed(context: &Context, name: &str) -> Result<(), Error> {
+    match model_shares(&context.dir).read().get(&plain_name(name)) {
+        Some(share) if share.server().is_none() => unshare(context, name).await,
+        _ => Ok(()),
+    }
+}
+
+async fn list(context: &Context) -> Result<(), Error> {
+    let shares = context.client().call(LIST_SHARES, ()).await?;
+    if context.json {
+        return output::json(&shares);
+    }
+    if shares.is_empty() {
+        let program = &context.program;
+        context.note(format!(
+            "no model is shared: see `{program} model share --help`"
+        ));
+        return Ok(());
+    }
+    let mut table = Table::new(&["model", "shared with", "runs in", ">requests", ">tokens"]);
+    for share in shares {
+        table.row([
+            share.name,
+            one_line(&share.audience),
+            share.server.unwrap_or_else(|| "the sandbox".into()),
+            share.requests.to_string(),
+            quantity::grouped(share.tokens),
+        ]);
+    }
+    output::text(table.to_string())
+}
+
+async fn audience(context: &Context, args: &ShareModel) -> Result<Audience, Error> {
+    let audience = if !args.with.is_empty() {
+        let named = Grantees {
+            names: args.with.clone(),
+            all: false,
+            remove: false,
+            yes: true,
+        };
+        Audience::Named(grants::chosen(context, &named).await?)
+    } else if context.is_in_closed_mesh() && !args.fleet {
+        Audience::Members
+    } else if args.mesh {
+        Audience::Everybody
+    } else {
+        Audience::Fleet
+    };
+    if audience != Audience::Fleet && context.home()?.config().provide.private {
+        let error = Error::usage("this device is private, and serves only its fleet");
+        return Err(error.advise(format!(
+            "add --fleet, or run `{} config set provide.private false`",
+            context.program
+        )));
+    }
+    Ok(audience)
+}
+
+async fn of_sandbox(
+    context: &Context,
+    name: &str,
+    price: Option<u64>,
+) -> Result<(String, Engine), Error> {
+    let client = context.client();
+    let model = client.model(name, None).await?;
+    check_runnable(context, &model)?;
+    let programs = JobPrograms {
+        program: model.description.kind.program().id(),
+        reduce: None,
+        check: None,
+        limits: Limits::default(),
+    };
+    let activity = Activity::new(context, &[]);
+    activity.show("compiling the model's program, so that no asker waits for that");
+    activity
+        .wait_for(client.call(COMPILE_PROGRAMS, &programs))
+        .await?;
+    let engine = Engine::Sandbox {
+        file: model.blob,
+        price: price.unwrap_or(model.description.parameters.div_ceil(WEIGHTS_PER_NANO)),
+    };
+    Ok((model.name, engine))
+}
+
+fn check_runnable(context: &Context, model: &Model) -> Result<(), Error> {
+    let home = context.home()?;
+    let provide = &home.config().provide;
+    let set = format!("run `{} config set", context.program);
+    let memory = Plan::new(model, 1).memory();
+    let (why, advice) = if model.description.kind == ModelKind::Classify {
+        let why = "only models for text can be shared";
+        (why.into(), "`classify` runs as a job on any device".into())
+    } else if let Some(advice) = model.renewal() {
+        let why = "an earlier release has added this model";
+        (why.into(), advice.into())
+    } else if !provide.enabled {
+        let why = "this device runs nothing for other devices";
+        (why.into(), format!("{set} provide.enabled true`"))
+    } else if memory > provide.memory() {
+        let why = format!(
+            "the model needs {}, more than this device gives",
+            Size(memory)
+        );
+        let enough = Plan::longest(model).memory() >> 20;
+        (why, format!("{set} provide.memory {enough}MiB`"))
+    } else {
+        return Ok(());
+    };
+    Err(Error::usage(why).advise(advice))
+}
+
+async fn of_server(
+    context: &Context,
+    given: &str,
+    address: &str,
+    args: &ShareModel,
+) -> Result<(String, Engine), Error> {
+    let name = plain_name(given);
+    Model::check_name(&name).map_err(Error::usage)?;
+    let mut server = Server {
+        url: Server::base_url(address).map_err(Error::usage)?,
+        key: args.key_file.as_deref().map(read_key).transpose()?,
+        model: String::new(),
+        kind: if args.embeddings {
+            ModelKind::Embed
+        } else {
+            ModelKind::Generate
+        },
+        label: Hash::default(),
+        parallel: args.parallel,
+        max_tokens: args.max_tokens,
+    };
+    let listed = server.models().await;
+    let listed = listed.map_err(|error| Error::failed(error).at(&server.url))?;
+    server.model = pick(listed, given, args.model.as_deref())?;
+    let me = context.home()?.seed().map_err(Error::failed)?.peer();
+    server.label = match &args.label {
+        Some(label) => Hash::of_parts("pocketmesh model label 1", &[label.as_bytes()]),
+        None => {
+            let parts = [&me.0, name.as_bytes(), server.model.as_bytes()];
+            Hash::of_parts("pocketmesh unlabelled model 1", &parts)
+        }
+    };
+    Ok((name, Engine::Server(server)))
+}
+
+/// Servers have names such as `qwen3:8b` and `Qwen/Qwen3-8B`.
+fn plain_name(name: &str) -> String {
+    let last = Model::untagged(name).rsplit('/').next().unwrap_or(name);
+    last.to_lowercase().replace(':', "-")
+}
+
+/// The server's model of the wanted name, or else its only one.
+fn pick(listed: Vec<String>, name: &str, wanted: Option<&str>) -> Result<String, Error> {
+    let name = wanted.unwrap_or(name);
+    let mut models = listed.iter();
+    let found = models.find(|it| Model::untagged(it) == Model::untagged(name));
+    match (found, &listed[..]) {
+        (Some(model), _) => Ok(model.clone()),
+        (None, [only]) if wanted.is_none() => Ok(only.clone()),
+        (None, []) => Err(Error::failed("the server lists no model: load one there")),
+        (None, _) => Err(Error::usage(one_line(&format!(
+            "the server has no model `{name}`: choose one of these with --model: {:.600}",
+            listed.join(", ")
+        )))),
+    }
+}
+
+fn read_key(path: &Path) -> Result<String, Error> {
+    let bytes = whole_file::read("the key", path, KEY)?;
+    let text = pocketmesh_text::clean(&bytes).unwrap_or_default();
+    let key = text.trim();
+    if key.is_empty() || !key.chars().all(|c| c.is_ascii_graphic()) {
+        return Err(Error::usage(format!("{} is no key", path.display())).advise(KEY.remedy));
+    }
+    Ok(key.into())
+}
+
+fn explain(context: &Context, name: &str, share: &Share) -> Result<(), Error> {
+    if let Some(server) = share.server() {
+        let text = format!(
+            "its model `{}` gets their text, in up to {} at once; it runs outside the sandbox, and \
+             its answers are gifts",
+            one_line(&server.model),
+            quantity::count(server.parallel.into(), "request")
+        );
+        context.note(row("server", text));
+    } else {
+        let cores = context.home()?.config().provide.cores();
+        let cores = quantity::count(cores.into(), "core");
+        context.note(row("uses", format!("{cores}; `provide.cores` sets that")));
+        if share.audience != Audience::Fleet {
+            context.note(row("price", super::shared::price(share.price())));
+        }
+    }
+    let next = format!("others run `pocketmesh model use {name}`; `model unshare {name}` ends it");
+    context.note(row("next", next));
+    Ok(())
+}

@@ -1,0 +1,224 @@
+//! The models that other devices share: lists them, and lets the owner choose one.
+
+use crate::activity::Activity;
+use crate::commands::run::row;
+use crate::context::Context;
+use crate::exit::Error;
+use crate::table::Table;
+use crate::terminal::one_line;
+use crate::{grants, output, quantity, question};
+use pocketmesh_api::sharing::{
+    Basis, CHOOSE_SHARED, ChooseShared, FORGET_SHARED, ForgetShared, HolderState, LIST_SHARED,
+    ListShared, ModelHolder, SharedModel, Target,
+};
+use pocketmesh_api::{ClientError, Code, Model, ModelKind, model::LIST_MODELS};
+use pocketmesh_node::home::Size;
+
+/// Asks the other devices, unless the `cached` list will do. An older daemon knows of none.
+pub async fn models(context: &Context, cached: bool) -> Result<Vec<SharedModel>, Error> {
+    let activity = Activity::new(context, &[]);
+    if !cached {
+        activity.show_unlogged("asking other devices for their models");
+    }
+    match context
+        .client()
+        .call(LIST_SHARED, ListShared { cached })
+        .await
+    {
+        Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => Ok(Vec::new()),
+        models => Ok(models?),
+    }
+}
+
+/// The model that a command names. A person who names a shared one is asked whether to use it.
+pub async fn target(context: &Context, name: &str, kind: ModelKind) -> Result<Target, Error> {
+    let own = context.client().call(LIST_MODELS, ()).await?;
+    if let Ok(target) = Target::find(&own, &models(context, true).await?, name, kind) {
+        return Ok(target);
+    }
+    let shared = models(context, false).await?;
+    let named = shared
+        .iter()
+        .find(|it| it.kind == kind && it.is_called(name));
+    if let Some((model, terminal)) = named.zip(question::person(context)) {
+        let text = format!(
+            "`{}` runs elsewhere: {}. Use it?",
+            model.name,
+            terms(&model.holders)
+        );
+        if question::ask(&terminal, &text).unwrap_or(false) {
+            return agree(context, model).await.map(Target::Shared);
+        }
+    }
+    Ok(Target::find(&own, &shared, name, kind).map_err(ClientError::Failed)?)
+}
+
+/// `model use`
+pub async fn choose(context: &Context, name: &str, only: &[String]) -> Result<(), Error> {
+    crate::commands::daemon::offer(context).await?;
+    let mut model = find(context, models(context, false).await?, name)?;
+    if only.is_empty() {
+        model.holders.retain(|it| it.state != HolderState::Refuted);
+    } else {
+        let all = model.holders.iter().map(|it| (it.peer, it.name.clone()));
+        let all = grants::Devices::from_iter(all);
+        let mut wanted = grants::Devices::new();
+        for name in only {
+            let found = grants::matching(&all, name);
+            if found.is_empty() {
+                let error = Error::usage(format!("`{}` is no holder of it", one_line(name)));
+                return Err(error.advise(format!("name one of {}", grants::names_of(&all))));
+            }
+            wanted.extend(found);
+        }
+        model.holders.retain(|it| wanted.contains_key(&it.peer));
+    }
+    let model = agree(context, &model).await?;
+    show(context, &model)?;
+    context.note(super::next_step(context, model.kind, &model.name));
+    Ok(())
+}
+
+/// Stops using the chosen model of this whole name. Returns whether there was one.
+pub async fn forget(context: &Context, name: &str) -> Result<bool, Error> {
+    let mut models = models(context, true).await?.into_iter();
+    let Some(SharedModel { id, name, .. }) = models.find(|it| it.is_chosen && it.is_called(name))
+    else {
+        return Ok(false);
+    };
+    let request = ForgetShared { id };
+    context.client().call(FORGET_SHARED, &request).await?;
+    context.note(format!("this device no longer uses the shared `{name}`"));
+    Ok(true)
+}
+
+/// The model of this name, or else the only one whose name contains it.
+pub fn find(
+    context: &Context,
+    mut models: Vec<SharedModel>,
+    name: &str,
+) -> Result<SharedModel, Error> {
+    let part = Model::untagged(name).to_lowercase();
+    let is_whole = models.iter().any(|it| it.name == part);
+    models.retain(|it| it.name == part || !is_whole && it.name.contains(&part));
+    let see = format!("see `{} model list`", context.program);
+    match &models[..] {
+        [model] => Ok(model.clone()),
+        [] => {
+            let error = format!("no device in reach shares `{}` with you", one_line(name));
+            Err(Error::usage(error).advise(see))
+        }
+        [first, second, ..] => Err(Error::usage(format!(
+            "different models fit, such as `{}` and `{}`: {see}",
+            first.name, second.name
+        ))),
+    }
+}
+
+async fn agree(context: &Context, model: &SharedModel) -> Result<SharedModel, Error> {
+    let request = ChooseShared {
+        id: model.id,
+        holders: model.holders.iter().map(|it| it.peer).collect(),
+        price_max: model.holders.iter().map(|it| it.price).max(),
+    };
+    Ok(context.client().call(CHOOSE_SHARED, &request).await?)
+}
+
+pub fn list(context: &Context, models: &[SharedModel]) -> Result<(), Error> {
+    if context.json {
+        return output::json(&models);
+    } else if models.is_empty() {
+        context.note("no device in reach shares a model with you");
+        return Ok(());
+    }
+    let mut table = Table::new(&["shared model", "can", "answers", "chosen", "holders"]);
+    for model in models {
+        let answers = model.file.map_or("unchecked", |_| "replayable");
+        table.row([
+            model.name.clone(),
+            model.kind.name().into(),
+            answers.into(),
+            if model.is_chosen { "yes" } else { "no" }.into(),
+            holders(model),
+        ]);
+    }
+    output::text(table.to_string())?;
+    let has_news = |model: &&SharedModel| model.holders.iter().any(|it| !it.is_chosen);
+    if let Some(model) = models.iter().find(has_news) {
+        context.note(format!(
+            "`{} model use {}` lets its present holders answer and read your prompts",
+            context.program, model.name
+        ));
+    }
+    Ok(())
+}
+
+pub fn show(context: &Context, model: &SharedModel) -> Result<(), Error> {
+    if context.json {
+        return output::json(model);
+    }
+    let mut readers = model.holders.clone();
+    readers.retain(|it| it.is_chosen || !model.is_chosen);
+    let mut rows = vec![
+        ("name", model.name.clone()),
+        ("can", model.kind.name().into()),
+        ("holders", holders(model)),
+        ("terms", terms(&readers)),
+    ];
+    if let Some(file) = model.file {
+        let checks = "signed; a holder of another owner checks them, unless you trust the first";
+        rows.push(("answers", checks.into()));
+        rows.push(("size", format!("{}, at its holders", Size(file.len))));
+        rows.push(("hash", file.id.to_string()));
+    } else {
+        let checks = "unchecked: they come from a server that the holder runs";
+        rows.push(("answers", checks.into()));
+    }
+    let rows = rows.iter().map(|(label, it)| format!("{label:<14}{it}"));
+    output::page(Vec::from_iter(rows).join("\n"))
+}
+
+/// Says what answers rest on, and what they have cost.
+pub fn show_basis(context: &Context, basis: &Basis) {
+    context.note(row("checks", one_line(&basis.summary)));
+    if basis.cost.0 > 0 {
+        let cost = quantity::nano_roughly(basis.cost);
+        context.note(row("cost", format!("{cost} nano-credits")));
+    }
+}
+
+/// What a person is told who waits at this place of a queue.
+pub fn waiting(place: u32) -> String {
+    match place {
+        0 => "waiting for an answer".into(),
+        _ => format!("waiting at place {place} of the model's queue"),
+    }
+}
+
+pub fn price(nano: u64) -> String {
+    format!("{} for each token", quantity::count(nano, "nano-credit"))
+}
+
+fn holders(model: &SharedModel) -> String {
+    let holders = model.holders.iter().map(|holder| {
+        let note = match holder.state {
+            HolderState::Refuted => " (gave a wrong answer)",
+            _ if model.is_chosen && !holder.is_chosen => " (not chosen)",
+            HolderState::Free => "",
+            HolderState::Busy => " (busy)",
+            HolderState::Paused => " (paused)",
+            HolderState::Away => " (away)",
+        };
+        format!("{}{note}", holder.name)
+    });
+    one_line(&Vec::from_iter(holders).join(", "))
+}
+
+fn terms(holders: &[ModelHolder]) -> String {
+    let names = Vec::from_iter(holders.iter().map(|it| one_line(&it.name))).join(", ");
+    let cost = match holders.iter().map(|it| it.price).max() {
+        None | Some(0) => "it is free".into(),
+        Some(nano) => format!("a holder that answers or checks gets up to {}", price(nano)),
+    };
+    format!("{names} can read your prompts and the answers; {cost}")
+}

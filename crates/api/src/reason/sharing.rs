@@ -1,0 +1,18 @@
+//! Why a shared model does not answer.
+
+use super::declare;
+
+declare! {
+    CONSENT_VOID = "consent_void":
+        "a model is not shared, because your consent to that is damaged or a copy",
+        "share it again with `pocketmesh model share NAME`, or run `model unshare NAME`";
+    SHARE_FAILING = "share_failing":
+        "a model that you share cannot answer, for the cause that the message names",
+        "remove that cause, or run `pocketmesh model unshare NAME`";
+    CHOICES_DAMAGED = "choices_damaged":
+        "the list of the shared models that you use is damaged",
+        "remove sharing/chosen.json, and run `pocketmesh model use NAME` again";
+    HOLDER_REFUTED = "holder_refuted":
+        "a holder of a shared model gave a wrong answer, and is no longer asked",
+        "tell its owner; `pocketmesh model use NAME` drops the holder and this warning";
+}

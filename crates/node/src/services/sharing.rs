@@ -1,0 +1,146 @@
+//! Shared models: puts `pocketmesh-sharing` under the owner's rules. specs/sharing.md.
+
+pub mod entries;
+mod handlers;
+mod host;
+
+use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::on_disk};
+use futures::{FutureExt, future::BoxFuture};
+use host::Host;
+use pocketmesh_api::{Answer, Api, reason};
+use pocketmesh_device::Reason;
+use pocketmesh_protocol::Input;
+use pocketmesh_sharing::{Asker, Holder, Permission, Policy, Shares};
+use pocketmesh_types::Service as Metered;
+use std::{path::Path, sync::Arc};
+use tokio::task::JoinSet;
+use tokio_util::compat::FuturesAsyncReadCompatExt;
+
+/// An asker's questions, and the streams on which it compares holders. Each may hold 1 MiB.
+const STREAMS: StreamLimits = StreamLimits {
+    per_peer: 48,
+    total: 256,
+};
+
+/// The consents in a data folder. Only the command line writes them.
+pub fn model_shares(data_folder: &Path) -> Shares {
+    Shares::new(&entries::FOLDER.path(data_folder))
+}
+
+/// This device as a holder of models, and as an asker.
+pub struct Sharing {
+    sides: Arc<Sides>,
+    shares: Shares,
+    tasks: JoinSet<()>,
+}
+
+struct Sides {
+    host: Arc<Host>,
+    holder: Holder,
+    asker: Arc<Asker>,
+}
+
+impl Sharing {
+    pub fn new(context: Context) -> Self {
+        let folder = context.path(entries::FOLDER);
+        let key = Arc::clone(&context.key);
+        let host = Arc::new(Host::new(context));
+        let sides = Sides {
+            holder: Holder::new(host.clone(), key),
+            asker: Arc::new(Asker::new(host.clone(), &folder)),
+            host,
+        };
+        Self {
+            sides: Arc::new(sides),
+            shares: Shares::new(&folder),
+            tasks: JoinSet::new(),
+        }
+    }
+}
+
+impl Service for Sharing {
+    fn declaration() -> Declaration {
+        Declaration {
+            name: "models",
+            entries: entries::ALL,
+            reasons: reason::sharing::ALL,
+            protocol: Metered::Model.name(),
+            streams: STREAMS,
+        }
+    }
+
+    fn register(&self, api: &mut Api) {
+        self.sides.host.lend(api.local());
+        handlers::register(api, &self.sides);
+    }
+
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<Input> {
+        let slots = rules.peer.capacity().slots();
+        let (_, running) = rules.peer.load();
+        let permission = match rules.pause {
+            // A server is one of the other programs whose load these two rules measure.
+            None | Some(Reason::CpuBusy | Reason::MemoryPressure) => Permission::Open,
+            Some(Reason::Finish) => Permission::Finishing,
+            Some(_) => Permission::Paused,
+        };
+        let policy = Policy {
+            shares: self.shares.read(),
+            sandbox: if slots > 0 {
+                permission
+            } else {
+                Permission::Paused
+            },
+            servers: permission,
+            memory: rules.config.provide.memory(),
+            are_cores_taken: running >= slots.into(),
+        };
+        let is_sought = !policy.shares.is_empty();
+        if self.sides.holder.enforce(policy) {
+            while self.tasks.try_join_next().is_some() {}
+            let host = Arc::clone(&self.sides.host);
+            self.tasks.spawn(host.announce(is_sought));
+        }
+        None
+    }
+
+    fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
+        let sides = Arc::clone(&self.sides);
+        Box::pin(async move {
+            let asker = stream.peer();
+            if let Err(error) = sides.holder.serve(asker, Box::new(stream.compat())).await {
+                tracing::trace!(asker = %asker.short(), %error, "an asker has left");
+            }
+        })
+    }
+
+    fn activity(&self) -> Activity {
+        let engagements = self.sides.holder.engagements();
+        let mut partners = self.sides.asker.partners();
+        let needs_network = !partners.is_empty() || self.sides.asker.is_searching();
+        partners.extend(engagements.iter().map(|it| it.client));
+        Activity {
+            partners,
+            engagements,
+            needs_network,
+            needs_seclusion: false,
+        }
+    }
+
+    fn health(&self) -> BoxFuture<'static, Answer<Health>> {
+        let sides = Arc::clone(&self.sides);
+        let shares = self.shares.clone();
+        let check = async move {
+            let mut health = Health::default();
+            if on_disk(move || shares.read().len() < shares.names().len()).await? {
+                health
+                    .warnings
+                    .push(reason::sharing::CONSENT_VOID.finding());
+            }
+            health.warnings.extend(sides.holder.problems().await);
+            health.warnings.extend(sides.asker.problems().await);
+            Ok(health)
+        };
+        check.boxed()
+    }
+}

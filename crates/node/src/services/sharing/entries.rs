@@ -1,0 +1,31 @@
+//! What shared models keep in the data folder.
+
+use crate::home::layout::{Backup, Check, Entry, Quota, Restore};
+use pocketmesh_api::reason::sharing as reason;
+use pocketmesh_sharing::{Choices, Shares};
+
+pub const ALL: &[Entry] = &[FOLDER];
+
+/// The owner may withdraw a share or a choice after a backup.
+pub const FOLDER: Entry = Entry {
+    name: "sharing/",
+    contents: "the models that you share or use, and the receipts of recent answers",
+    bound: "about 64 MiB ([shared models](sharing.md))",
+    quota: Quota::Own,
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh model share` shares a model again, and `model use` chooses one",
+    },
+    restore: Restore::Kept,
+    checks: &[
+        Check {
+            files: "sharing/shares/*",
+            read: |path| Shares::read_file(path).map(drop),
+            remedy: reason::CONSENT_VOID.remedy(),
+        },
+        Check {
+            files: "sharing/chosen.json",
+            read: Choices::check_file,
+            remedy: reason::CHOICES_DAMAGED.remedy(),
+        },
+    ],
+};

@@ -1,0 +1,219 @@
+//! Finds shared models, and lets their holders answer. specs/sharing.md §4.
+
+mod catalogue;
+mod choices;
+mod exchange;
+mod live;
+mod receipts;
+mod round;
+mod routing;
+
+pub use choices::Choices;
+pub use receipts::Receipt;
+
+use crate::Host;
+use crate::message::{DEFAULTS_BYTES_MAX, INPUT_BYTES_MAX, Question};
+use catalogue::Catalogue;
+use choices::Choice;
+use futures::{FutureExt, StreamExt, stream, stream::BoxStream};
+use live::Live;
+use pocketmesh_api::sharing::{AnswerOf, AskShared, AskUpdate, ChooseShared, SharedModel};
+use pocketmesh_api::{Answer, Code, Failure, Finding, Refusal};
+use pocketmesh_types::{Hash, PeerId};
+use receipts::Receipts;
+use round::Round;
+use routing::Router;
+use std::{path::Path, sync::Arc};
+use tokio::sync::mpsc;
+
+/// A batch has this many questions for each holder if it can, so that all end together. *Guess*.
+const QUESTIONS_PER_HOLDER: usize = 4;
+/// How far a batch runs ahead of its slowest answer, in questions.
+const WINDOW: usize = 64;
+
+/// This device as the user of other devices' models.
+pub struct Asker {
+    host: Arc<dyn Host>,
+    choices: Choices,
+    catalogue: Catalogue,
+    router: Router,
+    receipts: Receipts,
+}
+
+/// The lines of a request that go to one holder together.
+struct Part {
+    /// The number of its first line.
+    first: u64,
+    question: Question,
+}
+
+impl Asker {
+    /// `folder` is that of the service. It is created when a model is chosen.
+    pub fn new(host: Arc<dyn Host>, folder: &Path) -> Self {
+        Self {
+            choices: Choices::new(folder),
+            catalogue: Catalogue::new(Arc::clone(&host)),
+            router: Router::new(Arc::clone(&host)),
+            receipts: Receipts::new(folder),
+            host,
+        }
+    }
+
+    /// The chosen models, and those that were offered at the last search, or at a new one.
+    pub async fn list(&self, searches: bool) -> Answer<Vec<SharedModel>> {
+        // Damage must not keep the owner's own models from answering. `problems` names it.
+        let chosen = self.choices.read().await.unwrap_or_default();
+        if searches {
+            self.catalogue.search(&chosen).await;
+        }
+        self.catalogue.list(&chosen).await
+    }
+
+    pub async fn choose(&self, request: ChooseShared) -> Answer<SharedModel> {
+        let chosen = self.choices.read().await?;
+        let choice = self.catalogue.choice(&request, &chosen).await?;
+        self.choices.add(choice).await?;
+        let mut models = self.list(false).await?.into_iter();
+        let model = models.find(|model| model.id == request.id);
+        model.ok_or_else(choices::not_chosen)
+    }
+
+    pub async fn forget(&self, model: Hash) -> Answer<()> {
+        self.choices.remove(model).await
+    }
+
+    pub async fn receipt(&self, answer: AnswerOf) -> Answer<Receipt> {
+        self.receipts.find(answer).await
+    }
+
+    pub async fn problems(&self) -> Vec<Finding> {
+        self.choices.problems().await
+    }
+
+    /// The holders that are being asked, or were a moment ago.
+    pub fn partners(&self) -> Vec<PeerId> {
+        self.router.partners()
+    }
+
+    pub fn is_searching(&self) -> bool {
+        self.catalogue.is_searching()
+    }
+
+    /// Answers the lines in their order. Dropping the stream cancels all its questions.
+    pub async fn ask(self: Arc<Self>, request: AskShared) -> Answer<BoxStream<'static, AskUpdate>> {
+        let choice = self.choices.get(request.model).await?;
+        let parts = split(&request, &choice)?;
+        let (updates, mut received) = mpsc::channel(1);
+        let work = async move {
+            if let Err(error) = self.answer_all(request, parts, &updates).await {
+                let _ = updates.send(AskUpdate::Failed { error }).await;
+            }
+        };
+        let work = work.boxed().into_stream().flat_map(|()| stream::empty());
+        let received = stream::poll_fn(move |context| received.poll_recv(context));
+        Ok(stream::select(received, work).boxed())
+    }
+
+    async fn answer_all(
+        self: Arc<Self>,
+        request: AskShared,
+        parts: Vec<Part>,
+        updates: &mpsc::Sender<AskUpdate>,
+    ) -> Answer<()> {
+        let request = Arc::new(request);
+        let is_single = parts.len() == 1;
+        let answer = move |part| {
+            let this = Arc::clone(&self);
+            let request = Arc::clone(&request);
+            let updates = updates.clone();
+            let work = async move {
+                let live = Live::new(request.stream && request.lines.len() == 1);
+                tokio::select! {
+                    answered = this.answer(&request, part, &live) => answered,
+                    never = live.report(&updates), if is_single => match never {},
+                }
+            };
+            // In a task, so that a caller that stops reading blocks no queue. The handle cancels it.
+            let (work, handle) = work.remote_handle();
+            pocketmesh_io::spawn(work);
+            handle
+        };
+        let mut answers = stream::iter(parts).map(answer).buffered(WINDOW).boxed();
+        while let Some(answered) = answers.next().await {
+            // The receiver is dropped only together with this future.
+            let _ = updates.send(answered?).await;
+        }
+        Ok(())
+    }
+
+    async fn answer(&self, request: &AskShared, part: Part, live: &Live) -> Answer<AskUpdate> {
+        let ticket = self.router.enqueue(request);
+        let parallel = self.choices.get(request.model).await?.parallel();
+        // One more question waits at each holder.
+        ticket
+            .turn(parallel, |place| live.set_place(place + 1))
+            .await;
+        // Meanwhile, the owner may have changed the choice, or a holder may have been refuted.
+        let choice = self.choices.get(request.model).await?;
+        let fleet_only = request.fleet_only == Some(true);
+        let route = self.router.route(&choice, &part.question, fleet_only);
+        let round = Round {
+            route: route.await,
+            choice: &choice,
+            question: &part.question,
+            receipts: &self.receipts,
+            live,
+        };
+        let verdict = round.run().await?;
+        for vote in verdict.refuted() {
+            let proof = self.receipts.keep_disputed(round.receipt(vote)).await;
+            self.choices.refute(request.model, vote.peer(), proof).await;
+        }
+        let receipt = round.receipt(&verdict.answer);
+        self.receipts.keep(request.job, part.first, receipt).await;
+        for delivery in verdict.deliveries() {
+            self.host.on_received(delivery).await;
+        }
+        Ok(verdict.into_update())
+    }
+}
+
+fn split(request: &AskShared, choice: &Choice) -> Answer<Vec<Part>> {
+    if request.lines.is_empty() {
+        return Err(Refusal::EmptyInput.into());
+    }
+    if request.defaults.as_ref().map_or(0, String::len) > DEFAULTS_BYTES_MAX {
+        let message = "the options for all lines have more than 8 KiB: put them into the lines";
+        return Err(Failure::new(Code::TooLarge, message));
+    }
+    let even = request.lines.len() / (QUESTIONS_PER_HOLDER * choice.holders.len().max(1));
+    let lines_max = even.clamp(1, choice.model.lines_max()) as u64;
+    let mut parts: Vec<Part> = Vec::new();
+    for (index, line) in (0..).zip(&request.lines) {
+        let number = request.first.saturating_add(index);
+        // In JSON, a line can end only between two tokens.
+        let line = line.trim_end().replace(['\n', '\r'], " ") + "\n";
+        if line.len() > INPUT_BYTES_MAX {
+            let message = "a prompt or a text for a shared model has at most 1 MiB: shorten it";
+            return Err(Failure::new(Code::TooLarge, message));
+        }
+        let has_room = |part: &&mut Part| {
+            number - part.first < lines_max
+                && part.question.input.len() + line.len() <= INPUT_BYTES_MAX
+        };
+        match parts.last_mut().filter(has_room) {
+            Some(part) => part.question.input += &line,
+            None => parts.push(Part {
+                first: number,
+                question: Question {
+                    model: request.model,
+                    input: line,
+                    defaults: request.defaults.clone(),
+                    price_max: 0,
+                    wants_output: true,
+                },
+            }),
+        }
+    }
+    Ok(parts)
+}

@@ -1,0 +1,214 @@
+//! The models that other devices offer to this one, and a unique name for each.
+
+use super::choices::{Choice, Terms};
+use super::exchange;
+use crate::Host;
+use crate::message::{FRAMING, Identity, Offer};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use pocketmesh_api::sharing::{ChooseShared, HolderState, ModelHolder, SharedModel};
+use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_io::Framed;
+use pocketmesh_types::PeerId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::{sync::Arc, time::Duration};
+use tokio::time::timeout;
+
+/// Time to reach a holder behind a router. A person waits for the list.
+const OFFERS_WITHIN: Duration = Duration::from_secs(12);
+/// The peers that one search asks, besides chosen holders.
+const PEERS_MAX: usize = 256;
+
+pub struct Catalogue {
+    host: Arc<dyn Host>,
+    /// The result of the last search.
+    listings: Mutex<Vec<Listing>>,
+    /// Each search holds a clone.
+    searches: Arc<()>,
+}
+
+#[derive(Clone)]
+struct Listing {
+    peer: PeerId,
+    holder: String,
+    offer: Offer,
+}
+
+impl Catalogue {
+    pub fn new(host: Arc<dyn Host>) -> Self {
+        Self {
+            host,
+            listings: Mutex::default(),
+            searches: Arc::default(),
+        }
+    }
+
+    pub fn is_searching(&self) -> bool {
+        Arc::strong_count(&self.searches) > 1
+    }
+
+    pub async fn search(&self, chosen: &[Choice]) {
+        let _search = Arc::clone(&self.searches);
+        let mut peers = BTreeSet::from_iter(self.host.search().await.into_iter().take(PEERS_MAX));
+        peers.extend(chosen.iter().flat_map(|choice| choice.holders.keys()));
+        let listings = join_all(peers.into_iter().map(|peer| self.listings_of(peer))).await;
+        *self.listings.lock() = listings.concat();
+    }
+
+    async fn listings_of(&self, peer: PeerId) -> Vec<Listing> {
+        let ask = async {
+            let mut stream = Framed::new(self.host.open(peer).await?, FRAMING);
+            exchange::offers(&mut stream).await
+        };
+        let Ok(Ok(offers)) = timeout(OFFERS_WITHIN, ask).await else {
+            return Vec::new();
+        };
+        let holder = self.host.standing(peer).await.name;
+        let listings = offers.into_iter().map(|offer| Listing {
+            peer,
+            holder: holder.clone(),
+            offer,
+        });
+        listings.collect()
+    }
+
+    pub async fn list(&self, chosen: &[Choice]) -> Answer<Vec<SharedModel>> {
+        let mut models = Vec::from_iter(chosen.iter().map(chosen_model));
+        for listing in self.listings.lock().iter() {
+            let id = listing.offer.model.id();
+            let index = models.iter().position(|it| it.id == id).unwrap_or_else(|| {
+                models.push(model(&listing.offer.name, &listing.offer.model));
+                models.len() - 1
+            });
+            add_holder(&mut models[index], listing);
+        }
+        if !models.is_empty() {
+            let own = self.host.models().await?.into_iter().map(|it| it.name);
+            make_names_unique(&mut models, own.collect());
+        }
+        models.sort_by_key(|it| (!it.is_default, !it.is_chosen, it.name.clone()));
+        Ok(models)
+    }
+
+    /// What the owner agrees to with this request.
+    pub async fn choice(&self, request: &ChooseShared, chosen: &[Choice]) -> Answer<Choice> {
+        let earlier = chosen.iter().find(|it| it.model.id() == request.id);
+        let mut identity = earlier.map(|it| it.model);
+        let mut holders = earlier.map(|it| it.holders.clone()).unwrap_or_default();
+        let listings = self.listings.lock().clone();
+        for listing in listings.into_iter().rev() {
+            if listing.offer.model.id() == request.id {
+                identity = Some(listing.offer.model);
+                holders.insert(listing.peer, listing.into_terms());
+            }
+        }
+        holders.retain(|_, terms| request.price_max.is_none_or(|max| terms.price <= max));
+        let wanted = request.holders.iter();
+        let holders: Option<BTreeMap<_, _>> = wanted
+            .map(|peer| Some((*peer, holders.get(peer)?.clone())))
+            .collect();
+        let mut listed = self.list(chosen).await?.into_iter();
+        let name = listed.find(|it| it.id == request.id).map(|it| it.name);
+        let holders = holders.filter(|holders| !holders.is_empty());
+        let (Some(name), Some(model), Some(holders)) = (name, identity, holders) else {
+            let message =
+                "these devices do not offer it at that price: see `pocketmesh model list`";
+            return Err(Failure::new(Code::NotFound, message));
+        };
+        // If an own model is removed later, this one must not take its place unasked.
+        let own = self.host.models().await?;
+        let is_default = own.iter().all(|it| it.description.kind != model.kind);
+        Ok(Choice {
+            name,
+            model,
+            is_default,
+            holders,
+        })
+    }
+}
+
+impl Listing {
+    fn into_terms(self) -> Terms {
+        Terms {
+            name: self.holder,
+            price: self.offer.price,
+            parallel: self.offer.parallel,
+            refuted: None,
+        }
+    }
+}
+
+fn model(name: &str, identity: &Identity) -> SharedModel {
+    SharedModel {
+        name: name.into(),
+        id: identity.id(),
+        kind: identity.kind,
+        file: identity.file(),
+        context: identity.context,
+        dimensions: identity.dimensions,
+        is_chosen: false,
+        is_default: false,
+        holders: Vec::new(),
+    }
+}
+
+fn chosen_model(choice: &Choice) -> SharedModel {
+    let holders = choice.holders.iter().map(|(&peer, terms)| ModelHolder {
+        peer,
+        name: terms.name.clone(),
+        state: match terms.refuted {
+            Some(_) => HolderState::Refuted,
+            None => HolderState::Away,
+        },
+        price: terms.price,
+        is_chosen: terms.refuted.is_none(),
+    });
+    SharedModel {
+        is_chosen: true,
+        is_default: choice.is_default,
+        holders: holders.collect(),
+        ..model(&choice.name, &choice.model)
+    }
+}
+
+/// If a holder offers a model under two names, its first offer counts.
+fn add_holder(model: &mut SharedModel, listing: &Listing) {
+    let offer = &listing.offer;
+    let holder = ModelHolder {
+        peer: listing.peer,
+        name: listing.holder.clone(),
+        state: if offer.is_paused {
+            HolderState::Paused
+        } else if offer.load >= offer.parallel {
+            HolderState::Busy
+        } else {
+            HolderState::Free
+        },
+        price: offer.price,
+        is_chosen: false,
+    };
+    match model.holders.iter_mut().find(|it| it.peer == holder.peer) {
+        Some(known) if known.state == HolderState::Away => {
+            *known = ModelHolder {
+                is_chosen: holder.price <= known.price,
+                ..holder
+            };
+        }
+        Some(_) => {}
+        None => model.holders.push(holder),
+    }
+    model.holders.sort_by(|a, b| a.name.cmp(&b.name));
+}
+
+/// Own models keep their names, and then chosen ones. Rivals among the rest all get a suffix.
+fn make_names_unique(models: &mut [SharedModel], own: BTreeSet<String>) {
+    let mut bearers = BTreeMap::<String, usize>::new();
+    for model in models.iter() {
+        *bearers.entry(model.name.clone()).or_default() += 1;
+    }
+    for model in models {
+        if own.contains(&model.name) || !model.is_chosen && bearers[&model.name] > 1 {
+            model.name = format!("{}@{:.12}", model.name, model.id.to_string());
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! How far an answer is. The engine writes here, so a slow asker never keeps it waiting.
+
+use crate::message::{HEARTBEAT, Reply};
+use pocketmesh_io::Framed;
+use std::{io, time::Duration};
+use tokio::{
+    io::AsyncReadExt,
+    sync::watch,
+    time::{Instant, timeout, timeout_at},
+};
+
+/// Tokens share a packet if they come faster than this, because its headers outweigh them.
+const PACE: Duration = Duration::from_millis(100);
+const PIECE_BYTES: usize = 16 << 10;
+
+/// Clones share all state.
+#[derive(Clone, Default)]
+pub struct Progress(watch::Sender<State>);
+
+#[derive(Default)]
+struct State {
+    place: u32,
+    output: Vec<u8>,
+    is_finished: bool,
+}
+
+impl Progress {
+    pub fn set_place(&self, place: u32) {
+        self.0.send_modify(|state| state.place = place);
+    }
+
+    /// Replaces the output from `offset` on.
+    pub fn write(&self, offset: usize, bytes: &[u8]) {
+        self.0.send_modify(|state| {
+            state.place = 0;
+            state.output.truncate(offset);
+            state.output.extend(bytes);
+        });
+    }
+
+    pub fn add_line(&self, line: &str) {
+        self.0
+            .send_modify(|state| state.output.extend(line.bytes().chain([b'\n'])));
+    }
+
+    pub fn finish(&self) {
+        self.0.send_modify(|state| state.is_finished = true);
+    }
+
+    pub fn output(&self) -> Vec<u8> {
+        self.0.borrow().output.clone()
+    }
+
+    /// Tells the asker until all is finished and sent. Fails as soon as the asker has left.
+    pub async fn report(&self, stream: &mut Framed, with_output: bool) -> io::Result<()> {
+        let mut states = self.0.subscribe();
+        let mut told = State::default();
+        loop {
+            let is_news = |now: &State| {
+                now.is_finished
+                    || now.place != told.place
+                    || with_output && now.output.len() > told.output.len()
+            };
+            let news = async { drop(timeout(HEARTBEAT, states.wait_for(is_news)).await) };
+            tokio::select! {
+                () = news => {}
+                _ = stream.get_mut().read_u8() => return Err(io::ErrorKind::BrokenPipe.into()),
+            }
+            let next = Instant::now() + PACE;
+            let replies = told.catch_up(&states.borrow(), with_output);
+            for reply in replies {
+                stream.send(&reply).await?;
+            }
+            if told.is_finished {
+                return Ok(());
+            } else if !told.output.is_empty() {
+                drop(timeout_at(next, states.wait_for(|now| now.is_finished)).await);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Returns the messages that turn this state into the other. There is always one.
+    fn catch_up(&mut self, now: &Self, with_output: bool) -> Vec<Reply> {
+        let mut replies = Vec::new();
+        if with_output {
+            let pairs = self.output.iter().zip(&now.output);
+            let same = pairs.take_while(|(old, new)| old == new).count();
+            self.output.truncate(same);
+            for piece in now.output[same..].chunks(PIECE_BYTES) {
+                let offset = self.output.len() as u32;
+                replies.push(Reply::Output(offset, piece.to_vec().into()));
+                self.output.extend(piece);
+            }
+        }
+        if replies.is_empty() || self.place != now.place {
+            replies.insert(0, Reply::Place(now.place));
+        }
+        self.place = now.place;
+        self.is_finished = now.is_finished;
+        replies
+    }
+}

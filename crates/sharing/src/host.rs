@@ -1,0 +1,129 @@
+//! What holders and askers need of the daemon.
+
+use crate::message::Execution;
+use pocketmesh_api::{Answer, Builtin, Failure, Model, SubmitJob};
+use pocketmesh_io::BoxStream;
+use pocketmesh_types::{
+    Hash, JobSpec, Output, PeerId, PerGib, Policy, Prefix, Price, ProfileId, Tree, UnixTime,
+    tree::File,
+};
+use std::{collections::BTreeSet, io};
+
+/// The daemon.
+#[async_trait::async_trait]
+pub trait Host: Send + Sync + 'static {
+    /// Dials a peer if necessary, and opens a stream to its [`Holder`](crate::Holder).
+    async fn open(&self, peer: PeerId) -> io::Result<BoxStream>;
+
+    /// The peers that may share a model.
+    async fn search(&self) -> BTreeSet<PeerId>;
+
+    async fn standing(&self, peer: PeerId) -> Standing;
+
+    /// The owner's named models.
+    async fn models(&self) -> Answer<Vec<Model>>;
+
+    /// Runs a task in the sandbox. Dropping the future stops it.
+    async fn run(&self, task: Task) -> Answer<Ran>;
+
+    /// Bills an asker.
+    async fn on_served(&self, delivery: Delivery);
+
+    /// Pays a holder.
+    async fn on_received(&self, delivery: Delivery);
+}
+
+/// What this device knows of a peer.
+#[derive(Debug, Clone, Default)]
+pub struct Standing {
+    pub name: String,
+    /// Its owner in a closed mesh, or else the prefix of its address if that is public.
+    pub owner: Option<Prefix>,
+    pub is_in_fleet: bool,
+    /// Whether it belongs to this device's closed mesh.
+    pub is_member: bool,
+    /// Whether the owner accepts its results without a check. That includes the fleet.
+    pub is_trusted: bool,
+    /// Whether the owner's lists let it be served.
+    pub is_admitted: bool,
+    /// Whether `provide.unpaid` lets it buy as a stranger.
+    pub has_credit: bool,
+}
+
+impl Standing {
+    /// Whether two different peers may check each other. As in jobs, each peer on a private network
+    /// of an open mesh is its own owner.
+    pub(crate) fn is_independent_of(&self, other: &Self) -> bool {
+        self.owner.is_none() || self.owner != other.owner
+    }
+}
+
+/// Takes a piece of standard output with its offset. If the task begins again, so do the offsets.
+type OnOutput = Box<dyn Fn(usize, &[u8]) + Send + Sync>;
+
+/// A job of one task, which is neither journaled nor offered.
+pub struct Task {
+    pub job: SubmitJob,
+    pub input: Vec<u8>,
+    pub is_for_fleet: bool,
+    pub on_output: OnOutput,
+}
+
+impl Task {
+    /// The job and its files. Without a nonce or a time, every holder makes the same one.
+    pub fn spec(&self, profile: ProfileId) -> Answer<(JobSpec, Tree)> {
+        let job = self.job.clone();
+        let files = job.files.into_iter().map(|file| File {
+            path: file.path,
+            content: Output {
+                id: file.blob,
+                len: file.len,
+            },
+        });
+        let files = Tree::new(files.collect()).map_err(Failure::internal)?;
+        let spec = JobSpec {
+            program: job.program,
+            program_len: Builtin::with_id(job.program).map_or(0, Builtin::size),
+            name: job.name,
+            args: job.args,
+            env: job.env,
+            files: Output::of(files.to_text().as_bytes()),
+            inputs: Output::default(),
+            input_name: String::new(),
+            tasks: 1,
+            first_index: 0,
+            check: None,
+            stream: false,
+            ok_codes: Vec::new(),
+            native: None,
+            limits: job.limits.resolve(),
+            policy: Policy::Replicas(1),
+            max_price: Price::default(),
+            per_gib: PerGib::default(),
+            budget: None,
+            profile,
+            epoch: UnixTime(0),
+            nonce: [0; 16],
+        };
+        spec.check().map_err(pocketmesh_api::Refusal::Bounds)?;
+        Ok((spec, files))
+    }
+}
+
+/// A task that has an outcome.
+pub struct Ran {
+    pub execution: Execution,
+    pub stdout: Vec<u8>,
+    pub stderr: Vec<u8>,
+}
+
+/// The tokens of one request, for the meter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Delivery {
+    /// The other side.
+    pub peer: PeerId,
+    pub model: Hash,
+    pub tokens: u64,
+    /// In nano-credits for each token.
+    pub price: u64,
+}

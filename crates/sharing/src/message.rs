@@ -1,0 +1,173 @@
+//! What an asker and a holder say on a stream. specs/sharing.md §2.
+
+use pocketmesh_api::model::MODEL_PATH;
+use pocketmesh_api::{ModelKind, sharing::LINE_BYTES_MAX};
+use pocketmesh_io::{Framing, Width};
+use pocketmesh_types::{BlobId, Bytes, Hash, JobSpec, Outcome, Output, PeerId, Tree, tree::File};
+use pocketmesh_wire::{Signable, Signed, cbor};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The lines of one question together.
+pub const INPUT_BYTES_MAX: usize = LINE_BYTES_MAX + 1;
+/// They become the argument of a job, whose texts have at most 12 KiB.
+pub const DEFAULTS_BYTES_MAX: usize = 8 << 10;
+/// The default limit of a task.
+pub const OUTPUT_BYTES_MAX: usize = 16 << 20;
+/// The most models that one device shares.
+pub const OFFERS_MAX: usize = 64;
+/// A holder that is at work says something at least this often.
+pub const HEARTBEAT: Duration = Duration::from_secs(3);
+/// A peer that moves no byte for this long has left. *Guess*.
+pub const SILENCE_MAX: Duration = Duration::from_secs(20);
+
+/// Each side sets its own deadlines, because it waits longer for some messages than for others.
+pub const FRAMING: Framing = Framing {
+    width: Width::U32,
+    bytes_max: INPUT_BYTES_MAX + 2 * DEFAULTS_BYTES_MAX,
+    timeout: Some(pocketmesh_io::STALL_TIMEOUT),
+};
+
+/// A stream has an optional `Offers`, and then at most one `Ask`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Request {
+    Offers,
+    Ask(Question),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Question {
+    pub model: Hash,
+    /// Lines of JSON, each with its line feed.
+    pub input: String,
+    pub defaults: Option<String>,
+    /// The highest price to which the asker has agreed.
+    pub price_max: u64,
+    /// A check needs only the hash in the claim.
+    pub wants_output: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    Offers(Vec<Offer>),
+    /// The question's place in the queue, or 0 while it is being answered.
+    Place(u32),
+    /// Replaces the output from this offset on.
+    Output(u32, Bytes),
+    Done(Box<Signed<Claim>>),
+    Refused(Refusal),
+}
+
+/// A model that this asker may use.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub name: String,
+    pub model: Identity,
+    /// In nano-credits for each token.
+    pub price: u64,
+    /// The questions that it answers at once.
+    pub parallel: u16,
+    /// The questions that run or wait, and 1 if jobs take all cores.
+    pub load: u16,
+    /// Whether the model has answered lately, and so is likely to be in memory.
+    pub is_warm: bool,
+    pub is_paused: bool,
+}
+
+/// All that is equal for the holders of one model.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    pub kind: ModelKind,
+    pub weights: Weights,
+    /// These two are 0 for a server's model.
+    pub context: u32,
+    pub dimensions: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Weights {
+    File(Output),
+    /// Nobody can see what a server has loaded. So its owner states that, by the hash of a text.
+    Label(Hash),
+}
+
+/// A holder's statement that a model gives this output for this input.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    pub holder: PeerId,
+    pub model: Hash,
+    pub input: BlobId,
+    pub output: Output,
+    pub price: u64,
+    /// `None` for a server's model.
+    pub execution: Option<Execution>,
+}
+
+/// What a replay needs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Execution {
+    pub job: JobSpec,
+    pub outcome: Outcome,
+}
+
+/// Why a holder gives no answer. It has no free text, which could tell of the holder's files or key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    #[error("does not share this model with you: see `pocketmesh model list`")]
+    NotShared,
+    #[error("is paused by its owner's rules: try again later")]
+    Paused,
+    #[error("has raised its price: `pocketmesh model use` agrees to the new one")]
+    Price,
+    #[error("has a full queue: try again later")]
+    Full,
+    #[error("has too little memory for so many tokens: shorten the prompt, or lower `max_tokens`")]
+    Memory,
+    #[error("does not understand the options for all lines: see `pocketmesh generate --help`")]
+    Malformed,
+    #[error("failed to run the model: its owner finds the cause in `pocketmesh status`")]
+    Failed,
+}
+
+impl Signable for Claim {
+    const CONTEXT: &str = "pocketmesh/model-claim/1";
+}
+
+impl Identity {
+    pub fn id(&self) -> Hash {
+        Hash::of_parts("pocketmesh shared model 1", &[&cbor::encode(self)])
+    }
+
+    pub fn file(&self) -> Option<Output> {
+        match self.weights {
+            Weights::File(file) => Some(file),
+            Weights::Label(_) => None,
+        }
+    }
+
+    /// The list of the files that a task of this model reads.
+    pub fn list_of_files(&self) -> Option<String> {
+        let file = File {
+            path: MODEL_PATH.into(),
+            content: self.file()?,
+        };
+        Some(Tree::new(vec![file]).ok()?.to_text())
+    }
+
+    /// The most lines of one question.
+    pub fn lines_max(&self) -> usize {
+        match (self.kind, self.weights) {
+            // They share each pass over the weights.
+            (ModelKind::Generate, Weights::File(_)) => 8,
+            (ModelKind::Generate, Weights::Label(_)) => 1,
+            _ => 32,
+        }
+    }
+}
+
+impl Question {
+    /// The arguments of the built-in program.
+    pub fn args(&self, kind: ModelKind) -> Vec<String> {
+        Vec::from_iter(kind.json_flag().map(Into::into).or(self.defaults.clone()))
+    }
+}

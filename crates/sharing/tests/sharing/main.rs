@@ -1,0 +1,9 @@
+//! Askers and holders in virtual time, and a holder before a server that records its requests. The
+//! lab has real daemons, real models and llama.cpp.
+
+mod checks;
+mod choices;
+mod rig;
+mod routing;
+mod servers;
+mod vectors;

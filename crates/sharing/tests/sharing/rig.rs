@@ -1,0 +1,322 @@
+//! One asker and its holders, on streams in memory. Their model writes three tokens a second apart.
+
+use futures::{StreamExt, stream::BoxStream};
+use parking_lot::Mutex;
+use pocketmesh_api::sharing::{AskShared, AskUpdate, Basis, ChooseShared, SharedModel};
+use pocketmesh_api::{Answer, Failure, Model, ModelDescription, ModelKind};
+use pocketmesh_io::BoxStream as Stream;
+use pocketmesh_sharing::message::Execution;
+use pocketmesh_sharing::{
+    Asker, Audience, Delivery, Engine, Holder, Host, Permission, Policy, Ran, Share, Standing, Task,
+};
+use pocketmesh_types::{
+    BlobId, Exit, Fuel, Hash, JobId, Outcome, Output, PeerId, Prefix, UnixTime,
+};
+use pocketmesh_wire::{Key, Signer};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
+use tempfile::TempDir;
+use tokio::{task::JoinSet, time::sleep};
+
+pub const ASKER: PeerId = PeerId([0; 32]);
+pub const SECOND: Duration = Duration::from_secs(1);
+pub const PRICE: u64 = 2;
+
+/// The daemon of a holder or of the asker.
+#[derive(Default)]
+pub struct Daemon {
+    pub state: Mutex<State>,
+    devices: Vec<Arc<Device>>,
+}
+
+#[derive(Default)]
+pub struct State {
+    pub models: Vec<Model>,
+    /// What it writes for the second token.
+    pub lie: Option<&'static str>,
+    pub has_other_release: bool,
+    pub is_off: bool,
+    pub trusts_all: bool,
+    /// The inputs of its tasks.
+    pub begun: Vec<String>,
+    pub deliveries: Vec<Delivery>,
+    streams: JoinSet<io::Result<()>>,
+}
+
+pub struct Device {
+    /// Its first letter is its owner.
+    name: &'static str,
+    pub peer: PeerId,
+    pub daemon: Arc<Daemon>,
+    pub holder: Holder,
+}
+
+pub struct Rig {
+    pub asker: Arc<Asker>,
+    pub daemon: Arc<Daemon>,
+    pub model: Hash,
+    _folder: TempDir,
+}
+
+/// All that a caller has got.
+#[derive(Debug, Default)]
+pub struct Heard {
+    pub places: Vec<u32>,
+    pub streamed: String,
+    pub answers: Vec<Value>,
+    pub basis: Option<Basis>,
+    pub failure: Option<Failure>,
+}
+
+pub fn model(weights: &str) -> Model {
+    Model {
+        name: "tiny".into(),
+        blob: BlobId::of(weights.as_bytes()),
+        len: 1000,
+        added: UnixTime(0),
+        lost: None,
+        is_default: false,
+        description: ModelDescription {
+            kind: ModelKind::Generate,
+            architecture: "made".into(),
+            licence: None,
+            parameters: 1000,
+            context: 256,
+            dimensions: 8,
+            working_memory: 1000,
+            generation: None,
+            revision: None,
+        },
+    }
+}
+
+pub fn engine(weights: &str, price: u64) -> Engine {
+    let file = model(weights).blob;
+    Engine::Sandbox { file, price }
+}
+
+pub fn policy(engine: Engine, audience: Audience) -> Policy {
+    Policy {
+        shares: [("tiny".into(), Share { engine, audience })].into(),
+        sandbox: Permission::Open,
+        servers: Permission::Open,
+        memory: 1 << 30,
+        are_cores_taken: false,
+    }
+}
+
+pub fn usual_policy() -> Policy {
+    policy(engine("weights", PRICE), Audience::Members)
+}
+
+pub fn prompt(id: usize) -> String {
+    json!({"prompt": "Hello", "id": id}).to_string()
+}
+
+impl Device {
+    fn new(name: &'static str) -> Arc<Self> {
+        let key = Key::from_seed(BlobId::of(name.as_bytes()).as_bytes());
+        let daemon = Arc::new(Daemon::default());
+        daemon.state.lock().models = vec![model("weights")];
+        let device = Self {
+            name,
+            peer: key.peer(),
+            holder: Holder::new(daemon.clone(), key.into()),
+            daemon,
+        };
+        device.holder.enforce(usual_policy());
+        device.into()
+    }
+
+    pub fn kill(&self) {
+        let mut state = self.daemon.state.lock();
+        state.is_off = true;
+        state.streams.abort_all();
+    }
+
+    pub fn tasks(&self) -> usize {
+        self.daemon.state.lock().begun.len()
+    }
+}
+
+impl Rig {
+    /// The asker has not chosen their model yet.
+    pub fn unchosen(names: &[&'static str]) -> Self {
+        pocketmesh_io::simulate_on_this_thread();
+        let _folder = tempfile::tempdir().expect("a folder");
+        let daemon = Arc::new(Daemon {
+            devices: names.iter().copied().map(Device::new).collect(),
+            ..Daemon::default()
+        });
+        Self {
+            asker: Asker::new(daemon.clone(), _folder.path()).into(),
+            daemon,
+            model: Hash::default(),
+            _folder,
+        }
+    }
+
+    pub async fn new(names: &[&'static str]) -> Self {
+        let mut rig = Self::unchosen(names);
+        rig.choose().await;
+        rig
+    }
+
+    pub async fn trusting(names: &[&'static str]) -> Self {
+        let rig = Self::new(names).await;
+        rig.daemon.state.lock().trusts_all = true;
+        rig
+    }
+
+    pub async fn list(&self) -> Vec<SharedModel> {
+        self.asker.list(true).await.expect("a list")
+    }
+
+    /// Chooses the first model, with all its holders.
+    pub async fn choose(&mut self) {
+        let SharedModel { id, holders, .. } = self.list().await.remove(0);
+        let holders = holders.iter().map(|it| it.peer).collect();
+        let request = ChooseShared {
+            id,
+            holders,
+            price_max: Some(PRICE),
+        };
+        let chosen = self.asker.choose(request).await;
+        self.model = chosen.expect("it is offered").id;
+    }
+
+    pub fn devices(&self) -> &[Arc<Device>] {
+        &self.daemon.devices
+    }
+
+    pub fn request(&self, lines: Vec<String>) -> AskShared {
+        AskShared {
+            model: self.model,
+            job: JobId(BlobId::of(lines.concat().as_bytes()).0),
+            first: 0,
+            lines,
+            defaults: None,
+            stream: true,
+            fleet_only: None,
+        }
+    }
+
+    pub async fn start(&self, request: AskShared) -> BoxStream<'static, AskUpdate> {
+        let updates = Arc::clone(&self.asker).ask(request).await;
+        updates.expect("the request is valid")
+    }
+
+    pub async fn ask(&self, line: String) -> Heard {
+        self.hear(self.request(vec![line])).await
+    }
+
+    pub async fn hear(&self, request: AskShared) -> Heard {
+        let parse = |line: &String| serde_json::from_str::<Value>(line).expect("JSON");
+        let mut updates = self.start(request).await;
+        let mut heard = Heard::default();
+        while let Some(update) = updates.next().await {
+            match update {
+                AskUpdate::Queued { place } => heard.places.push(place),
+                AskUpdate::Token { line } => heard.streamed.extend(parse(&line)["text"].as_str()),
+                AskUpdate::Failed { error } => heard.failure = Some(error),
+                AskUpdate::Answered { lines, basis } => {
+                    heard.answers.extend(lines.iter().map(parse));
+                    basis.add_to(&mut heard.basis);
+                }
+            }
+        }
+        heard
+    }
+}
+
+impl Heard {
+    #[track_caller]
+    pub fn assert_failed(&self, words: &str) {
+        let has_words = self.failure.iter().any(|it| it.message.contains(words));
+        assert!(has_words && self.answers.is_empty(), "{self:?}");
+    }
+}
+
+#[async_trait::async_trait]
+impl Host for Daemon {
+    async fn open(&self, peer: PeerId) -> io::Result<Stream> {
+        let device = self.devices.iter().find(|it| it.peer == peer);
+        let device = device.expect("a known peer");
+        let mut state = device.daemon.state.lock();
+        if state.is_off {
+            return Err(io::ErrorKind::NotConnected.into());
+        }
+        let (ours, theirs) = tokio::io::duplex(4096);
+        let device = Arc::clone(device);
+        let serve = async move { device.holder.serve(ASKER, Box::new(theirs)).await };
+        state.streams.spawn(serve);
+        Ok(Box::new(ours))
+    }
+
+    async fn search(&self) -> BTreeSet<PeerId> {
+        self.devices.iter().map(|it| it.peer).collect()
+    }
+
+    async fn standing(&self, peer: PeerId) -> Standing {
+        let device = self.devices.iter().find(|it| it.peer == peer);
+        let name = device.map_or("phone", |it| it.name);
+        Standing {
+            name: name.into(),
+            owner: Some(Prefix::V4([name.as_bytes()[0]; 3])),
+            is_member: true,
+            is_admitted: true,
+            is_trusted: self.state.lock().trusts_all,
+            ..Standing::default()
+        }
+    }
+
+    async fn models(&self) -> Answer<Vec<Model>> {
+        Ok(self.state.lock().models.clone())
+    }
+
+    async fn run(&self, task: Task) -> Answer<Ran> {
+        let input = String::from_utf8_lossy(&task.input);
+        self.state.lock().begun.push(input.to_string());
+        let tokens = ["a", self.state.lock().lie.unwrap_or("b"), "c"];
+        let mut stdout = String::new();
+        for line in input.lines() {
+            for token in tokens {
+                stdout += &format!("{{\"token\":1,\"text\":\"{token}\"}}\n");
+                (task.on_output)(0, stdout.as_bytes());
+                sleep(SECOND).await;
+            }
+            let line: Value = serde_json::from_str(line).expect("JSON");
+            let last = json!({"id": line["id"], "text": tokens.concat(), "prompt_tokens": 7});
+            stdout += &format!("{last}\n");
+        }
+        let (mut job, _) = task.spec(Default::default())?;
+        if self.state.lock().has_other_release {
+            job.program = BlobId::of(b"another program");
+        }
+        let outcome = outcome(&stdout);
+        Ok(Ran {
+            execution: Execution { job, outcome },
+            stdout: stdout.into(),
+            stderr: Vec::new(),
+        })
+    }
+
+    async fn on_served(&self, delivery: Delivery) {
+        self.state.lock().deliveries.push(delivery);
+    }
+
+    async fn on_received(&self, delivery: Delivery) {
+        self.state.lock().deliveries.push(delivery);
+    }
+}
+
+fn outcome(stdout: &str) -> Outcome {
+    Outcome {
+        exit: Exit::Code(0),
+        fuel: Fuel(1),
+        stdout: Output::of(stdout.as_bytes()),
+        stderr: Output::of(&[]),
+        files: Output::of(&[]),
+        files_bytes: 0,
+    }
+}

@@ -7,7 +7,7 @@ use crate::{
 };
 use pocketmesh_types::{Credits, JobId, Native, PeerId, Price, UnixTime};
 use schemars::JsonSchema;
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Serialize};
 
 pub const LIST_JOBS: Endpoint<(), Vec<JobSummary>> =
     Endpoint::get("/v1/jobs", "List all jobs, newest first");
@@ -44,15 +44,7 @@ const LINE_BYTES_MAX: usize = 1 << 20;
 #[serde(default)]
 pub struct StopJob {
     /// Whether to drop the results that wait for their audits, even paid ones.
-    #[serde(deserialize_with = "flag")]
     pub now: bool,
-}
-
-/// In a query, `true` is text like any other word.
-fn flag<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
-    String::deserialize(value)?
-        .parse()
-        .map_err(de::Error::custom)
 }
 
 /// How a job goes on.

@@ -8,7 +8,7 @@ use axum::extract::{Path, Request};
 use axum::http::{HeaderMap, header};
 use futures::{FutureExt, StreamExt, future, future::BoxFuture, stream};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -62,14 +62,12 @@ impl Incoming {
         }
     }
 
-    /// A value that looks like a whole number is read as one, and any other as text.
+    /// Of a repeated name, the last value counts.
     pub(crate) fn query<T: DeserializeOwned>(&self) -> Answer<T> {
         let query = self.request.uri().query().unwrap_or_default();
-        let fields = form_urlencoded::parse(query.as_bytes()).map(|(name, text)| {
-            let number = text.parse::<u64>().map(Value::from);
-            (name, number.unwrap_or_else(|_| text.into()))
-        });
-        serde_json::from_value(fields.collect()).map_err(|error| Failure::malformed("query", error))
+        let fields = BTreeMap::from_iter(form_urlencoded::parse(query.as_bytes()));
+        let query = serde_urlencoded::to_string(fields).map_err(Failure::internal)?;
+        serde_urlencoded::from_str(&query).map_err(|error| Failure::malformed("query", error))
     }
 
     pub(crate) async fn json<T: DeserializeOwned>(&mut self) -> Answer<T> {

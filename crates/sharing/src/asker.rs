@@ -12,13 +12,13 @@ pub use choices::Choices;
 pub use receipts::Receipt;
 
 use crate::Host;
-use crate::message::{DEFAULTS_BYTES_MAX, INPUT_BYTES_MAX, Question};
+use crate::message::{DEFAULTS_BYTES_MAX, INPUT_BYTES_MAX, Question, Refusal};
 use catalogue::Catalogue;
 use choices::Choice;
 use futures::{FutureExt, StreamExt, stream, stream::BoxStream};
 use live::Live;
 use pocketmesh_api::sharing::{AnswerOf, AskShared, AskUpdate, ChooseShared, SharedModel};
-use pocketmesh_api::{Answer, Code, Failure, Finding, Refusal};
+use pocketmesh_api::{Answer, Code, Failure, Finding};
 use pocketmesh_types::{Hash, PeerId};
 use receipts::Receipts;
 use round::Round;
@@ -156,9 +156,12 @@ impl Asker {
         // Meanwhile, the owner may have changed the choice, or a holder may have been refuted.
         let choice = self.choices.get(request.model).await?;
         let fleet_only = request.fleet_only == Some(true);
-        let route = self.router.route(&choice, &part.question, fleet_only);
+        let route = self.router.route(&choice, &part.question, fleet_only).await;
+        for holder in self.catalogue.dearer(&choice) {
+            route.note(holder, Refusal::Price.into());
+        }
         let round = Round {
-            route: route.await,
+            route,
             choice: &choice,
             question: &part.question,
             receipts: &self.receipts,
@@ -180,7 +183,7 @@ impl Asker {
 
 fn split(request: &AskShared, choice: &Choice) -> Answer<Vec<Part>> {
     if request.lines.is_empty() {
-        return Err(Refusal::EmptyInput.into());
+        return Err(pocketmesh_api::Refusal::EmptyInput.into());
     }
     if request.defaults.as_ref().map_or(0, String::len) > DEFAULTS_BYTES_MAX {
         let message = "the options for all lines have more than 8 KiB: put them into the lines";

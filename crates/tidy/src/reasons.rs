@@ -7,7 +7,12 @@ use crate::{Finding, Outline};
 
 const DECLARATIONS: &str = "crates/api/src/reason/";
 /// The code that makes or reads the API's findings.
-const USERS: [&str; 3] = ["bin/pocketmesh/src/", "crates/api/src/", "crates/node/src/"];
+const USERS: [&str; 4] = [
+    "bin/pocketmesh/src/",
+    "crates/api/src/",
+    "crates/node/src/",
+    "crates/sharing/src/",
+];
 /// The test that writes specs/reasons.md.
 const PAGE_WRITER: &str = "crates/node/src/views/reasons/tests.rs";
 

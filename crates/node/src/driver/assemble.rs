@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use pocketmesh_blobs::{Rates, Store, Strangers, Uplink};
 use pocketmesh_network::{Events, Handle};
 use pocketmesh_sandbox::Executor;
-use pocketmesh_wire::Key;
+use pocketmesh_wire::{Key, Signer};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -77,8 +77,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
     let direct = DirectRunner::new(&opened.task_executor, &store, opened.dedicated);
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
-    let me = network.peer_id();
-    let (native, saved) = NativeRuns::new(home.dir(), me, store.clone(), runner.finished());
+    let (native, saved) = NativeRuns::new(home.dir(), key.peer(), store.clone(), runner.finished());
     let runs = Runs::new(
         runner,
         native,
@@ -109,7 +108,6 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         event_loop,
         runner: direct,
     };
-    let services = Services::new(shared, exchange.clone(), opened.chain);
     let settings = Settings::new(Arc::clone(&handles.home));
     let driver = Driver {
         measuring: Measuring::new(&home),
@@ -121,7 +119,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         disk: Disk::new(recovered.files, store, opened.space, folder::entries()),
         payments: Payments::new(key),
         compute,
-        services,
+        services: Services::new(shared, exchange.clone(), opened.chain),
         rules: Enforcer::new(opened.device, settings, network, exchange, executor),
         observer: Observer::default(),
         owner_log: OwnerLog::default(),

@@ -90,6 +90,27 @@ impl Catalogue {
         Ok(models)
     }
 
+    /// The holders that asked for more than the agreed price at the last search.
+    pub fn dearer(&self, choice: &Choice) -> Vec<PeerId> {
+        let mut model = chosen_model(choice);
+        let listings = self.listings.lock();
+        for listing in listings.iter().filter(|it| it.offer.model == choice.model) {
+            add_holder(&mut model, listing);
+        }
+        let is_dearer = |now: &&ModelHolder| {
+            choice
+                .holders
+                .get(&now.peer)
+                .is_some_and(|it| now.price > it.price)
+        };
+        model
+            .holders
+            .iter()
+            .filter(is_dearer)
+            .map(|it| it.peer)
+            .collect()
+    }
+
     /// What the owner agrees to with this request.
     pub async fn choice(&self, request: &ChooseShared, chosen: &[Choice]) -> Answer<Choice> {
         let earlier = chosen.iter().find(|it| it.model.id() == request.id);

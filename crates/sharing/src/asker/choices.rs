@@ -2,7 +2,7 @@
 
 use crate::{PARALLEL_MAX, message::Identity};
 use parking_lot::Mutex;
-use pocketmesh_api::{Answer, Code, Failure, Finding, reason::sharing as reason};
+use pocketmesh_api::{Answer, Code, Failure, Finding, reason::sharing};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file, blocking};
 use pocketmesh_types::{Hash, JobId, PeerId};
 use serde::{Deserialize, Serialize};
@@ -105,12 +105,12 @@ impl Choices {
 
     pub(super) async fn problems(&self) -> Vec<Finding> {
         let Ok(all) = self.read().await else {
-            return vec![reason::CHOICES_DAMAGED.finding()];
+            return vec![sharing::CHOICES_DAMAGED.finding()];
         };
         let mut problems = Vec::new();
         for Choice { name, holders, .. } in all {
             problems.extend(holders.values().filter_map(|holder| {
-                Some(reason::HOLDER_REFUTED.saying(format!(
+                Some(sharing::HOLDER_REFUTED.saying(format!(
                     "{} gave a wrong answer for `{name}`, and is no longer asked; `pocketmesh \
                      receipts export {} --task 0 -o FILE` writes the proof",
                     holder.name,
@@ -139,7 +139,7 @@ impl Choices {
 }
 
 fn state_file(path: PathBuf) -> StateFile<Vec<Choice>> {
-    let remedy = reason::CHOICES_DAMAGED.remedy();
+    let remedy = sharing::CHOICES_DAMAGED.remedy();
     StateFile::new(path, OnDamage::Refuse { remedy })
 }
 

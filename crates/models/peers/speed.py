@@ -12,6 +12,7 @@ import urllib.request
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import gguf  # type: ignore[import-not-found]
 import numpy as np
@@ -25,6 +26,22 @@ WRITTEN = 64
 FILES = ["*.json", "model.safetensors"]
 # Does some work, and returns the rate of each of its parts.
 Trial = Callable[[], dict[str, float]]
+
+
+class Shape(NamedTuple):
+    width: int
+    hidden: int
+    blocks: int
+
+
+SHAPES = {
+    # Llama 3.2 1B.
+    "billion": Shape(width=2048, hidden=8192, blocks=15),
+    # Four of the 32 blocks of Llama 3.1 8B. As there, half of them have Q6_K in Q4_K_M.
+    "8b-blocks": Shape(width=4096, hidden=14336, blocks=4),
+}
+# SmolLM2's rows are no multiples of 256, which Q4_K needs.
+FORMATS = {"smollm2": ["Q4_0", "Q8_0"], "billion": ["Q4_0", "Q8_0"], "8b-blocks": ["Q4_K_M"]}
 
 
 def timed(part: str, count: int, work: Callable[[], object]) -> dict[str, float]:
@@ -117,7 +134,7 @@ def llama(file: str, threads: int, read: int, answers: int, flash: str) -> dict[
     return {"reading": rates["speed_pp"], "writing": rates["speed_tg"], "answering": whole}
 
 
-def generate(file: str, threads: int, lengths: list[int], rounds: int) -> None:
+def generate(file: str, threads: int, lengths: list[int], rounds: int, is_brief: bool) -> None:
     model = add(file)
     tokenizer = Tokenizer.from_file(hf_hub_download(SMOLLM2, "tokenizer.json"))
     words = [f" {word}" for word in WORDS if len(tokenizer.encode(f" {word}")) == 1]
@@ -128,6 +145,13 @@ def generate(file: str, threads: int, lengths: list[int], rounds: int) -> None:
     def rivals(read: int, answers: int) -> list[Trial]:
         return [partial(llama, file, threads, read, answers, flash) for flash in ("on", "off")]
 
+    # The first request loads the model.
+    stream("".join(words[:200]), 200)
+    for read in lengths:
+        ours = partial(stream, "".join(words[:read]), read)
+        race(f"{name}, {read} tokens", rounds, ours, rivals(read, 1))
+    if is_brief:
+        return
     requests = [
         json.dumps({"prompt": "".join(words[at:][:8]), "chat": False, "max_tokens": WRITTEN}) + "\n"
         for at in range(8)
@@ -137,9 +161,6 @@ def generate(file: str, threads: int, lengths: list[int], rounds: int) -> None:
     )
     written = eight().count('{"token":')
     race(f"{name}, 8 at once", rounds, partial(timed, "answering", written, eight), rivals(8, 8))
-    for read in lengths:
-        ours = partial(stream, "".join(words[:read]), read)
-        race(f"{name}, {read} tokens", rounds, ours, rivals(read, 1))
     write = partial(run, "generate", model, requests[0])
     check = partial(run, "generate-check", model, f"{len(requests[0])}\n{requests[0]}{write()}")
     check()
@@ -147,8 +168,9 @@ def generate(file: str, threads: int, lengths: list[int], rounds: int) -> None:
     race(name, rounds, partial(rate, check), [partial(rate, write)])
 
 
-def make(small: str, target: str, blocks: int) -> None:
-    """A llama with the blocks of Llama 3.2 1B in random Q8_0, and the tokenizer of a small one."""
+def make(small: str, target: str, shape: Shape) -> None:
+    """A llama in random Q8_0, with the tokenizer of a small one."""
+    width, hidden, blocks = shape
     out = gguf.GGUFWriter(target, "llama")
     fields = gguf.GGUFReader(small).fields
     for key, field in fields.items():
@@ -156,21 +178,23 @@ def make(small: str, target: str, blocks: int) -> None:
             out.add_key_value(key, field.contents(), *field.types)
     out.add_block_count(blocks)
     out.add_context_length(8192)
-    out.add_embedding_length(2048)
-    out.add_feed_forward_length(8192)
+    out.add_embedding_length(width)
+    out.add_feed_forward_length(hidden)
     out.add_head_count(32)
     out.add_head_count_kv(8)
     out.add_layer_norm_rms_eps(1e-5)
     rows = {"token_embd": len(fields["tokenizer.ggml.tokens"].data), "output_norm": 1}
-    block = {"attn_norm": 1, "attn_q": 2048, "attn_k": 512, "attn_v": 512, "attn_output": 2048}
-    block |= {"ffn_norm": 1, "ffn_gate": 8192, "ffn_up": 8192, "ffn_down": 2048}
+    block = {"attn_norm": 1, "attn_q": width, "attn_k": width // 4, "attn_v": width // 4}
+    block |= {"attn_output": width, "ffn_norm": 1}
+    block |= {"ffn_gate": hidden, "ffn_up": hidden, "ffn_down": width}
     rows |= {f"blk.{at}.{name}": count for at in range(blocks) for name, count in block.items()}
     rng = np.random.default_rng(1)
     for name, count in rows.items():
         if count == 1:
-            out.add_tensor(f"{name}.weight", np.ones(2048, np.float32))
+            out.add_tensor(f"{name}.weight", np.ones(width, np.float32))
             continue
-        groups = rng.integers(-127, 128, (count, 256 if "down" in name else 64, 34), np.int8)
+        columns = hidden if "down" in name else width
+        groups = rng.integers(-127, 128, (count, columns // 32, 34), np.int8)
         groups[..., :2] = np.array([3e-4], np.float16).view(np.int8)
         out.add_tensor(
             f"{name}.weight",
@@ -192,7 +216,7 @@ def quantised(name: str, form: str) -> str:
         blob = add(snapshot_download(SMOLLM2, allow_patterns=FILES))
         pocketmesh("blob", "get", blob, "-o", small)
     if not Path(source).exists():
-        make(small, source, 15)
+        make(small, source, SHAPES[name])
     if not Path(file).exists():
         output("llama-quantize", "--allow-requantize", source, file, form)
     return file
@@ -200,20 +224,21 @@ def quantised(name: str, form: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("models", nargs="*", help="minilm, smollm2 or billion [default: all]")
+    parser.add_argument("models", nargs="*", help=f"minilm, {', '.join(FORMATS)} [default: all]")
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--formats", nargs="+", default=["Q4_0", "Q8_0"])
+    parser.add_argument("--formats", nargs="+", help="[default: depends on the model]")
     parser.add_argument("--tokens", nargs="*", type=int, default=[512, 4096])
+    parser.add_argument("--brief", action="store_true", help="time only reading and writing")
     args = parser.parse_args()
     pocketmesh("config", "set", "jobs.cores", str(args.threads))
-    for name in args.models or ["minilm", "smollm2", "billion"]:
+    for name in args.models or ["minilm", *FORMATS]:
         if name == "minilm":
             for length in 34, 129:
                 embed(args.threads, length, args.rounds)
         else:
-            for form in args.formats:
-                generate(quantised(name, form), args.threads, args.tokens, args.rounds)
+            for form in args.formats or FORMATS[name]:
+                generate(quantised(name, form), args.threads, args.tokens, args.rounds, args.brief)
     pocketmesh("model", "rm", "timed")
 
 

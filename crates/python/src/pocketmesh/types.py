@@ -4,6 +4,20 @@ from __future__ import annotations
 
 from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
 
+
+class AskUpdate1(TypedDict):
+    place: int
+    type: Literal["queued"]
+
+
+class AskUpdate2(TypedDict):
+    line: str
+    type: Literal["token"]
+
+
+Assurance: TypeAlias = Literal["unchecked", "signed", "trusted", "checked"]
+
+
 Attached: TypeAlias = str
 
 
@@ -258,6 +272,11 @@ Grid = TypedDict(
 Hash: TypeAlias = str
 
 
+HolderState: TypeAlias = (
+    Literal["free", "busy"] | Literal["paused"] | Literal["away"] | Literal["refuted"]
+)
+
+
 class Range(TypedDict):
     end: int
     start: int
@@ -268,6 +287,7 @@ class Input1(TypedDict):
 
 
 class InputItem2(TypedDict):
+    call_id: NotRequired[str | None]
     output: str
 
 
@@ -455,6 +475,15 @@ class Offers(TypedDict):
 
 class OpenS3(TypedDict):
     port: NotRequired[int | None]
+
+
+class OwnShare(TypedDict):
+    audience: str
+    name: str
+    price: int
+    requests: int
+    server: str | None
+    tokens: int
 
 
 class Passage1(TypedDict):
@@ -683,7 +712,7 @@ SeatVerdict: TypeAlias = Literal["running", "left", "pending", "agreed", "refute
 Secret: TypeAlias = Hash
 
 
-Service: TypeAlias = Literal["relay", "storage", "edge", "site-rent", "exit", "study"]
+Service: TypeAlias = Literal["relay", "storage", "edge", "site-rent", "exit", "study", "model"]
 
 
 class ServiceProblem(TypedDict):
@@ -774,6 +803,10 @@ class Split7(TypedDict):
 
 
 Split: TypeAlias = Split1 | Split2 | Literal["file"] | Split3 | Split4 | Split5 | Split6 | Split7
+
+
+class StopModel(TypedDict):
+    name: NotRequired[str | None]
 
 
 class StopProxy(TypedDict):
@@ -893,7 +926,7 @@ class Unchecked(TypedDict):
     results: int
 
 
-Unit: TypeAlias = Literal["bytes", "byte_hours", "milliseconds", "rounds"]
+Unit: TypeAlias = Literal["bytes", "byte_hours", "milliseconds", "rounds", "tokens"]
 
 
 UnixTime: TypeAlias = int
@@ -972,10 +1005,36 @@ class ArrangeStorage(TypedDict):
     custodian: NotRequired[PeerId | None]
 
 
+class AskShared(TypedDict):
+    defaults: NotRequired[str | None]
+    first: NotRequired[int]
+    fleet_only: NotRequired[bool | None]
+    job: JobId
+    lines: list[str]
+    model: Hash
+    stream: NotRequired[bool]
+
+
+class AskUpdate4(TypedDict):
+    error: Failure
+    type: Literal["failed"]
+
+
 class Balance(TypedDict):
     owed_by_us: Credits
     owed_to_us: Credits
     time: UnixTime
+
+
+class Basis(TypedDict):
+    answered_by: list[str]
+    answers: int
+    assurance: Assurance
+    checked_by: list[str]
+    cost: Credits
+    outvoted: list[str]
+    summary: str
+    unchecked: int
 
 
 class BatchErrors(TypedDict):
@@ -1009,6 +1068,12 @@ class BuiltinProgram(TypedDict):
 
 
 CheckedBy: TypeAlias = Literal["replicas"] | Regime
+
+
+class ChooseShared(TypedDict):
+    holders: list[PeerId]
+    id: Hash
+    price_max: NotRequired[int | None]
 
 
 class CollectedBlobs(TypedDict):
@@ -1127,6 +1192,10 @@ class FleetMember(TypedDict):
     is_owner: bool
     name: str
     peer: PeerId
+
+
+class ForgetShared(TypedDict):
+    id: Hash
 
 
 class Function(TypedDict):
@@ -1346,18 +1415,12 @@ class ModelDescription(TypedDict):
     working_memory: int
 
 
-class ModelEntry(TypedDict):
-    created: int
-    id: str
-    object: str
-    owned_by: str
-    pocketmesh: ModelDescription
-
-
-class ModelEntryList(TypedDict):
-    data: list[ModelEntry]
-    has_more: bool
-    object: str
+class ModelHolder(TypedDict):
+    is_chosen: bool
+    name: str
+    peer: PeerId
+    price: int
+    state: HolderState
 
 
 class Native(TypedDict):
@@ -1627,6 +1690,18 @@ class ServiceTurnover(TypedDict):
     unit: Unit
 
 
+class SharedModel(TypedDict):
+    context: int
+    dimensions: int
+    file: Output | None
+    holders: list[ModelHolder]
+    id: Hash
+    is_chosen: bool
+    is_default: bool
+    kind: ModelKind
+    name: str
+
+
 class Snapshot(TypedDict):
     added: int
     bytes: int
@@ -1809,6 +1884,15 @@ class AddModel(TypedDict):
     blob: BlobId
     description: ModelDescription
     name: str
+
+
+class AskUpdate3(TypedDict):
+    basis: Basis
+    lines: list[str]
+    type: Literal["answered"]
+
+
+AskUpdate: TypeAlias = AskUpdate1 | AskUpdate2 | AskUpdate3 | AskUpdate4
 
 
 class Backup(TypedDict):
@@ -2017,8 +2101,10 @@ class JobSummary(TypedDict):
     suspensions: NotRequired[list[Finding]]
     tasks: int
     transfer: NotRequired[JobTransfer | None]
+    uploaded: NotRequired[int | None]
     voided: int
     waits_for: str | None
+    warnings: NotRequired[list[Finding]]
 
 
 class JoinedStudy(TypedDict):
@@ -2093,6 +2179,21 @@ class Model(TypedDict):
     name: str
 
 
+class ModelEntry(TypedDict):
+    created: int
+    id: str
+    object: str
+    owned_by: str
+    pocketmesh: ModelDescription
+    shared: NotRequired[SharedModel | None]
+
+
+class ModelEntryList(TypedDict):
+    data: list[ModelEntry]
+    has_more: bool
+    object: str
+
+
 class Outcome(TypedDict):
     exit: Exit
     files: Output
@@ -2121,6 +2222,8 @@ class Provenance(TypedDict):
     correction: NotRequired[str | None]
     job: JobId
     provisional: bool
+    queue: NotRequired[int | None]
+    shared: NotRequired[Basis | None]
 
 
 class ProxyStatus(TypedDict):
@@ -2403,6 +2506,7 @@ class JobDetail(TypedDict):
     events: list[JobEvent]
     failed: list[FailedTask]
     files: int | None
+    native: NotRequired[Native | None]
     not_kept: NotRequired[list[str]]
     offers: list[OfferRow]
     promise: Promise

@@ -3,7 +3,8 @@
 import type { FunctionComponent } from "preact";
 import { answer, api } from "./api";
 import { usePoll } from "./hooks";
-import { Chat, chatModels } from "./pages/Chat";
+import { Chat } from "./pages/Chat";
+import { chatModels } from "./pages/chat/models";
 import { Credit } from "./pages/Credit";
 import { Device } from "./pages/Device";
 import { Earnings } from "./pages/Earnings";
@@ -16,6 +17,7 @@ import { Market } from "./pages/Market";
 import { Mesh } from "./pages/Mesh";
 import { Positions } from "./pages/Positions";
 import { Referral } from "./pages/Referral";
+import { Sharing } from "./pages/Sharing";
 import { Sites } from "./pages/Sites";
 import { Studies } from "./pages/Studies";
 import { Submit } from "./pages/Submit";
@@ -61,8 +63,15 @@ const SERVICES: Service[] = [
     path: "chat",
     title: "Chat",
     View: Chat,
-    offer: "talk to a language model: begin with `pocketmesh model add`",
-    isInUse: () => chatModels().then((models) => models.length > 0),
+    offer: "talk to a language model: your own, or one that another device shares",
+    isInUse: () => chatModels().then(({ own, shared }) => own.length + shared.length > 0),
+  },
+  {
+    path: "sharing",
+    title: "Sharing",
+    View: Sharing,
+    offer: "run a language model for others: type `pocketmesh model share NAME` on this device",
+    isInUse: () => answer(api.GET("/v1/model-shares")).then((shares) => shares.length > 0),
   },
   {
     path: "sites",

@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { chromium } from "playwright-core";
 
 /** Only ends a test that would hang. Every wait is for an event. */
-const PATIENCE_MS = 120_000;
+export const PATIENCE_MS = 120_000;
 
 const PHONE_WIDTH = 390;
 const PHONE_TABS_MAX = 6;

@@ -36,6 +36,7 @@ step("empty pages say how to fill them", async () => {
     Credit: "You earn credit",
     Trust: "the proof appears here",
     Chat: "pocketmesh model add",
+    Sharing: "pocketmesh model share",
     Files: "Begin a storage",
     Keeping: "pocketmesh keep space",
   };

@@ -1,11 +1,13 @@
 // A conversation with a model. The owner sees who can read a prompt before sending it.
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { answer, api } from "../api";
 import { SELDOM_MS, usePoll } from "../hooks";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
+import { Foreign } from "../ui/text";
 import { ask, edit, useConversation } from "./chat/conversation";
 import { Exchange } from "./chat/Exchange";
+import { chatModels, selected, terms, type Usable, usableModels } from "./chat/models";
+import { SharedModels } from "./chat/SharedModels";
 
 const PLACES = {
   home: {
@@ -22,28 +24,23 @@ const PLACES = {
 /** The page follows an answer unless the reader has scrolled up further than this. Guess. */
 const FOLLOW_WITHIN_PX = 250;
 
-export async function chatModels() {
-  const { data } = await answer(api.GET("/v1/models"));
-  return data.filter((model) => model.pocketmesh.kind === "generate").map((model) => model.id);
-}
-
 export function Chat() {
   const models = usePoll(chatModels, SELDOM_MS);
   return (
     <Page
       title="Chat"
-      about="Text is provisional until it is checked. A check shows that the model wrote it, not that it is true."
+      about="Each answer says what it rests on. A check shows that the model wrote it, not that it is true."
     >
       <Loaded from={models}>
-        {(models) =>
-          models.length > 0 ? (
-            <Conversation models={models} />
-          ) : (
-            <Empty title="No model can chat yet">
-              Add one in your terminal: <code>pocketmesh model add --help</code> shows how.
-            </Empty>
-          )
-        }
+        {(loaded) => {
+          const usable = usableModels(loaded);
+          return (
+            <>
+              {usable.length > 0 ? <Conversation models={usable} /> : <NoModel />}
+              <SharedModels models={loaded.shared} renew={models.renew} />
+            </>
+          );
+        }}
       </Loaded>
       <small>
         Tools for OpenAI’s API work with <code>{location.origin}/v1</code>.{" "}
@@ -53,9 +50,17 @@ export function Chat() {
   );
 }
 
-function Conversation({ models }: { models: string[] }) {
-  const { turns, place, stop, model: chosen } = useConversation();
-  const model = models.find((name) => name === chosen) ?? models[0]!;
+function NoModel() {
+  return (
+    <Empty title="No model can chat yet">
+      Use a shared one, or add your own: <code>pocketmesh model add --help</code> shows how.
+    </Empty>
+  );
+}
+
+function Conversation({ models }: { models: Usable[] }) {
+  const { turns, place, stop, model: key } = useConversation();
+  const model = selected(models, key);
   const [prompt, setPrompt] = useState("");
   const composer = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
@@ -65,9 +70,10 @@ function Conversation({ models }: { models: string[] }) {
 
   function send(event: Event) {
     event.preventDefault();
-    if (stop || !prompt.trim()) return;
+    if (stop || !model || !prompt.trim()) return;
     setPrompt("");
-    ask(model, prompt, PLACES[place].options);
+    edit({ model: model.key });
+    ask(model, prompt, model.shared ? {} : PLACES[place].options);
   }
 
   return (
@@ -94,28 +100,54 @@ function Conversation({ models }: { models: string[] }) {
           }
         />
         <div class="row">
-          <select
-            aria-label="Model"
-            value={model}
-            onChange={(event) => edit({ model: event.currentTarget.value })}
-          >
-            {models.map((name) => (
-              <option value={name}>{name}</option>
-            ))}
-          </select>
-          <div class="segments" role="group" aria-label="Run on">
-            {(["home", "mesh"] as const).map((name) => (
-              <button aria-pressed={name === place} onClick={() => edit({ place: name })}>
-                {PLACES[name].title}
-              </button>
-            ))}
-          </div>
-          <small id="readers">{PLACES[place].readers}</small>
+          <ModelMenu models={models} current={model} />
+          <Readers model={model} place={place} />
           <button class={stop ? "" : "primary"} onClick={stop ?? send}>
             {stop ? "Stop" : "Send"}
           </button>
         </div>
       </div>
     </Card>
+  );
+}
+
+function ModelMenu({ models, current }: { models: Usable[]; current?: Usable }) {
+  return (
+    <select
+      aria-label="Model"
+      value={current?.key ?? ""}
+      onChange={(event) => edit({ model: event.currentTarget.value })}
+    >
+      {!current && <option value="">No model</option>}
+      {models.map(({ key, name, shared }) => (
+        <option key={key} value={key}>
+          {shared ? `${name} (shared)` : name}
+        </option>
+      ))}
+    </select>
+  );
+}
+
+/** Who will read the next prompt. For an own model, the person decides that here. */
+function Readers({ model, place }: { model?: Usable; place: keyof typeof PLACES }) {
+  if (!model) return <small id="readers">Select a model first.</small>;
+  if (model.shared) {
+    return (
+      <small id="readers">
+        <Foreign text={terms(model.shared.holders.filter((holder) => holder.is_chosen))} />
+      </small>
+    );
+  }
+  return (
+    <>
+      <div class="segments" role="group" aria-label="Run on">
+        {(["home", "mesh"] as const).map((name) => (
+          <button aria-pressed={name === place} onClick={() => edit({ place: name })}>
+            {PLACES[name].title}
+          </button>
+        ))}
+      </div>
+      <small id="readers">{PLACES[place].readers}</small>
+    </>
   );
 }

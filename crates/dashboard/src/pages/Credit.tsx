@@ -112,6 +112,7 @@ const UNITS: Record<ServiceTurnover["unit"], (units: number) => string> = {
   bytes,
   byte_hours: (units) => `${bytes(units)}-hours`,
   rounds: (units) => count(units, "round"),
+  tokens: (units) => count(units, "token"),
   milliseconds: (units) => `${number(units / 3.6e6)} hours`,
 };
 

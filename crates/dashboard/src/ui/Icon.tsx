@@ -14,6 +14,7 @@ const PATHS = {
   chat: "M6 4h12q2 0 2 2v8q0 2-2 2H9l-5 4V6q0-2 2-2z",
   files: "M4 5h6l2 3h8v11H4z",
   keeping: "M4 5h16v4H4zM5.5 9v10h13V9M10 13h4",
+  sharing: "M12 15V3M8 7l4-4 4 4M8 11H5v10h14V11h-3",
   sites: `${ring(12, 12, 8.5)}M3.5 12h17M12 3.5q-7 8.5 0 17 7-8.5 0-17`,
   edge: `${ring(12, 10, 1.5)}M12 12v8M8 6.5q-2.5 3.5 0 7M16 6.5q2.5 3.5 0 7M5 4q-4 6 0 12M19 4q4 6 0 12`,
   earnings: "M6 20v-6M12 20V9M18 20V4",

@@ -2,10 +2,12 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { JobOptions, Message } from "../../schema";
-import { chat, type Turn } from "./stream";
+import type { Usable } from "./models";
+import { chat, isFinal, type Turn } from "./stream";
 
 interface Conversation {
   turns: Turn[];
+  /** The key of the model that the person has selected or last asked. */
   model?: string;
   place: "home" | "mesh";
   /** Stops the answer that is under way, if there is one. */
@@ -34,22 +36,22 @@ export function edit(change: Partial<Conversation>) {
 }
 
 /** Adds a turn, and streams its answer. */
-export async function ask(model: string, prompt: string, pocketmesh: JobOptions) {
+export async function ask(model: Usable, prompt: string, pocketmesh: JobOptions) {
   const earlier = conversation.turns;
-  // A stranger may have chosen an unchecked text, so the model never reads one.
-  const messages = earlier
-    .filter((turn) => turn.provenance?.checked)
-    .flatMap((turn): Message[] => [
-      { role: "user", content: turn.prompt },
-      { role: "assistant", content: turn.text },
-    ]);
+  // A stranger may have chosen a provisional text, so the model never reads one.
+  const messages = earlier.filter(isFinal).flatMap((turn): Message[] => [
+    { role: "user", content: turn.prompt },
+    { role: "assistant", content: turn.text },
+  ]);
   messages.push({ role: "user", content: prompt });
   const request = new AbortController();
   const show = (change: Partial<Turn>) =>
     edit({ turns: [...earlier, { ...conversation.turns.at(-1)!, ...change }] });
-  edit({ turns: [...earlier, { prompt, text: "" }], stop: () => request.abort() });
+  const turn = { prompt, text: "", isShared: Boolean(model.shared) };
+  edit({ turns: [...earlier, turn], stop: () => request.abort() });
   try {
-    for await (const change of chat({ model, messages, pocketmesh }, request.signal)) show(change);
+    const body = { model: model.name, messages, pocketmesh };
+    for await (const change of chat(body, request.signal)) show(change);
   } catch (error) {
     show({ error: request.signal.aborted ? "you stopped this answer" : (error as Error).message });
   }

@@ -7,6 +7,8 @@ import type { ChatChunk, ChatRequest, Problem, Provenance, Usage } from "../../s
 export interface Turn {
   prompt: string;
   text: string;
+  /** Whether a shared model answers. `provenance.job` then names only its receipt. */
+  isShared: boolean;
   /** Whether the model is writing thoughts, which come before its answer. */
   isThinking?: boolean;
   provenance?: Provenance;
@@ -16,6 +18,8 @@ export interface Turn {
   /** Why the answer will never be final. */
   error?: string;
 }
+
+export const isFinal = (turn: Turn) => turn.provenance?.provisional === false;
 
 /** Yields the answer whenever it changes. Throws if it does not become final. */
 export async function* chat(
@@ -39,7 +43,7 @@ export async function* chat(
     };
     if (!chunk.pocketmesh.provisional) return;
   }
-  throw new Error("the answer broke off before it was checked");
+  throw new Error("the answer broke off before it was final");
 }
 
 /** The data of each server-sent event. */

@@ -173,6 +173,10 @@ fn a_successor_spares_newer_files(scene: &Scene) {
         );
         scene.write("w/thesis", b"edited");
     }
+    // A file of several parts takes other requests.
+    let large = File::create(scene.path("w/thesis")).expect("made");
+    large.set_len(65 << 20).expect("grown");
+    scene.fails(heir, "storage backup w --ignore-room", 0, "conflict");
     assert_eq!(scene.ok(heir, "storage get w/thesis -"), "final");
     assert_eq!(scene.ok(heir, "storage get w/chapter -"), "new");
 }

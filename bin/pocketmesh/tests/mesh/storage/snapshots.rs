@@ -25,10 +25,7 @@ fn several_backups_come_back_together(scene: &Scene) {
         scene.write(&format!("both/{name}/file"), name.as_bytes());
         back_up(scene, &format!("both/{name} both/{name}"));
     }
-    assert_contains(
-        &scene.ok(OWNER, "storage backup both/one both/one"),
-        "nothing new",
-    );
+    scene.fails(OWNER, "storage backup both/one both/one", 0, "nothing new");
     let report = scene.json(OWNER, "storage get both together --snapshot latest");
     assert_eq!(report["files"], 2);
     for name in ["one", "two"] {

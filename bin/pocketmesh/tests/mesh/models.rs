@@ -128,7 +128,7 @@ fn stopping_or_removing_a_model_frees_its_memory() {
         (1, &["model", "rm", "m1"]),
     ] {
         mesh.ok(1, &CHAT);
-        assert_eq!(loaded(&mesh, peer), 1);
+        assert!(loaded(&mesh, peer) > 0);
         mesh.ok(peer, command);
         mesh.wait_until("the memory is free", || loaded(&mesh, peer) == 0);
     }

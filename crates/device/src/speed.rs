@@ -7,7 +7,8 @@ use std::{
 };
 
 /// About 0.2 ms on a desktop. A scheduler seldom interrupts so short a round.
-const STEPS: u32 = 50_000;
+/// Without optimisation, a step takes far longer.
+const STEPS: u32 = if cfg!(debug_assertions) { 1000 } else { 50_000 };
 /// The fastest round counts, so other programs do not lower the result.
 const ROUNDS: usize = 12;
 

@@ -23,7 +23,8 @@ pub trait Host: Send + Sync + 'static {
     /// The owner's named models.
     async fn models(&self) -> Answer<Vec<Model>>;
 
-    /// Runs a task in the sandbox. Dropping the future stops it.
+    /// Runs a task in the sandbox. Dropping the future stops it. It fails as `busy` if it gets
+    /// hardly any processor time.
     async fn run(&self, task: Task) -> Answer<Ran>;
 
     /// Bills an asker.

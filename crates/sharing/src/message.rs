@@ -127,6 +127,8 @@ pub enum Refusal {
     Malformed,
     #[error("failed to run the model: its owner finds the cause in `pocketmesh status`")]
     Failed,
+    #[error("is too busy with its owner's programs, which go first: try again later")]
+    Busy,
 }
 
 impl Signable for Claim {

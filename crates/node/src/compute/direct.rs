@@ -10,8 +10,11 @@ use pocketmesh_sandbox::{Executor, OutputData, Priority, Submission, Tap, Ticket
 use pocketmesh_sharing::{Ran, Task, message::Execution};
 use pocketmesh_types::{JobId, Output, TaskInput};
 use pocketmesh_wire::envelope;
-use std::{num::NonZeroUsize, sync::Arc};
-use tokio::sync::oneshot;
+use std::{num::NonZeroUsize, sync::Arc, time::Duration};
+use tokio::{sync::oneshot, time::sleep};
+
+/// A task starves if it gets less than a tenth of its share of one core for this long. *Guess*.
+const STARVING_FOR: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub struct DirectRunner {
@@ -25,7 +28,8 @@ pub struct DirectRunner {
 #[derive(Clone, Copy)]
 pub struct Allowance {
     pub cores: NonZeroUsize,
-    pub has_cpu_limit: bool,
+    /// Of each core.
+    pub cpu_percent: u8,
     pub has_own_jobs: bool,
 }
 
@@ -62,8 +66,14 @@ impl DirectRunner {
             on_done: Box::new(move |result| drop(done.send(result))),
         });
         let ticket = submitted.map_err(|_| Failure::new(Code::Busy, "too many tasks wait"))?;
-        let _ticket = StopOnDrop(ticket);
-        let result = ended.await.map_err(|_| stopping())?;
+        let ticket = StopOnDrop(ticket);
+        let starved = starved(|| ticket.0.processor_time(), allowance.cpu_percent);
+        let result = tokio::select! {
+            result = ended => result.map_err(|_| stopping())?,
+            () = starved, if priority == Priority::Idle => {
+                return Err(Failure::new(Code::Busy, "other programs take all cores"));
+            }
+        };
         let executed = result.map_err(|it| Failure::new(Code::NoResult, it.to_string()))?;
         let outcome = executed.outcome;
         Ok(Ran {
@@ -75,7 +85,7 @@ impl DirectRunner {
 
     /// The sandbox limits the share of a core only at idle priority.
     fn priority(&self, is_for_fleet: bool, allowance: Allowance) -> Priority {
-        let competes = is_for_fleet || self.dedicated && !allowance.has_cpu_limit;
+        let competes = is_for_fleet || self.dedicated && allowance.cpu_percent >= 100;
         if competes && !allowance.has_own_jobs {
             Priority::Normal
         } else {
@@ -91,5 +101,19 @@ impl DirectRunner {
         let store = self.store.clone();
         let read = on_disk(move || store.get(id, len)).await?;
         read.map_err(Failure::internal)
+    }
+}
+
+/// Ends if the owner's programs leave a running task too little time. A person waits for it.
+async fn starved(processor_time: impl Fn() -> Option<Duration>, percent: u8) {
+    let least = STARVING_FOR * u32::from(percent) / 100 / 10;
+    loop {
+        let before = processor_time();
+        sleep(STARVING_FOR).await;
+        // A task that gains nothing at all still waits for a core, or for its files.
+        let gained = processor_time().and_then(|now| now.checked_sub(before?));
+        if gained.is_some_and(|it| !it.is_zero() && it < least) {
+            return;
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The market, the grid and the seats show what really happened. specs/reasons.md §14.
+//! The market, the grid and the seats show what really happened. specs/reasons.md §15.
 
 use crate::rig::{self, Mesh, guest};
 use pocketmesh_api::why::{GET_GRID, GET_MARKET, GET_SEATS, PING};

@@ -71,6 +71,8 @@ enum InputItem {
         #[serde(deserialize_with = "text_or_parts")]
         content: String,
     },
+    // A schema of its own would renumber the released types for Python.
+    #[schemars(with = "FunctionCall")]
     Call {
         call_id: Option<String>,
         #[serde(flatten)]

@@ -27,6 +27,10 @@ impl Live {
         }
     }
 
+    pub fn place(&self) -> u32 {
+        self.state.borrow().place
+    }
+
     pub fn set_place(&self, place: u32) {
         self.state.send_modify(|state| state.place = place);
     }

@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 const PAUSES_S: [u64; 4] = [1, 2, 4, 8];
 /// A finished answer waits for its check for this long, or for three times its own time.
 const CHECK_WITHIN: Duration = Duration::from_secs(60);
+/// So often it waits again, if the check has moved in a queue meanwhile.
+const EXTENSIONS_MAX: u32 = 8;
 
 pub struct Round<'a> {
     pub route: Route<'a>,
@@ -74,10 +76,11 @@ impl Round<'_> {
         if standing.is_trusted || self.choice.model.file().is_none() {
             return Some((answer.await?, None));
         }
-        match select(answer, pin!(self.ask_another(&rivals, false))).await {
+        let checker = Live::default();
+        match select(answer, pin!(self.ask_another(&rivals, false, &checker))).await {
             Either::Left((answer, check)) => {
                 let limit = CHECK_WITHIN.max(3 * began.elapsed());
-                Some((answer?, timeout(limit, check).await.unwrap_or(None)))
+                Some((answer?, await_check(check, &checker, limit).await))
             }
             Either::Right((check, answer)) => Some((answer.await?, check)),
         }
@@ -91,7 +94,7 @@ impl Round<'_> {
         };
         loop {
             let rivals = Vec::from_iter(votes.iter().map(|vote| (vote.peer(), &vote.standing)));
-            let Some(next) = self.ask_another(&rivals, true).await else {
+            let Some(next) = self.ask_another(&rivals, true, &Live::default()).await else {
                 return Err(self.dispute(&votes).await);
             };
             if let Some(ally) = votes.iter().position(|vote| vote.agrees_with(&next)) {
@@ -136,10 +139,15 @@ impl Round<'_> {
         Failure::new(Code::NoResult, message)
     }
 
-    async fn ask_another(&self, rivals: &[Rival<'_>], wants_output: bool) -> Option<Vote> {
+    async fn ask_another(
+        &self,
+        rivals: &[Rival<'_>],
+        wants_output: bool,
+        live: &Live,
+    ) -> Option<Vote> {
         loop {
             let seat = self.route.pick(rivals).await?;
-            if let Some(vote) = self.ask(seat, wants_output, &Live::default()).await {
+            if let Some(vote) = self.ask(seat, wants_output, live).await {
                 return Some(vote);
             }
         }
@@ -155,6 +163,22 @@ impl Round<'_> {
         let vote = exchange::ask(seat, &self.choice.model, question, live).await;
         vote.map_err(|fault| self.route.note(peer, fault)).ok()
     }
+}
+
+async fn await_check(
+    mut check: impl Future<Output = Option<Vote>> + Unpin,
+    checker: &Live,
+    limit: Duration,
+) -> Option<Vote> {
+    for _ in 0..=EXTENSIONS_MAX {
+        let place = checker.place();
+        match timeout(limit, &mut check).await {
+            Ok(vote) => return vote,
+            Err(_) if checker.place() == place => break,
+            Err(_) => {}
+        }
+    }
+    None
 }
 
 impl Verdict {

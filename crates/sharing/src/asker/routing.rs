@@ -175,7 +175,8 @@ impl<'a> Route<'a> {
             .map(|(peer, fault)| format!("{} {fault}", self.choice.holders[peer].name));
         let causes = Vec::from_iter(causes).join("; ");
         let has = |refusal| faults.values().any(|it| *it == Fault::Refused(refusal));
-        let code = if faults.values().any(|it| it.may_pass()) || has(Refusal::Paused) {
+        let may_pass = faults.values().any(|it| it.may_pass());
+        let code = if may_pass || has(Refusal::Paused) || has(Refusal::Busy) {
             Code::Unreachable
         } else if has(Refusal::Memory) || has(Refusal::Malformed) {
             Code::Invalid

@@ -4,7 +4,7 @@ use super::{Progress, Trouble};
 use crate::message::{Execution, Question, Refusal};
 use crate::{Host, Ran, Task};
 use pocketmesh_api::model::{Plan, Prompts};
-use pocketmesh_api::{Model, ModelKind, Split, SubmitJob};
+use pocketmesh_api::{Code, Model, ModelKind, Split, SubmitJob};
 use pocketmesh_types::{Exit, Output};
 
 pub struct Sandbox<'a> {
@@ -68,7 +68,10 @@ impl Sandbox<'_> {
             is_for_fleet: self.is_for_fleet,
             on_output: Box::new(move |offset, bytes| progress.write(offset, bytes)),
         };
-        let ran = self.host.run(task).await.map_err(Trouble::failed)?;
+        let ran = self.host.run(task).await.map_err(|it| match it.code {
+            Code::Busy => Trouble::Refused(Refusal::Busy),
+            _ => Trouble::failed(it),
+        })?;
         match ran.execution.outcome.exit {
             Exit::Code(0) => Ok(ran),
             // A bad line gets an error as its answer. Only bad defaults end the program.

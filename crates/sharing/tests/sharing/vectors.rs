@@ -14,7 +14,7 @@ const FILE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../specs/vectors/sharing.txt"
 );
-const REFUSALS: [Refusal; 7] = [
+const REFUSALS: [Refusal; 8] = [
     Refusal::NotShared,
     Refusal::Paused,
     Refusal::Price,
@@ -22,6 +22,7 @@ const REFUSALS: [Refusal; 7] = [
     Refusal::Memory,
     Refusal::Malformed,
     Refusal::Failed,
+    Refusal::Busy,
 ];
 
 async fn line(name: &str, message: impl Serialize) -> String {

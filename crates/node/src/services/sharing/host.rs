@@ -133,7 +133,7 @@ fn allowance(view: View<'_>) -> Allowance {
     let slots = view.peer.capacity().slots();
     Allowance {
         cores: NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN),
-        has_cpu_limit: view.config.rules.cpu_usage_limit < 100,
+        cpu_percent: view.config.rules.cpu_usage_limit,
         has_own_jobs: !view.peer.jobs().are_over(),
     }
 }

@@ -87,6 +87,8 @@ pub struct Rules {
     pub download: Option<u64>,
     /// Whether uploads take all they can get, instead of yielding to others on the line.
     pub fills_uplink: bool,
+    /// Whether the device is online only for its owner, on a line whose bytes may cost money.
+    pub saves_data: bool,
     pub participation: Participation,
 }
 

@@ -224,6 +224,7 @@ impl Device {
             upload,
             download,
             fills_uplink: !rules.yield_uplink,
+            saves_data: verdict.is_offline,
             participation,
         }
     }

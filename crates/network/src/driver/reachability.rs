@@ -134,12 +134,22 @@ impl Driver {
             .filter_map(|is_v4| evidence.outer_ip(is_v4));
         self.shared
             .note_outer_ips(outer.chain(evidence.announced.iter().map(|it| it.ip)));
+        // A hole in a strict router is unlikely, and the attempts take over 100 kB.
+        let needs_ipv6 = self.rules.borrow().saves_data && evidence.nat() == Nat::Symmetric;
+        let hole_punching = &mut self.swarm.behaviour_mut().hole_punching;
+        hole_punching.needs_ipv6 = needs_ipv6;
         for socket in evidence.punchable() {
-            self.swarm.behaviour_mut().hole_punching.suggest(socket);
+            if socket.ip.is_ipv6() || !needs_ipv6 {
+                hole_punching.suggest(socket);
+            }
         }
     }
 
     fn test_addresses(&mut self, now: Instant) {
+        // A tester may demand 100 kB for each address, and this device serves nobody now.
+        if self.rules.borrow().saves_data {
+            return;
+        }
         // After a move, the neighbours that have not answered yet see our old address.
         if self
             .peers

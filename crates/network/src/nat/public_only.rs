@@ -40,6 +40,8 @@ pub(crate) struct PublicOnly<B> {
     pending: HashMap<ConnectionId, Option<PeerId>>,
     budget: Bucket,
     started: Instant,
+    /// Whether it refuses a dial that has no IPv6 address.
+    pub(crate) needs_ipv6: bool,
 }
 
 impl<B: NetworkBehaviour> PublicOnly<B> {
@@ -50,6 +52,7 @@ impl<B: NetworkBehaviour> PublicOnly<B> {
             pending: HashMap::new(),
             budget: Bucket::full(DIAL_RATE, pocketmesh_types::Instant::default()),
             started: Instant::now(),
+            needs_ipv6: false,
         }
     }
 
@@ -65,6 +68,7 @@ impl<B: NetworkBehaviour> PublicOnly<B> {
 
     fn admits(&mut self, peer: Option<PeerId>, addresses: &[Multiaddr]) -> bool {
         let is_public = |address| Socket::of(address).is_some_and(|socket| socket.is_public());
+        let is_ipv6 = |address| Socket::of(address).is_some_and(|socket| socket.ip.is_ipv6());
         let now = pocketmesh_types::Instant::default() + self.started.elapsed();
         self.pending.len() <= DIALS_MAX
             && self
@@ -74,6 +78,7 @@ impl<B: NetworkBehaviour> PublicOnly<B> {
                 .count()
                 <= DIALS_PER_PEER_MAX
             && addresses.iter().all(is_public)
+            && (!self.needs_ipv6 || addresses.iter().any(is_ipv6))
             && self.budget.take(addresses.len() as u128, DIAL_RATE, now)
     }
 }

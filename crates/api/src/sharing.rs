@@ -255,9 +255,10 @@ impl Target {
 }
 
 impl SharedModel {
-    /// Whether this is its whole name.
+    /// Whether this is its whole name, perhaps with Ollama's colon.
     pub fn is_called(&self, name: &str) -> bool {
-        self.name.eq_ignore_ascii_case(Model::untagged(name))
+        self.name
+            .eq_ignore_ascii_case(&Model::untagged(name).replace(':', "-"))
     }
 
     fn suggest(&self, wanted: &str, missing: Failure) -> Failure {
@@ -298,7 +299,9 @@ impl Basis {
         self.summary = match self.assurance {
             Assurance::Unchecked => format!("unchecked: a gift from the server of {holders}"),
             Assurance::Signed if self.unchecked == self.answers => {
-                format!("signed by {holders}, not checked: no holder of another owner answered")
+                format!(
+                    "signed by {holders}, not checked: no chosen holder of another owner answered"
+                )
             }
             Assurance::Signed => format!(
                 "signed by {holders}; {} of {} not checked",

@@ -190,7 +190,8 @@ impl Holder {
             };
             problems.extend(cause.map(|cause| {
                 let text = format!("the shared model `{name}` cannot answer: {cause}");
-                reason::sharing::SHARE_FAILING.saying(text)
+                let remedy = format!("`pocketmesh model unshare {name}` ends the share");
+                Finding::new(reason::sharing::SHARE_FAILING, text, &remedy)
             }));
         }
         problems

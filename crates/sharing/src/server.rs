@@ -42,8 +42,10 @@ pub enum ServerError {
     Address,
     #[error("the server cannot be reached ({0}): check that it runs")]
     Unreachable(#[from] std::io::Error),
-    #[error("the server refuses the key: give the right one with --key-file")]
+    #[error("the server wants its API key: name a file that holds only the key with --key-file")]
     Key,
+    #[error("the server lists no models there: give only its address, or the one ending in /v1")]
+    Route,
     #[error("the server answered with status {status}: {message}")]
     Status { status: u16, message: String },
     #[error("the server's answer is incomplete, or not that of OpenAI's API")]

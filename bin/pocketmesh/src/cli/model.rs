@@ -59,7 +59,7 @@ pub enum Model {
     ///
     /// They send only their prompts, and need neither the file nor its memory. By default, all
     /// members of your closed mesh may ask; in an open mesh, only your fleet. Your rules on
-    /// battery, hours and use hold. Sharing a model again replaces all its options.
+    /// battery, hours and use hold. Sharing it again keeps who may ask, unless you name others.
     Share(ShareModel),
     /// Stop sharing a model, and end its answers
     Unshare {

@@ -1,6 +1,7 @@
 //! The commands for models, on real processes and with made models. specs/models.md.
 
 use super::checks::{plant, write};
+use crate::pair::{Checked, Pair};
 use crate::program::assert_contains;
 use crate::rig::Testnet;
 use pocketmesh_models::embed::{self, Lines};
@@ -148,4 +149,21 @@ fn a_chat_that_all_peers_refuse_names_each_reason_and_a_remedy_that_works() {
     mesh.ok(1, &[&CHAT[..], &["--max-price=5000"]].concat());
     mesh.ok(0, &["config", "set", "provide.max_task_time", "10m"]);
     mesh.ok(1, &CHAT);
+}
+
+#[test]
+fn sharing_again_keeps_the_audience_and_removing_the_model_ends_the_share() -> Checked {
+    let _turn = Testnet::turn();
+    let Pair { provider, client } = &Pair::new()?;
+    provider.place.file("tiny.gguf", made::bert(1));
+    provider.ok("model add tiny.gguf")?;
+    let first = provider.json(&format!("model share tiny --with {}", client.id))?;
+    let second = provider.json("model share tiny --price 7")?;
+    assert_eq!(second[0]["audience"], first[0]["audience"]);
+    let third = provider.json("model share tiny --fleet")?;
+    assert_eq!(third[0]["audience"], "your fleet");
+    assert_eq!(third[0]["price"], 7);
+    provider.ok("model rm tiny")?;
+    assert_eq!(provider.json("model share")?, json!([]));
+    Ok(())
 }

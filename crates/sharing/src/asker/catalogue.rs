@@ -49,10 +49,15 @@ impl Catalogue {
 
     pub async fn search(&self, chosen: &[Choice]) {
         let _search = Arc::clone(&self.searches);
-        let mut peers = BTreeSet::from_iter(self.host.search().await.into_iter().take(PEERS_MAX));
-        peers.extend(chosen.iter().flat_map(|choice| choice.holders.keys()));
-        let listings = join_all(peers.into_iter().map(|peer| self.listings_of(peer))).await;
-        *self.listings.lock() = listings.concat();
+        let known = BTreeSet::from_iter(chosen.iter().flat_map(|it| it.holders.keys().copied()));
+        let of_known = join_all(known.iter().map(|&peer| self.listings_of(peer)));
+        let of_others = async {
+            let others = &self.host.search().await - &known;
+            let others = others.into_iter().take(PEERS_MAX);
+            join_all(others.map(|peer| self.listings_of(peer))).await
+        };
+        let (of_known, of_others) = tokio::join!(of_known, of_others);
+        *self.listings.lock() = of_known.into_iter().chain(of_others).flatten().collect();
     }
 
     async fn listings_of(&self, peer: PeerId) -> Vec<Listing> {

@@ -65,6 +65,7 @@ pub async fn send(
     match within(limit, exchange(&address, request)).await?? {
         (200..300, response) => Ok(response),
         (401 | 403, _) => Err(ServerError::Key),
+        (404, _) if route == "models" => Err(ServerError::Route),
         (status, response) => {
             let body = response.json().await.unwrap_or_default();
             Err(failure(server, status, &body))

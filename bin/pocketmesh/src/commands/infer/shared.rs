@@ -119,7 +119,7 @@ fn request(model: &SharedModel, args: &Infer) -> Result<AskShared, Error> {
     let flag = args.options.flags().find(|it| !OPTIONS.contains(&&**it));
     let flag = flag.or(args.sizing.context.map(|_| "--context".into()));
     if let Some(flag) = flag.or(args.sizing.parallel.map(|_| "--parallel".into())) {
-        let error = format!("{flag} is for jobs, and a shared model has none: leave it out");
+        let error = format!("{flag} does not apply to a shared model: leave it out");
         return Err(Error::usage(error));
     }
     let defaults = match (&args.args[..], model.kind.json_flag()) {

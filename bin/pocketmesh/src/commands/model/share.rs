@@ -31,12 +31,24 @@ pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
         return list(context).await;
     };
     crate::commands::daemon::offer(context).await?;
-    let audience = audience(context, &args).await?;
-    let (name, engine) = match &args.from {
-        Some(address) => of_server(context, name, address, &args).await?,
-        None => of_sandbox(context, name, args.price).await?,
-    };
     let shares = model_shares(&context.dir);
+    let earlier = shares.read();
+    let plain = plain_name(name);
+    let (name, engine) = match (&args.from, earlier.get(&plain).and_then(Share::server)) {
+        (Some(address), _) => of_server(context, name, address, &args).await?,
+        (None, Some(_)) if args.price.is_some() => {
+            return Err(Error::usage(
+                "a server's answers are free: leave out --price",
+            ));
+        }
+        (None, Some(server)) => (plain, Engine::Server(server.clone())),
+        (None, None) => {
+            let model = context.client().model(name, None).await?;
+            let price = args.price.or(earlier.get(&model.name).map(Share::price));
+            of_sandbox(context, model, price).await?
+        }
+    };
+    let audience = audience(context, &args, earlier.get(&name)).await?;
     if shares.names().iter().filter(|it| **it != name).count() >= OFFERS_MAX {
         let error = Error::usage(format!("a device shares at most {OFFERS_MAX} models"));
         return Err(error.advise("`pocketmesh model unshare NAME` makes room"));
@@ -86,7 +98,13 @@ async fn list(context: &Context) -> Result<(), Error> {
         ));
         return Ok(());
     }
-    let mut table = Table::new(&["model", "shared with", "runs in", ">requests", ">tokens"]);
+    let mut table = Table::new(&[
+        "model",
+        "shared with",
+        "runs in",
+        ">under way",
+        ">tokens since start",
+    ]);
     for share in shares {
         table.row([
             share.name,
@@ -99,7 +117,12 @@ async fn list(context: &Context) -> Result<(), Error> {
     output::text(table.to_string())
 }
 
-async fn audience(context: &Context, args: &ShareModel) -> Result<Audience, Error> {
+/// A change of another option must not widen the audience of an `earlier` share.
+async fn audience(
+    context: &Context,
+    args: &ShareModel,
+    earlier: Option<&Share>,
+) -> Result<Audience, Error> {
     let audience = if !args.with.is_empty() {
         let named = Grantees {
             names: args.with.clone(),
@@ -108,6 +131,8 @@ async fn audience(context: &Context, args: &ShareModel) -> Result<Audience, Erro
             yes: true,
         };
         Audience::Named(grants::chosen(context, &named).await?)
+    } else if let Some(share) = earlier.filter(|_| !args.fleet && !args.mesh) {
+        share.audience.clone()
     } else if context.is_in_closed_mesh() && !args.fleet {
         Audience::Members
     } else if args.mesh {
@@ -127,11 +152,10 @@ async fn audience(context: &Context, args: &ShareModel) -> Result<Audience, Erro
 
 async fn of_sandbox(
     context: &Context,
-    name: &str,
+    model: Model,
     price: Option<u64>,
 ) -> Result<(String, Engine), Error> {
     let client = context.client();
-    let model = client.model(name, None).await?;
     check_runnable(context, &model)?;
     let programs = JobPrograms {
         program: model.description.kind.program().id(),
@@ -248,7 +272,7 @@ fn read_key(path: &Path) -> Result<String, Error> {
 fn explain(context: &Context, name: &str, share: &Share) -> Result<(), Error> {
     if let Some(server) = share.server() {
         let text = format!(
-            "its model `{}` gets their text, in up to {} at once; it runs outside the sandbox, and \
+            "its model `{}` gets their text, {} at a time; it runs outside the sandbox, and \
              its answers are gifts",
             one_line(&server.model),
             quantity::count(server.parallel.into(), "request")

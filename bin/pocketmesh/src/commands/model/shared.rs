@@ -34,6 +34,9 @@ pub async fn models(context: &Context, cached: bool) -> Result<Vec<SharedModel>,
 pub async fn target(context: &Context, name: &str, kind: ModelKind) -> Result<Target, Error> {
     let own = context.client().call(LIST_MODELS, ()).await?;
     if let Ok(target) = Target::find(&own, &models(context, true).await?, name, kind) {
+        if name.is_empty() && matches!(target, Target::Shared(_)) {
+            context.note(row("asks", format!("the shared model {}", target.name())));
+        }
         return Ok(target);
     }
     let shared = models(context, false).await?;
@@ -98,7 +101,7 @@ pub fn find(
     mut models: Vec<SharedModel>,
     name: &str,
 ) -> Result<SharedModel, Error> {
-    let part = Model::untagged(name).to_lowercase();
+    let part = Model::untagged(name).to_lowercase().replace(':', "-");
     let is_whole = models.iter().any(|it| it.name == part);
     models.retain(|it| it.name == part || !is_whole && it.name.contains(&part));
     let see = format!("see `{} model list`", context.program);
@@ -134,11 +137,16 @@ pub fn list(context: &Context, models: &[SharedModel]) -> Result<(), Error> {
     let mut table = Table::new(&["shared model", "can", "answers", "chosen", "holders"]);
     for model in models {
         let answers = model.file.map_or("unchecked", |_| "replayable");
+        let chosen = match (model.is_chosen, model.is_default) {
+            (true, true) => "yes (default)",
+            (true, false) => "yes",
+            (false, _) => "no",
+        };
         table.row([
             model.name.clone(),
             model.kind.name().into(),
             answers.into(),
-            if model.is_chosen { "yes" } else { "no" }.into(),
+            chosen.into(),
             holders(model),
         ]);
     }
@@ -207,7 +215,7 @@ fn holders(model: &SharedModel) -> String {
             HolderState::Free => "",
             HolderState::Busy => " (busy)",
             HolderState::Paused => " (paused)",
-            HolderState::Away => " (away)",
+            HolderState::Away => " (unavailable)",
         };
         format!("{}{note}", holder.name)
     });

@@ -84,7 +84,7 @@ async fn models(context: &Context) -> Option<String> {
     let lines = shares.iter().map(|share| {
         let tokens = count(share.tokens, "token");
         format!(
-            "\nshares     {} with {}; {tokens} so far",
+            "\nshares     {} with {}; {tokens} since the start",
             share.name, share.audience
         )
     });

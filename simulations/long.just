@@ -129,6 +129,13 @@ lines: (lab "bench_lines.py" "-n" "6")
 # Daemons behind real NATs: holes punched forty times, and five minutes of sleep. Needs the same.
 nat: (lab "test_nat.py" "bench_nat.py")
 
+# A phone asks a home's SmolLM2, which this downloads, and its llama-server, from PATH. Needs the same.
+shared-models *args:
+    test -f target/smollm2/model.safetensors || curl --fail --fail-early --remove-on-error --location \
+        --create-dirs --output-dir target/smollm2 --remote-name-all \
+        'https://huggingface.co/HuggingFaceTB/SmolLM2-135M-Instruct/resolve/main/{config.json,generation_config.json,tokenizer.json,tokenizer_config.json,model.safetensors}'
+    LAB_SMOLLM2="$PWD/target/smollm2" just long lab test_shared_models.py test_shared_phone.py test_shared_server.py "$@"
+
 # A village of the last release is upgraded, and then uses every service amid kills and outages.
 upgrade minutes="120" *binary:
     LAB_MINUTES="$1" simulations/lab/mixed-mesh "${2:-}" upgrade.py --capture no --numprocesses 0

@@ -1,24 +1,36 @@
-"""Made models, and a hub that has them."""
+"""Made models, a real one for the long forms, and a hub that has them."""
 
+import os
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from lab import BINARY, run
+from lab import BINARY, Lab, run
+from lab.hosts import Host
 
 # `cargo test` builds it, and so do the lab's recipes of `just`.
 MADE = Path(BINARY).parent / "examples/made"
+SMOLLM2 = "HuggingFaceTB/SmolLM2-135M-Instruct"
 
 
-def made_models(folder):
+def made_models(folder: Path) -> Path:
     run(MADE, folder)
     return folder
 
 
-def start_hub(lab):
-    """Returns the host of a hub with one repository, `made/models`."""
+def smollm2() -> Path:
+    """Its files. The lab has no route to the real hub, so the recipe downloads them."""
+    assert "LAB_SMOLLM2" in os.environ, "run this with `just long shared-models`"
+    return Path(os.environ["LAB_SMOLLM2"])
+
+
+def start_hub(lab: Lab, has_smollm2: bool = False) -> Host:
+    """Returns the host of a hub with the repository `made/models`."""
     host, folder = lab.server(), lab.folder / "hub"
     made_models(folder / "made/models/resolve/main")
+    if has_smollm2:
+        (folder / SMOLLM2 / "resolve").mkdir(parents=True)
+        (folder / SMOLLM2 / "resolve/main").symlink_to(smollm2())
     handler = partial(SimpleHTTPRequestHandler, directory=folder)
     lab.serve(host, lambda: ThreadingHTTPServer((host.ip, 80), handler))
     return host

@@ -133,7 +133,7 @@ impl Services {
             sites: sites::Sites::new(context(ServiceKind::Sites)),
             exit: exit::Exits::new(context(ServiceKind::Exit)),
             studies: studies::Studies::new(context(ServiceKind::Studies)),
-            models: sharing::Sharing::new(context(ServiceKind::Models)),
+            models: sharing::Sharing::new(context(ServiceKind::Models), shared.runner.clone()),
             relay: relay::Relay::new(context(ServiceKind::Relay)),
             custody: custody::Custody::new(context(ServiceKind::Custody)),
             chain: chain::Chain::new(context(ServiceKind::Chain), plugin),

@@ -9,6 +9,7 @@ use crate::{
 use futures::future::BoxFuture;
 use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_io::atomic_file::{self, Access};
+use pocketmesh_io::files::unless_absent;
 use pocketmesh_openai::Documents;
 use std::{fs, io, path::PathBuf, sync::Arc};
 
@@ -37,7 +38,11 @@ impl Documents for Folder {
                 let message = "the files of batches may take 1 GiB together: delete some";
                 return Err(Failure::new(Code::Quota, message));
             }
-            let replace = move |path: PathBuf| atomic_file::replace(&path, &bytes, Access::Owner);
+            let folder = self.0.home().documents();
+            let replace = move |path: PathBuf| {
+                atomic_file::create_folder(&folder)?;
+                atomic_file::replace(&path, &bytes, Access::Owner)
+            };
             self.with_file(name, replace).await
         })
     }
@@ -77,14 +82,10 @@ struct Contents {
     bytes: u64,
 }
 
-/// Creates the folder if necessary, and lists it.
 fn contents(home: &Home) -> io::Result<Contents> {
-    let folder = home.documents();
-    if fs::create_dir(&folder).is_ok() {
-        atomic_file::sync_folder(home.dir())?;
-    }
+    let entries = unless_absent(fs::read_dir(home.documents()))?;
     let mut contents = Contents::default();
-    for entry in fs::read_dir(folder)? {
+    for entry in entries.into_iter().flatten() {
         let entry = entry?;
         // Another request may have renamed or removed the file meanwhile.
         let Ok(file) = entry.metadata() else { continue };

@@ -25,6 +25,7 @@ pub struct Shared {
     pub gate: Gate,
     pub key: Arc<Key>,
     pub event_loop: EventLoop,
+    /// It keeps the index open. So it is in no context, which may outlive a restart.
     pub runner: DirectRunner,
 }
 
@@ -36,7 +37,6 @@ pub struct Context {
     pub directory: Arc<Directory>,
     pub key: Arc<Key>,
     pub event_loop: EventLoop,
-    pub runner: DirectRunner,
     home: Arc<Mutex<Home>>,
     entries: &'static [Entry],
 }
@@ -49,7 +49,6 @@ impl Context {
             directory: Arc::new(directory),
             key: shared.key,
             event_loop: shared.event_loop,
-            runner: shared.runner,
             home: shared.home,
             entries: declaration.entries,
         }

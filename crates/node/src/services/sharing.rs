@@ -5,7 +5,7 @@ mod handlers;
 mod host;
 
 use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::on_disk};
+use crate::{admission::Admitted, answers::on_disk, compute::direct::DirectRunner};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
@@ -42,10 +42,10 @@ struct Sides {
 }
 
 impl Sharing {
-    pub fn new(context: Context) -> Self {
+    pub fn new(context: Context, runner: DirectRunner) -> Self {
         let folder = context.path(entries::FOLDER);
         let key = Arc::clone(&context.key);
-        let host = Arc::new(Host::new(context));
+        let host = Arc::new(Host::new(context, runner));
         let sides = Sides {
             holder: Holder::new(host.clone(), key),
             asker: Arc::new(Asker::new(host.clone(), &folder)),

@@ -2,7 +2,7 @@
 
 use crate::{
     answers::stopping,
-    compute::direct::Allowance,
+    compute::direct::{Allowance, DirectRunner},
     services::{Context, View},
 };
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS};
@@ -26,14 +26,16 @@ const HOLDERS: &[u8; 32] = b"pocketmesh holders of a model  1";
 
 pub struct Host {
     pub context: Context,
+    runner: DirectRunner,
     /// The control API is made after the services.
     daemon: OnceLock<Local>,
 }
 
 impl Host {
-    pub fn new(context: Context) -> Self {
+    pub fn new(context: Context, runner: DirectRunner) -> Self {
         Self {
             context,
+            runner,
             daemon: OnceLock::new(),
         }
     }
@@ -99,7 +101,7 @@ impl pocketmesh_sharing::Host for Host {
             daemon.call(COMPILE_PROGRAMS, programs).await?;
         }
         let allowance = self.context.event_loop.ask(allowance).await?;
-        self.context.runner.run(task, allowance).await
+        self.runner.run(task, allowance).await
     }
 
     async fn on_served(&self, delivery: Delivery) {

@@ -356,7 +356,11 @@ impl Scene for Models {
         eventually(|| client.ok("model use tiny").map(drop))
     }
 
-    fn serve(&self, Pair { client, .. }: &Pair, timeout: Duration) -> Checked {
+    fn serve(&self, Pair { provider, client }: &Pair, timeout: Duration) -> Checked {
+        // A restore brings back the backup's list of models, and `status` says what is missing.
+        if provider.ok("status")?.contains("no longer has its file") {
+            provider.ok("model add tiny.gguf")?;
+        }
         client.within(timeout, "embed --model tiny river").map(drop)
     }
 

@@ -37,6 +37,7 @@ def test_the_phone_chooses_the_model_and_chats_in_its_browser(
     page = browser(host=ben.host)
     page.set_viewport_size({"width": 390, "height": 844})
     page.goto(ben.json("open", "--no-browser")["url"])
+    page.get_by_role("link", name="More").click()
     page.get_by_role("link", name="Chat").click()
     page.get_by_role("button", name="Use…").click()
     page.get_by_role("button", name="Agree").click()

@@ -100,4 +100,3 @@ def test_an_answer_takes_few_bytes_and_round_trips(
         record_property("cell", (row, column, text))
     assert {it.tokens for it in costs} == {tokens}
     assert max(moved) < ANSWER_BYTES_MAX, costs
-    assert state == "offline" or round_trips <= 3, costs

@@ -50,14 +50,15 @@ floats-speed model:
             crates/bench/examples/floats/guest.rs -o target/floats/guest$simd.wasm; done
     cargo run --release --locked --features measure --example floats -- "$1" target/floats/*.wasm
 
-# Real models beside other programs: a script of crates/models/peers. See specs/inference.md.
+# Real models beside other programs: a script of crates/models/peers. See
+# specs/protocol/inference.md.
 models script *args:
     cargo build --release --locked --features measure --bin pocketmesh --example native --example forms
     python3 -m venv target/peers
     target/peers/bin/pip install -q -r crates/models/peers/requirements.txt
     shift; PATH="$PWD/target/release:$PATH" target/peers/bin/python crates/models/peers/{{script}}.py "$@"
 
-# Each of those scripts at its smallest size. Downloads gigabytes; specs/inference.md says what they need.
+# Each of those scripts at its smallest size. Downloads gigabytes; specs/protocol/inference.md says what they need.
 models-check:
     just long models embed --only vectors
     just long models classify

@@ -22,7 +22,7 @@ ln -s "$PWD/../.." $fixed/root
 paths="--remap-path-prefix=$fixed/root= --remap-path-prefix=$PWD=/guests"
 paths="$paths --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
 
-# Enable SIMD, which the profile has (specs/execution.md). Unroll loops with several exits too,
+# Use SIMD, as in the profile (specs/protocol/execution.md). Unroll loops with several exits too,
 # because each round checks the fuel.
 export RUSTFLAGS="-C target-feature=+simd128 -C llvm-args=-unroll-runtime-multi-exit $paths"
 for package in guests guests/classify guests/generate; do

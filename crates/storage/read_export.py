@@ -7,7 +7,7 @@
 
 It asks for the twelve words. TARGET must be new or empty. If a file cannot be restored, this names
 it, restores the others, and exits with 1. It holds the index and one pack in memory.
-specs/storage.md §1-2 and specs/backups.md have the formats.
+specs/protocol/storage.md §1-2 and specs/protocol/backups.md have the formats.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""What a backup from DSL leaves to the household. specs/transport.md §3."""
+"""What a backup from DSL leaves to the household. specs/protocol/transport.md §3."""
 
 import http.server
 import random

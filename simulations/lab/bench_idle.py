@@ -1,4 +1,4 @@
-"""What idle peers spend behind NATs, where they need relays. specs/nat.md."""
+"""What idle peers spend behind NATs, where they need relays. specs/protocol/nat.md."""
 
 import os
 import time

@@ -1,4 +1,4 @@
-"""How often holes are punched, and how soon a job goes on after sleep. specs/nat.md."""
+"""How often holes are punched, and how soon a job goes on after sleep. specs/protocol/nat.md."""
 
 import time
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Friends without any public peer follow the guide "Start a mesh". specs/nat.md §6."""
+"""Friends without any public peer follow the guide "Start a mesh". specs/protocol/nat.md §6."""
 
 import random
 import re

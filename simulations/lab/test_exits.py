@@ -1,4 +1,4 @@
-"""Exits and their clients. specs/exit.md."""
+"""Exits and their clients. specs/protocol/exit.md."""
 
 import json
 import random

@@ -1,4 +1,4 @@
-"""`--require` with a made address file. specs/factors.md."""
+"""`--require` with a made address file. specs/protocol/factors.md."""
 
 from exits import enable, proxy
 from lab import STRICT, until, write

@@ -1,4 +1,4 @@
-"""Daemons behind real routers, and on networks that change. specs/nat.md."""
+"""Daemons behind real routers, and on networks that change. specs/protocol/nat.md."""
 
 from jobs import DUAL_STACK, Job, at_home, bulky, primes, start_relay
 from lab import MIB, STRICT, until

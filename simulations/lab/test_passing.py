@@ -1,4 +1,4 @@
-"""The owner uploads one copy, and its keepers pass it on. specs/storage.md §4."""
+"""The owner uploads one copy, and its keepers pass it on. specs/protocol/storage.md §4."""
 
 import random
 import time

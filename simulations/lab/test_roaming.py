@@ -1,4 +1,6 @@
-"""A job, a forwarded port and a backup go on after each change of the network. specs/nat.md §5.
+"""A job, a forwarded port and a backup go on after each change of the network.
+
+specs/protocol/nat.md §5.
 
 `check BINARY --long test_roaming.py` has all events, and asserts how soon data flows again.
 """

@@ -1,4 +1,7 @@
-"""A phone asks a model at a friend's home, and three holders are one service. specs/sharing.md."""
+"""A phone asks a model at a friend's home, and three holders are one service.
+
+specs/protocol/sharing.md.
+"""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""SmolLM2 in a phone's browser, and what an answer costs a phone. specs/sharing.md §7."""
+"""SmolLM2 in a phone's browser, and what an answer costs a phone. specs/protocol/sharing.md §7."""
 
 import time
 from collections.abc import Callable, Iterator

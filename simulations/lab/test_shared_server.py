@@ -1,4 +1,7 @@
-"""A phone uses the real llama-server of a home, and reaches nothing else. specs/sharing.md §6."""
+"""A phone uses the real llama-server of a home, and reaches nothing else.
+
+specs/protocol/sharing.md §6.
+"""
 
 import json
 import secrets

@@ -1,6 +1,6 @@
 """What several peers need leaves a slow home once, and its owner sees how far it is.
 
-specs/blobs.md §4. The long form has 256 kbit/s with 5 % loss.
+specs/protocol/blobs.md §4. The long form has 256 kbit/s with 5 % loss.
 """
 
 import os

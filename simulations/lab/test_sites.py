@@ -1,4 +1,4 @@
-"""Publishers and edges. specs/sites.md §1, §2 and §4."""
+"""Publishers and edges. specs/protocol/sites.md §1, §2 and §4."""
 
 import os
 import shutil

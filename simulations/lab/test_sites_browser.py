@@ -1,4 +1,4 @@
-"""Sites in a real browser. specs/sites.md §3, §5 and §6."""
+"""Sites in a real browser. specs/protocol/sites.md §3, §5 and §6."""
 
 import base64
 import hashlib

@@ -1,4 +1,4 @@
-"""What a publication does with the output of a build. specs/sites.md §1 and §3."""
+"""What a publication does with the output of a build. specs/protocol/sites.md §1 and §3."""
 
 import gzip
 import shlex

@@ -1,4 +1,4 @@
-"""What an edge answers, and what it refuses. specs/sites.md §3."""
+"""What an edge answers, and what it refuses. specs/protocol/sites.md §3."""
 
 import gzip
 import os

@@ -1,4 +1,4 @@
-"""Certificates, with pebble as the authority. specs/sites.md §7."""
+"""Certificates, with pebble as the authority. specs/protocol/sites.md §7."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""Researchers and holders. specs/studies.md."""
+"""Researchers and holders. specs/protocol/studies.md."""
 
 import shutil
 import tarfile

@@ -1,4 +1,4 @@
-"""A researcher's program that tries to carry a marked row out. specs/studies.md §4."""
+"""A researcher's program that tries to carry a marked row out. specs/protocol/studies.md §4."""
 
 import socket
 import time

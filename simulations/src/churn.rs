@@ -1,4 +1,4 @@
-//! Years in the life of a locker, in steps of a day. specs/storage.md §8.
+//! Years in the life of a locker, in steps of a day. specs/protocol/storage.md §8.
 //!
 //! It is a [script](crate::script) that draws the fates of the keepers. With a delay for each
 //! message and a visit in each hour, its thousands of years would take days.

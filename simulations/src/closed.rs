@@ -1,5 +1,5 @@
 //! The closed mesh of a scenario. All peers start as members, and some may be removed later.
-//! specs/membership.md.
+//! specs/protocol/membership.md.
 //!
 //! Simulated ids have no keys, so the founder has signed each place. `tests/sim/members` covers what
 //! devices and deputies sign.

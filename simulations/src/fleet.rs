@@ -1,5 +1,5 @@
 //! The fleet of a scenario. Its members start with its list on their disks, and may be removed
-//! later. specs/fleet.md.
+//! later. specs/protocol/fleet.md.
 
 use crate::{
     engine::{

@@ -1,4 +1,5 @@
-//! Whom the owners of a scenario trust, and to whom they lend their devices. specs/trust.md.
+//! Whom the owners of a scenario trust, and to whom they lend their devices.
+//! specs/protocol/trust.md.
 
 use crate::{plant::Plant, seen::Observation, world::World};
 use pocketmesh_protocol::{Input, capacity::Equipment, consent::Grants};

@@ -1,8 +1,8 @@
 //! The audit windows, as the journals of requesters have them: which results each window holds, and
 //! when they become final.
 //!
-//! Checkers judge the protocol by this code, so it is written from specs/verification.md and shares
-//! nothing with the protocol.
+//! Checkers judge the protocol by this code, so it is written from specs/protocol/verification.md
+//! and shares nothing with the protocol.
 
 use pocketmesh_protocol::{
     FinalTask,

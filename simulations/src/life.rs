@@ -120,7 +120,7 @@ impl World {
     }
 
     /// A peer's network tells it how large the mesh is. The error models the daemon's estimate,
-    /// which uses the distance to the twenty nearest peers (specs/discovery.md §2).
+    /// which uses the distance to the twenty nearest peers (specs/protocol/discovery.md §2).
     pub(crate) fn estimate_mesh(&mut self, at: u32) {
         let others = self.nodes.len() - 1;
         let error = SimRng::new(self.seed, &format!("mesh as seen by {at}")).log_normal(1.0, 1.7);

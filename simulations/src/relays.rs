@@ -1,4 +1,4 @@
-//! Relayed traffic, as the networks of relays and clients count it. specs/nat.md §4.
+//! Relayed traffic, as the networks of relays and clients count it. specs/protocol/nat.md §4.
 //!
 //! The bytes are made up: no message of the simulation takes this way. Bills and payments are real.
 

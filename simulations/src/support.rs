@@ -1,5 +1,5 @@
 //! Volunteers that support a project, and requesters that shed their debts by taking new keys.
-//! specs/support.md.
+//! specs/protocol/support.md.
 
 use crate::{
     engine::SECOND,

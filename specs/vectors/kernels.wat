@@ -1,4 +1,4 @@
-;; The imports of the profile `det-3`. specs/kernels.md §1.
+;; The imports of the profile `det-3`. specs/protocol/kernels.md §1.
 (import "pocketmesh_kernels" "product"
   (func $product (param i32 i64 i32 i32 i32 i32 i32 i32 i32 i32) (result i32)))
 (import "pocketmesh_kernels" "attention"

@@ -1,4 +1,4 @@
-//! Jobs at a custodian, as the device that hands them over sees them. specs/custody.md.
+//! Jobs at a custodian, as the device that hands them over sees them. specs/protocol/custody.md.
 //!
 //! The data folder has a folder for each custodian, with a *ticket* for each handover whose end
 //! this device has not seen.

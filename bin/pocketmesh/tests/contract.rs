@@ -1,4 +1,5 @@
-//! Every service keeps the same five duties towards the device's owner. specs/housekeeping.md §8.
+//! Every service keeps the same five duties towards the device's owner.
+//! specs/protocol/housekeeping.md §8.
 //!
 //! Each service runs between two real daemons on loopback. `CONTRACT_BINARY` names another binary
 //! to hold to the contract.

@@ -1,4 +1,4 @@
-//! Folders that the daemon stores on a schedule. specs/backups.md.
+//! Folders that the daemon stores on a schedule. specs/protocol/backups.md.
 //!
 //! No request adds or changes a schedule: its caller could then read any file of this machine, and
 //! run any command.

@@ -99,7 +99,7 @@ impl Runtime {
     }
 
     /// With fewer bytes of memory, its compiler would work for minutes and then fail. *Measured*:
-    /// specs/python.md §1, less a margin for other processors.
+    /// specs/protocol/python.md §1, less a margin for other processors.
     pub fn compile_bytes_min(&self) -> u64 {
         if self.has("scipy") { 1200 << 20 } else { 0 }
     }

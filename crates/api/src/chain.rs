@@ -1,5 +1,5 @@
 //! The requests about a chain. Their contents belong to an optional part of the daemon, so
-//! specs/chain.md §9 describes them instead of a schema.
+//! specs/protocol/chain.md §9 describes them instead of a schema.
 
 use crate::endpoint::{Endpoint, Json, Parameter, Path};
 use schemars::JsonSchema;

@@ -73,7 +73,7 @@ impl Client {
         }
     }
 
-    /// Has the daemon pass all requests on to this member of its fleet. specs/custody.md.
+    /// Has the daemon pass all requests on to this member of its fleet. specs/protocol/custody.md.
     #[must_use]
     pub fn at(self, custodian: Option<PeerId>) -> Self {
         Self { custodian, ..self }

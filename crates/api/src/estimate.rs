@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The time that a job takes, estimated from its own first tasks: specs/jobs.md §12.
+/// The time that a job takes, estimated from its own first tasks: specs/protocol/jobs.md §12.
 ///
 /// Every core counts as equally fast, and all times are for the whole job, not for what is left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,4 +1,4 @@
-//! Proxies through other peers, and this device as an exit. specs/exit.md.
+//! Proxies through other peers, and this device as an exit. specs/protocol/exit.md.
 //!
 //! No request turns an exit on, or widens it.
 

@@ -1,4 +1,4 @@
-//! What this device keeps for others. specs/storage.md §6.
+//! What this device keeps for others. specs/protocol/storage.md §6.
 
 use crate::{
     Finding,

@@ -1,9 +1,9 @@
 //! The local control API, through which tools and the dashboard talk to their owner's daemon.
 //!
-//! It is JSON over HTTP/1.1 (`specs/api.md`), on a Unix socket that only its owner can open, and on
-//! a [`Loopback`] port that needs a token. Both ends share the types. Each request is declared
-//! once, as an [`Endpoint`](endpoint::Endpoint) beside its types. The daemon gives each a handler in
-//! an [`Api`], and hands that to [`serve`]; a tool uses a [`Client`].
+//! It is JSON over HTTP/1.1 (`specs/protocol/api.md`), on a Unix socket that only its owner can
+//! open, and on a [`Loopback`] port that needs a token. Both ends share the types. Each request is
+//! declared once, as an [`Endpoint`](endpoint::Endpoint) beside its types. The daemon gives each a
+//! handler in an [`Api`], and hands that to [`serve`]; a tool uses a [`Client`].
 //!
 //! This crate knows nothing about how a mesh works. It touches no file but the socket, and no other
 //! machine can reach it.

@@ -1,4 +1,4 @@
-//! The secrets with which callers authenticate over HTTP. specs/api.md §7.
+//! The secrets with which callers authenticate over HTTP. specs/protocol/api.md §7.
 
 use crate::endpoint::Endpoint;
 use pocketmesh_types::{Hash, id::ParseError};

@@ -1,4 +1,4 @@
-//! Named models, and the jobs that run them: specs/models.md.
+//! Named models, and the jobs that run them: specs/protocol/models.md.
 //!
 //! The command line and the OpenAI-compatible API both take their jobs from here.
 
@@ -41,7 +41,8 @@ pub const PREFER_MODEL: Endpoint<Json<PreferModel>, Model> =
 pub const MODEL_PATH: &str = "model";
 const NAME_BYTES_MAX: usize = 64;
 /// Audits take about 100 tasks of each worker, however large tasks are. So texts share a task only
-/// if this many tasks remain: enough for cheap audits of ten workers. specs/verification.md §1.
+/// if this many tasks remain: enough for cheap audits of ten workers.
+/// specs/protocol/verification.md §1.
 const TASKS_ENOUGH: u64 = 10_000;
 /// Beyond this many texts, the overhead of a task no longer matters. *Guess*.
 const TEXTS_PER_TASK_MAX: u64 = 64;

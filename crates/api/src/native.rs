@@ -1,4 +1,4 @@
-//! Where native tasks may run. No request can change that: specs/native.md §1.
+//! Where native tasks may run. No request can change that: specs/protocol/native.md §1.
 
 use crate::{endpoint::Endpoint, trust::Lender};
 use pocketmesh_types::PeerId;

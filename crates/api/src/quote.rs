@@ -19,7 +19,7 @@ pub const TRY_JOB: Endpoint<Json<SubmitJob>, Option<Trial>> = Endpoint::post(
 )
 .within(SUBMIT);
 
-/// What a job means for its owner if strangers run all of its tasks: specs/api.md §4.
+/// What a job means for its owner if strangers run all of its tasks: specs/protocol/api.md §4.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Quote {
     pub tasks: u32,

@@ -48,7 +48,7 @@ pub struct PaymentSum {
     pub amount: Credits,
 }
 
-/// A file with which anybody can replay a refuted claim: specs/proofs.md.
+/// A file with which anybody can replay a refuted claim: specs/protocol/proofs.md.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProofFile {
     /// The name of the file, by which it is downloaded.

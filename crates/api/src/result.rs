@@ -24,15 +24,16 @@ pub const FOLLOW_STDOUT: Endpoint<Job, Raw> = Endpoint::get(
     "Download a job's standard output while it runs",
 );
 
-/// For a job with [`stream`](crate::SubmitJob::stream): specs/leases.md §6. The stream ends after
-/// the job. Its bytes are the final output only if it ends without an error.
+/// For a job with [`stream`](crate::SubmitJob::stream): specs/protocol/leases.md §6. The stream
+/// ends after the job. Its bytes are the final output only if it ends without an error.
 pub const FOLLOW_PROVISIONAL: Endpoint<Job, Raw> = Endpoint::get(
     "/v1/jobs/{id}/stdout/provisional",
     "Download unchecked output as the task writes it; breaks off if it was wrong",
 );
 
 /// For each task with an outcome, in task order: a line of JSON, and then its standard output. A job
-/// whose outputs a reduce program has merged is refused. specs/api.md has the fields of the line.
+/// whose outputs a reduce program has merged is refused. specs/protocol/api.md has the fields of
+/// the line.
 pub const GET_OUTPUTS: Endpoint<(Job, ResultScope), Raw> = Endpoint::get(
     "/v1/jobs/{id}/outputs",
     "Download the standard output of each task, with the name of its input",
@@ -48,8 +49,8 @@ pub const LIST_FILES: Endpoint<(Job, ResultScope), Lines<TaskFiles, LINE_BYTES_M
 pub const GET_REPORT: Endpoint<(Job, ResultScope), Report> =
     Endpoint::get("/v1/jobs/{id}/report", "Get a job's report");
 
-/// The file shows what was paid for the job: specs/ledger.md §8. If a finished job is not yet fully
-/// paid, the answer waits up to 3 s for its last payments.
+/// The file shows what was paid for the job: specs/protocol/ledger.md §8. If a finished job is not
+/// yet fully paid, the answer waits up to 3 s for its last payments.
 pub const GET_RECEIPTS: Endpoint<Job, Raw> =
     Endpoint::get("/v1/jobs/{id}/receipts", "Download a job's receipts");
 

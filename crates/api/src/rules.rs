@@ -1,4 +1,4 @@
-//! What the owner's rules allow. specs/device.md.
+//! What the owner's rules allow. specs/protocol/device.md.
 
 use crate::Finding;
 use crate::endpoint::{DIAL, Endpoint, Json};

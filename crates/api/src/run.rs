@@ -1,4 +1,4 @@
-//! A job in one request, from its input to its result: specs/api.md §4.
+//! A job in one request, from its input to its result: specs/protocol/api.md §4.
 
 use crate::endpoint::{Endpoint, Json, Lines, SUBMIT};
 use crate::{Origin, Quote, Report, SubmitJob, Submitted, Update, client::ANSWER_BYTES_MAX};

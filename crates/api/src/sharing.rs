@@ -1,4 +1,4 @@
-//! Models that other devices share, and those that this one shares. specs/sharing.md.
+//! Models that other devices share, and those that this one shares. specs/protocol/sharing.md.
 //!
 //! No request shares a model: only the command line writes that consent.
 
@@ -115,7 +115,7 @@ pub struct ForgetShared {
     pub id: Hash,
 }
 
-/// A request for one answer to each line, in the JSON of specs/inference.md §7 and §8.
+/// A request for one answer to each line, in the JSON of specs/protocol/inference.md §7 and §8.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AskShared {

@@ -1,4 +1,4 @@
-//! The owner's sites, and this device as an edge. specs/sites.md.
+//! The owner's sites, and this device as an edge. specs/protocol/sites.md.
 
 use crate::{
     Blob, Finding,
@@ -120,7 +120,7 @@ pub struct SiteFiles {
 #[serde(deny_unknown_fields)]
 pub struct PublishSite {
     pub label: String,
-    /// Up to 64 lists of files, in the form of specs/blobs.md §5.
+    /// Up to 64 lists of files, in the form of specs/protocol/blobs.md §5.
     pub trees: Vec<Output>,
     pub spa: Option<bool>,
     pub edges: Option<u8>,

@@ -1,4 +1,4 @@
-//! What each run of a backup has seen. specs/backups.md.
+//! What each run of a backup has seen. specs/protocol/backups.md.
 //!
 //! The requests of [`storage`](crate::storage) list and read the files of a snapshot.
 

@@ -1,4 +1,4 @@
-//! The owner's files at other peers. specs/storage.md.
+//! The owner's files at other peers. specs/protocol/storage.md.
 
 use crate::{
     Finding,

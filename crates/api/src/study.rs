@@ -1,4 +1,4 @@
-//! Studies of this device, and those over its data. specs/studies.md.
+//! Studies of this device, and those over its data. specs/protocol/studies.md.
 //!
 //! No request registers data or joins a study: only the command line does.
 

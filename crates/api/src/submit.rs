@@ -39,7 +39,8 @@ pub struct SubmitJob {
     #[serde(default)]
     pub program: BlobId,
     /// Makes `args` a whole command, which runs outside the sandbox on those devices of the fleet
-    /// that allow it. Nobody checks the results, whatever `verification` says. specs/native.md.
+    /// that allow it. Nobody checks the results, whatever `verification` says.
+    /// specs/protocol/native.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub native: Option<Box<Native>>,
     /// The arguments after the program's name. `{index}` becomes the task's index. If `input_name`
@@ -66,7 +67,8 @@ pub struct SubmitJob {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reduce: Option<Reduce>,
     /// A checking program, which auditors run instead of the program. It reads a task's input and
-    /// its claimed output, and exits with 0 if the output is right: specs/verification.md §11.
+    /// its claimed output, and exits with 0 if the output is right:
+    /// specs/protocol/verification.md §11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<BlobId>,
     /// The exit codes that count as success. By default only 0 does.

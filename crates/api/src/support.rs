@@ -1,4 +1,4 @@
-//! The projects to which this device gives, and those who give to it. specs/support.md.
+//! The projects to which this device gives, and those who give to it. specs/protocol/support.md.
 
 use crate::{
     Finding,

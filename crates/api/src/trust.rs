@@ -1,4 +1,5 @@
-//! Whom this device trusts, and who lends to whom. No request can change that: specs/trust.md.
+//! Whom this device trusts, and who lends to whom. No request can change that:
+//! specs/protocol/trust.md.
 
 use crate::{Finding, endpoint::Endpoint};
 use pocketmesh_types::{PeerId, text::count};

@@ -14,8 +14,8 @@ pub(crate) enum PolicyJson {
     Replicas(u8),
 }
 
-/// The method by which a job's results are checked: specs/verification.md §1. In JSON, it is
-/// `"replicas"` or the name of the regime.
+/// The method by which a job's results are checked: specs/protocol/verification.md §1. In JSON, it
+/// is `"replicas"` or the name of the regime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckedBy {

@@ -1,4 +1,5 @@
-//! Writes stored files. Each appears whole under its name, or not at all. specs/backups.md §6.
+//! Writes stored files. Each appears whole under its name, or not at all.
+//! specs/protocol/backups.md §6.
 //!
 //! Files are fetched in the order of their bytes, with one request for those that begin in one
 //! pack. So each pack is read once, however small its files are.

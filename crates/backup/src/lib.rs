@@ -1,4 +1,4 @@
-//! Moves the folders of a machine into a storage and back. specs/backups.md.
+//! Moves the folders of a machine into a storage and back. specs/protocol/backups.md.
 //!
 //! | module | subject | runs in |
 //! | --- | --- | --- |

@@ -1,5 +1,5 @@
 //! One run of `storage put` or `storage backup`: it sends those files of a tree that the keepers do
-//! not have as they are. specs/backups.md §1 and §2.
+//! not have as they are. specs/protocol/backups.md §1 and §2.
 
 mod databases;
 mod options;

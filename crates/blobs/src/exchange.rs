@@ -3,7 +3,7 @@
 //!
 //! Requests and answers have fixed frames, followed by data that the receiver can verify. Both ends
 //! hold at most a few parts per stream, and time out on a peer that does not make progress.
-//! specs/blobs.md §4.
+//! specs/protocol/blobs.md §4.
 
 pub mod fetch;
 pub mod frames;

@@ -6,7 +6,7 @@
 //!
 //! A blob becomes visible only after its hash has been verified. So whatever a peer or a crash
 //! does, a hash never yields other bytes. This crate knows neither what a blob is for nor how peers
-//! are found. `specs/blobs.md` describes the formats and the protocol.
+//! are found. `specs/protocol/blobs.md` describes the formats and the protocol.
 
 mod buffers;
 mod exchange;

@@ -1,4 +1,4 @@
-//! Stores blobs as files named by their hash, within a quota. specs/blobs.md §1–3.
+//! Stores blobs as files named by their hash, within a quota. specs/protocol/blobs.md §1–3.
 //!
 //! Data is read and written without holding the lock, but files appear and disappear only under it.
 //! So the catalogue and the folder always agree. All calls block on the disk; async code must use

@@ -1,4 +1,4 @@
-//! Says that a peer and an address belong together. specs/chain.md §7.
+//! Says that a peer and an address belong together. specs/protocol/chain.md §7.
 //!
 //! Both keys sign. With only the peer's signature, it could claim the reserves of any address. With
 //! only the address's, anybody could collect a peer's earnings.

@@ -1,4 +1,4 @@
-//! A chain, seen through several endpoints. specs/chain.md §8.
+//! A chain, seen through several endpoints. specs/protocol/chain.md §8.
 //!
 //! Whatever is read comes from one block, and all endpoints must give the same answer. So one that
 //! lies can stop us, but cannot make us believe anything.

@@ -1,4 +1,5 @@
-//! The contracts in `contracts/`, as their committed artifacts declare them. specs/chain.md §1.
+//! The contracts in `contracts/`, as their committed artifacts declare them.
+//! specs/protocol/chain.md §1.
 
 use crate::chain::{Chain, ChainError, MAINNET, TESTNET};
 use crate::devnet::machine::{Machine, Message};

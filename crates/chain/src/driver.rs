@@ -1,4 +1,4 @@
-//! Settles a daemon's debts in the vault. specs/chain.md §7.
+//! Settles a daemon's debts in the vault. specs/protocol/chain.md §7.
 //!
 //! What is owed comes from the journal, and what is paid from the chain. Each round compares these
 //! two totals. So a crash can repeat a step, but never count one twice.

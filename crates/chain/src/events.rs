@@ -1,5 +1,5 @@
 //! The events of the contracts in final blocks, as far as the endpoints serve them.
-//! specs/chain.md §8.
+//! specs/protocol/chain.md §8.
 //!
 //! They tell people what has happened. No payment depends on them, because public endpoints drop
 //! old events or serve none.

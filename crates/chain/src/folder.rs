@@ -1,4 +1,4 @@
-//! The folder `chain` in a peer's data folder. specs/chain.md §9.
+//! The folder `chain` in a peer's data folder. specs/protocol/chain.md §9.
 //!
 //! It belongs to one vault permanently: the peer's journal books what was paid there, and another
 //! vault would pay all of it again.

@@ -1,4 +1,5 @@
-//! Settlement on an EVM chain: the contracts, and everything that talks to them. specs/chain.md.
+//! Settlement on an EVM chain: the contracts, and everything that talks to them.
+//! specs/protocol/chain.md.
 //!
 //! | module | does |
 //! | --- | --- |

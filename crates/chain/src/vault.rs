@@ -1,5 +1,5 @@
 //! What the vault holds, read from its state. That needs no history, so it works after a pause of
-//! any length, and on endpoints that serve no events. specs/chain.md §8.
+//! any length, and on endpoints that serve no events. specs/protocol/chain.md §8.
 
 use crate::Tokens;
 use crate::chain::{Block, ChainError};

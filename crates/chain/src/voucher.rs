@@ -1,5 +1,5 @@
 //! Vouchers as the vault knows them: the five fields of the mesh's voucher, under EIP-712.
-//! specs/chain.md §7.
+//! specs/protocol/chain.md §7.
 
 pub use crate::contracts::PaymentVault::Voucher;
 use crate::key::{PaymentKey, signer_of};

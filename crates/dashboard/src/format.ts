@@ -92,7 +92,7 @@ export const shortId = (id: string) => id.slice(0, 12);
 export const printable = (text: string) =>
   text.replace(/(?![\t\r\n])[\p{Cc}\p{Bidi_Control}]/gu, "\ufffd");
 
-/** How many of a job's results may be wrong. specs/verification.md §9. */
+/** How many of a job's results may be wrong. specs/protocol/verification.md §9. */
 export function promised(promise: components["schemas"]["Promise"]) {
   if (promise.on_trust) return { value: "No bound", note: "trusted devices are not checked" };
   if (promise.regime === "replicas" && promise.executions < 2)

@@ -1,4 +1,4 @@
-//! The owner's rules, and the sensors of the device that they refer to. specs/device.md.
+//! The owner's rules, and the sensors of the device that they refer to. specs/protocol/device.md.
 //!
 //! [`sensors::read`] measures what the [`Rules`] ask about. [`State`] turns these [`Readings`] and
 //! the time into a [`Verdict`], without any IO. This crate never acts on a verdict: the daemon

@@ -1,5 +1,5 @@
 //! The section `[rules]` of `config.toml`. The names are BOINC's where it has one.
-//! specs/device.md §1.
+//! specs/protocol/device.md §1.
 
 use crate::TimeOfDay;
 use pocketmesh_types::{size::Size, span::Span};

@@ -1,4 +1,4 @@
-//! Measures the condition of the device. specs/device.md §2.
+//! Measures the condition of the device. specs/protocol/device.md §2.
 //!
 //! Any source may be missing, forbidden or stuck. Its values are then unknown, which is no error.
 

@@ -1,4 +1,4 @@
-//! Decides whether a device works for others. specs/device.md §3.
+//! Decides whether a device works for others. specs/protocol/device.md §3.
 
 use crate::{Idle, Readings, Reason, Rules, TimeOfDay};
 use pocketmesh_types::{Instant, UnixTime, mode::Mode};

@@ -1,4 +1,4 @@
-//! The verdict in virtual time, and the sensors on a fake sysfs. specs/device.md.
+//! The verdict in virtual time, and the sensors on a fake sysfs. specs/protocol/device.md.
 //!
 //! `bin/pocketmesh/tests/mesh/rules.rs` follows each rule from its sensor to a returned task.
 

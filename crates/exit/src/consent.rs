@@ -1,5 +1,5 @@
 //! The owner's consent, and its file. Only the command line writes it. A copied or damaged file
-//! allows nothing. specs/exit.md §1.
+//! allows nothing. specs/protocol/exit.md §1.
 
 use pocketmesh_io::consent;
 use pocketmesh_types::{Hash, PeerId, site::Domain};

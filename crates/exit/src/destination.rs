@@ -1,4 +1,4 @@
-//! Where an exit never goes. specs/exit.md §2. Nothing here dials, or looks up a name.
+//! Where an exit never goes. specs/protocol/exit.md §2. Nothing here dials, or looks up a name.
 
 use crate::Refusal;
 use ipnet::IpNet;

@@ -1,4 +1,4 @@
-//! Connections to the internet through a peer whose owner has agreed. specs/exit.md.
+//! Connections to the internet through a peer whose owner has agreed. specs/protocol/exit.md.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! The networks that this device reaches without a router. specs/exit.md §2.
+//! The networks that this device reaches without a router. specs/protocol/exit.md §2.
 //!
 //! The kernel is asked anew for each connection, so the answer is never stale. Netlink shows all
 //! routing tables, whereas `/proc/net/route` has only the main one, and Android hides it.

@@ -1,4 +1,4 @@
-//! Who may go where. specs/exit.md §1.
+//! Who may go where. specs/protocol/exit.md §1.
 
 use crate::{Consent, Destination, IpRange, Refusal, Terms, log, request::Target};
 use pocketmesh_types::{PeerId, PerGib, Prefix, site::Domain};

@@ -1,4 +1,4 @@
-//! The client: a port on loopback whose connections all go to one exit. specs/exit.md §4.
+//! The client: a port on loopback whose connections all go to one exit. specs/protocol/exit.md §4.
 
 mod dialer;
 mod handshake;

@@ -1,4 +1,4 @@
-//! What each client may use of an exit. specs/exit.md §2.
+//! What each client may use of an exit. specs/protocol/exit.md §2.
 
 use crate::{Client, Refusal};
 use parking_lot::Mutex;

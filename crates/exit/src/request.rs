@@ -1,4 +1,4 @@
-//! How a stream to an exit begins. specs/exit.md §3.
+//! How a stream to an exit begins. specs/protocol/exit.md §3.
 
 use pocketmesh_io::{Framed, Framing, STALL_TIMEOUT, Stream, Width};
 use pocketmesh_types::{PerGib, site::Domain};

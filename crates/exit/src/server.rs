@@ -1,4 +1,4 @@
-//! The exit: it checks a request, logs it, dials, and carries the bytes. specs/exit.md §2.
+//! The exit: it checks a request, logs it, dials, and carries the bytes. specs/protocol/exit.md §2.
 
 mod connection;
 mod resolver;

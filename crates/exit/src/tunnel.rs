@@ -1,5 +1,5 @@
 //! Carries the bytes of one connection between a socket and a peer, on one stream after another.
-//! Both ends run the same code. specs/exit.md §3.
+//! Both ends run the same code. specs/protocol/exit.md §3.
 
 mod frame;
 mod incoming;

@@ -1,4 +1,4 @@
-//! The instructions that replace a NaN with the canonical one. specs/floats.md §2.
+//! The instructions that replace a NaN with the canonical one. specs/protocol/floats.md §2.
 
 use crate::Error;
 use module_encoder::{Encode, Ieee32, Ieee64, InstructionSink, ValType};

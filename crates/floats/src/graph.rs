@@ -1,7 +1,7 @@
 //! The values of one function, which of them take their bits from which, and where they need a fix.
 //!
 //! A value is *exact* if it has the bits that it would have under eager canonicalisation.
-//! specs/floats.md §3 has the rules, and why they are sound.
+//! specs/protocol/floats.md §3 has the rules, and why they are sound.
 
 use crate::fix::{CANONICAL_32, CANONICAL_64, Fix, Site, Width};
 use std::mem;

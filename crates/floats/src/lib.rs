@@ -10,7 +10,7 @@
 //! learns from `role` what each instruction does with a NaN. The graph decides where a `fix` goes.
 //! Then `unroll` makes the fuel checks of short float loops rarer.
 //!
-//! See `specs/floats.md`.
+//! See `specs/protocol/floats.md`.
 
 mod fix;
 mod flow;

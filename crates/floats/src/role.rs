@@ -1,4 +1,4 @@
-//! What each instruction does with a NaN. specs/floats.md §3.
+//! What each instruction does with a NaN. specs/protocol/floats.md §3.
 //!
 //! The list of arithmetic must be complete. Any other instruction that is missing here counts as
 //! seeing all bits of its operands, which only costs time.

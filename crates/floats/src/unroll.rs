@@ -2,14 +2,14 @@
 //!
 //! The check at the start of a loop contains a call, and no vector register survives a call. So the
 //! compiler moves the loop's floats through memory in every round, which can take longer than the
-//! round itself. specs/floats.md §4.
+//! round itself. specs/protocol/floats.md §4.
 
 use crate::role::{self, Role};
 use module_encoder::{BlockType, Encode, InstructionSink};
 use module_parser::{BinaryReader, FunctionBody, Operator, OperatorsReader, Result};
 use std::ops::Range;
 
-/// Rounds for each check. Measured: specs/floats.md §6.
+/// Rounds for each check. Measured: specs/protocol/floats.md §6.
 const COPIES: usize = 4;
 /// In a longer loop, the check matters little. Guess.
 const LOOP_BYTES_MAX: usize = 512;

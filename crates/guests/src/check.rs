@@ -1,4 +1,4 @@
-//! What all checking programs have in common. specs/verification.md §11.
+//! What all checking programs have in common. specs/protocol/verification.md §11.
 
 use std::io::{self, Read};
 use std::process::ExitCode;

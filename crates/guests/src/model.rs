@@ -1,4 +1,4 @@
-//! The file of a model, which all runners of a device share. specs/memory.md §2.
+//! The file of a model, which all runners of a device share. specs/protocol/memory.md §2.
 
 use pocketmesh_nn::ModelFile;
 use std::sync::LazyLock;

@@ -1,5 +1,5 @@
 //! A file that records the owner's consent, and of which no copy counts. So no restored backup
-//! brings back a consent that the owner has withdrawn since. specs/native.md §1.
+//! brings back a consent that the owner has withdrawn since. specs/protocol/native.md §1.
 //!
 //! The first line is a stamp of what a copy cannot share with the file. The inode is not enough,
 //! because ext4 reuses it at once.

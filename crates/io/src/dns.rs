@@ -1,4 +1,4 @@
-//! Every look-up of a name. specs/discovery.md §1.
+//! Every look-up of a name. specs/protocol/discovery.md §1.
 //!
 //! On Android, the C library of a static binary knows no name server, so the standard library finds
 //! nothing there.

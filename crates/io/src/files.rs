@@ -32,7 +32,7 @@ pub trait OpenFile: Disk {
     fn truncate(&mut self, len: u64) -> io::Result<()>;
     /// Like [`Disk::sync`], but including all metadata.
     fn sync_all(&mut self) -> io::Result<()>;
-    /// Ensures that later reads return what is on the disk: specs/journal.md §5, step 2.
+    /// Ensures that later reads return what is on the disk: specs/protocol/journal.md §5, step 2.
     fn sync_and_drop_cache(&mut self) -> io::Result<()>;
 }
 

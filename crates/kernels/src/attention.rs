@@ -1,4 +1,4 @@
-//! Scaled dot-product attention (Vaswani et al., 2017). specs/kernels.md §3.
+//! Scaled dot-product attention (Vaswani et al., 2017). specs/protocol/kernels.md §3.
 //!
 //! A prompt has [`many`] queries, and the next token of an answer a [`single`] one. The two fill
 //! their registers in different ways, but take the terms of each sum in the same order.

@@ -1,4 +1,4 @@
-//! How GGUF stores weights, and the reference that reads them one by one. specs/kernels.md §2.
+//! How GGUF stores weights, and the reference that reads them. specs/protocol/kernels.md §2.
 
 use crate::functions::half;
 use std::array::from_fn;

@@ -1,5 +1,5 @@
 //! Matrix products and attention at native speed, with the same bits on every machine.
-//! specs/kernels.md.
+//! specs/protocol/kernels.md.
 //!
 //! Each lane of a register computes one result, and no float is ever added across lanes. So neither
 //! the [`Form`] nor the number of threads in a [`Crew`] changes a bit.

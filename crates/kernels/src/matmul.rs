@@ -1,4 +1,4 @@
-//! The product of two matrices of floats, with the bits of three plain loops. specs/kernels.md §4.
+//! Multiplies float matrices, with the bits of three plain loops. specs/protocol/kernels.md §4.
 
 use crate::processor::Output;
 use crate::simd::{Simd, Work};

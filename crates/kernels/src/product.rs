@@ -1,4 +1,4 @@
-//! The product of a model's weights with vectors. specs/kernels.md §2.
+//! The product of a model's weights with vectors. specs/protocol/kernels.md §2.
 //!
 //! The rows that share a register are a *panel*. One group of a panel stays in registers while all
 //! vectors of a batch pass by. So the weights need no second copy in another layout.

@@ -1,4 +1,4 @@
-//! Multiplies one group of quantised weights with inputs. specs/kernels.md §2.
+//! Multiplies one group of quantised weights with inputs. specs/protocol/kernels.md §2.
 //!
 //! A *narrow* form adds products in 16 bits, two for each word. With inputs within ±127, these
 //! *runs* of words fit:

@@ -1,4 +1,5 @@
-//! All accounts of a peer, built from the journal's records one by one. specs/ledger.md §3.
+//! All accounts of a peer, built from the journal's records one by one.
+//! specs/protocol/ledger.md §3.
 //!
 //! The daemon applies records while it works and again when it starts, and an audit applies them
 //! once more. All three run this code. So a restart restores exactly the earlier state, and an

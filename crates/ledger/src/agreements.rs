@@ -1,4 +1,5 @@
-//! How far each agreement is paid. A unit of a service is paid at most once. specs/meters.md §3.
+//! How far each agreement is paid. A unit of a service is paid at most once.
+//! specs/protocol/meters.md §3.
 
 use crate::record::Debtor;
 use alloc::{collections::BTreeMap, vec::Vec};

@@ -1,5 +1,5 @@
 //! Checks a whole journal from its records alone: every signature, every sum and every seat.
-//! specs/ledger.md §6.
+//! specs/protocol/ledger.md §6.
 //!
 //! An audit does not use the balances that the daemon keeps. It reports the first bad record and
 //! the reason.

@@ -1,5 +1,5 @@
 //! Double-entry books: every amount debited to one account is credited to another.
-//! specs/ledger.md §2.
+//! specs/protocol/ledger.md §2.
 //!
 //! Each entry is between two accounts of one counterparty. An amount is either *posted*, or only
 //! *reserved* because it will be posted later. A posted transfer carries an id, and the same id

@@ -1,5 +1,5 @@
 //! Which service a client's debt is for, so that each service can have its own limit.
-//! specs/ledger.md §2.
+//! specs/protocol/ledger.md §2.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_types::{Credits, PeerId, Service, Usage};

@@ -1,4 +1,5 @@
-//! What backs a debt: trust, and what a vault on a chain has secured. specs/settlement.md §6.
+//! What backs a debt: trust, and what a vault on a chain has secured.
+//! specs/protocol/settlement.md §6.
 //!
 //! [`Embedded`] needs no chain. A voucher is then a promise signed with the identity key, nothing
 //! is secured, and mutual debts cancel out. [`WithVault`] adds what a vault has secured and paid.

@@ -1,5 +1,5 @@
 //! The journal format: a chain of hashed records. Each record also states which earlier records had
-//! reached the disk. specs/journal.md.
+//! reached the disk. specs/protocol/journal.md.
 //!
 //! [`Chain`] writes frames and [`Reader`] reads them. The reader never guesses. If a crash may have
 //! torn the end of the file, it reports where the last whole record ends, so that the file can be

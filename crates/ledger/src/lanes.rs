@@ -1,4 +1,5 @@
-//! Lanes of cumulative vouchers: what was promised, and for which receipts. specs/settlement.md §3.
+//! Lanes of cumulative vouchers: what was promised, and for which receipts.
+//! specs/protocol/settlement.md §3.
 //!
 //! A voucher is checked against everything before it on its lane. Its sum must be the earlier sum
 //! plus the new receipts, and its root must cover the ids of all receipts. So a voucher can neither

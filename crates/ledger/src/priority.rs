@@ -1,4 +1,4 @@
-//! How far a peer's credit goes, and who is served without any. specs/settlement.md §5.
+//! How far a peer's credit goes, and who is served without any. specs/protocol/settlement.md §5.
 //!
 //! Credit usually decides how much a peer is served, not whether it is. A peer earns credit by work
 //! for us, which our accounts show. Its promises do not count: they cost it nothing, and neither

@@ -1,4 +1,4 @@
-//! The records of the accounts, as the journal stores them. specs/ledger.md §4.
+//! The records of the accounts, as the journal stores them. specs/protocol/ledger.md §4.
 //!
 //! A record holds statements byte for byte as they were signed, so anybody who reads the journal
 //! can check them without trusting its owner. An opened record is an [`Entry`], from which the

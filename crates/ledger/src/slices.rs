@@ -1,4 +1,4 @@
-//! Slices: when results are paid, and how much each side can lose. specs/settlement.md §4.
+//! Slices: when results are paid, and how much each side can lose. specs/protocol/settlement.md §4.
 //!
 //! A lease has a [`Payer`] at the client and an [`Earner`] at the worker. Neither trusts the other:
 //!

@@ -21,7 +21,7 @@ LIKELIEST = 5
 def main() -> None:
     folder = snapshot_download(SMOLLM2, allow_patterns=["*.json", "model.safetensors"])
     tokenizer = Tokenizer.from_file(f"{folder}/tokenizer.json")
-    prompt = tokenizer.encode((ROOT / "specs/verification.md").read_text()).ids[:TOKENS]
+    prompt = tokenizer.encode((ROOT / "specs/protocol/verification.md").read_text()).ids[:TOKENS]
     request = {"prompt": tokenizer.decode(prompt), "chat": False, "max_tokens": 8}
     file = TARGET / "models/context.jsonl"
     file.parent.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""Speed beside llama.cpp and onnxruntime, with the same threads. specs/inference.md.
+"""Speed beside llama.cpp and onnxruntime, with the same threads. specs/protocol/inference.md.
 
 It needs `pocketmesh` and llama.cpp's programs on the path, and a running daemon. Our times are
 those of whole requests, with a warm runner.

@@ -39,7 +39,7 @@ def texts() -> list[str]:
     letters = [f"a{it}b" for it in map(chr, range(0x110000)) if is_settled(it)]
     every = [" ".join(letters[at : at + 32]) for at in range(0, len(letters), 32)]
     mixed = ["".join(rng.choices([*"".join(ODD[:-1]), *MARKUP], k=40)) for _ in range(5000)]
-    prose = "".join(page.read_text() for page in sorted(ROOT.glob("specs/*.md")))
+    prose = "".join(page.read_text() for page in sorted(ROOT.glob("specs/protocol/*.md")))
     return ODD + every + mixed + [prose[at : at + 200] for at in range(0, 440_000, 200)]
 
 

@@ -1,4 +1,4 @@
-//! The task of `embed.wasm`: a vector for each line. specs/inference.md §8.
+//! The task of `embed.wasm`: a vector for each line. specs/protocol/inference.md §8.
 
 use pocketmesh_nn::bert::Bert;
 use serde::Serialize;

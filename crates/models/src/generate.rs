@@ -1,4 +1,4 @@
-//! The lines that `generate.wasm` reads and writes, and their check. specs/inference.md §7.
+//! What `generate.wasm` reads and writes, and its check. specs/protocol/inference.md §7.
 
 mod reply;
 mod request;

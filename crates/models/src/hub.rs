@@ -1,4 +1,4 @@
-//! Converts a folder from a model hub into one GGUF file. specs/inference.md §1.
+//! Converts a folder from a model hub into one GGUF file. specs/protocol/inference.md §1.
 //!
 //! The same folder gives the same bytes on every machine, so anybody can rebuild the model's blob
 //! to check an answer. A setting that `nn` would not honour is refused: the model would run, and

@@ -1,4 +1,4 @@
-//! What models need beyond the arithmetic of `nn`: files and JSON. specs/inference.md.
+//! What models need beyond the arithmetic of `nn`: files and JSON. specs/protocol/inference.md.
 //!
 //! The command line converts and describes models with this crate. The guests run their tasks with
 //! it, and tests run the same code natively. The daemon never parses a model.

@@ -1,4 +1,4 @@
-//! Joins a GGUF file that `llama-gguf-split` has cut into parts. specs/inference.md §1.
+//! Joins a GGUF file that `llama-gguf-split` has cut into parts. specs/protocol/inference.md §1.
 //!
 //! Each part is a GGUF file with some of the tensors. Only the first has the model's keys.
 

@@ -1,4 +1,4 @@
-//! The task of `embed.wasm --pairs`: how well each text answers a query. specs/inference.md §8.
+//! `embed.wasm --pairs`: how well each text answers a query. specs/protocol/inference.md §8.
 
 use crate::embed::{enclosed, tokenize};
 use pocketmesh_nn::{bert::Bert, math};

@@ -1,4 +1,5 @@
-//! Fills a task's folder `checkpoint/`, and copies it while the task runs. specs/confinement.md §5.
+//! Fills a task's folder `checkpoint/`, and copies it while the task runs.
+//! specs/protocol/confinement.md §5.
 
 use crate::{
     family::{Family, Member},

@@ -1,4 +1,4 @@
-//! Runs a command in a *cell*: namespaces that bubblewrap makes. specs/confinement.md.
+//! Runs a command in a *cell*: namespaces that bubblewrap makes. specs/protocol/confinement.md.
 //!
 //! | file | owns |
 //! | --- | --- |

@@ -1,5 +1,5 @@
 //! The owner's consent on disk: one file for each allowed peer. Only the command line creates
-//! them, so no request to the daemon can. specs/native.md §1.
+//! them, so no request to the daemon can. specs/protocol/native.md §1.
 
 use pocketmesh_io::consent;
 use pocketmesh_types::PeerId;

@@ -1,5 +1,6 @@
-//! Runs native tasks: ordinary commands, with the rights of the daemon's user (specs/native.md) or
-//! confined (specs/confinement.md). It decides nothing: the protocol says whose tasks may run.
+//! Runs native tasks: ordinary commands, with the rights of the daemon's user
+//! (specs/protocol/native.md) or confined (specs/protocol/confinement.md). It decides nothing: the
+//! protocol says whose tasks may run.
 //!
 //! | file | owns |
 //! | --- | --- |

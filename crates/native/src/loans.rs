@@ -1,5 +1,5 @@
 //! The owner's loans on disk: one file for each borrower. Only the command line creates them, so
-//! no request to the daemon can. specs/confinement.md §1.
+//! no request to the daemon can. specs/protocol/confinement.md §1.
 
 use crate::files;
 use pocketmesh_io::consent;

@@ -1,4 +1,5 @@
-//! Ends processes that take too much memory or disk, or are too many. specs/confinement.md §4.
+//! Ends processes that take too much memory or disk, or are too many.
+//! specs/protocol/confinement.md §4.
 //!
 //! Without root there may be no cgroups, and a limit on the address space breaks PyTorch and Java.
 //! So a thread measures, also while the processes are suspended or idle.

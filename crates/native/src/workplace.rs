@@ -1,4 +1,4 @@
-//! Runs one task after another in the same folder. specs/native.md §3.
+//! Runs one task after another in the same folder. specs/protocol/native.md §3.
 
 use crate::{
     OPEN_FOLDER,

@@ -1,5 +1,5 @@
 //! Where each member of a closed mesh was last on the internet, by its own signed word.
-//! specs/nat.md §6.
+//! specs/protocol/nat.md §6.
 
 use crate::{address::ADDRESSES_PER_PEER_MAX, identity};
 use libp2p::{Multiaddr, identity::Keypair};

@@ -1,7 +1,8 @@
 //! Decides when our own provider records are sent. No socket, and no clock of its own.
 //!
 //! A record has the addresses of its time, and lives only in the memory of the servers of its time.
-//! So all records are sent again when we gain an address or a server. specs/discovery.md §2.
+//! So all records are sent again when we gain an address or a server.
+//! specs/protocol/discovery.md §2.
 
 use crate::providers::OWN_MAX;
 use std::{

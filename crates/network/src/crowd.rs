@@ -1,4 +1,5 @@
-//! Publishes a provider record around a crowd of peers that hides its key. specs/discovery.md §4.
+//! Publishes a provider record around a crowd of peers that hides its key.
+//! specs/protocol/discovery.md §4.
 //!
 //! Names are free, so an attacker can generate twenty that are nearer to a key than any honest
 //! peer, take all its records, and deny them. But then the key's neighbourhood is far denser than

@@ -1,6 +1,6 @@
 //! The door of a closed mesh: both ends of a new connection show their passes, before any protocol
 //! of libp2p sees it. So an outsider gets no record, no gossip and no relay.
-//! specs/membership.md §3.
+//! specs/protocol/membership.md §3.
 //!
 //! A pass is opaque here. The caller judges it, and says who the members are.
 

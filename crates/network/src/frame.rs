@@ -1,5 +1,5 @@
 //! Frames of the direct stream: the payload's length as a big-endian `u32`, then the payload.
-//! specs/network.md §3.
+//! specs/protocol/network.md §3.
 //!
 //! The decoder does no IO; it accepts input in pieces of any size. It never reserves memory for
 //! bytes that have not arrived, so a peer cannot make us allocate by announcing a length.

@@ -3,7 +3,7 @@
 //! connection that it has admitted.
 //!
 //! A prefix may be a classroom, or the NAT of a carrier. So it may exceed its share of a resource
-//! while half of that resource is free. specs/network.md §6.
+//! while half of that resource is free. specs/protocol/network.md §6.
 //!
 //! In a closed mesh, the owner of a peer takes the place of the prefix once the handshake has ended.
 

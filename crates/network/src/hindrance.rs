@@ -1,4 +1,4 @@
-//! Why data moves slowly to or from a peer, or not at all. specs/nat.md §5.
+//! Why data moves slowly to or from a peer, or not at all. specs/protocol/nat.md §5.
 
 use pocketmesh_types::PeerId;
 use std::{collections::BTreeSet, time::Instant};

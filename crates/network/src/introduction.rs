@@ -1,5 +1,5 @@
 //! The format of introductions: a stream carries one question, and routes as its answer.
-//! specs/discovery.md §3.
+//! specs/protocol/discovery.md §3.
 //!
 //! An answer holds no address. So the most that a lie can cause is a dial through the liar.
 

@@ -24,7 +24,7 @@
 //! # }
 //! ```
 //!
-//! `specs/network.md` describes the protocol, and every bound with its effect.
+//! `specs/protocol/network.md` describes the protocol, and every bound with its effect.
 
 mod address;
 mod address_book;

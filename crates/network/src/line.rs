@@ -1,4 +1,4 @@
-//! How slow our line is, and the timeouts that follow from that. specs/network.md §2.
+//! How slow our line is, and the timeouts that follow from that. specs/protocol/network.md §2.
 
 use futures::{FutureExt, future::BoxFuture};
 use libp2p::{

@@ -1,5 +1,5 @@
 //! When to probe a connection, and when to give it up. No socket, and no clock of its own.
-//! specs/nat.md §5.
+//! specs/protocol/nat.md §5.
 //!
 //! A connection whose address is gone does not close: it falls silent. A probe makes the other end
 //! send something. Any sign of life will do, because the answer itself may wait behind bulk data.

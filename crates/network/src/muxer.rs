@@ -1,5 +1,5 @@
 //! Yamux with long frames, in a task of its own. The other peer sees plain Yamux.
-//! specs/transport.md §2.
+//! specs/protocol/transport.md §2.
 //!
 //! libp2p's own adapter fixes frames at 16 KiB. Each frame costs a system call and two changes of
 //! tasks, which at that size take longer than its encryption. It also runs in the task of the

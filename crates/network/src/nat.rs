@@ -1,4 +1,4 @@
-//! Whether others can reach this peer, and at which addresses. specs/nat.md.
+//! Whether others can reach this peer, and at which addresses. specs/protocol/nat.md.
 //!
 //! | file | what it does |
 //! | --- | --- |

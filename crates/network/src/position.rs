@@ -5,7 +5,7 @@
 //! whose position shares the first d bits with that of the message's key. These are 2^-d of the
 //! mesh, and the ones that a lookup of the key finds. Every peer subscribes to one topic per depth,
 //! named by its own position. So the publisher alone decides how many peers receive a message, and
-//! nobody has to agree on the number of topics. specs/network.md §5.
+//! nobody has to agree on the number of topics. specs/protocol/network.md §5.
 
 use libp2p::kad::KBucketKey;
 use pocketmesh_types::{PeerId, limits::OFFER_DEPTH_MAX};
@@ -64,7 +64,7 @@ impl Position {
     ///
     /// n peers within a share s of the key space make a mesh of n/s. The relative error is about
     /// 1/√n. An attacker can raise the estimate at will by generating ids near us;
-    /// specs/discovery.md §2 says why that is harmless.
+    /// specs/protocol/discovery.md §2 says why that is harmless.
     pub(crate) fn estimate_mesh_size(&self, nearest: &[Self]) -> usize {
         let distances = nearest.iter().map(|position| self.distance(position));
         let share = distances.reduce(f64::max).unwrap_or(1.0);

@@ -1,4 +1,4 @@
-//! libp2p's QUIC, directly on quinn. specs/transport.md.
+//! libp2p's QUIC, directly on quinn. specs/protocol/transport.md.
 //!
 //! libp2p's own adapter hides quinn's controller, priorities, ciphers and migration. The other peer
 //! sees no difference. To punch a hole, both ends dial from the port on which they listen.

@@ -9,7 +9,7 @@
 //! - While it is empty we stop reading from the peer. Nothing is dropped; the sender slows down.
 //! - A peer whose bucket stays low for too long is banned.
 //!
-//! specs/network.md §3.
+//! specs/protocol/network.md §3.
 
 use crate::config::{INBOUND_MESSAGES_MAX, Limits};
 use pocketmesh_types::{

@@ -1,5 +1,5 @@
 //! When to dial the peers that were lost in the middle of work. No socket, and no clock of its
-//! own. specs/nat.md §5.
+//! own. specs/protocol/nat.md §5.
 
 use pocketmesh_types::PeerId;
 use std::{

@@ -1,5 +1,5 @@
 //! The choice of encryption on TCP and on circuits: TLS, or Noise with a peer that has no TLS.
-//! specs/network.md §1.
+//! specs/protocol/network.md §1.
 
 use crate::tls::Tls;
 use futures::{

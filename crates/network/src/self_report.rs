@@ -3,7 +3,7 @@
 //!
 //! Each report replaces the one before. After the first few we apply one report per minute, always
 //! the latest. So a peer that keeps changing its addresses costs us little, and its final state is
-//! applied in the end. specs/discovery.md §2.
+//! applied in the end. specs/protocol/discovery.md §2.
 
 use libp2p::Multiaddr;
 use pocketmesh_types::fairness::{Bucket, Rate};

@@ -3,7 +3,7 @@
 //!
 //! Only the session reports a peer's `Connected`, messages and `Disconnected`, which keeps them in
 //! order. It uses one stream per direction. If either breaks, messages may have been lost, so the
-//! session ends and a new one starts. specs/network.md §3.
+//! session ends and a new one starts. specs/protocol/network.md §3.
 
 use crate::{
     event::{self, Event, Misbehaviour},

@@ -1,4 +1,4 @@
-//! The transport for `/tcp/…`, below encryption and multiplexing. specs/transport.md.
+//! The transport for `/tcp/…`, below encryption and multiplexing. specs/protocol/transport.md.
 
 mod kernel;
 mod socket;

@@ -1,4 +1,4 @@
-//! libp2p's TLS with the cipher that suits both processors. specs/network.md §1.
+//! libp2p's TLS with the cipher that suits both processors. specs/protocol/network.md §1.
 //!
 //! libp2p always chooses ChaCha20, and has no setting for it. With instructions for AES, AES-GCM
 //! takes a fraction of that time; without them it takes several times as long. libp2p still makes

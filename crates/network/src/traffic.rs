@@ -1,4 +1,5 @@
-//! Counts and limits the bytes of all direct connections. specs/nat.md §4, specs/device.md.
+//! Counts and limits the bytes of all direct connections. specs/protocol/nat.md §4,
+//! specs/protocol/device.md.
 //!
 //! Every stream of every protocol passes through here, so no kind of traffic can escape the owner's
 //! limits. A relayed connection runs inside such a stream, and is not counted again.

@@ -1,4 +1,4 @@
-//! The transports: TCP, QUIC, and circuits through relays. specs/transport.md.
+//! The transports: TCP, QUIC, and circuits through relays. specs/protocol/transport.md.
 
 use crate::{
     door::Door,

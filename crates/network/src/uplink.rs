@@ -1,5 +1,5 @@
 //! The device's line to the internet, which all its connections and the household share.
-//! specs/transport.md §3.
+//! specs/protocol/transport.md §3.
 
 mod lag;
 mod ledbat;

@@ -1,4 +1,4 @@
-//! Transformers that predict the next token. specs/inference.md §5.
+//! Transformers that predict the next token. specs/protocol/inference.md §5.
 
 mod block;
 mod rotary;

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// *Guess*: twice that of Gemma 3, which has the largest vocabulary.
 const HEADER_BYTES_MAX: u64 = 32 << 20;
-/// In the sandbox, a read into a buffer with this alignment maps the file. specs/memory.md §2.
+/// In the sandbox, a read into a buffer so aligned maps the file. specs/protocol/memory.md §2.
 const PAGE: usize = 64 << 10;
 
 /// It is opened when it is needed, and must not change.

@@ -1,4 +1,4 @@
-//! Reads GGUF files of versions 2 and 3, without copying them. specs/inference.md §1.
+//! Reads GGUF files of versions 2 and 3, without copying them. specs/protocol/inference.md §1.
 //!
 //! The file is hostile. Time and memory are at most proportional to its length.
 

@@ -1,4 +1,4 @@
-//! Generates text: from the tokens of a prompt to those of its answer. specs/inference.md §6.
+//! Generates text: from a prompt's tokens to those of its answer. specs/protocol/inference.md §6.
 
 mod answer;
 mod sampling;

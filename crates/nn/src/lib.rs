@@ -1,4 +1,4 @@
-//! Neural networks that compute the same bits on every machine. specs/inference.md.
+//! Neural networks that compute the same bits on every machine. specs/protocol/inference.md.
 //!
 //! Products and attention are kernels of the host. Every other sum has a fixed order too, and
 //! [`math`] replaces the system's library. So a result does not depend on the size of a batch.

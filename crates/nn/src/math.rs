@@ -1,4 +1,4 @@
-//! Elementary functions and sums with the same bits everywhere. specs/inference.md §3.
+//! Elementary functions and sums with the same bits everywhere. specs/protocol/inference.md §3.
 //!
 //! They use only operations that IEEE 754 defines exactly, and Rust neither fuses nor reorders
 //! these. No result depends on the bits of a NaN.

@@ -1,4 +1,4 @@
-//! Turns text into tokens, and tokens into bytes. specs/inference.md §4.
+//! Turns text into tokens, and tokens into bytes. specs/protocol/inference.md §4.
 
 mod characters;
 mod pairs;

@@ -1,4 +1,4 @@
-//! Models that say what a picture shows. specs/inference.md §9.
+//! Models that say what a picture shows. specs/protocol/inference.md §9.
 
 mod convolution;
 mod resnet;

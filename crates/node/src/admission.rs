@@ -1,7 +1,8 @@
 //! The one gate through which every stream of a service or of blobs passes, in both directions.
 //!
 //! A service never sees a bare stream, so it cannot forget the owner's deny list. Messages of the
-//! protocol do not pass here: debts with a denied peer are still settled. specs/admission.md.
+//! protocol do not pass here: debts with a denied peer are still settled.
+//! specs/protocol/admission.md.
 
 use futures::{AsyncRead, AsyncWrite, task::AtomicWaker};
 use parking_lot::Mutex;

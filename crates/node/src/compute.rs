@@ -300,7 +300,7 @@ impl Compute {
         }
     }
 
-    /// Writes a proof that anybody can replay. specs/proofs.md.
+    /// Writes a proof that anybody can replay. specs/protocol/proofs.md.
     fn prove(&mut self, worker: PeerId, void: &Void, sealed: &[u8], peer: &Peer) {
         let Some(job) = peer.jobs().get(&void.job).map(|view| view.spec().clone()) else {
             return;

@@ -1,5 +1,5 @@
 //! Keeps the owner's rules up to date: reads the sensors when they are due, counts traffic, and
-//! saves what a restart must not lose. [`Enforcer`] acts on the verdict. specs/device.md.
+//! saves what a restart must not lose. [`Enforcer`] acts on the verdict. specs/protocol/device.md.
 
 mod enforcer;
 pub mod settings;
@@ -180,7 +180,7 @@ impl Device {
     }
 
     /// Whether begun tasks may wait for the end of the current pause, if they wait for at most
-    /// `longest`. specs/device.md §5.
+    /// `longest`. specs/protocol/device.md §5.
     pub fn lets_tasks_wait(&self, longest: Duration) -> bool {
         let now = wall();
         let verdict = self.state.verdict(now);

@@ -62,7 +62,7 @@ pub struct Chores {
 /// The data folder of a running daemon: writes its journal, and watches its space.
 ///
 /// Work stops while the disk is full. If a write was lost meanwhile, the memory is ahead of the
-/// disk, and the daemon restarts once there is space. specs/journal.md §7.
+/// disk, and the daemon restarts once there is space. specs/protocol/journal.md §7.
 pub struct Disk {
     journal: Appender,
     high_water_mark: HighWaterMark,

@@ -1,5 +1,5 @@
 //! The data folder as a whole: all its entries, their check, backups and restores. None of this
-//! needs a daemon. specs/housekeeping.md.
+//! needs a daemon. specs/protocol/housekeeping.md.
 
 pub mod backup;
 pub mod restore;
@@ -49,7 +49,10 @@ mod tests {
     use super::*;
     use crate::home::layout::{Backup, Quota, Restore};
 
-    const SPEC: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../specs/housekeeping.md");
+    const SPEC: &str = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../specs/protocol/housekeeping.md"
+    );
     const HEADER: &str = "\
         | in the data folder | contents | bound | in the quota | backup | restore |\n\
         | --- | --- | --- | --- | --- | --- |\n";

@@ -1,4 +1,4 @@
-//! Follows the owner's trust and loans, and tells the protocol. specs/trust.md.
+//! Follows the owner's trust and loans, and tells the protocol. specs/protocol/trust.md.
 //!
 //! The daemon only reads and deletes their files. It never grants anything.
 

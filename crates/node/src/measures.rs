@@ -1,5 +1,5 @@
 //! The driver's part in measuring: the places of peers, the time that this device gives, and the
-//! file in which both sides' figures outlast a restart. specs/factors.md.
+//! file in which both sides' figures outlast a restart. specs/protocol/factors.md.
 
 pub mod atlas;
 

@@ -1,4 +1,5 @@
-//! The requests that OpenAI's clients send: chats, vectors, files and batches. specs/api.md §9.
+//! The requests that OpenAI's clients send: chats, vectors, files and batches.
+//! specs/protocol/api.md §9.
 //!
 //! Each becomes an ordinary job, or a request to a shared model. This crate reaches the daemon only
 //! through the requests of the control API, which it calls within the process, and through the

@@ -1,4 +1,4 @@
-//! Requests and answers in the form that OpenAI's clients expect: specs/api.md §9.
+//! Requests and answers in the form that OpenAI's clients expect: specs/protocol/api.md §9.
 //!
 //! Their fields have OpenAI's names, and their times are seconds since 1970. Our own additions are
 //! in a field `pocketmesh`.

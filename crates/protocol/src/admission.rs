@@ -1,4 +1,4 @@
-//! The peers and programs that the owner lets this device deal with. specs/admission.md.
+//! The peers and programs that the owner lets this device deal with. specs/protocol/admission.md.
 
 use crate::support::Support;
 use alloc::{collections::BTreeSet, vec::Vec};

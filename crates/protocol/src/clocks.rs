@@ -1,4 +1,5 @@
-//! Checks our wall clock against those of other peers, to warn the owner. specs/offers.md §4.
+//! Checks our wall clock against those of other peers, to warn the owner.
+//! specs/protocol/offers.md §4.
 //!
 //! An offer says when it expires, by its author's clock. A peer whose clock is far off drops every
 //! offer as stale, and others drop its offers. The protocol decides nothing by this comparison,

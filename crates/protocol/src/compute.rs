@@ -351,7 +351,7 @@ impl State {
             Message::Lease(lease) => {
                 self.on_lease(context, from, is_member, LeaseId(message.id), lease);
             }
-            // specs/native.md §2: it answers no bid, and a stranger gets no reply.
+            // specs/protocol/native.md §2: it answers no bid, and a stranger gets no reply.
             Message::NativeLease(NativeLease(lease)) => {
                 if (is_member || context.consent.lends_to(&from)) && message.signer == from {
                     self.execution
@@ -374,7 +374,8 @@ impl State {
             Message::Verdicts(verdicts) => self.execution.on_verdicts(context, from, &verdicts),
             Message::Void(void) => self.execution.on_void(context, from, &void),
             Message::LeaseEnd(end) => self.execution.on_end(context, from, end.lease),
-            // specs/offers.md §1: offers are only gossiped, so that every peer judges them alike.
+            // specs/protocol/offers.md §1: offers are only gossiped, so that every peer judges them
+            // alike.
             Message::JobSpec(_) | Message::Offer(_) | Message::OfferClosed(_) => {
                 context.emit(crate::Effect::Disconnect {
                     peer: from,

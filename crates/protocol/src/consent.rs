@@ -1,5 +1,5 @@
 //! What the owner has granted to other peers, and which of them run our native tasks.
-//! specs/native.md §1, specs/trust.md.
+//! specs/protocol/native.md §1, specs/protocol/trust.md.
 
 use crate::{compute::Effect, context::Context, fleet::Fleet};
 use alloc::{

@@ -1,5 +1,5 @@
 //! Notices another device that uses this peer's identity, because somebody has copied its key.
-//! specs/offers.md §5.
+//! specs/protocol/offers.md §5.
 //!
 //! Other peers cannot tell the two devices apart, and send an answer to whichever is connected. So
 //! both wait for messages that the other one gets. No other symptom would lead their owner to the

@@ -1,5 +1,5 @@
 //! Which devices belong to the same owner as this one, and how they learn of each other.
-//! specs/fleet.md.
+//! specs/protocol/fleet.md.
 //!
 //! Only members hear from this machine. To anybody else, this peer behaves as if it did not know
 //! the messages of fleets, whether it belongs to one or not.

@@ -1,5 +1,5 @@
 //! Measures the speed, bandwidth and uptime of other peers, and the premium that these earn.
-//! specs/factors.md.
+//! specs/protocol/factors.md.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;

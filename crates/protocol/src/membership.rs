@@ -1,4 +1,5 @@
-//! Who belongs to a closed mesh, who may connect, and how changes spread. specs/membership.md.
+//! Who belongs to a closed mesh, who may connect, and how changes spread.
+//! specs/protocol/membership.md.
 //!
 //! In an open mesh this machine has no state, and sends nothing.
 
@@ -150,7 +151,7 @@ impl Membership {
         }
     }
 
-    /// Decides whether a peer may connect. specs/membership.md §3.
+    /// Decides whether a peer may connect. specs/protocol/membership.md §3.
     fn on_knock(
         &mut self,
         context: &mut Context,

@@ -404,7 +404,7 @@ impl Peer {
     }
 
     /// Applies the deny list to all peers outside the fleet, and adds those that a closed mesh has
-    /// removed. specs/admission.md.
+    /// removed. specs/protocol/admission.md.
     fn review_denied(&mut self) {
         let mut denied = self.context.admission.deny.requesters.clone();
         denied.retain(|&peer| !is_own(&self.context, &self.fleet, peer));

@@ -1,5 +1,5 @@
 //! What goes into the journal: the facts that a restart must not lose, each with the machine that
-//! owns it. specs/journal.md.
+//! owns it. specs/protocol/journal.md.
 
 use crate::{
     compute, fleet, membership,

@@ -78,7 +78,7 @@ impl Seen {
     }
 }
 
-/// What a checkpoint records about one peer. specs/journal.md §6.
+/// What a checkpoint records about one peer. specs/protocol/journal.md §6.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remembered {
     pub peer: PeerId,
@@ -302,7 +302,7 @@ impl Reputation {
         self.of(peer).refuted > 0
     }
 
-    /// The chance that `peer` delivers, in parts per million. specs/auction.md §2.
+    /// The chance that `peer` delivers, in parts per million. specs/protocol/auction.md §2.
     ///
     /// This is without any premium.
     ///

@@ -56,7 +56,7 @@ impl Services {
     }
 
     /// Forfeits the rent that a payee has accrued, because a voucher that we have lost may pay it.
-    /// These records reach the journal before that voucher. specs/settlement.md §8.
+    /// These records reach the journal before that voucher. specs/protocol/settlement.md §8.
     pub(crate) fn forfeit_rent(&mut self, context: &mut Context, payee: PeerId) {
         self.storage.forfeit_rent(context, payee);
         self.sites.forfeit_rent(context, payee);

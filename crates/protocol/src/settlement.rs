@@ -1,5 +1,5 @@
 //! Payments between peers: what is due, and which record must be on disk before anybody relies on
-//! it. specs/settlement.md.
+//! it. specs/protocol/settlement.md.
 //!
 //! This module neither signs anything nor opens a file nor knows the time: its effects say what to
 //! sign and what to store. [`State`] composes machines that each have a file of their own, and
@@ -263,7 +263,7 @@ impl State {
         now: Instant,
         open: &impl Open,
     ) {
-        // specs/settlement.md §2: the last statement says what the message is. It is an
+        // specs/protocol/settlement.md §2: the last statement says what the message is. It is an
         // acknowledgement, our own voucher shown to us, or a client's voucher after any receipts
         // that it pays.
         let Some(last) = statements.pop() else { return };

@@ -1,4 +1,4 @@
-//! The projects to which the owner gives a share of this device. specs/support.md.
+//! The projects to which the owner gives a share of this device. specs/protocol/support.md.
 
 use pocketmesh_types::{PeerId, Price};
 use serde::{Deserialize, Serialize};

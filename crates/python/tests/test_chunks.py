@@ -1,4 +1,4 @@
-"""How a `map` becomes jobs: specs/executor.md §2."""
+"""How a `map` becomes jobs: specs/protocol/executor.md §2."""
 
 import pytest
 

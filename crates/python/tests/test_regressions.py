@@ -1,4 +1,4 @@
-"""Regressions of studies beside statsmodels, on its own tables. specs/regression.md §4.
+"""Regressions of studies beside statsmodels, on its own tables. specs/protocol/regression.md §4.
 
 With STUDY_RUNS=200, it runs all cases, and prints the coverage and the width of the ranges.
 """

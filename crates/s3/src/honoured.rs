@@ -1,4 +1,4 @@
-//! The list of the operations, parameters and headers that we honour. specs/s3.md.
+//! The list of the operations, parameters and headers that we honour. specs/protocol/s3.md.
 //!
 //! S3 tells operations apart by their parameters and headers, and `s3s` skips those that it does
 //! not know. Without this list, a new operation would run as `PutObject` or `DeleteObject`.

@@ -1,4 +1,4 @@
-//! The S3 API of a locker, on loopback. specs/s3.md.
+//! The S3 API of a locker, on loopback. specs/protocol/s3.md.
 //!
 //! `s3s` parses requests and checks their signatures. `guard` stands in front of it, and `access`
 //! behind it. The other modules turn operations into changes of the locker.

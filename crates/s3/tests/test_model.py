@@ -9,7 +9,7 @@ import pytest
 from botocore import xform_name
 from botocore.exceptions import ClientError
 
-SPEC = (Path(__file__).parents[3] / "specs/s3.md").read_text()
+SPEC = (Path(__file__).parents[3] / "specs/protocol/s3.md").read_text()
 CLAIMED = set(re.findall(r"`(\w+)`", SPEC.split("| subject |")[1].split("\n\n")[0]))
 # The arguments that other tests cover, or that the specification calls inert.
 HONOURED = re.compile(

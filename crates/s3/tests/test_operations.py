@@ -1,4 +1,4 @@
-"""boto3's own calls for each operation in specs/s3.md."""
+"""boto3's own calls for each operation in specs/protocol/s3.md."""
 
 import base64
 import hashlib

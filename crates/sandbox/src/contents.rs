@@ -1,4 +1,4 @@
-//! The bytes of all files of a tree, one behind the other. specs/memory.md §1.
+//! The bytes of all files of a tree, one behind the other. specs/protocol/memory.md §1.
 
 use crate::blob::Blob;
 use crate::cache::Cacheable;

@@ -8,7 +8,8 @@
 //! task's seed, and its files are in memory. There are no sockets.
 //!
 //! Some ends depend on the machine: a call stack that is too deep, the time limit, a fault of the
-//! host. These are reported as a [`Failure`], never as an outcome. See `specs/execution.md`.
+//! host. These are reported as a [`Failure`], never as an outcome. See
+//! `specs/protocol/execution.md`.
 //!
 //! An [`Executor`] runs many tasks. There are two: `sealed::Sealed` runs them in processes that
 //! have given up their rights, and [`Pool`] in threads of this process. For tests, [`sabotage`]

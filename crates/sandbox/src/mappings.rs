@@ -2,7 +2,7 @@
 //!
 //! The program cannot tell the two apart. The engine does not know about the mappings, and would
 //! leave them to the next task in the same slot. So each execution must end with
-//! [`Mappings::clear`]. specs/memory.md §2.
+//! [`Mappings::clear`]. specs/protocol/memory.md §2.
 
 use crate::shared_bytes::SharedBytes;
 use pocketmesh_types::limits::WASM_PAGE_BYTES;

@@ -1,7 +1,7 @@
 //! Finds out what the operating system allows, by trying it.
 //!
 //! The same static binary runs on servers and on phones, so its target says nothing about that. See
-//! `specs/execution.md` §7.
+//! `specs/protocol/execution.md` §7.
 
 /// All the address space that most Android kernels give a process.
 const PHONE_ADDRESS_BYTES: u64 = 1 << 39;

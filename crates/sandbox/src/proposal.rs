@@ -13,7 +13,7 @@ use module_parser::{
 pub(crate) const ASK_AT: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/issues");
 
 /// A proposal that compilers emit and the profile does not have: what people know it by, and how to
-/// do without it. `specs/execution.md` §2 says why.
+/// do without it. `specs/protocol/execution.md` §2 says why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proposal {
     CustomPageSizes,

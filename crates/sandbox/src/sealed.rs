@@ -9,7 +9,8 @@
 //! - A **compiler** checks or compiles one program and ends.
 //!
 //! Parent and child exchange messages over the child's standard input and output. The parent checks
-//! and limits every answer as if it came from a stranger. See `specs/execution.md` §6 and §7.
+//! and limits every answer as if it came from a stranger. See `specs/protocol/execution.md` §6
+//! and §7.
 
 mod answer;
 mod child;
@@ -85,7 +86,7 @@ pub struct SealedConfig {
     pub compile_bytes_min: fn(BlobId) -> u64,
     /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
     /// and files, and starting another one takes milliseconds. After a task with large files, it is
-    /// kept longer: specs/memory.md §3.
+    /// kept longer: specs/protocol/memory.md §3.
     pub idle_time: Duration,
 }
 

@@ -7,7 +7,7 @@
 //! machines and peers would disagree. The shape is the same everywhere.
 //!
 //! The limits also keep a branch from moving more values than its fuel pays for. See
-//! specs/execution.md §2.
+//! specs/protocol/execution.md §2.
 
 use crate::cache::Needs;
 use crate::limiter;

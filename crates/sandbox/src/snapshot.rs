@@ -1,4 +1,5 @@
-//! The memory that a program's warm-up leaves, from which its tasks start. specs/memory.md §3.
+//! The memory that a program's warm-up leaves, from which its tasks start.
+//! specs/protocol/memory.md §3.
 //!
 //! Every task of such a program starts from a snapshot, also the one that has just taken it. So a
 //! warm executor and a cold one differ only in whether the snapshot comes from the cache.

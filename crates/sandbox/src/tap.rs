@@ -1,4 +1,5 @@
-//! Shows what a task writes while the task runs. specs/leases.md §6, specs/jobs.md §1.
+//! Shows what a task writes while the task runs. specs/protocol/leases.md §6,
+//! specs/protocol/jobs.md §1.
 
 use pocketmesh_types::limits::PROVISIONAL_BYTES_MAX;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! The line is part of the outcome, so it may contain nothing that differs between machines:
 //! functions have the names that the program's own name section gives them, and no addresses.
-//! specs/execution.md §1.
+//! specs/protocol/execution.md §1.
 
 use crate::task::Written;
 use std::io::{Cursor, Write};

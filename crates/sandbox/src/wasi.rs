@@ -1,8 +1,8 @@
 //! WASI preview 1, deterministic: all 46 functions, on files in memory.
 //!
-//! Each file covers one concern: its `link` registers the functions. `specs/execution.md` §4
-//! defines their results. No function here uses the host's clock, files, random numbers or
-//! environment.
+//! Each file covers one concern: its `link` registers the functions.
+//! `specs/protocol/execution.md` §4 defines their results. No function here uses the host's clock,
+//! files, random numbers or environment.
 
 mod args;
 mod clock;

@@ -1,4 +1,4 @@
-//! Finds shared models, and lets their holders answer. specs/sharing.md §4.
+//! Finds shared models, and lets their holders answer. specs/protocol/sharing.md §4.
 
 mod catalogue;
 mod choices;

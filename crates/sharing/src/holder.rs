@@ -1,4 +1,4 @@
-//! Answers the questions of askers, within the owner's rules. specs/sharing.md §3.
+//! Answers the questions of askers, within the owner's rules. specs/protocol/sharing.md §3.
 
 mod progress;
 mod sandbox;

@@ -1,4 +1,4 @@
-//! Shared models: an *asker* sends prompts, and the *holders* of the model answer. specs/sharing.md.
+//! Shared models: an *asker* sends prompts, and the *holders* of the model answer. specs/protocol/sharing.md.
 //!
 //! Both sides speak in the lines of JSON that the built-in programs read and write. A [`Holder`]
 //! passes them to its sandbox, or translates them for a [`Server`] such as llama.cpp's. An [`Asker`]

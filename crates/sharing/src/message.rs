@@ -1,4 +1,4 @@
-//! What an asker and a holder say on a stream. specs/sharing.md §2.
+//! What an asker and a holder say on a stream. specs/protocol/sharing.md §2.
 
 use pocketmesh_api::model::MODEL_PATH;
 use pocketmesh_api::{ModelKind, sharing::LINE_BYTES_MAX};

@@ -1,4 +1,4 @@
-//! A model of an OpenAI-compatible server that the owner runs. specs/sharing.md §6.
+//! A model of an OpenAI-compatible server that the owner runs. specs/protocol/sharing.md §6.
 //!
 //! Nothing is forwarded. The holder parses an asker's line, and writes a new request from the
 //! fields that it knows. So an asker chooses neither a route, nor a header, nor the model.

@@ -1,4 +1,5 @@
-//! Gets a certificate for each domain from one authority, and renews it. specs/sites.md §7.
+//! Gets a certificate for each domain from one authority, and renews it.
+//! specs/protocol/sites.md §7.
 
 pub mod account;
 mod client;

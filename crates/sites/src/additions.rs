@@ -1,4 +1,4 @@
-//! What a publisher adds to its owner's files. specs/sites.md §1.
+//! What a publisher adds to its owner's files. specs/protocol/sites.md §1.
 //!
 //! Each addition is a file below [`FOLDER`] whose path says what it is. So additions are signed,
 //! fetched, challenged and paid like all files, also by edges that do not know their meaning.

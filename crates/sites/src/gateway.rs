@@ -1,4 +1,4 @@
-//! Serves the sites that the owner has opened, on loopback. specs/sites.md §5.
+//! Serves the sites that the owner has opened, on loopback. specs/protocol/sites.md §5.
 //!
 //! Any page in the owner's browser can send requests here, so no request opens a site.
 

@@ -1,4 +1,4 @@
-//! The one signed statement about a site. specs/sites.md §1.
+//! The one signed statement about a site. specs/protocol/sites.md §1.
 
 use pocketmesh_types::{
     Output, PeerId,

@@ -1,4 +1,4 @@
-//! HTTP for browsers and players. specs/sites.md §3. Nothing here logs.
+//! HTTP for browsers and players. specs/protocol/sites.md §3. Nothing here logs.
 
 mod file;
 mod isolation;

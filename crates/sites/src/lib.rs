@@ -1,4 +1,4 @@
-//! Sites: folders under a signed name, which edges serve to browsers. specs/sites.md.
+//! Sites: folders under a signed name, which edges serve to browsers. specs/protocol/sites.md.
 //!
 //! | module | subject |
 //! | --- | --- |

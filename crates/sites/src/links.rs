@@ -1,4 +1,4 @@
-//! Requests about one site to other peers. specs/sites.md §2.
+//! Requests about one site to other peers. specs/protocol/sites.md §2.
 
 use crate::{
     Head, Host, head,

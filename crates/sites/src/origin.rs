@@ -1,4 +1,5 @@
-//! Whether a site needs an origin of its own, and which ones an edge gives it. specs/sites.md §6.
+//! Whether a site needs an origin of its own, and which ones an edge gives it.
+//! specs/protocol/sites.md §6.
 
 use crate::{http::path::INDEX, version::Version};
 use pocketmesh_blobs::Store;

@@ -1,4 +1,4 @@
-//! Makes the version that is published from the owner's files. specs/sites.md §1.
+//! Makes the version that is published from the owner's files. specs/protocol/sites.md §1.
 
 mod compress;
 

@@ -1,4 +1,4 @@
-//! What a peer asks about a site, over a stream. specs/sites.md §2.
+//! What a peer asks about a site, over a stream. specs/protocol/sites.md §2.
 
 use crate::Head;
 use pocketmesh_io::{Framing, STALL_TIMEOUT, Width};

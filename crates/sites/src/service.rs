@@ -1,4 +1,4 @@
-//! All sites of one daemon, and its answers to other peers. specs/sites.md §2.
+//! All sites of one daemon, and its answers to other peers. specs/protocol/sites.md §2.
 
 use crate::{
     Event, Host, Result, Settings, acme,

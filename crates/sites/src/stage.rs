@@ -1,4 +1,4 @@
-//! The version of a site that readers get, and the switch to the next. specs/sites.md §3.
+//! The version of a site that readers get, and the switch to the next. specs/protocol/sites.md §3.
 
 use crate::{Head, version::Version};
 use parking_lot::RwLock;

@@ -1,4 +1,5 @@
-//! Edges that lie in the mesh's own protocol, as no daemon can be made to. specs/sites.md §2, §5.
+//! Edges that lie in the mesh's own protocol, as no daemon can be made to.
+//! specs/protocol/sites.md §2, §5.
 
 use crate::{Draft, Event, Head, Host, Settings, Sites, check, request::FRAMING};
 use parking_lot::Mutex;

@@ -33,7 +33,8 @@ impl Vectors {
 
 #[tokio::test]
 async fn the_stream_has_its_golden_bytes() {
-    let mut vectors = Vectors("# The frames of specs/sites.md §2: a name, and the bytes.\n".into());
+    let mut vectors =
+        Vectors("# The frames of specs/protocol/sites.md §2: a name, and the bytes.\n".into());
     add_requests(&mut vectors).await;
     add_answers(&mut vectors).await;
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../specs/vectors/sites.txt");

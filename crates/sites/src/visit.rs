@@ -1,4 +1,4 @@
-//! A visit to an edge: it gets the head, and is challenged. specs/sites.md §4.
+//! A visit to an edge: it gets the head, and is challenged. specs/protocol/sites.md §4.
 
 use crate::{
     Https, Origins, Sandboxed,

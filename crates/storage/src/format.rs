@@ -1,4 +1,4 @@
-//! The bytes that every later release must read. specs/storage.md §1 and §2.
+//! The bytes that every later release must read. specs/protocol/storage.md §1 and §2.
 
 pub mod block;
 pub mod commit;

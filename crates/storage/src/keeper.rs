@@ -1,4 +1,4 @@
-//! A keeper's answers. specs/storage.md §3.
+//! A keeper's answers. specs/protocol/storage.md §3.
 
 mod arrivals;
 mod blocks;

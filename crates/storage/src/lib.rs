@@ -1,4 +1,4 @@
-//! Files at other peers. specs/storage.md.
+//! Files at other peers. specs/protocol/storage.md.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! What a client asks of a keeper, over a stream. specs/storage.md §3.
+//! What a client asks of a keeper, over a stream. specs/protocol/storage.md §3.
 
 use crate::{
     contacts::Contacts,

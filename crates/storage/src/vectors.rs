@@ -37,7 +37,7 @@ impl Vectors {
 #[tokio::test]
 async fn the_stream_has_its_golden_bytes() {
     let mut vectors =
-        Vectors("# The frames of specs/storage.md §3: a name, and the bytes.\n".into());
+        Vectors("# The frames of specs/protocol/storage.md §3: a name, and the bytes.\n".into());
     add_requests(&mut vectors).await;
     add_answers(&mut vectors).await;
     add_transfers(&mut vectors).await;

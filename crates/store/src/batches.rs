@@ -1,5 +1,5 @@
 //! Batches of numbered rows in a file that only grows, with an index by ranges.
-//! specs/housekeeping.md §1.
+//! specs/protocol/housekeeping.md §1.
 //!
 //! `batches` holds the bytes in the order in which they were written. `ranges` has one entry for
 //! each batch, which says where it is and between which numbers its rows lie. So adding a batch

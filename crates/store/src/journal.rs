@@ -1,9 +1,9 @@
 //! The journal on disk. Appending never waits; records are acknowledged in batches once they are
 //! synced.
 //!
-//! The format is that of `pocketmesh_ledger::journal`, the rules are those of specs/journal.md. A
-//! separate thread writes. While it syncs one batch, the next one fills up. So a single record is
-//! synced at once, and under load many records share a sync.
+//! The format is that of `pocketmesh_ledger::journal`, the rules are those of
+//! specs/protocol/journal.md. A separate thread writes. While it syncs one batch, the next one
+//! fills up. So a single record is synced at once, and under load many records share a sync.
 //!
 //! After a failed write or sync the journal never acknowledges anything again, and never retries.
 //! Only a restart can find out what is on the disk.

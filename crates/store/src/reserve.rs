@@ -1,4 +1,4 @@
-//! Disk space reserved for the journal. specs/journal.md §7.
+//! Disk space reserved for the journal. specs/protocol/journal.md §7.
 //!
 //! A file occupies the space. When the journal finds the disk full, we remove the file and repeat
 //! the write. So work in progress can still be recorded.

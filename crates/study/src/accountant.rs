@@ -1,4 +1,4 @@
-//! Converts between ρ, which adds up, and the ε that people read. specs/studies.md §2.
+//! Converts between ρ, which adds up, and the ε that people read. specs/protocol/studies.md §2.
 
 use pocketmesh_types::study::Rho;
 

@@ -1,5 +1,5 @@
 //! A holder's data sets and consents on disk. Only the command line writes them, and damage to any
-//! of them stops the answers. specs/studies.md §6.
+//! of them stops the answers. specs/protocol/studies.md §6.
 
 mod overlaps;
 mod register;

@@ -1,5 +1,5 @@
 //! A holder's part in one study. It waits for rounds, and decides whether to take part.
-//! specs/studies.md §3.
+//! specs/protocol/studies.md §3.
 
 mod budget;
 mod round;

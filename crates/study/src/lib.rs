@@ -1,5 +1,5 @@
 //! Statistics and federated learning with differential privacy, over data that stays on its device.
-//! specs/studies.md.
+//! specs/protocol/studies.md.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! The messages of one round, over as many streams as it takes. specs/studies.md §3.
+//! The messages of one round, over as many streams as it takes. specs/protocol/studies.md §3.
 
 use crate::message::Channel;
 use pocketmesh_io::{Activity, BoxStream, Watched};

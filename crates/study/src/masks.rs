@@ -1,5 +1,5 @@
 //! Secure aggregation after Bonawitz et al. 2017, against a coordinator that lies.
-//! specs/studies.md §5. Nobody has audited it.
+//! specs/protocol/studies.md §5. Nobody has audited it.
 //!
 //! Each step of a holder consumes the state before it, so none can be asked twice:
 //! [`Advertised`] → [`Shared`] → [`Masked`] → [`Confirmed`]. Holders are named by their place in the

@@ -1,4 +1,4 @@
-//! The messages between a holder and its coordinator. specs/studies.md §3.
+//! The messages between a holder and its coordinator. specs/protocol/studies.md §3.
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use futures::FutureExt;

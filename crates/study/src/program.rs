@@ -1,5 +1,5 @@
 //! Runs a researcher's program for one unit after another, so that none can affect the next.
-//! specs/studies.md §4.
+//! specs/protocol/studies.md §4.
 
 use crate::{
     network,

@@ -1,4 +1,4 @@
-//! Linear, logistic and multinomial regression by Newton's method. specs/regression.md.
+//! Linear, logistic and multinomial regression by Newton's method. specs/protocol/regression.md.
 //!
 //! The researcher sends a [`Query`], and each row adds its gradient and its Hessian at that point.
 //! [`Fit`] turns their totals into coefficients, and into the next query.

@@ -1,5 +1,5 @@
 //! The private sum: each unit's vector is clipped and rounded, and the integers get noise.
-//! specs/studies.md §2.
+//! specs/protocol/studies.md §2.
 
 use crate::{accountant, noise::Csprng};
 use pocketmesh_types::study::Rho;

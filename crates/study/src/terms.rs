@@ -363,7 +363,7 @@ impl Terms {
     }
 
     /// Extended terms as such a holder reads them, if it accepts them: with the same rounds and cost,
-    /// but without counts of cells, and with gradient descent. specs/studies.md §1.
+    /// but without counts of cells, and with gradient descent. specs/protocol/studies.md §1.
     pub fn basic(&self) -> Option<Self> {
         (self.v == BASIC_VERSION && self.is_extended()).then(|| {
             let mut basic = self.clone();

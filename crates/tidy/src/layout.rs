@@ -1,5 +1,5 @@
 //! The layout of the repository: the top level has only its known entries, and every page of
-//! `specs/` describes a module.
+//! `specs/protocol/` describes a module.
 
 use crate::Finding;
 
@@ -25,7 +25,7 @@ const TOP_LEVEL: [&str; 16] = [
 /// The simulator, with its scenarios and seeds.
 const SIMULATIONS: &str = "simulations";
 /// The pages that concern all modules.
-const COMMON_PAGES: [&str; 2] = ["performance", "security"];
+const COMMON_PAGES: [&str; 1] = ["security"];
 
 /// Finds entries that do not belong at the top level.
 pub fn check_top_level<'a>(entries: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {
@@ -41,7 +41,7 @@ pub fn check_top_level<'a>(entries: impl IntoIterator<Item = &'a str>) -> Vec<Fi
         .collect()
 }
 
-/// Finds pages of `specs/` that are not named after a module or crate, pages that
+/// Finds pages of `specs/protocol/` that are not named after a module or crate, pages that
 /// ARCHITECTURE.md does not link, and its links to missing pages.
 ///
 /// `pages` and `sources` are relative to the root of the repository.
@@ -79,7 +79,7 @@ fn broken_links<'a>(
     let links =
         numbered.flat_map(|(at, line)| line.split(['(', ')', ' ']).map(move |word| (at + 1, word)));
     let broken = links.filter(|(_, word)| {
-        let name = word.strip_prefix("specs/").unwrap_or_default();
+        let name = word.strip_prefix("specs/protocol/").unwrap_or_default();
         let is_page = name.ends_with(".md") && !name.contains('/');
         is_page && pages.iter().all(|page| page != word)
     });
@@ -136,14 +136,17 @@ mod tests {
     #[test]
     fn a_page_is_named_after_a_module_or_a_crate() {
         for page in [
-            "specs/auction.md",
-            "specs/verification.md",
-            "specs/replicas.md",
-            "specs/protocol.md",
+            "specs/protocol/auction.md",
+            "specs/protocol/verification.md",
+            "specs/protocol/replicas.md",
+            "specs/protocol/protocol.md",
         ] {
             assert_eq!(found(page, page), 0, "{page}");
         }
-        assert_eq!(found("specs/auctions.md", "specs/auctions.md"), 1);
+        assert_eq!(
+            found("specs/protocol/auctions.md", "specs/protocol/auctions.md"),
+            1
+        );
     }
 
     #[test]
@@ -151,7 +154,7 @@ mod tests {
         let found = check_pages(
             &[],
             [],
-            "The specs:\n[offers](specs/offers.md), [vectors](specs/vectors).",
+            "The specs:\n[offers](specs/protocol/offers.md), [vectors](specs/vectors).",
         );
         assert_eq!(found.len(), 1);
         assert_eq!(
@@ -162,6 +165,6 @@ mod tests {
 
     #[test]
     fn a_page_that_is_not_linked_is_found() {
-        assert_eq!(found("specs/auction.md", "nothing about it"), 1);
+        assert_eq!(found("specs/protocol/auction.md", "nothing about it"), 1);
     }
 }

@@ -231,7 +231,7 @@ fn top_level(root: &Path) -> Result<BTreeSet<String>, ReadError> {
 }
 
 fn pages(root: &Path) -> Result<Vec<String>, ReadError> {
-    let pages = entries(&root.join("specs"))?;
+    let pages = entries(&root.join("specs/protocol"))?;
     let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
     Ok(pages
         .iter()

@@ -1,4 +1,4 @@
-//! Why a closed mesh does not let a device in. specs/membership.md §3.
+//! Why a closed mesh does not let a device in. specs/protocol/membership.md §3.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

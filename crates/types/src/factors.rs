@@ -1,4 +1,4 @@
-//! What a client has measured of a peer, and what it may require. specs/factors.md.
+//! What a client has measured of a peer, and what it may require. specs/protocol/factors.md.
 
 use crate::{size::Size, text::as_text};
 use alloc::{

@@ -6,8 +6,8 @@
 //! - [`FairQueue`] bounds the items that wait for each key, and serves the keys in turn.
 //! - [`Bucket`] and [`Buckets`] bound what each key may take over time.
 //!
-//! None of them reads a clock: each call brings the time. `specs/security.md` lists every shared
-//! resource and its limits.
+//! None of them reads a clock: each call brings the time. `specs/protocol/security.md` lists every
+//! shared resource and its limits.
 
 use crate::Instant;
 use alloc::collections::{BTreeMap, VecDeque};

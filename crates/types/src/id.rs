@@ -169,7 +169,7 @@ impl ProfileId {
     const KERNELS: &[u8; 8] = b"+det-3.1";
 
     /// The profile that also replaces `{input.name}` and `{input.path}`. That changes outcomes, so
-    /// a release that would leave them as they are must see another id. specs/jobs.md §8.
+    /// a release that would leave them as they are must see another id. specs/protocol/jobs.md §8.
     #[must_use]
     pub fn with_input_names(self) -> Self {
         let mut bytes = *self.as_bytes();
@@ -182,7 +182,8 @@ impl ProfileId {
         self.as_bytes().ends_with(Self::INPUT_NAMES)
     }
 
-    /// The profile `det-3`, which adds kernels, larger files and more memory. specs/kernels.md.
+    /// The profile `det-3`, which adds kernels, larger files and more memory.
+    /// specs/protocol/kernels.md.
     #[must_use]
     pub fn with_kernels(self) -> Self {
         let mut bytes = *self.as_bytes();

@@ -22,10 +22,11 @@ pub struct JobSpec {
     pub program: BlobId,
     /// In bytes.
     pub program_len: u64,
-    /// If set, `args` is a whole command, which runs outside the sandbox. specs/native.md.
+    /// If set, `args` is a whole command, which runs outside the sandbox. specs/protocol/native.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub native: Option<Box<Native>>,
-    /// The checking program, which auditors run instead of the program. specs/verification.md §11.
+    /// The checking program, which auditors run instead of the program.
+    /// specs/protocol/verification.md §11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Output>,
     /// For people; it has no other effect.
@@ -95,7 +96,7 @@ impl Default for TaskLimits {
     }
 }
 
-/// How results are checked. specs/verification.md §1.
+/// How results are checked. specs/protocol/verification.md §1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Policy {
     /// This many unrelated peers run every task. With two or more, they commit to their results
@@ -105,7 +106,7 @@ pub enum Policy {
     Audited(Target),
 }
 
-/// What audits must achieve. specs/verification.md §4.
+/// What audits must achieve. specs/protocol/verification.md §4.
 ///
 /// A request may leave values out, which then have their defaults. A message has all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -175,7 +176,8 @@ impl<'de> Deserialize<'de> for Auditors {
     }
 }
 
-/// The size of an audited job, which decides how its results are audited. specs/verification.md §4.
+/// The size of an audited job, which decides how its results are audited.
+/// specs/protocol/verification.md §4.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Regime {

@@ -117,7 +117,7 @@ pub const HOLD_BACK_TASKS: u32 = 20;
 pub const SLICE_TASKS_MAX: u32 = 256;
 /// Tasks in one slice, unless the lease states another number. A client pays half a slice at a
 /// time, so that a worker with short tasks does not wait for a round trip. Results of long tasks
-/// become due by time (specs/settlement.md §4). Guess.
+/// become due by time (specs/protocol/settlement.md §4). Guess.
 pub const SLICE_TASKS_DEFAULT: u32 = 256;
 /// For short tasks a slice has more results: as many as burn this much fuel, which takes one core a
 /// second. So a worker waits for a payment only if the unpaid work is worth it.

@@ -1,4 +1,4 @@
-//! The owner's choice of when a device works for others. specs/device.md §4.
+//! The owner's choice of when a device works for others. specs/protocol/device.md §4.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

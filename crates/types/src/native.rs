@@ -1,5 +1,5 @@
 //! Native jobs: their tasks are ordinary commands, which run outside the sandbox on the devices of
-//! one owner, and on those that others lend. specs/native.md.
+//! one owner, and on those that others lend. specs/protocol/native.md.
 
 use crate::{
     BlobId, JobSpec, Output, PeerId, Policy,
@@ -94,7 +94,7 @@ pub fn check_names<'a>(names: impl IntoIterator<Item = &'a String>) -> Result<()
     Ok(())
 }
 
-/// What a task had saved in its folder `checkpoint/` at one moment. specs/native.md §5.
+/// What a task had saved in its folder `checkpoint/` at one moment. specs/protocol/native.md §5.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// The list of the files.

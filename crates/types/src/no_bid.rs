@@ -1,4 +1,4 @@
-//! Why a worker does not bid for an offer, as a code. specs/bidding.md §1.
+//! Why a worker does not bid for an offer, as a code. specs/protocol/bidding.md §1.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

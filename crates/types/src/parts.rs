@@ -1,4 +1,5 @@
-//! The table of a job's inputs: which bytes of which blobs each task reads. specs/jobs.md §8.
+//! The table of a job's inputs: which bytes of which blobs each task reads.
+//! specs/protocol/jobs.md §8.
 //!
 //! The table is a blob like any other, named by its hash in the [`JobSpec`](crate::JobSpec). All
 //! rows have the same size, so the row of a task is found by its index, and nobody has to hold the

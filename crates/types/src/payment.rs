@@ -1,5 +1,5 @@
 //! The statements about payment: receipts, cumulative vouchers and acknowledgements.
-//! specs/settlement.md.
+//! specs/protocol/settlement.md.
 //!
 //! Statements outlive the connection that carried them. Each has its own signature, is stored in
 //! the journal, and can be shown to others.

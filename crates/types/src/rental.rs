@@ -1,5 +1,5 @@
 //! The nouns of storage at other peers: who keeps which shard, and what a visit to a keeper finds.
-//! specs/storage.md.
+//! specs/protocol/storage.md.
 
 use crate::{Hash, PeerId};
 use alloc::{collections::BTreeSet, string::String, vec::Vec};

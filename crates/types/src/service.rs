@@ -1,5 +1,5 @@
 //! The services that peers sell to each other by the unit, and the words that all of them share.
-//! specs/meters.md.
+//! specs/protocol/meters.md.
 //!
 //! Batch computing is not among them: it is paid by the task, after audits.
 

@@ -1,4 +1,5 @@
-//! The nouns of sites: their names, their edges, and what a visit to an edge finds. specs/sites.md.
+//! The nouns of sites: their names, their edges, and what a visit to an edge finds.
+//! specs/protocol/sites.md.
 
 use crate::{
     Hash, PeerId, Tree,

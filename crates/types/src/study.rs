@@ -1,4 +1,4 @@
-//! The nouns of studies: what an answer costs its data, and what a researcher gets. specs/studies.md.
+//! The nouns of studies: what an answer costs its data, and what a researcher gets. specs/protocol/studies.md.
 
 use crate::{DataId, PeerId, StudyId, UnixTime};
 use alloc::{string::String, vec::Vec};

@@ -13,7 +13,7 @@ use serde::{Serialize, de::DeserializeOwned};
 pub enum DecodeError {
     #[error("{len} bytes, but at most {max} are allowed")]
     TooLong { len: usize, max: usize },
-    /// The bytes do not follow the subset of CBOR in specs/wire.md §2.
+    /// The bytes do not follow the subset of CBOR in specs/protocol/wire.md §2.
     #[error(transparent)]
     Form(#[from] ScanError),
     #[error("well-formed, but of another type than expected")]

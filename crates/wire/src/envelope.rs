@@ -1,4 +1,4 @@
-//! The envelope around every message. specs/wire.md §3.
+//! The envelope around every message. specs/protocol/wire.md §3.
 //!
 //! A message that may later be shown to others is sealed: its sender signs `"pocketmesh/<kind>/1" ‖
 //! body`, exactly as the bytes are sent. Other messages need no signature. They travel over an

@@ -1,5 +1,5 @@
 //! What makes a device a member of a fleet: the signed list of all members, and the invitation by
-//! which a device gets onto that list. specs/fleet.md.
+//! which a device gets onto that list. specs/protocol/fleet.md.
 
 use crate::{Signer, Verifier, cbor};
 use alloc::{string::String, vec::Vec};

@@ -1,4 +1,4 @@
-//! The string with which a device joins a mesh. specs/membership.md §2.
+//! The string with which a device joins a mesh. specs/protocol/membership.md §2.
 //!
 //! Its QR code has to fit a terminal of 80 columns. So its fields have short names on the wire, and
 //! a [`Ticket`] leaves out all of its statements that follows from the rest.

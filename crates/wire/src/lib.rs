@@ -1,4 +1,4 @@
-//! The messages between peers, and their bytes. specs/wire.md.
+//! The messages between peers, and their bytes. specs/protocol/wire.md.
 //!
 //! Every message is a [`Message`] in an [`Envelope`]. A receiver checks the signature first, over
 //! the bytes as received, and then decodes them. Every value has exactly one encoding, and any

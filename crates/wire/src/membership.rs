@@ -1,4 +1,4 @@
-//! The signed statements that say who belongs to a closed mesh. specs/membership.md §1.
+//! The signed statements that say who belongs to a closed mesh. specs/protocol/membership.md §1.
 
 use crate::{Signer, Verifier, cbor, fleet::is_name};
 use alloc::{string::String, vec::Vec};

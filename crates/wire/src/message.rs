@@ -1,4 +1,4 @@
-//! All messages between peers. specs/wire.md §4 lists them in a table.
+//! All messages between peers. specs/protocol/wire.md §4 lists them in a table.
 
 pub mod auction;
 pub mod credit;

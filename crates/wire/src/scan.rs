@@ -1,4 +1,4 @@
-//! Checks the form of CBOR bytes before they are decoded. specs/wire.md §2.
+//! Checks the form of CBOR bytes before they are decoded. specs/protocol/wire.md §2.
 //!
 //! The scan refuses several things that serde_cbor would accept:
 //!
@@ -41,7 +41,7 @@ const SIMPLE: u8 = 7;
 const FALSE: u8 = 20;
 const NULL: u8 = 22;
 
-/// Checks that `bytes` are exactly one item in the form of specs/wire.md §2.
+/// Checks that `bytes` are exactly one item in the form of specs/protocol/wire.md §2.
 pub fn scan(bytes: &[u8]) -> Result<(), ScanError> {
     let mut scanner = Scanner { rest: bytes };
     scanner.item(0)?;

@@ -1,4 +1,4 @@
-//! Signed statements about payment. specs/settlement.md §2.
+//! Signed statements about payment. specs/protocol/settlement.md §2.
 //!
 //! The signature of a message matters only while it is processed. Receipts, vouchers and
 //! acknowledgements are stored for years, by both sides, and shown to third parties. So each

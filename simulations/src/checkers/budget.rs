@@ -1,6 +1,6 @@
 //! No job promises more than its budget, and no task earns more than its fuel limit allows. The
 //! figures show that lying does not pay: they compare the earnings of liars with those of honest
-//! workers. specs/settlement.md §4.
+//! workers. specs/protocol/settlement.md §4.
 
 use super::{Checker, Violations};
 use crate::{

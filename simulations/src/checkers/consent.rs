@@ -1,5 +1,5 @@
 //! A native task starts only where the owner lends the device to its requester, or allows it within
-//! the fleet. Its job is never offered, and refutes nobody. specs/native.md §2.
+//! the fleet. Its job is never offered, and refutes nobody. specs/protocol/native.md §2.
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};

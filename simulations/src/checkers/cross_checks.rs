@@ -1,5 +1,5 @@
 //! Cross-checked results become final in the order of their draws, and only after as many checks as
-//! the voids so far call for. specs/cross-checks.md.
+//! the voids so far call for. specs/protocol/cross-checks.md.
 
 use super::{Checker, Violations};
 use crate::{scenario::CheckPolicy, seen::Observation, truth::Truth};

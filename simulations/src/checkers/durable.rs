@@ -1,4 +1,5 @@
-//! No message leaves a peer before the records that it relies on are on disk. specs/jobs.md §2.
+//! No message leaves a peer before the records that it relies on are on disk.
+//! specs/protocol/jobs.md §2.
 
 use super::{Checker, Violations};
 use crate::{

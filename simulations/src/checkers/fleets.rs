@@ -1,5 +1,5 @@
 //! Nobody is paid by the fleet to which it belongs, and nothing counts that a member delivers after
-//! its removal. specs/fleet.md §5.
+//! its removal. specs/protocol/fleet.md §5.
 
 use super::{Checker, Violations};
 use crate::{

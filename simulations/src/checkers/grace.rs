@@ -1,4 +1,5 @@
-//! No keeper deletes a locker in its grace, unless it has given notice. specs/storage.md §6.
+//! No keeper deletes a locker in its grace, unless it has given notice.
+//! specs/protocol/storage.md §6.
 
 use super::{Checker, Violations};
 use crate::{

@@ -1,5 +1,5 @@
 //! A peer knows every job that is on its disk, and its next checkpoint would keep all of them. No
-//! owner removes a job here, and nothing else may cost a result. specs/housekeeping.md §6.
+//! owner removes a job here, and nothing else may cost a result. specs/protocol/housekeeping.md §6.
 
 use super::{Checker, Violations};
 use crate::{

@@ -1,4 +1,5 @@
-//! Everything that a peer holds is bounded. specs/leases.md §3, specs/jobs.md §4, `types::limits`.
+//! Everything that a peer holds is bounded. specs/protocol/leases.md §3, specs/protocol/jobs.md §4,
+//! `types::limits`.
 
 use super::{Checker, Violations};
 use crate::{seen::Observation, truth::Truth};

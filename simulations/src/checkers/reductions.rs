@@ -1,5 +1,5 @@
 //! The outputs of a job are merged once and completely, and for no more than the job's budget.
-//! specs/jobs.md §9.
+//! specs/protocol/jobs.md §9.
 
 use super::{Checker, Violations};
 use crate::{

@@ -1,5 +1,6 @@
 //! Checks payments across restores from backups. A seat is paid at most once for each run of its
-//! task, no more units are paid than were served, and new work is paid. specs/settlement.md §8.
+//! task, no more units are paid than were served, and new work is paid.
+//! specs/protocol/settlement.md §8.
 //!
 //! Work is new if neither side was restored since its lease was granted.
 

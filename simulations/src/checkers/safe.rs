@@ -1,4 +1,5 @@
-//! A safe commit of a locker is readable while enough of its keepers live. specs/storage.md §4.
+//! A safe commit of a locker is readable while enough of its keepers live.
+//! specs/protocol/storage.md §4.
 
 use super::{Checker, Violations};
 use crate::{

@@ -1,5 +1,5 @@
 //! No worker is asked to reveal a result before as many workers have committed as the policy
-//! requires. specs/verification.md §2.
+//! requires. specs/protocol/verification.md §2.
 
 use super::{Checker, Violations};
 use crate::{

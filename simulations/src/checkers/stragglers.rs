@@ -1,4 +1,4 @@
-//! No honest worker goes on with a job that has ended. specs/jobs.md §5.
+//! No honest worker goes on with a job that has ended. specs/protocol/jobs.md §5.
 
 use super::{Checker, Violations};
 use crate::{engine::SECOND, seen::Observation, truth::Truth};

@@ -1,4 +1,5 @@
-//! A result is accepted on a worker's word only if the owner trusts that worker. specs/trust.md.
+//! A result is accepted on a worker's word only if the owner trusts that worker.
+//! specs/protocol/trust.md.
 
 use super::{Checker, Violations};
 use crate::{

@@ -1,5 +1,5 @@
 //! No window becomes final without its audits: enough results were drawn, each of them once, and
-//! another peer executed them again. specs/verification.md.
+//! another peer executed them again. specs/protocol/verification.md.
 
 use super::{Checker, Violations};
 use crate::{

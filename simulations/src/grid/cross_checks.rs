@@ -1,5 +1,5 @@
 //! Whole jobs whose results are cross-checked, against cheats that are faster than everybody else.
-//! specs/cross-checks.md.
+//! specs/protocol/cross-checks.md.
 //!
 //! Honest results change neither the level nor the fate of a lie, so only lies are delivered.
 

@@ -16,7 +16,8 @@ pub fn page(rows: &[Row], size: Size, seed: u64) -> String {
         &format!(
             "Command: `cargo run --release -p pocketmesh-sim -- grid --seed {seed}`. Each cell \
              has at least {} windows; all cells together have {windows}. The simulation runs the \
-             real state machine of audit windows, without a network. specs/verification.md draws \
+             real state machine of audit windows, without a network. \
+             specs/protocol/verification.md draws \
              the conclusions.",
             size.windows
         ),

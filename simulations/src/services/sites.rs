@@ -1,4 +1,4 @@
-//! A site and its edges. It has a size, but no files. specs/sites.md §4.
+//! A site and its edges. It has a size, but no files. specs/protocol/sites.md §4.
 //!
 //! An edge has served the time between two challenges that it has passed.
 

@@ -1,4 +1,5 @@
-//! A locker and its keepers, with numbers in the place of shards. specs/storage.md §4 to §6.
+//! A locker and its keepers, with numbers in the place of shards. specs/protocol/storage.md §4
+//! to §6.
 //!
 //! A keeper has served the byte-hours before each challenge that it passes.
 

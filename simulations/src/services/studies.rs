@@ -1,4 +1,4 @@
-//! A study: its rounds, their cost in privacy, and their pay. specs/studies.md §3.
+//! A study: its rounds, their cost in privacy, and their pay. specs/protocol/studies.md §3.
 //!
 //! A holder has served a round when its budget has allowed the answer. Answers have no content
 //! here. `tests/sim/studies` puts the real holders and coordinator in the place of these rounds.

@@ -1,4 +1,4 @@
-//! Days in the life of a site, with the real peers and real payments. specs/sites.md §4.
+//! Days in the life of a site, with the real peers and real payments. specs/protocol/sites.md §4.
 
 use crate::assert_no_violation;
 use pocketmesh_protocol::{Record, services::sites};

@@ -1,5 +1,5 @@
 //! Closed meshes: scenarios, and random histories with a checker and planted bugs.
-//! specs/membership.md.
+//! specs/protocol/membership.md.
 
 mod checker;
 mod guide;

@@ -1,4 +1,4 @@
-//! What a measured record is worth, and what a false one is not. specs/factors.md §3.
+//! What a measured record is worth, and what a false one is not. specs/protocol/factors.md §3.
 
 use pocketmesh_sim::{Scenario, World, truth::identity_of};
 use std::collections::BTreeMap;

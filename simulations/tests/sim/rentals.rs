@@ -1,4 +1,4 @@
-//! The rules of storage that take days or years to show. specs/storage.md §4 to §8.
+//! The rules of storage that take days or years to show. specs/protocol/storage.md §4 to §8.
 
 use crate::assert_no_violation;
 use pocketmesh_ledger::{driver::Backing, record::Content};

@@ -1,5 +1,5 @@
 //! Studies in virtual time, with the real holders, coordinator, budgets and payments.
-//! specs/studies.md §7.
+//! specs/protocol/studies.md §7.
 
 mod bills;
 mod budgets;

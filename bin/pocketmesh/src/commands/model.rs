@@ -1,4 +1,4 @@
-//! `model`: the files of weights that the daemon keeps under names. specs/models.md §1.
+//! `model`: the files of weights that the daemon keeps under names. specs/protocol/models.md §1.
 
 mod available;
 mod download;

@@ -1,4 +1,4 @@
-//! Invitations and closed meshes, from the command line. specs/membership.md.
+//! Invitations and closed meshes, from the command line. specs/protocol/membership.md.
 
 use crate::lone::Detached;
 use crate::program::{Ended, Place, assert_contains, list, text_of, typed};

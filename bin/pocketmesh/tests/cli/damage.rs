@@ -1,5 +1,5 @@
 //! Files of the data folder that are lost or damaged: the daemon deletes nothing, names the file,
-//! and says what to do. specs/housekeeping.md §7.
+//! and says what to do. specs/protocol/housekeeping.md §7.
 
 use super::keeping::{cause_checkpoint, finish, listed};
 use crate::lone::LoneDaemon;

@@ -1,5 +1,5 @@
 //! Results go only by the stated rules: not for their number, and not by a wrong clock.
-//! specs/housekeeping.md §6.
+//! specs/protocol/housekeeping.md §6.
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, guest, list, names, typed};

@@ -61,7 +61,8 @@ pub trait Scene {
         self.serve(pair, SILENCE).is_err()
     }
 
-    /// Whether it goes on for a client that the provider's allow list lacks. specs/admission.md §5.
+    /// Whether it goes on for a client that the provider's allow list lacks.
+    /// specs/protocol/admission.md §5.
     fn serves_unlisted_client(&self) -> bool {
         false
     }

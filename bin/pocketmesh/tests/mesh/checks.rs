@@ -1,5 +1,5 @@
 //! Checking programs on real processes: liars are convicted, and strangers replay both their frauds
-//! and the right answers. specs/verification.md §11, specs/proofs.md.
+//! and the right answers. specs/protocol/verification.md §11, specs/protocol/proofs.md.
 
 use crate::program::typed;
 use crate::rig::{Killed, Testnet, command, guest};

@@ -1,4 +1,4 @@
-//! A phone hands jobs to a member of its fleet. specs/custody.md.
+//! A phone hands jobs to a member of its fleet. specs/protocol/custody.md.
 
 use super::{PRIMES, primes_expected, trap::Trap};
 use crate::program::{assert_contains, text_of, typed};

@@ -1,4 +1,4 @@
-//! `deny add` keeps jobs from a peer. specs/admission.md.
+//! `deny add` keeps jobs from a peer. specs/protocol/admission.md.
 
 use crate::program::{assert_contains, text_of, typed};
 use crate::rig::{Testnet, guest};

@@ -1,5 +1,5 @@
-//! A requester whose disk fills up continues by itself when there is space again. specs/journal.md
-//! §7.
+//! A requester whose disk fills up continues by itself when there is space again.
+//! specs/protocol/journal.md §7.
 
 use super::{
     credit::{agree, audit, verify},

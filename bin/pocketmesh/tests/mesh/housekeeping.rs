@@ -1,4 +1,5 @@
-//! What a data folder keeps, drops, and takes over from earlier releases. specs/housekeeping.md.
+//! What a data folder keeps, drops, and takes over from earlier releases.
+//! specs/protocol/housekeeping.md.
 
 mod released;
 

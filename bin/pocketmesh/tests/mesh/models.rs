@@ -1,4 +1,4 @@
-//! The commands for models, on real processes and with made models. specs/models.md.
+//! The commands for models, on real processes and with made models. specs/protocol/models.md.
 
 use super::checks::{plant, write};
 use crate::pair::{Checked, Pair};

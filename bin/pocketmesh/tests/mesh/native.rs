@@ -1,4 +1,4 @@
-//! Native tasks on real daemons. specs/native.md.
+//! Native tasks on real daemons. specs/protocol/native.md.
 
 mod device;
 mod trust;

@@ -1,4 +1,4 @@
-//! Half of a mesh fails at once. specs/discovery.md §5.
+//! Half of a mesh fails at once. specs/protocol/discovery.md §5.
 
 use crate::program::typed;
 use crate::rig::{Testnet, guest};

@@ -1,5 +1,5 @@
 //! A restart changes nothing that is said about a finished job, except what is marked as not kept.
-//! specs/jobs.md §2.
+//! specs/protocol/jobs.md §2.
 
 use crate::program::{list, names, text_of, typed};
 use crate::rig::{Testnet, guest, report_in};

@@ -1,4 +1,5 @@
-//! The owner's rules on a real daemon, with a fake sysfs and fake commands. specs/device.md.
+//! The owner's rules on a real daemon, with a fake sysfs and fake commands.
+//! specs/protocol/device.md.
 
 mod figures;
 

@@ -1,4 +1,4 @@
-//! Files at real keepers. specs/storage.md.
+//! Files at real keepers. specs/protocol/storage.md.
 
 mod backups;
 mod denial;

@@ -1,4 +1,5 @@
-//! `support` gives a project work without debt, and both sides see the gift. specs/support.md.
+//! `support` gives a project work without debt, and both sides see the gift.
+//! specs/protocol/support.md.
 
 use crate::program::{assert_contains, text_of, typed};
 use crate::rig::Testnet;

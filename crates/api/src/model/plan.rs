@@ -1,4 +1,4 @@
-//! The job that runs a model, and the limits of its tasks. specs/models.md §2.
+//! The job that runs a model, and the limits of its tasks. specs/protocol/models.md §2.
 
 use super::{Generation, MODEL_PATH, Model, ModelKind};
 use crate::{Builtin, Input, InputFile, Limits, Source, Split, SubmitJob};

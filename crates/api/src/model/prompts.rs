@@ -1,4 +1,4 @@
-//! Chooses the context of a job from its prompts. specs/models.md §3.
+//! Chooses the context of a job from its prompts. specs/protocol/models.md §3.
 //!
 //! A short line cannot have many tokens. Long ones are counted first, by a job of their own,
 //! because a model's tokenizer and template run only in the sandbox.

@@ -1,4 +1,4 @@
-//! Passes requests of the socket on to the daemon of a custodian. specs/custody.md.
+//! Passes requests of the socket on to the daemon of a custodian. specs/protocol/custody.md.
 
 use super::{Api, only_header, serve_connection};
 use crate::{Answer, Code, Failure};

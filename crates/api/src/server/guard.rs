@@ -1,4 +1,4 @@
-//! Decides which requests over TCP are served. specs/api.md §7.
+//! Decides which requests over TCP are served. specs/protocol/api.md §7.
 //!
 //! Every user of the machine can reach the port, and so can every page in the owner's browser.
 

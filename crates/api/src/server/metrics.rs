@@ -1,4 +1,4 @@
-//! Metrics for Prometheus. specs/api.md §8.
+//! Metrics for Prometheus. specs/protocol/api.md §8.
 //!
 //! Each scrape reads them from the status and the wallet. So they agree with the command line, and
 //! cost nothing while nobody asks. No label names a peer or a job, so the series stay few.

@@ -1,4 +1,4 @@
-//! Files that a caller passes over the socket in place of a body. specs/api.md §1.
+//! Files that a caller passes over the socket in place of a body. specs/protocol/api.md §1.
 
 use super::{HEAD_TIMEOUT, serve_connection};
 use crate::{Chunk, Code, Failure, blob::PASSED_FILE};

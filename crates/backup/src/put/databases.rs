@@ -1,4 +1,4 @@
-//! Stores an SQLite database and its logs as of one moment. specs/backups.md §1.
+//! Stores an SQLite database and its logs as of one moment. specs/protocol/backups.md §1.
 //!
 //! They fit together if the database is untouched from before it is read until after its logs are.
 

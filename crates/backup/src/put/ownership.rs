@@ -1,5 +1,5 @@
 //! Keeps a backup from replacing and removing stored files that are not its own. No snapshot may
-//! have them, and nobody is there to ask. specs/backups.md §2.
+//! have them, and nobody is there to ask. specs/protocol/backups.md §2.
 
 use crate::{
     Result, Store,

@@ -1,4 +1,4 @@
-//! Compares a tree with the storage: what to send, and what is gone. specs/backups.md §1.
+//! Compares a tree with the storage: what to send, and what is gone. specs/protocol/backups.md §1.
 
 use super::{
     databases,

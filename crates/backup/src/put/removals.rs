@@ -1,5 +1,5 @@
 //! The stored paths that a source lacks, and which of that looks like a slip.
-//! specs/backups.md §2.
+//! specs/protocol/backups.md §2.
 
 use super::tree::{State, Tree};
 use crate::{contents::Likeness, paths};

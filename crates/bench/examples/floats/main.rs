@@ -1,4 +1,4 @@
-//! Measures what exact floats cost: `just long floats-speed`. specs/floats.md §6.
+//! Measures what exact floats cost: `just long floats-speed`. specs/protocol/floats.md §6.
 //!
 //! Runs each function that the given modules export on five engines in turn, and prints the medians
 //! of its processor time relative to the plain engine. It configures the engines itself, because

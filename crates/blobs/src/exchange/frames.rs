@@ -1,5 +1,5 @@
-//! The frames of the exchange: requests and answer headers. specs/blobs.md §4. Integers are
-//! little-endian.
+//! The frames of the exchange: requests and answer headers. specs/protocol/blobs.md §4. Integers
+//! are little-endian.
 
 use crate::{store::response::Selection, tree::PART_GROUPS};
 use pocketmesh_types::{BlobId, Hash};

@@ -1,5 +1,5 @@
 //! Excerpts: ranges of stored blobs that can be read and served under their own hashes, without a
-//! copy. specs/blobs.md §2.
+//! copy. specs/protocol/blobs.md §2.
 
 use super::{CHUNK_BYTES, GetError, Store};
 use crate::{

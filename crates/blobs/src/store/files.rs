@@ -1,6 +1,6 @@
 //! The layout of the blob folder: `ab/abcd…` for a blob, with its tree beside it, `incoming/` for
 //! blobs being written, `partial/` for blobs being fetched, `kept/` for the blobs that the user
-//! keeps, `damaged/` for damaged ones. specs/blobs.md §2.
+//! keeps, `damaged/` for damaged ones. specs/protocol/blobs.md §2.
 
 use pocketmesh_io::{atomic_file::sync_folder, files::unless_absent};
 use pocketmesh_types::BlobId;

@@ -1,4 +1,4 @@
-//! A partly fetched blob on disk, so that a later fetch can continue. specs/blobs.md §2.
+//! A partly fetched blob on disk, so that a later fetch can continue. specs/protocol/blobs.md §2.
 //!
 //! It has three files: the data, the hashes of the tree, and one bit per group that is here. A bit
 //! is written after its data, but nothing is synced. So after a restart every group is verified

@@ -1,4 +1,4 @@
-//! Reads the vault and cashes vouchers, each at its own pace. specs/chain.md §7, §8.
+//! Reads the vault and cashes vouchers, each at its own pace. specs/protocol/chain.md §7, §8.
 
 use super::book::Book;
 use super::cashing::{self, Batch};

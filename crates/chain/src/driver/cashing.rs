@@ -1,4 +1,4 @@
-//! Which vouchers to cash, and when. specs/chain.md §7.
+//! Which vouchers to cash, and when. specs/protocol/chain.md §7.
 //!
 //! Nothing about a transaction is stored. The vault pays only what a voucher promises beyond what
 //! it has paid, so repeating one after a crash or a reorg costs gas at worst.

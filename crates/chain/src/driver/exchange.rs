@@ -1,4 +1,4 @@
-//! What peers on a chain tell each other, and when they repeat it. specs/chain.md §7.
+//! What peers on a chain tell each other, and when they repeat it. specs/protocol/chain.md §7.
 
 use crate::binding::Binding;
 use crate::voucher::{Lane, SignedVoucher};

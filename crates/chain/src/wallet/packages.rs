@@ -1,4 +1,5 @@
-//! Packages: a locked principal, and a share of the fees that clients have paid. specs/chain.md §4.
+//! Packages: a locked principal, and a share of the fees that clients have paid.
+//! specs/protocol/chain.md §4.
 
 use super::{Acting, Disclosure, Wallet, WalletError};
 use crate::Tokens;

@@ -1,4 +1,4 @@
-//! Auctions of positions. specs/chain.md §6.
+//! Auctions of positions. specs/protocol/chain.md §6.
 
 use super::{Acting, Disclosure, Wallet, WalletError, referral::Position};
 use crate::Tokens;

@@ -1,4 +1,4 @@
-//! The owner's positions in the invitation tree. specs/chain.md §5.
+//! The owner's positions in the invitation tree. specs/protocol/chain.md §5.
 
 use super::{Acting, Wallet, WalletError};
 use crate::Tokens;

@@ -1,4 +1,4 @@
-//! What the common calls cost. `--nocapture` prints the table of specs/chain.md §10.
+//! What the common calls cost. `--nocapture` prints the table of specs/protocol/chain.md §10.
 
 use crate::world::{DAY, ONE, World, events, stranger};
 use pocketmesh_chain::contracts::ReferralRegistry::{Credited, distributeCall, registerCall};

@@ -1,5 +1,5 @@
-//! The invariants of specs/chain.md §10, over random steps. The contracts and the model take each
-//! step, and must agree. `just long invariants` runs the long versions.
+//! The invariants of specs/protocol/chain.md §10, over random steps. The contracts and the model
+//! take each step, and must agree. `just long invariants` runs the long versions.
 
 use crate::model::{AUCTION, Model, PACKAGES, SPLITTER, VAULT, WEIGHTS};
 use crate::steps::{Lane, Promise, Random, Step};

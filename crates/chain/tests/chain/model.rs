@@ -1,4 +1,4 @@
-//! What specs/chain.md §2 to §6 say, in plain Rust. It shares no code with the contracts.
+//! What specs/protocol/chain.md §2 to §6 say, in plain Rust. It shares no code with the contracts.
 
 use crate::steps::{Lane, Promise, Step};
 use crate::world::{ACTORS, DAY, DRIP, START};

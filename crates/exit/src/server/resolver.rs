@@ -1,4 +1,4 @@
-//! Turns a destination into the addresses that the exit may dial. specs/exit.md §2.
+//! Turns a destination into the addresses that the exit may dial. specs/protocol/exit.md §2.
 
 use crate::{
     Destination, Host, Refusal, destination,

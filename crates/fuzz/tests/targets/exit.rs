@@ -9,7 +9,7 @@ use pocketmesh_exit::{
 use std::io::Cursor;
 use tokio::io::AsyncReadExt;
 
-/// The longest frame of a tunnel: specs/exit.md §3.
+/// The longest frame of a tunnel: specs/protocol/exit.md §3.
 const FRAME_BYTES_MAX: usize = 128 << 10;
 /// The only valid acknowledgement while nothing is sent.
 const ACK_OF_NOTHING: [u8; 4] = [1, 0, 0, 0];

@@ -1,4 +1,4 @@
-//! Says what pictures show, with the model in `/in/model`. specs/inference.md §9.
+//! Says what pictures show, with the model in `/in/model`. specs/protocol/inference.md §9.
 //!
 //! Reads the files and folders that the arguments name, or else one picture from standard input.
 //! Writes a line of JSON for each picture.
@@ -28,7 +28,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 
 static MODEL: LazyLock<Result<Classifier>> = LazyLock::new(|| Classifier::load(&model::FILE));
 
-/// Loads the model once for all tasks. specs/memory.md §3.
+/// Loads the model once for all tasks. specs/protocol/memory.md §3.
 #[unsafe(no_mangle)]
 pub extern "C" fn pocketmesh_warm_up() {
     model::warm_up(&MODEL);

@@ -1,4 +1,4 @@
-//! Keeps an answer to a JSON schema, or to the form of a call. specs/inference.md §7.
+//! Keeps an answer to a JSON schema, or to the form of a call. specs/protocol/inference.md §7.
 
 use llguidance::toktrie::{ApproximateTokEnv, TokEnv, TokRxInfo, TokTrie};
 use llguidance::{Matcher, ParserFactory, api::TopLevelGrammar};

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 static MODEL: LazyLock<Result<Bert, Box<dyn Error + Send + Sync>>> =
     LazyLock::new(|| Ok(Bert::load(&model::FILE.parse()?)?));
 
-/// Loads the model once for all tasks. specs/memory.md §3.
+/// Loads the model once for all tasks. specs/protocol/memory.md §3.
 #[unsafe(no_mangle)]
 pub extern "C" fn pocketmesh_warm_up() {
     model::warm_up(&MODEL);

@@ -1,4 +1,4 @@
-//! Every form and number of threads has the bits of the plain loops in specs/kernels.md.
+//! Every form and number of threads has the bits of the plain loops in specs/protocol/kernels.md.
 
 mod attention;
 mod matmul;

@@ -171,7 +171,8 @@ fn activations_keep_their_bits() {
     assert_eq!(sums, [4175057575, 1648363192, 1039180758, 1930358704]);
 }
 
-/// Small enough for Miri, which can run a form that this processor lacks. specs/kernels.md §5.
+/// Small enough for Miri, which can run a form that this processor lacks.
+/// specs/protocol/kernels.md §5.
 #[test]
 fn the_widest_form_reads_every_format() {
     let on = Processor::default();

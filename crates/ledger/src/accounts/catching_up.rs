@@ -1,5 +1,5 @@
 //! Brings a lane up to a voucher that does not follow from it, because one side was restored from a
-//! backup. specs/settlement.md §8.
+//! backup. specs/protocol/settlement.md §8.
 //!
 //! The highest voucher of a lane counts. Only the client can have signed it, so neither side has to
 //! believe anything that the other says about its past.

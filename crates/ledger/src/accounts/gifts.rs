@@ -1,4 +1,4 @@
-//! Work that leaves no debt. specs/support.md §3.
+//! Work that leaves no debt. specs/protocol/support.md §3.
 //!
 //! The project pays as usual, and its receipts are the record of the work. A gift then gives that
 //! amount back. It is booked like a voucher in the other direction, and is set off like one. So it

@@ -1,4 +1,5 @@
-//! The accounts as a checkpoint states them, in place of all earlier records. specs/ledger.md §4.
+//! The accounts as a checkpoint states them, in place of all earlier records.
+//! specs/protocol/ledger.md §4.
 
 use super::{Accounts, Applied, Gift, Standing, Wrong};
 use crate::{

@@ -1,4 +1,4 @@
-//! What the accounts say about one peer. specs/ledger.md §2.
+//! What the accounts say about one peer. specs/protocol/ledger.md §2.
 
 use pocketmesh_types::Credits;
 

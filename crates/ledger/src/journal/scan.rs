@@ -1,4 +1,5 @@
-//! Decides whether an unreadable frame is damage or the torn end of a crash. specs/journal.md §4.
+//! Decides whether an unreadable frame is damage or the torn end of a crash.
+//! specs/protocol/journal.md §4.
 //!
 //! If a later head of this file states that the unreadable record had been synced, the record was
 //! stored and may have been acknowledged. Then it is damage. Without such a head, the bytes are

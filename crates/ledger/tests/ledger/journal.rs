@@ -1,5 +1,5 @@
-//! The promises of specs/journal.md: the torn end of a crash is cut, and any other fault is an
-//! error that names its record.
+//! The promises of specs/protocol/journal.md: the torn end of a crash is cut, and any other fault
+//! is an error that names its record.
 
 use pocketmesh_ledger::journal::{
     AppendError, BATCH_BYTES_MAX, Chain, Damage, End, FRAME_OVERHEAD_BYTES, Fault, HEADER_BYTES,

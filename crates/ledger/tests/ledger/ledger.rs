@@ -1,5 +1,5 @@
-//! The promises of specs/ledger.md: in whatever order entries arrive, no credit is created or lost,
-//! and no seat is paid twice.
+//! The promises of specs/protocol/ledger.md: in whatever order entries arrive, no credit is created
+//! or lost, and no seat is paid twice.
 
 use pocketmesh_ledger::{
     Accounts, Entry,

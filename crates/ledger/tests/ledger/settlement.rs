@@ -1,5 +1,5 @@
-//! The promises of specs/settlement.md: how much each side can lose, and how much unpaid work a
-//! stranger gets.
+//! The promises of specs/protocol/settlement.md: how much each side can lose, and how much unpaid
+//! work a stranger gets.
 
 use pocketmesh_ledger::{
     accounts::Standing,

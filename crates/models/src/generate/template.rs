@@ -1,4 +1,4 @@
-//! Turns a chat into tokens, with the model's own Jinja template. specs/inference.md §4.
+//! Turns a chat into tokens, with the model's own Jinja template. specs/protocol/inference.md §4.
 
 use minijinja::{Environment, ErrorKind, Value, context, syntax::SyntaxConfig};
 use pocketmesh_nn::inference::{Generator, THOUGHTS_END, THOUGHTS_START, Thinking};

@@ -1,4 +1,4 @@
-//! Makes a borrower's Python environments, each step in a cell. specs/confinement.md §3.
+//! Makes a borrower's Python environments, each step in a cell. specs/protocol/confinement.md §3.
 //!
 //! A step has either the network and the lender's settings, or a borrower's code, never both.
 

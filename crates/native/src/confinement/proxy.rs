@@ -1,4 +1,4 @@
-//! An HTTP proxy that listens inside a cell, and dials outside. specs/confinement.md §2.
+//! An HTTP proxy that listens inside a cell, and dials outside. specs/protocol/confinement.md §2.
 
 use std::{
     io::{self, BufRead, BufReader, ErrorKind, Read, Write},

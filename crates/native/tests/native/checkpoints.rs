@@ -1,4 +1,4 @@
-//! The folder `checkpoint/`. specs/confinement.md §5.
+//! The folder `checkpoint/`. specs/protocol/confinement.md §5.
 
 use crate::device::{Device, PATIENCE};
 use pocketmesh_native::{Lane, Task, loans::Loan};

@@ -1,4 +1,4 @@
-//! What a confined task reaches. specs/confinement.md §1 and §2.
+//! What a confined task reaches. specs/protocol/confinement.md §1 and §2.
 
 use crate::device::{Device, python, wait_until};
 use pocketmesh_native::{

@@ -1,4 +1,4 @@
-//! What a task needs, and may take. specs/confinement.md §4.
+//! What a task needs, and may take. specs/protocol/confinement.md §4.
 
 use crate::device::{Device, PATIENCE, python, wait_until};
 use pocketmesh_native::{Lane, loans::Loan};

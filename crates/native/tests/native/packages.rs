@@ -1,4 +1,4 @@
-//! A borrower's Python packages, from an index on the neighbour. specs/confinement.md §3.
+//! A borrower's Python packages, from an index on the neighbour. specs/protocol/confinement.md §3.
 
 use crate::device::Device;
 use pocketmesh_native::{Task, loans};

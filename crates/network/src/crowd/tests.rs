@@ -1,4 +1,5 @@
-//! Twenty Sybils next to a key try to hide its provider from 200 peers. specs/discovery.md §5.
+//! Twenty Sybils next to a key try to hide its provider from 200 peers.
+//! specs/protocol/discovery.md §5.
 //!
 //! The swarms are real and use TCP, but run only Kademlia. No limit per prefix applies on loopback,
 //! so this attacker is as strong as one with twenty networks.

@@ -1,4 +1,4 @@
-//! Dials the absent members of a closed mesh at their listed addresses. specs/nat.md §6.
+//! Dials the absent members of a closed mesh at their listed addresses. specs/protocol/nat.md §6.
 //!
 //! They dial us too. An ordinary router lets in whom its device has dialled lately, so two homes
 //! meet without a third peer.

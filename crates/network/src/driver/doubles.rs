@@ -1,4 +1,4 @@
-//! Tells two devices that they have the same identity. specs/offers.md §5.
+//! Tells two devices that they have the same identity. specs/protocol/offers.md §5.
 //!
 //! Neither of them can see that, but a neighbour of both can: each process announces a protocol
 //! with a random name, and so the neighbour finds two such names on the connections of one peer.

@@ -1,5 +1,6 @@
 //! Turns inbound peers away. Inbound slots are few and anybody can take one. When they run out, a
-//! peer loses its slot if it was of no use, or if its prefix has too many. specs/network.md §6.
+//! peer loses its slot if it was of no use, or if its prefix has too many.
+//! specs/protocol/network.md §6.
 
 use super::{Driver, connections::REJECTION_GRACE};
 use crate::{

@@ -1,5 +1,5 @@
 //! Keeps direct connections with a few homes, so that the mesh outlasts its public peers.
-//! specs/discovery.md §3.
+//! specs/protocol/discovery.md §3.
 //!
 //! A *home* is a peer without a public address. Its relays name other clients of theirs, and it
 //! dials some of those. It keeps the connections that become direct. The others close when idle.

@@ -1,4 +1,5 @@
-//! Keeps this member's listing true, and exchanges listings with its neighbours. specs/nat.md §6.
+//! Keeps this member's listing true, and exchanges listings with its neighbours.
+//! specs/protocol/nat.md §6.
 
 use super::{Driver, questions::Heard};
 use crate::{

@@ -1,5 +1,5 @@
 //! Keeps the peers of one address in one group, whether they connect directly or through a relay.
-//! specs/nat.md §3.
+//! specs/protocol/nat.md §3.
 //!
 //! Only a relay sees the address behind it. Its word can add a peer to a group that exists, but
 //! never makes a new one: a relay that lies could otherwise pass for any number of owners.

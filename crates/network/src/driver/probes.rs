@@ -1,4 +1,4 @@
-//! Finds dead connections, and whether our own line is the cause. specs/nat.md §5.
+//! Finds dead connections, and whether our own line is the cause. specs/protocol/nat.md §5.
 
 use super::{Driver, Finished};
 use crate::{

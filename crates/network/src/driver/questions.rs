@@ -1,5 +1,5 @@
 //! Asks neighbours for introductions, answers their questions, and passes searches on.
-//! specs/discovery.md §3.
+//! specs/protocol/discovery.md §3.
 
 use super::{Driver, relay_limits::Notice};
 use crate::{

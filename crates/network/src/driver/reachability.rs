@@ -1,5 +1,5 @@
 //! Finds out how others can reach this peer, tells them, and takes on the roles that follow from
-//! it. specs/nat.md §1, §2.
+//! it. specs/protocol/nat.md §1, §2.
 
 use super::{Driver, homes::Rounds};
 use crate::{

@@ -1,5 +1,5 @@
 //! A relay tells both ends of a circuit that it has reached a limit. Otherwise each end would take
-//! the other for dead. specs/nat.md §4.
+//! the other for dead. specs/protocol/nat.md §4.
 
 mod notice;
 

@@ -1,4 +1,4 @@
-//! Keeps reservations at relays, through which others reach this peer. specs/nat.md §3.
+//! Keeps reservations at relays, through which others reach this peer. specs/protocol/nat.md §3.
 
 use super::Driver;
 use crate::{

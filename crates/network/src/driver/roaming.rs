@@ -1,5 +1,5 @@
 //! Follows the device from network to network, through sleep and through outages, and brings back
-//! the peers that were lost on the way. specs/nat.md §5.
+//! the peers that were lost on the way. specs/protocol/nat.md §5.
 
 use super::Driver;
 use crate::{

@@ -1,4 +1,4 @@
-//! Connects to a peer through homes, when no public relay is left. specs/discovery.md §3.
+//! Connects to a peer through homes, when no public relay is left. specs/protocol/discovery.md §3.
 //!
 //! A circuit has only one relay. So we follow a route step by step: each home on it introduces us
 //! to the next one, which in turn can relay for us once the connection with it is direct.

@@ -1,4 +1,4 @@
-//! Concludes from the evidence whether this peer can be reached. specs/nat.md §1.
+//! Concludes from the evidence whether this peer can be reached. specs/protocol/nat.md §1.
 
 use super::mapping::Forwarding;
 use crate::address::{Socket, is_public};

@@ -1,4 +1,4 @@
-//! Asks the router to forward our ports, by UPnP and by PCP or NAT-PMP. specs/nat.md §2.
+//! Asks the router to forward our ports, by UPnP and by PCP or NAT-PMP. specs/protocol/nat.md §2.
 
 use crate::{
     address::{Socket, Transport},

@@ -1,5 +1,5 @@
 //! A QUIC connection and its streams, with the windows that keep them out of each other's way.
-//! specs/transport.md §2.
+//! specs/protocol/transport.md §2.
 
 use super::congestion::Path;
 use crate::{

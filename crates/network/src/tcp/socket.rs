@@ -1,5 +1,5 @@
 //! A TCP socket that takes bytes only when they can leave soon, and without filling the uplink's
-//! queue. specs/transport.md §3.
+//! queue. specs/protocol/transport.md §3.
 
 use super::kernel::{self, Sending};
 use crate::uplink::{Distance, Ledbat, PACKET_BYTES, Uplink};

@@ -1,5 +1,5 @@
 //! Counts the bytes of each connection through a relay, so that only accepted ones are paid.
-//! specs/nat.md §4.
+//! specs/protocol/nat.md §4.
 
 use super::Meters;
 use crate::{address, identity};

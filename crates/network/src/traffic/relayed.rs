@@ -1,4 +1,4 @@
-//! Meters relayed bytes, and enforces the limits of this peer as a relay. specs/nat.md §4.
+//! Meters relayed bytes, and enforces the limits of this peer as a relay. specs/protocol/nat.md §4.
 
 use libp2p::relay::{HOP_PROTOCOL_NAME, STOP_PROTOCOL_NAME};
 use parking_lot::Mutex;

@@ -1,5 +1,5 @@
 //! Decides which stream of a connection writes next: messages first, and bulk in turn.
-//! specs/transport.md §2.
+//! specs/protocol/transport.md §2.
 //!
 //! A stream never holds anything that another needs. So one whose reader has paused, or whose
 //! writer has gone away in the middle of a write, delays nobody.

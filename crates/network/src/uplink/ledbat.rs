@@ -1,4 +1,4 @@
-//! The window of one connection, which follows the queueing delay. specs/transport.md §3.
+//! The window of one connection, which follows the queueing delay. specs/protocol/transport.md §3.
 //!
 //! The idea is that of LEDBAT (RFC 6817). The controllers of quinn and Linux do not suffice: Cubic
 //! fills every queue and takes a radio's losses for congestion, and several flows of BBR keep

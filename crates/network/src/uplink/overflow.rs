@@ -1,5 +1,5 @@
 //! Recognises a router whose queue overflows before the delay reaches its target.
-//! specs/transport.md §3.
+//! specs/protocol/transport.md §3.
 //!
 //! RFC 6817 §2.4.2 halves the window at each loss, which would leave a lossy radio nearly idle. But
 //! there the delay reaches the target in spite of the losses, and behind a short queue it does not.

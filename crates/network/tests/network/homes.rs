@@ -1,5 +1,5 @@
 //! Peers that no routing table lists find each other, and go on without a public peer.
-//! specs/discovery.md §3.
+//! specs/protocol/discovery.md §3.
 //!
 //! Loopback has no routers, so a dial on the local network stands in for a punched hole.
 

@@ -1,5 +1,5 @@
-//! Tests of the network over real sockets on loopback: every claim of `specs/network.md`, with
-//! honest and hostile peers.
+//! Tests of the network over real sockets on loopback: every claim of `specs/protocol/network.md`,
+//! with honest and hostile peers.
 //!
 //! Timeouts only catch a hang. No test depends on the speed of the machine.
 

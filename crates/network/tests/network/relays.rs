@@ -1,4 +1,4 @@
-//! Relays, their meters and limits, and the owner's rules. specs/nat.md.
+//! Relays, their meters and limits, and the owner's rules. specs/protocol/nat.md.
 
 use crate::{
     bare,

@@ -1,4 +1,5 @@
-//! TLS between our peers, and Noise with those that have nothing else. specs/network.md §1.
+//! TLS between our peers, and Noise with those that have nothing else.
+//! specs/protocol/network.md §1.
 
 use crate::{
     bare,

@@ -1,4 +1,4 @@
-//! Our QUIC beside libp2p's, stalled streams, and new addresses. specs/transport.md.
+//! Our QUIC beside libp2p's, stalled streams, and new addresses. specs/protocol/transport.md.
 
 use crate::{
     bare,

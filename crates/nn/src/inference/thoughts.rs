@@ -1,4 +1,4 @@
-//! Keeps the thoughts with which a model begins apart from its answer. specs/inference.md §6.
+//! Keeps a model's opening thoughts apart from its answer. specs/protocol/inference.md §6.
 
 use super::text::Text;
 use crate::tokenizer::Tokenizer;

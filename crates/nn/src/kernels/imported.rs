@@ -1,4 +1,4 @@
-//! Calls the kernels of the host. specs/kernels.md §1.
+//! Calls the kernels of the host. specs/protocol/kernels.md §1.
 
 use crate::matrix::Place;
 use pocketmesh_kernels::{Attention, Product};

@@ -21,7 +21,8 @@ use tokio::task::AbortHandle;
 const RUNNING_PER_CAUSE_MAX: usize = 4;
 const RUNNING_MAX: usize = 16;
 /// Fetches that wait, for one cause and in total; each takes some 150 bytes. A worker has at most
-/// 1,536 open results under a lease (specs/jobs.md §4), so an honest one never reaches this bound.
+/// 1,536 open results under a lease (specs/protocol/jobs.md §4), so an honest one never reaches
+/// this bound.
 const WAITING_PER_CAUSE_MAX: usize = 4_096;
 const WAITING_MAX: usize = 1 << 16;
 

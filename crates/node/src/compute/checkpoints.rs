@@ -1,5 +1,5 @@
 //! Keeps the blobs with which native tasks outlast an absence: their checkpoints, and outputs that
-//! wait for their requester. specs/native.md §5.
+//! wait for their requester. specs/protocol/native.md §5.
 
 use crate::blobs::{access::for_requesters, trees};
 use pocketmesh_blobs::Store;

@@ -1,7 +1,7 @@
 //! Which part of which file each task of a job read, in the words of the job's owner.
 //!
-//! The table of a job's inputs knows only blobs (specs/jobs.md §8). The names of the files are in a
-//! blob of their own, which never leaves this device.
+//! The table of a job's inputs knows only blobs (specs/protocol/jobs.md §8). The names of the files
+//! are in a blob of their own, which never leaves this device.
 
 use crate::compute::{input_paths::InputPaths, parts::InputReader};
 use pocketmesh_api::{InputPart, Split};

@@ -1,4 +1,4 @@
-//! The values of `{input.name}` and `{input.path}`. specs/jobs.md §8.
+//! The values of `{input.name}` and `{input.path}`. specs/protocol/jobs.md §8.
 //!
 //! They are in one of the job's files under `/in`. So the job's id covers them, and workers, proofs
 //! and receipts get them like any other file.

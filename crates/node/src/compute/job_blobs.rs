@@ -1,4 +1,4 @@
-//! Makes the programs and inputs of a job survive a power cut. specs/jobs.md §2.
+//! Makes the programs and inputs of a job survive a power cut. specs/protocol/jobs.md §2.
 //!
 //! Syncing a blob takes two syncs: of its file, and of its folder. The job's record is synced in
 //! any case. So small blobs go into that record instead, and a start restores them from there.

@@ -1,4 +1,5 @@
-//! Finds the large file of an own job, and the one that a neighbour asks for. specs/holders.md.
+//! Finds the large file of an own job, and the one that a neighbour asks for.
+//! specs/protocol/holders.md.
 //!
 //! Both block on the store.
 

@@ -1,4 +1,5 @@
-//! Keeps the end of a task's standard error, in case the task gets no outcome. specs/jobs.md §1.
+//! Keeps the end of a task's standard error, in case the task gets no outcome.
+//! specs/protocol/jobs.md §1.
 
 use parking_lot::Mutex;
 use pocketmesh_sandbox::Tap;

@@ -3,7 +3,7 @@
 //!
 //! The task runs under the profile of the mesh, within the limits of a job, on the executor that a
 //! daemon would use. Its epoch and its seed are fixed. So a task has the same outcome at any time
-//! and on any machine. specs/local.md.
+//! and on any machine. specs/protocol/local.md.
 
 mod compile;
 mod private;

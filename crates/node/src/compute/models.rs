@@ -1,4 +1,5 @@
-//! The owner's named models: a list in the data folder, whose blobs are pinned. specs/models.md §1.
+//! The owner's named models: a list in the data folder, whose blobs are pinned.
+//! specs/protocol/models.md §1.
 
 use super::pins;
 use crate::{clock::wall, home::Home};

@@ -1,4 +1,4 @@
-//! Joins the runner of native tasks with the store and the event loop. specs/native.md.
+//! Joins the runner of native tasks with the store and the event loop. specs/protocol/native.md.
 
 use super::input_paths::Namer;
 use super::runner::{Fault, Finished, not_stored};

@@ -1,5 +1,5 @@
 //! Reads the inputs of tasks. A job's table says which range of which blob is the input of which
-//! task. specs/jobs.md §8.
+//! task. specs/protocol/jobs.md §8.
 //!
 //! No task's input is a file of its own. A long one is an excerpt of its source blob.
 
@@ -116,8 +116,8 @@ impl InputReader {
         read
     }
 
-    /// Builds the inputs of checks: specs/verification.md §11. A lost one is no problem for the
-    /// job, because the task then runs again.
+    /// Builds the inputs of checks: specs/protocol/verification.md §11. A lost one is no problem
+    /// for the job, because the task then runs again.
     pub fn read_checks(
         &self,
         job: &JobId,

@@ -1,5 +1,5 @@
 //! Fraud proofs: files with which anybody can replay a refuted claim, without a daemon and without
-//! trusting the author. specs/proofs.md.
+//! trusting the author. specs/protocol/proofs.md.
 //!
 //! A proof contains the job, the worker's sealed claim, the requester's sealed void, and the bytes
 //! on which the task ran. Hashes and two signatures tie these parts together, so a changed byte is

@@ -1,4 +1,4 @@
-//! Carries the standard output of a running task to its requester. specs/leases.md §6.
+//! Carries the standard output of a running task to its requester. specs/protocol/leases.md §6.
 //!
 //! Nothing here is stored, signed or paid, and nothing is decided by it.
 
@@ -13,7 +13,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// The least time between two pieces of a worker. A requester reads twice as many messages of a
-/// peer that has finished nothing, and bans one that keeps sending more: specs/network.md §3.
+/// peer that has finished nothing, and bans one that keeps sending more:
+/// specs/protocol/network.md §3.
 const PIECE_EVERY: Duration = Duration::from_millis(10);
 
 /// What a task has written so far. Clones share the bytes. The sandbox and the wire bound them.

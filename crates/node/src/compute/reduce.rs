@@ -1,5 +1,5 @@
 //! What a reduction does with bytes: it gathers outputs, and keeps the merged one. The protocol
-//! decides when. specs/jobs.md §9.
+//! decides when. specs/protocol/jobs.md §9.
 
 mod gather;
 

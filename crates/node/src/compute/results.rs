@@ -1,4 +1,4 @@
-//! Results by job and task, with a folder for each job. specs/housekeeping.md §1.
+//! Results by job and task, with a folder for each job. specs/protocol/housekeeping.md §1.
 //!
 //! There are final and held results. Each reader says which of them it accepts. Until a job is
 //! compacted, the journal has them too, and a start restores what a crash has lost here.

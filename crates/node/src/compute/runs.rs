@@ -1,5 +1,5 @@
 //! Starts executions, and judges how they ended. A task of our own whose output finds no room has
-//! not failed: it runs again when there is room. specs/jobs.md §10.
+//! not failed: it runs again when there is room. specs/protocol/jobs.md §10.
 
 use super::{
     last_words::LastWords,

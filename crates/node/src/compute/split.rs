@@ -1,5 +1,5 @@
 //! Splits an input into parts, one for each task. A table lists the range of each part, so bytes are
-//! copied only if tasks are to read other bytes than were uploaded. specs/jobs.md §8.
+//! copied only if tasks are to read other bytes than were uploaded. specs/protocol/jobs.md §8.
 
 mod blobs;
 mod bundles;

@@ -1,4 +1,4 @@
-//! Tells the owner at once if a budget cannot seat one task. specs/jobs.md §4.
+//! Tells the owner at once if a budget cannot seat one task. specs/protocol/jobs.md §4.
 //!
 //! The protocol enforces budgets. It would find this out only after it has hired workers.
 

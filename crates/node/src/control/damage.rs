@@ -1,5 +1,5 @@
 //! What is damaged, lost or set aside in the data folder, as requests meet it.
-//! specs/housekeeping.md §7.
+//! specs/protocol/housekeeping.md §7.
 
 use super::server::ControlServer;
 use crate::{

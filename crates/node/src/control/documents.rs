@@ -1,4 +1,4 @@
-//! Keeps the documents of batches in a folder of their own. specs/api.md §9.
+//! Keeps the documents of batches in a folder of their own. specs/protocol/api.md §9.
 
 use super::ControlServer;
 use crate::{

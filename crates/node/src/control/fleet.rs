@@ -1,4 +1,4 @@
-//! The owner's view of the fleet. specs/fleet.md.
+//! The owner's view of the fleet. specs/protocol/fleet.md.
 
 use super::server::ControlServer;
 use crate::{

@@ -1,4 +1,4 @@
-//! Reads a job's joined output while its results become final. specs/api.md.
+//! Reads a job's joined output while its results become final. specs/protocol/api.md.
 //!
 //! A stream that ends without an error has sent a beginning of the job's true output. `run -o`
 //! relies on that, and does not hash what it has received.

@@ -1,4 +1,5 @@
-//! The requests for invitations and replies, and the addresses in them. specs/membership.md §2.
+//! The requests for invitations and replies, and the addresses in them.
+//! specs/protocol/membership.md §2.
 
 use super::{mesh::command_mesh, server::ControlServer};
 use crate::{

@@ -1,4 +1,4 @@
-//! Streams the events and the standard output of a job while it runs. specs/api.md.
+//! Streams the events and the standard output of a job while it runs. specs/protocol/api.md.
 
 use super::{
     follower::{Follower, Step},

@@ -1,5 +1,5 @@
 //! Opens the API's HTTP port, and writes its address and its tokens to the data folder.
-//! specs/api.md §7.
+//! specs/protocol/api.md §7.
 
 use crate::home::{Home, layout};
 use pocketmesh_api::{Loopback, Secret, Tokens};

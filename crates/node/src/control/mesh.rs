@@ -1,4 +1,4 @@
-//! The requests for the members of the mesh. specs/membership.md.
+//! The requests for the members of the mesh. specs/protocol/membership.md.
 
 use super::{
     invite::{exchange_replies, invite},

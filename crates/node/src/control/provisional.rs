@@ -1,4 +1,5 @@
-//! Streams a job's provisional output, and then compares it with the final one. specs/leases.md §6.
+//! Streams a job's provisional output, and then compares it with the final one.
+//! specs/protocol/leases.md §6.
 
 use super::{
     live, pieces,

@@ -1,4 +1,4 @@
-//! Requests that concern the owner's rules. specs/device.md.
+//! Requests that concern the owner's rules. specs/protocol/device.md.
 
 use super::ControlServer;
 use crate::{answers::stopping, driver::Request};

@@ -1,4 +1,4 @@
-//! Requests that list and change the supported projects. specs/support.md.
+//! Requests that list and change the supported projects. specs/protocol/support.md.
 
 use super::{ControlServer, config::failure_of};
 use crate::{home, views::support};

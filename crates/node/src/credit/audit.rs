@@ -1,4 +1,5 @@
-//! `ledger audit`: verifies all accounts again, from the journal alone. specs/ledger.md §6.
+//! `ledger audit`: verifies all accounts again, from the journal alone.
+//! specs/protocol/ledger.md §6.
 
 use super::{ReadError, open_sealed, owner};
 use crate::{

@@ -1,5 +1,5 @@
 //! Seals the payments that the protocol decides on, and holds each until it is on disk.
-//! specs/settlement.md §7.
+//! specs/protocol/settlement.md §7.
 
 use super::{
     receipts::{SinceSubmission, Tail},

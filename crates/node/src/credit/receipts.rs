@@ -1,5 +1,5 @@
 //! `receipts.cbor`: proves what was paid for a job, to anybody, without a daemon.
-//! specs/ledger.md §8.
+//! specs/protocol/ledger.md §8.
 
 mod check;
 mod file;

@@ -1,5 +1,5 @@
 //! Enforces the owner's rules and settings on the protocol, the sandbox and the network.
-//! specs/device.md §5.
+//! specs/protocol/device.md §5.
 
 use super::{Device, settings::Settings};
 use crate::{

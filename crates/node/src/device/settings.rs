@@ -1,4 +1,4 @@
-//! Follows the changes to `config.toml` while the daemon runs. specs/device.md §6.
+//! Follows the changes to `config.toml` while the daemon runs. specs/protocol/device.md §6.
 
 use crate::home::{Config, Home, pass_on};
 use parking_lot::Mutex;

@@ -1,4 +1,4 @@
-//! Chores on the data folder that are too slow for the event loop. specs/housekeeping.md.
+//! Chores on the data folder that are too slow for the event loop. specs/protocol/housekeeping.md.
 
 use super::retention;
 use crate::{

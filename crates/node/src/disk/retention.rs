@@ -1,5 +1,5 @@
 //! Decides every deletion of the owner's data, and logs what goes and why.
-//! specs/housekeeping.md §6.
+//! specs/protocol/housekeeping.md §6.
 //!
 //! [`Why`] lists all rules. Nothing goes because the daemon does not know it: see
 //! [`set_aside`](super::set_aside). Checkpoints and starts only complete removals that are in the

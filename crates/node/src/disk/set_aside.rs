@@ -1,4 +1,5 @@
-//! Keeps what the daemon cannot account for, until its owner decides. specs/housekeeping.md §7.
+//! Keeps what the daemon cannot account for, until its owner decides.
+//! specs/protocol/housekeeping.md §7.
 //!
 //! Results stay in their folders, so a journal that is restored finds them. No list of them is
 //! stored: a folder is set aside for as long as the journal does not know its job.

@@ -1,5 +1,5 @@
 //! Watches the free space on the disk, and decides when there is too little for work.
-//! specs/journal.md §7.
+//! specs/protocol/journal.md §7.
 
 use crate::home::{Home, Size};
 use pocketmesh_store::{Capacity, Reserve};
@@ -86,7 +86,7 @@ impl DiskSpace {
     }
 }
 
-/// How a data folder uses its quota, in bytes. specs/housekeeping.md §3.
+/// How a data folder uses its quota, in bytes. specs/protocol/housekeeping.md §3.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Budget {
     pub quota: u64,

@@ -1,4 +1,4 @@
-//! Migrates the data folder of an earlier release. specs/housekeeping.md §4.
+//! Migrates the data folder of an earlier release. specs/protocol/housekeeping.md §4.
 //!
 //! A step can be repeated, and the version changes after it. So a crash only makes the next start
 //! take the step again.

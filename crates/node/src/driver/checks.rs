@@ -205,7 +205,7 @@ impl Driver {
         }
     }
 
-    /// Tells the protocol whether there is space for work. specs/journal.md §7.
+    /// Tells the protocol whether there is space for work. specs/protocol/journal.md §7.
     async fn check_disk(&mut self) -> Result<(), LoopError> {
         let change = self.disk.measure(self.home.config().storage.quota);
         if let Some(is_full) = change {

@@ -1,7 +1,7 @@
 //! Opens incoming messages: decodes them, and checks their signatures.
 //!
 //! Checking a signature is the expensive part. So gossip passes all cheap checks first, and each
-//! neighbour may cause only a limited number of signature checks. specs/network.md §5.
+//! neighbour may cause only a limited number of signature checks. specs/protocol/network.md §5.
 
 use pocketmesh_network::GossipToken;
 use pocketmesh_protocol::Peer;
@@ -12,8 +12,8 @@ use pocketmesh_types::{
 use pocketmesh_wire::{Envelope, Message, OpenError, Strict, Verified};
 
 /// The signature checks that one neighbour may cause with statements of unknown authors. In a mesh
-/// of 100,000 peers, all neighbours together bring one in three seconds (specs/network.md §7). The
-/// burst allows for many peers that join at once.
+/// of 100,000 peers, all neighbours together bring one in three seconds
+/// (specs/protocol/network.md §7). The burst allows for many peers that join at once.
 const NEWCOMERS: Rate = Rate {
     burst: 64,
     per_second: 4,

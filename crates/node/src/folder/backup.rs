@@ -1,4 +1,4 @@
-//! Copies a data folder while its daemon may be writing to it. specs/housekeeping.md §5.
+//! Copies a data folder while its daemon may be writing to it. specs/protocol/housekeeping.md §5.
 //!
 //! The copy has the state of the moment at which its journal was read. It takes no lock, and changes
 //! nothing in the data folder.

@@ -1,4 +1,4 @@
-//! Puts a backup in the place of what a data folder has. specs/housekeeping.md §5.
+//! Puts a backup in the place of what a data folder has. specs/protocol/housekeeping.md §5.
 //!
 //! [`Prepared::new`] copies the backup into the data folder, where it has no effect yet.
 //! [`Prepared::commit`] then exchanges the entries by renaming them. What stays is never moved or

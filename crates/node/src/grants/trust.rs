@@ -1,5 +1,5 @@
 //! The owner's trust on disk: one consent for each device. Only the command line creates them, so
-//! no request to the daemon can. specs/trust.md.
+//! no request to the daemon can. specs/protocol/trust.md.
 
 use crate::home::layout::TRUST;
 use pocketmesh_io::{

@@ -1,6 +1,6 @@
 //! Checks addresses that a person wrote, so that a mistake gets an answer at once and in words.
 //!
-//! specs/discovery.md §1 lists the forms that the network can dial.
+//! specs/protocol/discovery.md §1 lists the forms that the network can dial.
 
 use pocketmesh_api::mesh::Scope;
 use pocketmesh_network::is_public;

@@ -1,5 +1,5 @@
 //! Passes what the settings grant a removed device on to the device that has replaced it.
-//! specs/membership.md §5.
+//! specs/protocol/membership.md §5.
 
 use super::{EditError, Home, support};
 use pocketmesh_types::PeerId;

@@ -1,4 +1,4 @@
-//! Reads the string that somebody has sent to this device's owner. specs/membership.md §2.
+//! Reads the string that somebody has sent to this device's owner. specs/protocol/membership.md §2.
 
 use super::{address, config};
 use pocketmesh_network::Multiaddr;

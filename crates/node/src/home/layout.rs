@@ -1,4 +1,4 @@
-//! The entries of the data folder that belong to no service. specs/housekeeping.md.
+//! The entries of the data folder that belong to no service. specs/protocol/housekeeping.md.
 //!
 //! Each service declares its own in its `entries.rs`, and [`crate::folder`] has the whole list.
 //! The files without which a folder does not open have no [`Check`]: opening it is their check.

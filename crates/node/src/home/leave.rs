@@ -1,4 +1,4 @@
-//! Takes a device out of its mesh. specs/membership.md §5.
+//! Takes a device out of its mesh. specs/protocol/membership.md §5.
 //!
 //! The journal's credit, rentals and members belong to one mesh. So the whole folder is set aside,
 //! where it still works, and a new peer takes its place.

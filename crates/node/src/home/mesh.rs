@@ -1,5 +1,5 @@
 //! The two files of a closed mesh: the pass with which this device has entered it, and on a device
-//! of its founder the key of the mesh. specs/membership.md.
+//! of its founder the key of the mesh. specs/protocol/membership.md.
 //!
 //! The pass is written while no daemon runs, because it decides how the network starts.
 

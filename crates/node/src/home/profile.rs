@@ -1,4 +1,4 @@
-//! Settings that suit a kind of device: `init --profile`. specs/device.md §7.
+//! Settings that suit a kind of device: `init --profile`. specs/protocol/device.md §7.
 //!
 //! A profile only writes ordinary settings into `config.toml`. The daemon does not know of it.
 

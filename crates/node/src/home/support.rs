@@ -1,4 +1,4 @@
-//! The table `[support]` of the configuration. specs/support.md §1.
+//! The table `[support]` of the configuration. specs/protocol/support.md §1.
 
 use pocketmesh_protocol::support::{Support, WHOLE};
 use serde::Deserialize;

@@ -1,4 +1,5 @@
-//! The end of a checkpoint in the journal, and the hash that it signs: specs/journal.md §6.
+//! The end of a checkpoint in the journal, and the hash that it signs:
+//! specs/protocol/journal.md §6.
 
 use pocketmesh_types::{Bytes, Hash, PeerId};
 use pocketmesh_wire::{Key, Signer, Strict, Verifier};

@@ -1,4 +1,4 @@
-//! Writes the checkpoints of the daemon's journal: specs/journal.md §6.
+//! Writes the checkpoints of the daemon's journal: specs/protocol/journal.md §6.
 //!
 //! A checkpoint follows from the records before it, and from nothing else. It describes the peer
 //! that a restart would restore from them. So anybody who has these records can compute the

@@ -1,5 +1,5 @@
 //! Reads the journal entries that only version 1 of the data folder wrote.
-//! specs/housekeeping.md §4.
+//! specs/protocol/housekeeping.md §4.
 //!
 //! The journal is never rewritten, so no kill and no full disk can harm it, and its hash chain and
 //! backups stay valid. Every reader translates these entries instead, until a checkpoint has

@@ -1,4 +1,4 @@
-//! Where a chain plugs into the daemon. specs/settlement.md §6.
+//! Where a chain plugs into the daemon. specs/protocol/settlement.md §6.
 //!
 //! This crate knows nothing about any chain. So the heavy libraries for one stay out of the default
 //! build, and turning them on recompiles only the command line.

@@ -1,4 +1,5 @@
-//! Custody: members of a fleet hand jobs over to each other, and ask about them. specs/custody.md.
+//! Custody: members of a fleet hand jobs over to each other, and ask about them.
+//! specs/protocol/custody.md.
 
 pub mod entries;
 mod guest;

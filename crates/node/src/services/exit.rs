@@ -1,5 +1,5 @@
 //! Exits: carries counts between `pocketmesh-exit`, which moves the bytes, and the protocol, which
-//! bills and pays them. specs/exit.md.
+//! bills and pays them. specs/protocol/exit.md.
 
 pub mod entries;
 mod handlers;

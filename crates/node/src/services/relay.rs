@@ -1,6 +1,6 @@
 //! Paid relaying: the network counts the bytes of circuits, and the protocol bills and pays them.
 //! This module carries values between the two, and keeps the counts of the day on disk.
-//! specs/nat.md §4.
+//! specs/protocol/nat.md §4.
 
 pub mod entries;
 

@@ -1,4 +1,4 @@
-//! Shared models: puts `pocketmesh-sharing` under the owner's rules. specs/sharing.md.
+//! Shared models: puts `pocketmesh-sharing` under the owner's rules. specs/protocol/sharing.md.
 
 pub mod entries;
 mod handlers;

@@ -1,5 +1,5 @@
 //! Sites: carries values between the protocol, which decides, and `pocketmesh-sites`, which moves
-//! the bytes. specs/sites.md.
+//! the bytes. specs/protocol/sites.md.
 
 mod certificates;
 pub mod entries;

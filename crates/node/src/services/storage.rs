@@ -1,5 +1,5 @@
 //! Storage: carries values between the protocol, which decides, and `pocketmesh-storage`, which
-//! moves the bytes. specs/storage.md.
+//! moves the bytes. specs/protocol/storage.md.
 
 pub mod backups;
 mod disk;

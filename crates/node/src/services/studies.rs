@@ -1,4 +1,5 @@
-//! Studies: this device as a holder of private data, and as a researcher. specs/studies.md.
+//! Studies: this device as a holder of private data, and as a researcher.
+//! specs/protocol/studies.md.
 
 pub mod entries;
 mod handlers;

@@ -1,4 +1,4 @@
-//! The forecast for a job's owner. specs/jobs.md §12.
+//! The forecast for a job's owner. specs/protocol/jobs.md §12.
 
 use crate::clock::wall;
 use pocketmesh_api::Estimate;

@@ -1,4 +1,4 @@
-//! The members of the mesh, as its owner is shown them. specs/membership.md §6.
+//! The members of the mesh, as its owner is shown them. specs/protocol/membership.md §6.
 
 use crate::{clock::wall, home::Config};
 use pocketmesh_api::mesh::{Gives, Invited, MemberNames, Mesh, MeshMember, MeshRole};

@@ -1,4 +1,4 @@
-//! Why no device takes the tasks of a native job, lender by lender. specs/native.md §4.
+//! Why no device takes the tasks of a native job, lender by lender. specs/protocol/native.md §4.
 
 use crate::home::Size;
 use pocketmesh_api::{Finding, trust::Lender};

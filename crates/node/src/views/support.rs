@@ -1,4 +1,5 @@
-//! Describes the supported projects, and the gifts in both directions. specs/support.md §4.
+//! Describes the supported projects, and the gifts in both directions.
+//! specs/protocol/support.md §4.
 
 use crate::home::Home;
 use pocketmesh_api::{

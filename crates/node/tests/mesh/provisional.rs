@@ -1,4 +1,4 @@
-//! A task's output reaches its requester before it is final. specs/leases.md §6.
+//! A task's output reaches its requester before it is final. specs/protocol/leases.md §6.
 
 use crate::rig::{self, LIMIT, Mesh};
 use futures::StreamExt;

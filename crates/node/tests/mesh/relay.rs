@@ -1,4 +1,4 @@
-//! A relay that bills five times what it carries. specs/nat.md §4.
+//! A relay that bills five times what it carries. specs/protocol/nat.md §4.
 
 use crate::rig::{self, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT, wallet::GET_WALLET};

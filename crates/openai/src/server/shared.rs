@@ -1,4 +1,4 @@
-//! The request to a shared model, which takes the place of a job. specs/sharing.md.
+//! The request to a shared model, which takes the place of a job. specs/protocol/sharing.md.
 
 use super::Daemon;
 use super::job::{Item, Results};

@@ -1,4 +1,4 @@
-//! Turns a request into the line that `generate.wasm` reads. specs/inference.md §7.
+//! Turns a request into the line that `generate.wasm` reads. specs/protocol/inference.md §7.
 
 use super::form::{self, Function, ResponseFormat, ToolCall};
 use super::{ChatRequest, Message, Role, Texts, invalid};

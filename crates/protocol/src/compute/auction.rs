@@ -1,5 +1,5 @@
 //! How an auction is cleared: sealed bids go in, drawn seats and their prices come out.
-//! specs/auction.md.
+//! specs/protocol/auction.md.
 //!
 //! This file has the arithmetic. [`Book`] collects the bids for the requester, and [`check`] lets a
 //! bidder verify the disclosed result. Both sides run the same [`clear`], so a result that cannot
@@ -47,7 +47,7 @@ pub const PRICE_MAX: Price = Price(u64::MAX / PPM as u64);
 
 /// From this number of bids on, the most expensive third is rejected and sets the price. With
 /// fewer, the first rejected score would depend on one or two bidders, who could agree on it.
-/// specs/auction.md §4.
+/// specs/protocol/auction.md §4.
 pub const THICK: usize = 5;
 
 /// The hash context for drawing seats. It differs from [`TIE`], so that a bid accepted by a lucky
@@ -115,7 +115,7 @@ pub fn nonce_hash(nonce: &Hash) -> Hash {
 
 /// How many of this number of bids take part in the draw.
 pub fn accepted_of(bids: usize) -> usize {
-    // specs/auction.md §3: ⌈⅔ N⌉ of a thick market, all of a thin one.
+    // specs/protocol/auction.md §3: ⌈⅔ N⌉ of a thick market, all of a thin one.
     if bids < THICK {
         bids
     } else {
@@ -132,8 +132,8 @@ pub fn clear(nonce: &Hash, seats: u16, ceiling: Price, bids: &[BidEntry]) -> Cle
     let last_accepted = accepted.checked_sub(1).and_then(score_at);
 
     let worth = |limit: Option<u64>, bid: &BidEntry| {
-        // specs/auction.md §4: in a thin market there is no rejected score, and a seat is paid as
-        // bid.
+        // specs/protocol/auction.md §4: in a thin market there is no rejected score, and a seat is
+        // paid as bid.
         price_of(limit.unwrap_or(bid.score), bid.delivery_ppm).min(ceiling)
     };
     let too_dear = |bid| Outcome {

@@ -1,9 +1,9 @@
 //! The worker's side of the market: whether to bid for an offer, when, and at which price.
-//! specs/bidding.md.
+//! specs/protocol/bidding.md.
 //!
-//! The price is the peer's true cost, because the auction makes that the best bid (specs/auction.md
-//! §4). A bid promises capacity to the offer's author. So no author gets more than a share of the
-//! capacity that this peer can promise.
+//! The price is the peer's true cost, because the auction makes that the best bid
+//! (specs/protocol/auction.md §4). A bid promises capacity to the offer's author. So no author gets
+//! more than a share of the capacity that this peer can promise.
 
 mod backoff;
 mod no_bids;
@@ -184,8 +184,8 @@ impl<'a> Room<'a> {
     /// Whether we may now bid for an offer of this author, or try to connect to it.
     fn is_for(&self, context: &Context, author: &PeerId, queue: Queue) -> bool {
         let limit = self.limit(queue);
-        // specs/bidding.md §2: searches for authors have a limit of their own, so that unreachable
-        // names take no room from connected peers.
+        // specs/protocol/bidding.md §2: searches for authors have a limit of their own, so that
+        // unreachable names take no room from connected peers.
         if !context.mesh.is_connected(author) {
             return self.board.reaches() < limit && self.board.reaching(author).is_empty();
         }
@@ -443,8 +443,8 @@ impl Bidding {
         let queue = Queue::of(context, &id.1);
         if self.waiting[queue as usize].push(id.1, id).is_ok() {
             self.board.set_stage(&id, Stage::Waiting);
-            // specs/lottery.md §3: even a bid that arrives too late tells the requester how many
-            // bidders there are. So the offer waits for at least a round.
+            // specs/protocol/lottery.md §3: even a bid that arrives too late tells the requester
+            // how many bidders there are. So the offer waits for at least a round.
             context.timers.set(
                 Timer::Offer(id.0, id.1),
                 closes.max(context.now + lottery::ROUND),
@@ -615,7 +615,7 @@ impl Bidding {
     }
 
     /// Returns the offer that a standing lease has to keep, if we would bid for its job now at its
-    /// price. `serves` says whether we work for a job. specs/leases.md §5.
+    /// price. `serves` says whether we work for a job. specs/protocol/leases.md §5.
     pub fn renew(
         &mut self,
         context: &mut Context,

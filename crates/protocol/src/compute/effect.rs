@@ -121,7 +121,7 @@ pub struct NativeRun {
     pub checkpoint: Output,
 }
 
-/// What a check is about. specs/verification.md §11.
+/// What a check is about. specs/protocol/verification.md §11.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Check {
     /// The check's own [number](JobSpec::check_of).

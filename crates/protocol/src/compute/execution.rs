@@ -1,4 +1,5 @@
-//! The worker's side of a lease: tasks come in, commitments and claims go out. specs/leases.md §3.
+//! The worker's side of a lease: tasks come in, commitments and claims go out.
+//! specs/protocol/leases.md §3.
 //!
 //! Any message may be lost, and any may arrive twice. So a worker keeps each result until the
 //! requester has acknowledged its claim, and sends it again when the requester reconnects or asks
@@ -151,8 +152,8 @@ impl Execution {
 
     /// Accepts or declines the lease of a member or a borrower. Returns the job if we accept it.
     ///
-    /// specs/fleet.md §5: they grant a lease without an auction, and owe nothing for it. So
-    /// the accounts do not know such a lease.
+    /// specs/protocol/fleet.md §5: they grant a lease without an auction, and owe nothing for it.
+    /// So the accounts do not know such a lease.
     pub fn on_unpaid_lease(
         &mut self,
         context: &mut Context,
@@ -209,7 +210,7 @@ impl Execution {
         job
     }
 
-    /// Why we decline a lease, as specs/leases.md §3 says. `None` if we accept it.
+    /// Why we decline a lease, as specs/protocol/leases.md §3 says. `None` if we accept it.
     fn refusal(
         &self,
         context: &Context,
@@ -399,8 +400,8 @@ impl Execution {
                 };
                 let input = lease.finish(task, executed.clone());
                 earning::note_executed(context, lease, executed.took);
-                // specs/leases.md §3: if the offer does not pay for this work, the worker finishes
-                // what it has begun, and leaves.
+                // specs/protocol/leases.md §3: if the offer does not pay for this work, the worker
+                // finishes what it has begun, and leaves.
                 let is_dearer = lease.is_dearer_than_offered(&mut self.programs);
                 if is_dearer && lease.leaving().is_none() {
                     lease.leave(DeclineReason::DearerThanOffered);

@@ -1,4 +1,5 @@
-//! The least time in which a worker can burn the fuel that it claims. specs/verification.md §2.
+//! The least time in which a worker can burn the fuel that it claims.
+//! specs/protocol/verification.md §2.
 //!
 //! The requester rejects claims that come sooner. An honest worker can be that fast, because fuel
 //! counts a warm-up for every task although it runs once. So the worker keeps the same clock.

@@ -1,4 +1,4 @@
-//! The requester's side: jobs from submission to their end. specs/jobs.md.
+//! The requester's side: jobs from submission to their end. specs/protocol/jobs.md.
 //!
 //! [`Jobs`] routes each input to the job that it concerns, and stores what the job decides. A job
 //! is on disk before it is offered, and a result counts only once it is on disk. So everything here

@@ -1,5 +1,6 @@
 //! The bidding lottery decides which peers may bid when. So an offer gets about as many bids from
-//! ten peers as from ten million, and no peer has to know the size of the mesh. specs/lottery.md.
+//! ten peers as from ten million, and no peer has to know the size of the mesh.
+//! specs/protocol/lottery.md.
 //!
 //! ```text
 //! round      0            1            2            3

@@ -1,5 +1,5 @@
 //! Gossiped offers: [`Gate`] decides which of them to pass on, and [`Board`] holds those that this
-//! peer may still bid for. specs/offers.md.
+//! peer may still bid for. specs/protocol/offers.md.
 
 use crate::{compute::lottery::Reach, context::Context};
 use alloc::{
@@ -112,8 +112,8 @@ impl Gate {
             Message::OfferClosed(closed) => (closed.depth, closed.expires, true),
             _ => return Acceptance::Reject,
         };
-        // specs/offers.md §1: the author has signed how many peers may hear this. On another topic,
-        // somebody else has spread it further, or to other peers.
+        // specs/protocol/offers.md §1: the author has signed how many peers may hear this. On
+        // another topic, somebody else has spread it further, or to other peers.
         if depth != heard_at {
             return Acceptance::Reject;
         }

@@ -24,7 +24,7 @@ pub struct JobOptions {
     pub paused: bool,
 }
 
-/// How a job deals with the workers that its owner trusts. specs/trust.md.
+/// How a job deals with the workers that its owner trusts. specs/protocol/trust.md.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TrustOptions {

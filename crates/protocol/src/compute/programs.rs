@@ -1,5 +1,5 @@
 //! What a worker learns about programs by running them: how much time they take for their fuel, and
-//! who sends programs that cannot be compiled. specs/leases.md §3.
+//! who sends programs that cannot be compiled. specs/protocol/leases.md §3.
 //!
 //! Fuel prices instructions and memory, but no cache misses. A program that chases pointers through
 //! a large memory takes a hundred times as long for its fuel as others. The worker measures that

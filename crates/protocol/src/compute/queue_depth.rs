@@ -1,4 +1,4 @@
-//! How many tasks wait in the sandbox behind the running ones. specs/leases.md §4.
+//! How many tasks wait in the sandbox behind the running ones. specs/protocol/leases.md §4.
 //!
 //! Handing a task to an executor and waking up for its result costs several times as much as a
 //! short task itself. If many are queued, the sandbox passes them on in batches.

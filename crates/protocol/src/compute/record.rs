@@ -1,4 +1,5 @@
-//! The facts about jobs that a restart must not lose. specs/jobs.md §2 lists them in a table.
+//! The facts about jobs that a restart must not lose. specs/protocol/jobs.md §2 lists them in a
+//! table.
 
 use crate::{
     compute::{

@@ -1,5 +1,5 @@
 //! Standing leases: the winners of an auction serve the requester's next small job with the same
-//! program and files, without another auction. specs/leases.md §5.
+//! program and files, without another auction. specs/protocol/leases.md §5.
 
 use crate::{
     compute::{

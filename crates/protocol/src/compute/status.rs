@@ -1,5 +1,5 @@
 //! What a driver reads about the jobs of a peer: plain values, each true at one moment.
-//! specs/jobs.md §1, §11.
+//! specs/protocol/jobs.md §1, §11.
 //!
 //! A driver gets copies of them, so changing one changes no job.
 

@@ -1,8 +1,8 @@
 //! When this peer may offer its jobs.
 //!
 //! Other peers pass on a limited number of offers of one requester, and drop the others without a
-//! word (specs/offers.md §1). So a requester with many jobs keeps to that limit by itself: then
-//! each of its jobs knows how long it has to wait, and none is offered in vain.
+//! word (specs/protocol/offers.md §1). So a requester with many jobs keeps to that limit by itself:
+//! then each of its jobs knows how long it has to wait, and none is offered in vain.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! Decides the outcome of a task from what workers claim. specs/verification.md.
+//! Decides the outcome of a task from what workers claim. specs/protocol/verification.md.
 //!
 //! A [`Ballot`] records what is known about one task: the workers' seats, their commitments and
 //! claims, and the outcome of our own run. A [`Rule`] looks at a ballot and returns the next
@@ -103,8 +103,8 @@ impl Rule {
         let asked = ballot.count(|stage| matches!(stage, Stage::Asked(..)));
         let claims: Vec<Outcome> = ballot.claims().map(|(_, _, outcome)| outcome).collect();
         let trusted = ballot.trusted();
-        // specs/verification.md §2: nothing is revealed before enough workers have committed. Once
-        // it is, later ones may follow.
+        // specs/protocol/verification.md §2: nothing is revealed before enough workers have
+        // committed. Once it is, later ones may follow.
         let bound = ballot.bound();
         if !committed.is_empty() && (bound >= wanted || ballot.decided().is_some()) {
             return Step::Reveal(committed);
@@ -125,7 +125,7 @@ impl Rule {
             // Claims contradict each other or the decision. Only our own run can tell who is right.
             (false, _) => Step::RunHere,
             (true, Some(_)) => Step::Wait,
-            // specs/fleet.md §5: nobody contradicts the member.
+            // specs/protocol/fleet.md §5: nobody contradicts the member.
             (true, None) if trusted.is_some() => Step::Decide(claims[0]),
             (true, None) if ballot.has_believed() && claims.len() < wanted => Step::Wait,
             // The remaining workers may all have copied one claim.

@@ -1,4 +1,4 @@
-//! What the founder and the deputies of a closed mesh sign. specs/membership.md §5.
+//! What the founder and the deputies of a closed mesh sign. specs/protocol/membership.md §5.
 //!
 //! Nothing here changes the [`Roll`]: each method returns the statements that would.
 

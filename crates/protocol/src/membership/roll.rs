@@ -1,4 +1,4 @@
-//! All statements of a closed mesh that count. specs/membership.md §1, §4.
+//! All statements of a closed mesh that count. specs/protocol/membership.md §1, §4.
 //!
 //! Each statement has a [`Slot`], and of two for one slot the higher [`Rank`] stays. So peers that
 //! have heard the same statements have the same roll, in whichever order they heard them. Only the

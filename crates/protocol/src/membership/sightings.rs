@@ -1,5 +1,5 @@
 //! When the members of a closed mesh were last seen, and what they gave then.
-//! specs/membership.md §6.
+//! specs/protocol/membership.md §6.
 //!
 //! Neighbours tell each other only about themselves. They pass on what they know of others only when
 //! an owner wants to see it, so an idle member's traffic does not grow with the mesh.

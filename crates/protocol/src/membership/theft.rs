@@ -1,5 +1,5 @@
 //! What a stolen deputy has done to a mesh, and the statements that undo it.
-//! specs/membership.md §5.
+//! specs/protocol/membership.md §5.
 
 use super::roll::{Place, Roll};
 use alloc::{

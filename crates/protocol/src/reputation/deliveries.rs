@@ -1,4 +1,5 @@
-//! How fast each worker delivered its last job with the same program and files. specs/jobs.md §4.
+//! How fast each worker delivered its last job with the same program and files.
+//! specs/protocol/jobs.md §4.
 //!
 //! A worker that has delivered holds the files, and its executor is probably warm. No message says
 //! so: a worker could lie about it, to attract tasks.

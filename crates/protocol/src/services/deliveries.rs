@@ -1,5 +1,5 @@
 //! The pay for units that are delivered in single lots, such as rounds or answers. No later bill
-//! makes up for a lost one there, so the payee repeats it. specs/meters.md §2.
+//! makes up for a lost one there, so the payee repeats it. specs/protocol/meters.md §2.
 
 use super::{Machine, backoff};
 use crate::{

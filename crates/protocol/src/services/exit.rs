@@ -1,4 +1,4 @@
-//! Exits, as a service on the meters. specs/exit.md §4.
+//! Exits, as a service on the meters. specs/protocol/exit.md §4.
 //!
 //! An exit bills the bytes that it has sent to a client. The client confirms those that its
 //! programs have taken, so a higher bill changes nothing.

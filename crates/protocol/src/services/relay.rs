@@ -1,4 +1,4 @@
-//! Relaying, as a service on the meters. specs/nat.md §4.
+//! Relaying, as a service on the meters. specs/protocol/nat.md §4.
 //!
 //! A relay and its client each count the bytes between them. The relay bills its count, and the
 //! client confirms the bytes of the connections that it has accepted. Each session is one

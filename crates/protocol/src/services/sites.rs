@@ -1,4 +1,4 @@
-//! Sites, as a service on the meters. specs/sites.md §4.
+//! Sites, as a service on the meters. specs/protocol/sites.md §4.
 //!
 //! A [`Publisher`] decides for one site who serves it, and who is paid. An edge only bills: its
 //! owner decides what it serves. The driver carries out visits, and reports what it has found.

@@ -1,4 +1,4 @@
-//! Storage, as a service on the meters. specs/storage.md §4 to §6.
+//! Storage, as a service on the meters. specs/protocol/storage.md §4 to §6.
 //!
 //! The [`Keeper`] decides who gets space, and when data goes. A [`Client`] decides for one locker
 //! who keeps it, who is paid, and when a commit is safe. Neither sees any data: the driver carries

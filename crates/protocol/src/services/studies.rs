@@ -1,4 +1,5 @@
-//! Studies: the privacy budgets of a holder's data, and the pay for rounds. specs/studies.md §3.
+//! Studies: the privacy budgets of a holder's data, and the pay for rounds.
+//! specs/protocol/studies.md §3.
 
 use super::{deliveries, is_own};
 use crate::{RecordId, context::Context, fleet::Fleet, settlement::Agreement};

@@ -1,4 +1,5 @@
-//! Who has reached which limit of debt, so that both owners can see it. specs/settlement.md §5.
+//! Who has reached which limit of debt, so that both owners can see it.
+//! specs/protocol/settlement.md §5.
 //!
 //! Nothing is decided here: a service learns of a limit with each payment.
 

@@ -1,5 +1,5 @@
 //! Gifts: a worker gives a project back what that has promised, and tells it so.
-//! specs/support.md §3.
+//! specs/protocol/support.md §3.
 
 use super::{StoreId, bookkeeper::Bookkeeper};
 use alloc::collections::{BTreeMap, VecDeque};

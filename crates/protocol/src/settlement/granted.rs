@@ -298,8 +298,8 @@ impl Granted {
     /// Takes what is due to a worker, as receipts for the next voucher.
     pub(super) fn take_due(&mut self, client: PeerId, payee: PeerId, lane: Lane) -> Vec<Receipt> {
         let mut receipts = Vec::new();
-        // specs/settlement.md §4: a window is paid only when all earlier windows of this worker in
-        // the job are final, whichever of its leases they belong to.
+        // specs/protocol/settlement.md §4: a window is paid only when all earlier windows of this
+        // worker in the job are final, whichever of its leases they belong to.
         let mut oldest: BTreeMap<JobId, WindowId> = BTreeMap::new();
         for paying in self.leases.values().filter(|paying| paying.worker == payee) {
             if let Some(open) = paying.payer.oldest_open() {

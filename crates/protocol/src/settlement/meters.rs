@@ -1,4 +1,4 @@
-//! [`Meters`] bills, confirms and pays the units of every service. specs/meters.md.
+//! [`Meters`] bills, confirms and pays the units of every service. specs/protocol/meters.md.
 
 use super::bookkeeper::Bookkeeper;
 use alloc::{

@@ -1,5 +1,5 @@
 //! Whom this device works for without payment, and how far each client's credit goes.
-//! specs/settlement.md §5.
+//! specs/protocol/settlement.md §5.
 
 use super::bookkeeper::Bookkeeper;
 use alloc::{collections::BTreeSet, vec::Vec};

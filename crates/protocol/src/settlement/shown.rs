@@ -1,5 +1,5 @@
 //! Vouchers of ours that their payees show us, and what we do if our journal disagrees with them.
-//! specs/settlement.md §8.
+//! specs/protocol/settlement.md §8.
 
 use super::{Effect, Event, bookkeeper::Bookkeeper, outgoing::Outgoing};
 use alloc::{

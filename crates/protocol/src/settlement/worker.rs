@@ -189,8 +189,8 @@ impl Worker {
         let cost = earning.next_cost();
         let unused_draw = earning.unused_draw;
         let draws = cost.checked_sub(unused_draw).unwrap_or_default();
-        // specs/settlement.md §5: only work that is not covered draws from the allowance, and only
-        // where this device grants one.
+        // specs/protocol/settlement.md §5: only work that is not covered draws from the allowance,
+        // and only where this device grants one.
         let is_free = priorities.is_unlimited(&applicant.peer)
             || self.is_covered(bookkeeper, &applicant.peer, cost);
         if !is_free && !priorities.draw(bookkeeper, applicant, draws, now) {

@@ -1,4 +1,4 @@
-//! The owner's lists of requesters and programs, and probes. specs/bidding.md §1.
+//! The owner's lists of requesters and programs, and probes. specs/protocol/bidding.md §1.
 
 use crate::world::{World, job, millis, seconds};
 use pocketmesh_protocol::{

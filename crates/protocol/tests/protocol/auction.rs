@@ -1,5 +1,5 @@
 //! Auctions: which bids count, how seats are drawn, what they pay, and which lies a bidder can
-//! prove. specs/auction.md.
+//! prove. specs/protocol/auction.md.
 
 use crate::offers::open_offer;
 use core::time::Duration;
@@ -606,7 +606,7 @@ fn in_a_thin_market_bidding_below_the_true_cost_never_pays() {
     }
     assert!(
         above_pays > 0,
-        "paid as bid, it is the ceiling that bounds what is asked: specs/auction.md §4"
+        "paid as bid, it is the ceiling that bounds what is asked: specs/protocol/auction.md §4"
     );
 }
 

@@ -1,5 +1,5 @@
 //! Audits after delivery: which results become final or void, and who audits them.
-//! specs/verification.md §4.
+//! specs/protocol/verification.md §4.
 
 use crate::{
     steps::crashes,

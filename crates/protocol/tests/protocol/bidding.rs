@@ -1,4 +1,4 @@
-//! The worker's side of the market: for which offers it bids, and when. specs/bidding.md.
+//! The worker's side of the market: for which offers it bids, and when. specs/protocol/bidding.md.
 
 use crate::world::{World, contact_of, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{End, Input, compute::Event};

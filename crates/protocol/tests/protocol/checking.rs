@@ -1,4 +1,4 @@
-//! Audits by a checking program, with liars on both sides. specs/verification.md §11.
+//! Audits by a checking program, with liars on both sides. specs/protocol/verification.md §11.
 
 use crate::{
     auditing::{fast_mesh, run, target},

@@ -1,5 +1,5 @@
 //! Wall clocks that disagree: the owner is told, and nothing is decided by them.
-//! specs/offers.md §4.
+//! specs/protocol/offers.md §4.
 
 use crate::world::{World, job, model::Behaviour, seconds};
 use pocketmesh_protocol::Input;

@@ -1,5 +1,5 @@
 //! Which of several workers that claim a result attaches its outputs: one of them, and another one
-//! if that is lost. specs/verification.md §2.
+//! if that is lost. specs/protocol/verification.md §2.
 
 use crate::{
     verification::{ask_terms, change_seat, claimed, lease, outcome, sit},

@@ -1,4 +1,4 @@
-//! Jobs whose workers check each other. specs/cross-checks.md.
+//! Jobs whose workers check each other. specs/protocol/cross-checks.md.
 
 use crate::{
     auditing::{audited_by, run},

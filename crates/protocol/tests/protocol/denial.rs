@@ -1,4 +1,4 @@
-//! A denied peer is neither hired nor served. specs/admission.md.
+//! A denied peer is neither hired nor served. specs/protocol/admission.md.
 
 mod services;
 

@@ -1,4 +1,4 @@
-//! What becomes of workers that still run tasks when their job ends. specs/jobs.md §5.
+//! What becomes of workers that still run tasks when their job ends. specs/protocol/jobs.md §5.
 
 use crate::world::{World, job, millis, seconds};
 use pocketmesh_protocol::{Inputs, compute::Command};

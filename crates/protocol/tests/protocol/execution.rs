@@ -1,5 +1,5 @@
 //! The worker's side of a lease by itself: what it runs, keeps, sends and gives up.
-//! specs/leases.md §3.
+//! specs/protocol/leases.md §3.
 
 use crate::{
     offers::open_offer,

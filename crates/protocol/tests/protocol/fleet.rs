@@ -1,4 +1,4 @@
-//! Who belongs to a fleet, and who learns of it. specs/fleet.md.
+//! Who belongs to a fleet, and who learns of it. specs/protocol/fleet.md.
 
 use crate::world::{World, contact_of, model::Behaviour, seconds};
 use pocketmesh_protocol::{Command, FleetCommand, Input, Reply, fleet::Refusal};

@@ -1,5 +1,5 @@
 //! A worker may only make claims about tasks that it was assigned, and a bounded number of its
-//! claims is kept. specs/proofs.md §2.
+//! claims is kept. specs/protocol/proofs.md §2.
 
 use crate::{
     auditing::target,

@@ -1,4 +1,4 @@
-//! Jobs whose workers are in few groups. specs/verification.md §1.
+//! Jobs whose workers are in few groups. specs/protocol/verification.md §1.
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds};
 use pocketmesh_protocol::{Inputs, compute::Record};

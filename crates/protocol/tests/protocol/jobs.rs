@@ -1,4 +1,4 @@
-//! A job's life, from submission to its end. specs/jobs.md.
+//! A job's life, from submission to its end. specs/protocol/jobs.md.
 
 use crate::{
     parts::blobs,

@@ -1,5 +1,5 @@
 //! How many finished jobs a peer keeps, and what it does when its disk loses results:
-//! specs/housekeeping.md §6, §7.
+//! specs/protocol/housekeeping.md §6, §7.
 
 use crate::{
     reduction::submitted,

@@ -1,5 +1,5 @@
 //! Leases, from both sides: streaming, silence, hedges, returned tasks, and every way in which a
-//! lease can end. specs/leases.md.
+//! lease can end. specs/protocol/leases.md.
 
 use crate::{
     steps::verified,

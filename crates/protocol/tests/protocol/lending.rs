@@ -1,4 +1,4 @@
-//! Native tasks on lent devices, and how they survive. specs/native.md.
+//! Native tasks on lent devices, and how they survive. specs/protocol/native.md.
 
 use crate::{
     native::{allow, native, takes_lease},

@@ -1,4 +1,5 @@
-//! Jobs over slow lines, and lines that fail. specs/jobs.md §3, specs/leases.md §2.
+//! Jobs over slow lines, and lines that fail. specs/protocol/jobs.md §3,
+//! specs/protocol/leases.md §2.
 
 use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::{Input, Item, Transferred, compute::status::WaitReason};

@@ -1,4 +1,4 @@
-//! Jobs in which the requester's own device takes part. specs/verification.md §1.
+//! Jobs in which the requester's own device takes part. specs/protocol/verification.md §1.
 
 use crate::{
     steps::crashes,

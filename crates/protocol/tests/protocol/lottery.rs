@@ -1,4 +1,4 @@
-//! The bidding lottery. specs/lottery.md.
+//! The bidding lottery. specs/protocol/lottery.md.
 
 use crate::auction::peer;
 use pocketmesh_protocol::compute::lottery::{

@@ -1,4 +1,4 @@
-//! How the members of a fleet run each other's jobs. specs/fleet.md §5.
+//! How the members of a fleet run each other's jobs. specs/protocol/fleet.md §5.
 
 use crate::{
     fleet::{ask, fleet_of},

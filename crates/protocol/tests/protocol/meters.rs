@@ -1,4 +1,4 @@
-//! Paying for a service by the unit, with relaying as the example. specs/meters.md.
+//! Paying for a service by the unit, with relaying as the example. specs/protocol/meters.md.
 
 use crate::world::{World, job, sealing, seconds};
 use pocketmesh_ledger::{

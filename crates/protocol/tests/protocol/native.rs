@@ -1,4 +1,4 @@
-//! Who runs native tasks, and for whom. specs/native.md §2.
+//! Who runs native tasks, and for whom. specs/protocol/native.md §2.
 
 use crate::{
     fleet::ask,

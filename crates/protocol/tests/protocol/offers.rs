@@ -1,5 +1,5 @@
 //! Gossiped offers: which are passed on, dropped, or rejected at their sender's cost.
-//! specs/offers.md.
+//! specs/protocol/offers.md.
 
 use crate::{
     steps::verified,

@@ -1,5 +1,5 @@
 //! Inputs of tasks: the requester reads them when they are needed, and can lose them.
-//! specs/jobs.md §8.
+//! specs/protocol/jobs.md §8.
 
 use crate::{
     auditing::{audited_by, target},

@@ -1,5 +1,5 @@
 //! Payment between whole peers: every accepted result is paid exactly once, whatever crashes, and
-//! nobody has more at stake than was agreed. specs/settlement.md §4.
+//! nobody has more at stake than was agreed. specs/protocol/settlement.md §4.
 
 use crate::{
     auditing::{audited_by, fast_mesh, target},

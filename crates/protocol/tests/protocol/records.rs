@@ -1,4 +1,4 @@
-//! The bytes of records, which released journals hold. specs/journal.md.
+//! The bytes of records, which released journals hold. specs/protocol/journal.md.
 
 use pocketmesh_protocol::{Record, RecordId, record::Owner};
 use pocketmesh_wire::cbor;

@@ -1,5 +1,5 @@
 //! Reductions, in one run or with levels, and a requester that crashes at any moment of them.
-//! specs/jobs.md §9.
+//! specs/protocol/jobs.md §9.
 
 use crate::{
     steps::crashes,

@@ -1,5 +1,5 @@
-//! What becomes of a job when its owner has the result, or does not want it: specs/jobs.md §10. And
-//! a job that takes over results of an earlier one.
+//! What becomes of a job when its owner has the result, or does not want it:
+//! specs/protocol/jobs.md §10. And a job that takes over results of an earlier one.
 
 use crate::{
     reduction::{final_task, merge, submitted},

@@ -1,4 +1,4 @@
-//! Whole peers that return to an earlier state of their disks. specs/settlement.md §8.
+//! Whole peers that return to an earlier state of their disks. specs/protocol/settlement.md §8.
 
 use crate::{
     auditing::{audited_by, fast_mesh},

@@ -1,5 +1,5 @@
 //! Both halves of settlement together, over a network that loses, repeats and reorders messages,
-//! with slow disks and crashes. specs/settlement.md.
+//! with slow disks and crashes. specs/protocol/settlement.md.
 
 mod pretending;
 mod set_off;

@@ -1,5 +1,5 @@
 //! Requesters share slots: who goes first, and what happens to a long task that blocks others.
-//! specs/leases.md §4.
+//! specs/protocol/leases.md §4.
 
 use crate::world::{World, id_of, job, millis, model::Behaviour, seconds};
 use pocketmesh_ledger::driver::Embedded;

@@ -1,4 +1,4 @@
-//! Small jobs that go to the winners of an earlier auction. specs/leases.md §5.
+//! Small jobs that go to the winners of an earlier auction. specs/protocol/leases.md §5.
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds, with_files};
 use pocketmesh_protocol::compute::jobs::budget;

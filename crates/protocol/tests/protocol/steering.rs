@@ -1,4 +1,4 @@
-//! Jobs that pause, go on, and end before their last task. specs/jobs.md §6.
+//! Jobs that pause, go on, and end before their last task. specs/protocol/jobs.md §6.
 
 use crate::{
     steps::right_outcome,

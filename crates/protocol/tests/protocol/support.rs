@@ -1,4 +1,4 @@
-//! Gifts: a project gets its share of a device, and owes nothing for it. specs/support.md.
+//! Gifts: a project gets its share of a device, and owes nothing for it. specs/protocol/support.md.
 
 use crate::{
     sharing::{assert_about, parts_of, patient, shared},

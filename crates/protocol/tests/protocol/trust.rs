@@ -1,4 +1,4 @@
-//! What follows from trusting a worker. specs/trust.md.
+//! What follows from trusting a worker. specs/protocol/trust.md.
 
 use crate::world::{World, audited, job, model::Behaviour, seconds};
 use pocketmesh_protocol::{

@@ -1,5 +1,5 @@
 //! From claims to decisions: which workers are believed, which are refuted, and what that costs.
-//! specs/verification.md.
+//! specs/protocol/verification.md.
 
 use crate::{
     steps::right_outcome,
@@ -108,8 +108,8 @@ fn a_clique_is_exposed_once_it_shares_a_task_with_an_honest_worker() {
     assert!(
         refuted(&world, requester).is_subset(&caught) && !refuted(&world, requester).is_empty()
     );
-    // specs/verification.md §6: two agreeing liars are believed if they share a task. Two replicas
-    // cannot promise more.
+    // specs/protocol/verification.md §6: two agreeing liars are believed if they share a task. Two
+    // replicas cannot promise more.
     let finals = world.finals(requester, id).into_values();
     let wrong = finals.filter(|task| task.outcome != Some(right_outcome(&job, task.task)));
     assert!(wrong.count() < 500 / 10);

@@ -1,4 +1,5 @@
-//! What a job waits for, as its requester sees it, and its deadline. specs/jobs.md §1 and §11.
+//! What a job waits for, as its requester sees it, and its deadline. specs/protocol/jobs.md §1
+//! and §11.
 
 use crate::{
     execution::config,

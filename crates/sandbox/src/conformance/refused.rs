@@ -13,7 +13,7 @@ pub(super) struct DisabledProposal {
     pub files: &'static str,
 }
 
-/// All disabled proposals. `specs/execution.md` §2 explains why they are off.
+/// All disabled proposals. `specs/protocol/execution.md` §2 explains why they are off.
 pub(super) const DISABLED: [DisabledProposal; 9] = [
     DisabledProposal {
         what: "garbage collection: structs, arrays, subtypes, and the constant expressions that \

@@ -1,5 +1,5 @@
 //! What runs before `_start`, unless its snapshot is kept: the warm-up, and the steps in which a
-//! program reads ahead. specs/memory.md §3.
+//! program reads ahead. specs/protocol/memory.md §3.
 
 use super::{Run, finish};
 use crate::cache::MemoryCache;

@@ -31,7 +31,7 @@ pub(crate) fn immutable(fill: Fill<'_>) -> io::Result<File> {
 }
 
 /// Asks the system to move a file to huge pages, unless it is there already. Each task then maps
-/// and unmaps it faster. Measured: specs/memory.md §4.
+/// and unmaps it faster. Measured: specs/protocol/memory.md §4.
 #[cfg(target_os = "linux")]
 pub(super) fn prefer_huge_pages(file: &File, len: usize) {
     if len >= 4 * HUGE_PAGE {

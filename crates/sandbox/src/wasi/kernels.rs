@@ -1,4 +1,4 @@
-//! The kernels that programs of the profile `det-3` import. specs/kernels.md §1.
+//! The kernels that programs of the profile `det-3` import. specs/protocol/kernels.md §1.
 //!
 //! A call checks all of its arguments, then charges for its shape, and only then computes.
 

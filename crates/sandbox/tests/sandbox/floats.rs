@@ -1,4 +1,5 @@
-//! Lazy canonicalisation shows a program the same bits as eager canonicalisation. specs/floats.md.
+//! Lazy canonicalisation shows a program the same bits as eager canonicalisation.
+//! specs/protocol/floats.md.
 //!
 //! The reference is the engine's own eager pass, which shares no code with ours.
 
@@ -198,7 +199,7 @@ fn program(body: &str) -> Vec<u8> {
     ))
 }
 
-/// Spells out the fixes that a body marks, as specs/floats.md §2 has them.
+/// Spells out the fixes that a body marks, as specs/protocol/floats.md §2 has them.
 fn with_fixes(body: &str) -> String {
     let locals = if body.contains("(;") {
         "(local f32 f64 v128)"

@@ -1,4 +1,4 @@
-//! The profile `det-3`: calls of kernels, and reading ahead. specs/kernels.md.
+//! The profile `det-3`: calls of kernels, and reading ahead. specs/protocol/kernels.md.
 
 use crate::kernel_calls::{IMPORTS, call};
 use crate::preview1::{FUNCTIONS, import};

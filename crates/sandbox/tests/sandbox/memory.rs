@@ -1,4 +1,5 @@
-//! Mapped files and snapshots change no outcome, and leave nothing behind. specs/memory.md.
+//! Mapped files and snapshots change no outcome, and leave nothing behind.
+//! specs/protocol/memory.md.
 
 use crate::memory_vectors::{OTHER, data, program, result, task, vectors};
 use crate::rig::{

@@ -1,7 +1,7 @@
 //! Child processes that lie. Most of them relay the messages of an honest executor, and change one.
 //!
-//! They encode frames as `specs/execution.md` defines them, and share no code with the daemon that
-//! they try to deceive.
+//! They encode frames as `specs/protocol/execution.md` defines them, and share no code with the
+//! daemon that they try to deceive.
 
 use rustix::process::{Signal, getpid, kill_process};
 use std::io::{self, Read, Write};

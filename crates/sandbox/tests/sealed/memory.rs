@@ -1,4 +1,4 @@
-//! Runners share one file for a tree, map it, and cannot change it. specs/memory.md.
+//! Runners share one file for a tree, map it, and cannot change it. specs/protocol/memory.md.
 
 use crate::Claim;
 use crate::memory_vectors::{OTHER, data, program, task, vectors};

@@ -1,4 +1,4 @@
-//! A runner passes standard output on while its task runs. specs/leases.md §6.
+//! A runner passes standard output on while its task runs. specs/protocol/leases.md §6.
 
 use crate::Claim;
 use crate::rig::command;

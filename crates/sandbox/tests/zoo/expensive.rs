@@ -10,7 +10,8 @@ const CACHE_MISSES: &str = "dear/a chase of pointers through 128 MiB";
 const UNWINDING: &str = "dear/an exception through 1,000 calls";
 
 /// The price of fuel covers neither cache misses, nor the calls that an exception leaves, nor
-/// subnormal numbers. Each worker measures such programs by its own clock. specs/leases.md §3.
+/// subnormal numbers. Each worker measures such programs by its own clock.
+/// specs/protocol/leases.md §3.
 pub fn is_measured_by_workers(name: &str) -> bool {
     [CACHE_MISSES, UNWINDING].contains(&name) || name.contains("subnormal")
 }

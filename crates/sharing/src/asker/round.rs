@@ -1,4 +1,4 @@
-//! Gets the answer to one question, and decides what it rests on. specs/sharing.md §5.
+//! Gets the answer to one question, and decides what it rests on. specs/protocol/sharing.md §5.
 //!
 //! A holder of another owner computes the same answer at the same time, and sends only its hash. It
 //! never sees the first answer, so it cannot agree without doing the work.

@@ -1,4 +1,5 @@
-//! Answers a question with the task that a job of the same model would have. specs/models.md.
+//! Answers a question with the task that a job of the same model would have.
+//! specs/protocol/models.md.
 
 use super::{Progress, Trouble};
 use crate::message::{Execution, Question, Refusal};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize, de::Error};
 use serde_json::{Map, Value, json, value::RawValue};
 use std::collections::BTreeMap;
 
-/// A line as in specs/inference.md §7. Its messages may also have OpenAI's fields for tools, so that
+/// A line as in specs/protocol/inference.md §7. Its messages may also have OpenAI's fields for tools, so that
 /// the server's own template shows them.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

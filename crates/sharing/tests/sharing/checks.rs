@@ -1,4 +1,4 @@
-//! What an answer rests on, who is blamed, and who is paid. specs/sharing.md §5.
+//! What an answer rests on, who is blamed, and who is paid. specs/protocol/sharing.md §5.
 
 use crate::rig::{PRICE, Rig, prompt};
 use pocketmesh_api::sharing::{AnswerOf, Assurance};

@@ -1,4 +1,4 @@
-//! No prompt reaches a holder unless both owners have agreed. specs/sharing.md §1.
+//! No prompt reaches a holder unless both owners have agreed. specs/protocol/sharing.md §1.
 
 use crate::rig::{ASKER, PRICE, Rig, SECOND, engine, model, policy, prompt, usual_policy};
 use pocketmesh_api::{ModelKind, sharing::Target};

@@ -1,4 +1,4 @@
-//! Many holders are one service. specs/sharing.md §4.
+//! Many holders are one service. specs/protocol/sharing.md §4.
 
 use crate::rig::{Rig, SECOND, prompt};
 use futures::{StreamExt, future::join_all};

@@ -1,4 +1,4 @@
-//! What reaches a holder's server, and what comes back. specs/sharing.md §6.
+//! What reaches a holder's server, and what comes back. specs/protocol/sharing.md §6.
 
 use crate::rig::{Rig, policy, prompt};
 use axum::http::{StatusCode, Uri};

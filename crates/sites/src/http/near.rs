@@ -1,4 +1,4 @@
-//! The page with which a browser finds its nearest edge. specs/sites.md §5.
+//! The page with which a browser finds its nearest edge. specs/protocol/sites.md §5.
 
 use super::{Catalogue, HttpError, Request, Response, begin, finish, path, redirect};
 use crate::{Sandboxed, origin, stage::Stage};

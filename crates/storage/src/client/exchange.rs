@@ -1,4 +1,4 @@
-//! The exchange of papers, commits and addresses with one keeper. specs/history.md §1.
+//! The exchange of papers, commits and addresses with one keeper. specs/protocol/history.md §1.
 //!
 //! A device with the words listens before it shows its head, so that head replaces none that it has
 //! not merged.

@@ -1,4 +1,4 @@
-//! Joins histories that have diverged. specs/history.md §3.
+//! Joins histories that have diverged. specs/protocol/history.md §3.
 //!
 //! A merge only adds: the result has every version and every pack of either history.
 

@@ -1,4 +1,4 @@
-//! Repair: brings a keeper the shards that it lacks. specs/storage.md §5.
+//! Repair: brings a keeper the shards that it lacks. specs/protocol/storage.md §5.
 
 use super::{
     Tenancy, fetch,

@@ -1,4 +1,4 @@
-//! A visit to a keeper: its survey, its challenge, and its repair. specs/storage.md §5.
+//! A visit to a keeper: its survey, its challenge, and its repair. specs/protocol/storage.md §5.
 
 use super::{
     Tenancy,

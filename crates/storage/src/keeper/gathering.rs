@@ -1,4 +1,4 @@
-//! A keeper gets a block from other keepers of its locker. specs/storage.md §4.
+//! A keeper gets a block from other keepers of its locker. specs/protocol/storage.md §4.
 //!
 //! It sends no block that was not asked for, and turns only to peers that the roster names.
 

@@ -1,4 +1,4 @@
-//! The disk on which a keeper has its lockers. All calls block. specs/storage.md §6.
+//! The disk on which a keeper has its lockers. All calls block. specs/protocol/storage.md §6.
 //!
 //! Their folder may be a link to another disk, or a mount point. Without that disk it looks as if
 //! all were lost, and clients would fill the disk below with a second copy.

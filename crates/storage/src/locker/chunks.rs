@@ -1,4 +1,4 @@
-//! Deduplication: where the locker has each chunk of content. specs/storage.md §2.
+//! Deduplication: where the locker has each chunk of content. specs/protocol/storage.md §2.
 //!
 //! The table is only a hint for writers. Entries name their bytes by extents, so no reader needs
 //! it, and a missing row costs one more copy of a chunk. Commits carry it as hidden entries.

@@ -1,4 +1,4 @@
-//! Whether the present files are safe, by what the keepers say now. specs/storage.md §4.
+//! Whether the present files are safe, by what the keepers say now. specs/protocol/storage.md §4.
 
 use super::{Locker, index::HIDDEN};
 use crate::{

@@ -1,4 +1,4 @@
-//! Brings batches to the keepers. specs/storage.md §4.
+//! Brings batches to the keepers. specs/protocol/storage.md §4.
 //!
 //! The shards go first, and the head is signed only when a quorum has them. So every head that
 //! anybody can show is readable, whenever this device dies.

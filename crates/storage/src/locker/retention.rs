@@ -1,4 +1,4 @@
-//! How long replaced and removed files stay readable. specs/storage.md §4.
+//! How long replaced and removed files stay readable. specs/protocol/storage.md §4.
 //!
 //! Keepers hold a dropped pack for [`RETENTION`]. For a longer time, the writer drops packs that
 //! much later, and pays rent until then. The choice is an entry of the locker, so that a restored

@@ -1,4 +1,5 @@
-//! Snapshots: what one folder of one device held in one run of a backup. specs/backups.md §3.
+//! Snapshots: what one folder of one device held in one run of a backup.
+//! specs/protocol/backups.md §3.
 //!
 //! A snapshot is a hidden entry that names *pages*. A page lists some consecutive files, and its
 //! extents are their bytes. So compaction, merges and exports treat it like any file.

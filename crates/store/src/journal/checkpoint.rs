@@ -1,5 +1,5 @@
 //! Checkpoints. A new segment begins with a summary of the old one and replaces it.
-//! specs/journal.md §6.
+//! specs/protocol/journal.md §6.
 //!
 //! The new segment is written and synced under a temporary name, the old one gets its archive name,
 //! and a single rename exchanges the two. A crash finds one or the other, and both hold everything

@@ -1,4 +1,5 @@
-//! Writes batches to the disk: frame, write, sync, always in this order. specs/journal.md §3.
+//! Writes batches to the disk: frame, write, sync, always in this order.
+//! specs/protocol/journal.md §3.
 
 use super::{Failure, writer::BATCH_BYTES_TARGET};
 use crate::reserve::is_disk_full;

@@ -1,5 +1,5 @@
 //! Remembers how long the journal was. Kept outside of it, in the index, to detect that it was
-//! truncated or replaced by an older copy. specs/journal.md §4.
+//! truncated or replaced by an older copy. specs/protocol/journal.md §4.
 
 use super::Recovered;
 use pocketmesh_types::Hash;

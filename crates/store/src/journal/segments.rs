@@ -1,5 +1,5 @@
 //! The files of a journal: the current segment, and earlier ones, which are kept for a while.
-//! specs/journal.md §6.
+//! specs/protocol/journal.md §6.
 //!
 //! Each segment but the first begins with a checkpoint of the one before. A start reads only the
 //! newest.

@@ -1,4 +1,5 @@
-//! One holder's place in a round, which it keeps when its stream breaks. specs/studies.md §3.
+//! One holder's place in a round, which it keeps when its stream breaks.
+//! specs/protocol/studies.md §3.
 
 use super::Study;
 use crate::{

@@ -1,5 +1,5 @@
 //! Data sets with persons or rows in common, which count each other's spending.
-//! specs/studies.md §6.
+//! specs/protocol/studies.md §6.
 
 use super::{StudyFolder, sealed};
 use crate::{

@@ -1,4 +1,5 @@
-//! The data sets that the owner has added, with their privacy budgets. specs/studies.md §6.
+//! The data sets that the owner has added, with their privacy budgets.
+//! specs/protocol/studies.md §6.
 
 use crate::{accountant, holder::Data, terms::Epsilon};
 use pocketmesh_types::{DataId, Hash, StudyId};

@@ -1,4 +1,5 @@
-//! A holder's steps of one round. This file has all that leaves its device. specs/studies.md §3.
+//! A holder's steps of one round. This file has all that leaves its device.
+//! specs/protocol/studies.md §3.
 
 use super::{AnswerError, Cache, Participant, RETRY_MIN, Session, Stage, while_wanted};
 use crate::{

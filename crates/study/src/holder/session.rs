@@ -1,4 +1,4 @@
-//! A holder's side of one round, which outlasts streams and restarts. specs/studies.md §3.
+//! A holder's side of one round, which outlasts streams and restarts. specs/protocol/studies.md §3.
 
 use super::{AnswerError, Participant, greet};
 use crate::{

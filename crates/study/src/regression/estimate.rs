@@ -1,5 +1,5 @@
 //! One Newton step from noisy derivatives, and how far its result can be trusted.
-//! specs/regression.md §2 and §3. The constants are measured, by the comparison in its §4.
+//! specs/protocol/regression.md §2 and §3. The constants are measured, by the comparison in its §4.
 
 use super::{Design, Query, Term, matrix, query::Derivatives};
 use crate::{

@@ -1,4 +1,4 @@
-//! A regression at its researcher, from round to round. specs/regression.md §2.
+//! A regression at its researcher, from round to round. specs/protocol/regression.md §2.
 
 use super::{Design, Query, estimate::Estimate};
 use crate::{

@@ -1,4 +1,4 @@
-//! Statistics and regressions on tables whose results are known. specs/regression.md.
+//! Statistics and regressions on tables whose results are known. specs/protocol/regression.md.
 
 use crate::sample::{NoSandbox, draft, table};
 use pocketmesh_study::{

@@ -1,4 +1,5 @@
-//! The accountant, the sampler and the clip, and an audit of them together. specs/studies.md §2.
+//! The accountant, the sampler and the clip, and an audit of them together.
+//! specs/protocol/studies.md §2.
 
 use crate::sample;
 use pocketmesh_study::{

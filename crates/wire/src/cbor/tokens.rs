@@ -50,7 +50,7 @@ impl<'de> Visitor<'de> for TokenVisitor {
     type Value = Token<'de>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an item of specs/wire.md §2")
+        formatter.write_str("an item of specs/protocol/wire.md §2")
     }
 
     fn visit_unit<E>(self) -> Result<Token<'de>, E> {

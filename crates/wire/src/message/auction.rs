@@ -1,4 +1,4 @@
-//! Offers, bids, and the result of an auction. specs/auction.md.
+//! Offers, bids, and the result of an auction. specs/protocol/auction.md.
 
 use super::{BoundError, Check, Ext, bounded};
 use alloc::vec::Vec;

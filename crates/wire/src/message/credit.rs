@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use pocketmesh_types::{Credits, Service};
 use serde::{Deserialize, Serialize};
 
-/// All that a worker has ever given to the receiver. specs/support.md §3.
+/// All that a worker has ever given to the receiver. specs/protocol/support.md §3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gift {
     /// The part of the receiver's vouchers that it need not honour.
@@ -22,7 +22,7 @@ impl Check for Gift {
     }
 }
 
-/// The limits of debt that the receiver has reached at the sender. specs/settlement.md §5.
+/// The limits of debt that the receiver has reached at the sender. specs/protocol/settlement.md §5.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DebtLimits {
     /// Computing is `None`. The receiver has paid for each of these services, and so knows it.

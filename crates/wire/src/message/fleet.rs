@@ -1,4 +1,4 @@
-//! The messages between the devices of one owner. specs/fleet.md.
+//! The messages between the devices of one owner. specs/protocol/fleet.md.
 
 use super::{BoundError, Check, bounded};
 use crate::fleet::{SignedList, is_name};

@@ -1,4 +1,4 @@
-//! How a requester hires a worker that it trusts, without an auction. specs/trust.md §2.
+//! How a requester hires a worker that it trusts, without an auction. specs/protocol/trust.md §2.
 
 use super::{BoundError, Check, Offer};
 use pocketmesh_types::{Arch, OfferId, Price};

@@ -1,4 +1,4 @@
-//! Leases, their tasks, and every way to end them. specs/leases.md.
+//! Leases, their tasks, and every way to end them. specs/protocol/leases.md.
 
 use super::{BoundError, Check, Ext, bounded};
 use alloc::{boxed::Box, vec::Vec};
@@ -22,7 +22,7 @@ pub struct Lease {
     /// Whether the worker must commit to its outcomes and keep them hidden until the requester
     /// asks.
     pub commit_first: bool,
-    /// The smallest slice, in results. specs/settlement.md §4.
+    /// The smallest slice, in results. specs/protocol/settlement.md §4.
     pub slice_tasks: u32,
     /// The reserve: executions that may be unpaid beyond a slice.
     pub hold_back_tasks: u32,
@@ -193,7 +193,8 @@ impl Check for Heartbeat {
     }
 }
 
-/// A piece of provisional output. It binds nobody, and decides nothing. specs/leases.md §6.
+/// A piece of provisional output. It binds nobody, and decides nothing.
+/// specs/protocol/leases.md §6.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Piece {
     pub lease: LeaseId,

@@ -1,4 +1,4 @@
-//! The messages between the members of a closed mesh. specs/membership.md §4, §6.
+//! The messages between the members of a closed mesh. specs/protocol/membership.md §4, §6.
 
 use super::{BoundError, Check, bounded};
 use crate::{fleet::is_name, membership::Statement};

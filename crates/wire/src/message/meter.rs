@@ -1,4 +1,4 @@
-//! What the payee of a service asks of its client. specs/meters.md §2.
+//! What the payee of a service asks of its client. specs/protocol/meters.md §2.
 
 use super::{BoundError, Check, bounded};
 use pocketmesh_types::Usage;

@@ -1,4 +1,4 @@
-//! The only messages that concern native jobs. specs/native.md.
+//! The only messages that concern native jobs. specs/protocol/native.md.
 
 use super::{BoundError, Check, Lease, bounded};
 use alloc::{collections::BTreeSet, string::String, vec::Vec};

@@ -1,4 +1,4 @@
-//! Asks a neighbour whether it is there, and whether it would bid. specs/bidding.md §1.
+//! Asks a neighbour whether it is there, and whether it would bid. specs/protocol/bidding.md §1.
 
 use super::{BoundError, Check, Offer, bounded};
 use pocketmesh_types::{

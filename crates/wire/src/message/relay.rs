@@ -1,4 +1,4 @@
-//! Paying a relay when one of the two peers is older than meters. specs/nat.md §4.
+//! Paying a relay when one of the two peers is older than meters. specs/protocol/nat.md §4.
 
 use super::{BoundError, Check, bounded};
 use pocketmesh_types::{AgreementId, PerGib, Service, Usage, limits};

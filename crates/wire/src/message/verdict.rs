@@ -1,4 +1,4 @@
-//! Commitments, claims, and the requester's answers to them. specs/verification.md.
+//! Commitments, claims, and the requester's answers to them. specs/protocol/verification.md.
 
 use super::{BoundError, Check, bounded};
 use alloc::vec::Vec;
@@ -32,7 +32,8 @@ impl Check for Commit {
     }
 }
 
-/// Computes `BLAKE3-keyed(salt, job ‖ worker ‖ task ‖ outcome digest)`. specs/verification.md §2.
+/// Computes `BLAKE3-keyed(salt, job ‖ worker ‖ task ‖ outcome digest)`.
+/// specs/protocol/verification.md §2.
 ///
 /// The digest covers exit code and fuel. The commitment contains the worker's own id, so it is
 /// useless to a peer that copies it.

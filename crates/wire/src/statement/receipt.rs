@@ -1,4 +1,4 @@
-//! The two bodies in which a [`Receipt`] is signed. specs/settlement.md §2.
+//! The two bodies in which a [`Receipt`] is signed. specs/protocol/settlement.md §2.
 
 use crate::message::RelayBill;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Which bytes are accepted from another peer, and which are refused. specs/wire.md.
+//! Which bytes are accepted from another peer, and which are refused. specs/protocol/wire.md.
 
 use pocketmesh_types::{
     AgreementId, Arch, BlobId, Bytes, Checkpoint, ClaimId, Credits, Exit, Fuel, Hash, JobId,

@@ -1,4 +1,4 @@
-//! The forms of CBOR that the scan accepts and refuses. specs/wire.md §2.
+//! The forms of CBOR that the scan accepts and refuses. specs/protocol/wire.md §2.
 
 use pocketmesh_wire::scan::{ScanError, scan};
 

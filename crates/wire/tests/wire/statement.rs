@@ -1,4 +1,5 @@
-//! Sealed statements: their golden bytes, and the ones that are refused. specs/settlement.md §2.
+//! Sealed statements: their golden bytes, and the ones that are refused.
+//! specs/protocol/settlement.md §2.
 
 use pocketmesh_types::{
     AgreementId, Bytes, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PaymentAck, PeerId,

@@ -1,4 +1,5 @@
-//! Reads and damages the keepers' disks by specs/storage.md §1, without the code under test.
+//! Reads and damages the keepers' disks by specs/protocol/storage.md §1, without the code under
+//! test.
 //!
 //! Each version is a pack of its own, with a length of its own. So a shard's length tells its version.
 

@@ -1,5 +1,5 @@
 //! Nobody talks to a device without a valid invitation, or to one of whose removal it has heard. And
-//! each device counts as the owner that its inviter has named. specs/membership.md.
+//! each device counts as the owner that its inviter has named. specs/protocol/membership.md.
 
 use super::world::id;
 use pocketmesh_types::{PeerId, Prefix};

@@ -1,4 +1,4 @@
-//! Retention and holds, as specs/backups.md §4 and §5 state them.
+//! Retention and holds, as specs/protocol/backups.md §4 and §5 state them.
 
 use super::{copy::PlainCopy, model::Ids};
 use jiff::{Timestamp, tz::TimeZone};

@@ -1,4 +1,5 @@
-//! Tells the owner what follows from denying one peer, above all for files. specs/admission.md.
+//! Tells the owner what follows from denying one peer, above all for files.
+//! specs/protocol/admission.md.
 
 use crate::context::Context;
 use crate::{output, quantity};

@@ -1,4 +1,5 @@
-//! Runs the chain's driver beside the daemon, and answers the dashboard. specs/chain.md §7, §9.
+//! Runs the chain's driver beside the daemon, and answers the dashboard.
+//! specs/protocol/chain.md §7, §9.
 
 use super::{EVENTS_WITHIN, open_in};
 use pocketmesh_api::{Answer, Code, Failure, chain::ChainStatus};

@@ -1,4 +1,4 @@
-//! Replies: how two homes meet that nobody can dial. specs/nat.md §6.
+//! Replies: how two homes meet that nobody can dial. specs/protocol/nat.md §6.
 
 use super::entering;
 use crate::cli::Router;

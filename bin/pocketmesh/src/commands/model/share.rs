@@ -1,4 +1,5 @@
-//! `model share` and `model unshare`: lets other devices ask a model here. specs/sharing.md.
+//! `model share` and `model unshare`: lets other devices ask a model here.
+//! specs/protocol/sharing.md.
 
 use crate::activity::Activity;
 use crate::cli::{Grantees, ShareModel};

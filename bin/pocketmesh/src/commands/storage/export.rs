@@ -1,4 +1,4 @@
-//! `storage export`: copies the encrypted blocks to a folder. specs/storage.md §2.
+//! `storage export`: copies the encrypted blocks to a folder. specs/protocol/storage.md §2.
 
 use super::sync;
 use crate::{

@@ -1,4 +1,5 @@
-//! `storage schedule` and `storage unschedule`: backups that the daemon runs. specs/backups.md §7.
+//! `storage schedule` and `storage unschedule`: backups that the daemon runs.
+//! specs/protocol/backups.md §7.
 
 use super::{backup, put};
 use crate::{

@@ -1,4 +1,4 @@
-//! Trust and loans among the members of a closed mesh, on real daemons. specs/trust.md.
+//! Trust and loans among the members of a closed mesh, on real daemons. specs/protocol/trust.md.
 
 use super::device::Device;
 use crate::program::{assert_contains, list, text_of};

@@ -1,4 +1,4 @@
-//! How exactly the limits hold in real time: `just long rules`. specs/device.md §8.
+//! How exactly the limits hold in real time: `just long rules`. specs/protocol/device.md §8.
 
 use super::{REQUESTER, Scene, WORKER};
 use crate::program::typed;

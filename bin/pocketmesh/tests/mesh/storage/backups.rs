@@ -1,4 +1,4 @@
-//! What `put` notices and refuses, and how the daemon repeats it. specs/backups.md.
+//! What `put` notices and refuses, and how the daemon repeats it. specs/protocol/backups.md.
 
 use super::{OWNER, Scene, noise};
 use crate::program::{assert_contains, list};

@@ -1,4 +1,4 @@
-//! Denying a keeper or a client loses no file. specs/admission.md.
+//! Denying a keeper or a client loses no file. specs/protocol/admission.md.
 
 use super::{OWNER, Scene};
 use crate::program::assert_contains;

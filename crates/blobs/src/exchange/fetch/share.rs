@@ -1,4 +1,4 @@
-//! Spares the one source of a blob that several peers need. specs/blobs.md §4.
+//! Spares the one source of a blob that several peers need. specs/protocol/blobs.md §4.
 //!
 //! The source hands each part to the first fetcher that asks, its *taker*, and refers all others to
 //! that one. So it sends each part once, whenever the fetchers begin and however slow its line is.

@@ -1,4 +1,5 @@
-// The models that can chat: those of this device, and those that others share. specs/sharing.md.
+// The models that can chat: those of this device, and those that others share.
+// specs/protocol/sharing.md.
 
 import { answer, api } from "../../api";
 import { count } from "../../format";

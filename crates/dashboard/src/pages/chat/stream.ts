@@ -1,4 +1,4 @@
-// One answer of a model, as it arrives. specs/api.md §9.
+// One answer of a model, as it arrives. specs/protocol/api.md §9.
 
 import { answer, api } from "../../api";
 import type { ChatChunk, ChatRequest, Problem, Provenance, Usage } from "../../schema";

@@ -1,4 +1,4 @@
-// The peers that this device works for, and those that it refuses. specs/admission.md.
+// The peers that this device works for, and those that it refuses. specs/protocol/admission.md.
 
 import type { ComponentChildren } from "preact";
 import { answer, api } from "../../api";

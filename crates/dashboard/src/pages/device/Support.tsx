@@ -1,4 +1,4 @@
-// The projects that get a share of this device without debt. specs/support.md.
+// The projects that get a share of this device without debt. specs/protocol/support.md.
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../../api";

@@ -1,4 +1,4 @@
-// What follows from denying one peer, above all for files. specs/admission.md §2 to §4.
+// What follows from denying one peer, above all for files. specs/protocol/admission.md §2 to §4.
 
 import { answer, api } from "../../api";
 import { bytes, day } from "../../format";

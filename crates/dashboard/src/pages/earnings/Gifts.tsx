@@ -1,4 +1,4 @@
-// Work that left no debt: what this device gave to projects, and who gave to it. specs/support.md §4.
+// Work that left no debt: what this device gave to projects, and who gave to it. specs/protocol/support.md §4.
 
 import { coreHours, credits } from "../../format";
 import type { Gift } from "../../schema";

@@ -46,7 +46,9 @@ export function Result({ job }: { job: JobDetail }) {
   );
 }
 
-/** The files that the tasks left. The daemon has checked their paths: specs/blobs.md §5. */
+/**
+ * The files that the tasks left. The daemon has checked their paths: specs/protocol/blobs.md §5.
+ */
 async function* files(id: string) {
   const lines = await answer(api.GET("/v1/jobs/{id}/files", { ...ofJob(id), parseAs: "text" }));
   for (const line of lines.split("\n").filter(Boolean)) {

@@ -1,4 +1,4 @@
-// Makes an invitation, and shows it as a command and as a QR code. specs/membership.md §2.
+// Makes an invitation, and shows it as a command and as a QR code. specs/protocol/membership.md §2.
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../../api";

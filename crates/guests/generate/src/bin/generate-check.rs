@@ -1,4 +1,4 @@
-//! `generate-check`: the checking program of `generate`. specs/inference.md §7.
+//! `generate-check`: the checking program of `generate`. specs/protocol/inference.md §7.
 
 use pocketmesh_generate as generator;
 use pocketmesh_guests::check;

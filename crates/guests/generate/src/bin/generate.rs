@@ -1,5 +1,5 @@
 //! `generate`: answers the requests on standard input with the language model `/in/model`.
-//! specs/inference.md §7.
+//! specs/protocol/inference.md §7.
 
 use pocketmesh_generate as generator;
 use pocketmesh_guests::arguments;

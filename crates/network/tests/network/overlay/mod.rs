@@ -1,5 +1,5 @@
 //! Compares the simulator's assumptions about the overlay with swarms of real peers:
-//! `specs/network.md` §7.
+//! `specs/protocol/network.md` §7.
 //!
 //! Delays are shown but not judged, because all peers share one machine.
 

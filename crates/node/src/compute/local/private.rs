@@ -1,5 +1,5 @@
 //! Runners for private data. Each has an executor of its own, which has no store and ends with it.
-//! specs/studies.md §4.
+//! specs/protocol/studies.md §4.
 
 use super::{LocalError, LocalFile, LocalTask, Module, compile::compile, plan, prepare, warm_up};
 use crate::{

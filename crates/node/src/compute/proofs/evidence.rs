@@ -21,7 +21,7 @@ pub const READ_BYTES_MAX: u64 = 24 << 20;
 /// The version of the format.
 const VERSION: u8 = 1;
 
-/// A proof as it is in a file, in canonical CBOR. specs/proofs.md §1.
+/// A proof as it is in a file, in canonical CBOR. specs/protocol/proofs.md §1.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Proof {
     v: u8,

@@ -1,4 +1,4 @@
-//! A file with which anybody can replay an accepted result. specs/proofs.md §5.
+//! A file with which anybody can replay an accepted result. specs/protocol/proofs.md §5.
 
 use super::{
     PROOF_BYTES_MAX, READ_BYTES_MAX,

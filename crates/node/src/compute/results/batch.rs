@@ -1,5 +1,5 @@
 //! The encoding of results on disk, in the journal and in their own files.
-//! specs/housekeeping.md §1.
+//! specs/protocol/housekeeping.md §1.
 //!
 //! A batch names its workers once, and leaves out every hash that follows from bytes beside it. So
 //! a usual result takes about 10 bytes besides its output, where its CBOR takes 260.

@@ -1,5 +1,5 @@
 //! Finds out which results of a finished job the disk has lost, and names the file.
-//! specs/housekeeping.md §7.
+//! specs/protocol/housekeeping.md §7.
 
 use super::{ResultFilter, Results, output_blobs};
 use parking_lot::{Mutex, MutexGuard};

@@ -1,5 +1,5 @@
 //! Finds the results of a job that can still be trusted when its files are damaged.
-//! specs/housekeeping.md §7.
+//! specs/protocol/housekeeping.md §7.
 
 use super::{FilteredResults, ResultFilter, Results, SUSPECT, batch, output_blobs};
 use pocketmesh_blobs::Store;

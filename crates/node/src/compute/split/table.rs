@@ -1,4 +1,4 @@
-//! Writes the table that says which bytes are the input of which task. specs/jobs.md §8.
+//! Writes the table that says which bytes are the input of which task. specs/protocol/jobs.md §8.
 
 use super::{Problem, SplitError, SplitInput};
 use pocketmesh_blobs::{Durability, Store, store::Writer};

@@ -1,4 +1,5 @@
-//! Passes the successful results of an old job to a new one, in batches. specs/jobs.md §10.
+//! Passes the successful results of an old job to a new one, in batches.
+//! specs/protocol/jobs.md §10.
 
 use crate::{
     answers::on_disk,

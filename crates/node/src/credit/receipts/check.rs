@@ -1,4 +1,5 @@
-//! Checks a file of receipts in the order of specs/ledger.md §8. It needs nothing but the file.
+//! Checks a file of receipts in the order of specs/protocol/ledger.md §8. It needs nothing but the
+//! file.
 
 use super::file::{FILE_BYTES_MAX, File, Payment, VERSION};
 use crate::{credit::bytes_of, statements::open_sealed};

@@ -1,4 +1,4 @@
-//! The format of a file of receipts. specs/ledger.md §8.
+//! The format of a file of receipts. specs/protocol/ledger.md §8.
 
 use pocketmesh_types::{Bytes, Hash, JobId, PeerId};
 use pocketmesh_wire::cbor;

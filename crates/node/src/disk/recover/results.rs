@@ -1,5 +1,5 @@
 //! Makes the files of results, and the pins of their outputs, agree with the journal.
-//! specs/housekeeping.md §1, §2.
+//! specs/protocol/housekeeping.md §1, §2.
 
 use crate::{
     compute::{

@@ -1,4 +1,4 @@
-//! Finds what a backup lacks, or has copied in a damaged state. specs/housekeeping.md §5.
+//! Finds what a backup lacks, or has copied in a damaged state. specs/protocol/housekeeping.md §5.
 
 use super::{BackupError, at};
 use crate::{

@@ -102,7 +102,7 @@ impl Summary {
             Record::Storage(storage::Record::Rental(locker, rental)) => {
                 self.rentals.insert(locker, rental);
             }
-            // These go back with the credit that pays for them. specs/settlement.md §8.
+            // These go back with the credit that pays for them. specs/protocol/settlement.md §8.
             Record::Storage(storage::Record::Tab(..)) | Record::Sites(_) | Record::Compute(_) => {}
         }
     }

@@ -9,8 +9,8 @@ use std::{
 
 /// A file or folder in the data folder, or a family of them.
 ///
-/// The quota, `backup`, `restore`, `doctor` and the table in specs/housekeeping.md all follow from
-/// these values. An entry inside another one overrides it.
+/// The quota, `backup`, `restore`, `doctor` and the table in specs/protocol/housekeeping.md all
+/// follow from these values. An entry inside another one overrides it.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
     /// A [`Pattern`], relative to the data folder.

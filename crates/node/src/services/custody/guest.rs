@@ -1,5 +1,5 @@
 //! Custody of jobs: a member of the fleet gets a few requests of this daemon's API, for the jobs
-//! that it has handed over. specs/custody.md.
+//! that it has handed over. specs/protocol/custody.md.
 
 use super::{Jobs, SaveTicket, StartJob, entries, is_listed};
 use crate::{

@@ -1,4 +1,4 @@
-//! What the owner of an edge has to know about its certificates. specs/sites.md §7.
+//! What the owner of an edge has to know about its certificates. specs/protocol/sites.md §7.
 
 use super::settings::Edge;
 use crate::clock::wall;

@@ -1,4 +1,4 @@
-//! Which links of an own site work, and why the others do not. specs/sites.md §6 and §7.
+//! Which links of an own site work, and why the others do not. specs/protocol/sites.md §6 and §7.
 
 use pocketmesh_api::{
     Finding, reason,

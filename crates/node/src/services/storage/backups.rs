@@ -1,4 +1,4 @@
-//! Stores folders on a schedule, and tells the owner when that fails. specs/backups.md.
+//! Stores folders on a schedule, and tells the owner when that fails. specs/protocol/backups.md.
 
 mod alarm;
 mod process;

@@ -1,4 +1,4 @@
-//! The port and the keys of S3, which stay the same across restarts. specs/s3.md.
+//! The port and the keys of S3, which stay the same across restarts. specs/protocol/s3.md.
 
 use parking_lot::Mutex;
 use pocketmesh_api::{Finding, reason, storage::S3Settings};

@@ -1,5 +1,5 @@
 //! A limit of debt is reached: what the client reads, and what its payee does.
-//! specs/settlement.md §5.
+//! specs/protocol/settlement.md §5.
 
 use pocketmesh_api::{Finding, reason, status::ServiceProblem};
 use pocketmesh_ledger::record::Debtor;

@@ -142,8 +142,8 @@ impl Book {
 
     /// Lets further bids of each prefix count, in turns, for the seats that nobody else wants.
     ///
-    /// specs/auction.md §1: names are free, so they must neither take the seat of another prefix,
-    /// nor raise the price.
+    /// specs/protocol/auction.md §1: names are free, so they must neither take the seat of another
+    /// prefix, nor raise the price.
     fn admit_spares(&mut self) {
         let entries = self.entries.iter();
         let mut prices: Vec<Price> = entries
@@ -185,7 +185,7 @@ impl Book {
         }
     }
 
-    /// Why a bid does not count, in the order of specs/auction.md §1.
+    /// Why a bid does not count, in the order of specs/protocol/auction.md §1.
     fn objection(&self, now: Instant, bid: &SealedBid) -> Option<Standing> {
         if self.clearing.is_some() || self.is_full() || now >= self.deadline {
             Some(Standing::Late)

@@ -1,8 +1,8 @@
 //! How a bidder verifies the disclosure of a closed auction: it recomputes its own result, and
 //! names the lie if there is one.
 //!
-//! specs/auction.md §7 lists what cannot be recomputed. Nothing here relies on that. Nothing here
-//! punishes a requester either: the caller decides what a lie costs it.
+//! specs/protocol/auction.md §7 lists what cannot be recomputed. Nothing here relies on that.
+//! Nothing here punishes a requester either: the caller decides what a lie costs it.
 
 use super::{Clearing, Outcome, PRICE_MAX, clear, nonce_hash, price_of, score};
 use alloc::{collections::BTreeSet, vec::Vec};

@@ -1,4 +1,4 @@
-//! Backoff for authors that do not answer bids or cannot be reached. specs/bidding.md §3.
+//! Backoff for authors that do not answer bids or cannot be reached. specs/protocol/bidding.md §3.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;

@@ -1,5 +1,5 @@
 //! Offers that this peer does not bid for. It counts them for its owner, and tells their authors
-//! why. It also limits the replies to probes. specs/bidding.md §1.
+//! why. It also limits the replies to probes. specs/protocol/bidding.md §1.
 
 use crate::{
     compute::{Event, offers::OfferKey},

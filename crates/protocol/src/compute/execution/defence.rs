@@ -1,4 +1,4 @@
-//! How a worker verifies a void: it re-runs the task. specs/verification.md §6.
+//! How a worker verifies a void: it re-runs the task. specs/protocol/verification.md §6.
 //!
 //! A void must come with evidence: the input that we ran the task on, and an outcome that differs
 //! from our claim. If the evidence is missing, or if our second run confirms the claim, we stop

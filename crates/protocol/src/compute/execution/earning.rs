@@ -1,4 +1,4 @@
-//! What a worker tells [`settlement`] about its leases. specs/settlement.md §4,
+//! What a worker tells [`settlement`] about its leases. specs/protocol/settlement.md §4,
 //! §5.
 
 use crate::{

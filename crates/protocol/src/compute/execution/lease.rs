@@ -1,4 +1,4 @@
-//! One lease as its worker sees it. specs/leases.md §3.
+//! One lease as its worker sees it. specs/protocol/leases.md §3.
 //!
 //! A [`WorkerLease`] is composed of machines. Each is a file of its own, owns its fields, and
 //! answers with values:

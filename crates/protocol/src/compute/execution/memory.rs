@@ -1,4 +1,4 @@
-//! How much memory and how many cores the tasks of other peers may take together. specs/leases.md §4.
+//! How much memory and how many cores the tasks of other peers may take together. specs/protocol/leases.md §4.
 
 use crate::context::Context;
 use alloc::{collections::BTreeMap, vec::Vec};

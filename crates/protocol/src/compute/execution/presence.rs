@@ -1,5 +1,5 @@
 //! Which requesters are there: heartbeats, and what becomes of a lease while its requester is
-//! disconnected, has left our fleet, or is denied. specs/leases.md §3.
+//! disconnected, has left our fleet, or is denied. specs/protocol/leases.md §3.
 
 use super::{Execution, earning, lease::WorkerLease};
 use crate::{
@@ -165,7 +165,7 @@ impl Execution {
     }
 }
 
-/// Native tasks outlast the absence of their requester. specs/native.md §5.
+/// Native tasks outlast the absence of their requester. specs/protocol/native.md §5.
 impl Execution {
     /// Tells a connected requester which of its native tasks we hold.
     fn report_native(&mut self, context: &mut Context, requester: PeerId) {

@@ -1,4 +1,4 @@
-//! Each requester's share of the slots, and whose turn it is. specs/leases.md §4.
+//! Each requester's share of the slots, and whose turn it is. specs/protocol/leases.md §4.
 //!
 //! Requesters are in [`Tier`]s. The fleet goes first. In every other tier, its owners divide the
 //! time by their weights, and all tiers below it count as one more party:

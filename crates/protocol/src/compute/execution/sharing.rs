@@ -1,4 +1,4 @@
-//! Decides which tasks run now. specs/leases.md §4.
+//! Decides which tasks run now. specs/protocol/leases.md §4.
 //!
 //! Requesters share the slots of this device. The one that is furthest behind its
 //! [share](super::shares) goes first, and equals take turns. If a long run blocks a requester that

@@ -1,4 +1,4 @@
-//! The runs that the sandbox has, and how long each has had a slot. specs/leases.md §4.
+//! The runs that the sandbox has, and how long each has had a slot. specs/protocol/leases.md §4.
 //!
 //! The sandbox runs tasks in the order in which it gets them. So this peer knows which of them run
 //! and which wait, without asking.
@@ -25,7 +25,7 @@ const STEP: Duration = Duration::from_millis(1);
 /// compete, each of them finishes.
 pub const GUARANTEED_RUN: Duration = Duration::from_secs(30);
 /// A task is returned if it is suspended for its time limit and this long. Its requester waits
-/// longer for progress (specs/leases.md §2).
+/// longer for progress (specs/protocol/leases.md §2).
 const SUSPENDED_MAX: Duration = Duration::from_secs(30);
 
 /// A run that the sandbox has.

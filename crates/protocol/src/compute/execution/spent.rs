@@ -1,5 +1,5 @@
-//! Says when a worker no longer needs the large inputs and outputs of its tasks. specs/leases.md
-//! §3.
+//! Says when a worker no longer needs the large inputs and outputs of its tasks.
+//! specs/protocol/leases.md §3.
 //!
 //! Data that is removed within seconds never reaches the disk. That spares a phone's flash, and
 //! keeps programs and models from being evicted.

@@ -1,4 +1,5 @@
-//! Which windows close because their results have waited for long enough. specs/verification.md §4.
+//! Which windows close because their results have waited for long enough.
+//! specs/protocol/verification.md §4.
 //!
 //! A window needs about as many audits whether it is short or long. So closing early costs little
 //! where tasks are short, and nearly a second run of everything where they are long.

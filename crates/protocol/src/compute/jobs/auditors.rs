@@ -1,4 +1,4 @@
-//! Who audits which result. specs/verification.md §4.
+//! Who audits which result. specs/protocol/verification.md §4.
 //!
 //! The requester draws the auditors of a result among the workers that may audit it, and waits for
 //! them. If the first worker with room took the audit, fast saboteurs would audit one another.

@@ -1,4 +1,4 @@
-//! The results that wait for their audits. specs/verification.md §4.
+//! The results that wait for their audits. specs/protocol/verification.md §4.
 //!
 //! A result that one worker has delivered is on disk, but not final: it is *held*, in a window with
 //! others of the same worker. Some results of each window are drawn and run once more. The window

@@ -1,4 +1,4 @@
-//! What a job may cost. specs/settlement.md §4.
+//! What a job may cost. specs/protocol/settlement.md §4.
 
 use core::time::Duration;
 use pocketmesh_ledger::slices::Terms;

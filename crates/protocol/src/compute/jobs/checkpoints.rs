@@ -1,4 +1,4 @@
-//! How far the tasks of a native job have come. specs/native.md §5.
+//! How far the tasks of a native job have come. specs/protocol/native.md §5.
 
 use crate::{
     compute::{Effect, Event, Record},

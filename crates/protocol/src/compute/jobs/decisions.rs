@@ -1,4 +1,4 @@
-//! What running jobs have decided, on its way to the disk. specs/jobs.md §2.
+//! What running jobs have decided, on its way to the disk. specs/protocol/jobs.md §2.
 
 use super::{job::Job, table::Table, view::JobView};
 use crate::{

@@ -1,4 +1,5 @@
-//! How long the tasks of a job take, and after which time a task counts as slow. specs/jobs.md §5.
+//! How long the tasks of a job take, and after which time a task counts as slow.
+//! specs/protocol/jobs.md §5.
 
 use alloc::{collections::VecDeque, vec::Vec};
 use core::time::Duration;

@@ -1,4 +1,5 @@
-//! How long a job takes on this device, in its fleet, and with strangers. specs/jobs.md §12.
+//! How long a job takes on this device, in its fleet, and with strangers.
+//! specs/protocol/jobs.md §12.
 //!
 //! The same figures decide whether strangers are hired, and give the owner's forecast.
 

@@ -1,4 +1,4 @@
-//! When a requester gives up on a worker. specs/leases.md §2.
+//! When a requester gives up on a worker. specs/protocol/leases.md §2.
 
 use super::{lease::GrantedLease, upload::Upload};
 use crate::{
@@ -12,10 +12,10 @@ use pocketmesh_types::Instant;
 /// waits behind it.
 const TRANSPORT: Duration = Duration::from_secs(60);
 /// A worker that reports progress may take this many times as long. By the clock, a sandbox allows
-/// a task this many times its limit (specs/execution.md §6). False reports stop there too.
+/// a task this many times its limit (specs/protocol/execution.md §6). False reports stop there too.
 const BUSY_MAX: u32 = 20;
 /// A worker has this long to reveal what it committed to, besides the leeway for its line. After
-/// that its commitment is void, and nobody waits for it. specs/verification.md §2.
+/// that its commitment is void, and nobody waits for it. specs/protocol/verification.md §2.
 const REVEAL_WITHIN: Duration = Duration::from_secs(5);
 /// The same during a transfer, behind which the request or the answer may wait. Guess.
 const REVEAL_BESIDE_TRANSFER: Duration = Duration::from_secs(60);

@@ -1,5 +1,5 @@
 //! Tells from the first tasks of a lease whether its worker has the slots that it states.
-//! specs/leases.md §2.
+//! specs/protocol/leases.md §2.
 
 use core::time::Duration;
 use pocketmesh_types::{Fuel, limits};

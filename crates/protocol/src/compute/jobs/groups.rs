@@ -1,4 +1,4 @@
-//! Which workers of a job are independent of each other. specs/verification.md §1.
+//! Which workers of a job are independent of each other. specs/protocol/verification.md §1.
 //!
 //! The workers behind one public prefix, or behind one relay, are a *group*. One person may own all
 //! of them, so they never confirm each other. A worker with a private address is a group by itself.

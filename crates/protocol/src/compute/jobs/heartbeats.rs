@@ -1,4 +1,4 @@
-//! What the heartbeats of a worker say about its progress. specs/leases.md §2.
+//! What the heartbeats of a worker say about its progress. specs/protocol/leases.md §2.
 
 use core::time::Duration;
 use pocketmesh_types::Instant;

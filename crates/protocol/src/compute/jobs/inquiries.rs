@@ -1,4 +1,4 @@
-//! The trusted workers that a job has asked for their prices. specs/trust.md §2.
+//! The trusted workers that a job has asked for their prices. specs/protocol/trust.md §2.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::{cmp::Reverse, time::Duration};

@@ -1,4 +1,4 @@
-//! One job of ours, from its first task to its end. specs/jobs.md.
+//! One job of ours, from its first task to its end. specs/protocol/jobs.md.
 //!
 //! A [`Job`] is composed of machines. Each is a file beside this one, owns its fields, and answers
 //! with values. They meet in the files of this folder:

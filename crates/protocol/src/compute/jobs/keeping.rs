@@ -1,5 +1,5 @@
-//! Which jobs and records survive a restart, and for how long they are kept. specs/jobs.md §2,
-//! specs/journal.md §6.
+//! Which jobs and records survive a restart, and for how long they are kept.
+//! specs/protocol/jobs.md §2, specs/protocol/journal.md §6.
 
 use super::{Jobs, audits::Draw, job::Job, view::JobView};
 use crate::{
@@ -186,7 +186,7 @@ impl Jobs {
         self.iter().filter(|&job| is_compactable(job, credit))
     }
 
-    /// The driver keeps the results of such a job. specs/housekeeping.md §2.
+    /// The driver keeps the results of such a job. specs/protocol/housekeeping.md §2.
     pub fn compact(&mut self, context: &mut Context, id: JobId, bytes: u64) {
         let job = self.get(&id);
         let Some(job) = job.filter(|&job| is_compactable(job, &context.settlement)) else {

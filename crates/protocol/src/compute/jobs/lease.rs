@@ -1,4 +1,4 @@
-//! One lease, as the requester sees it. specs/leases.md §2.
+//! One lease, as the requester sees it. specs/protocol/leases.md §2.
 
 use crate::compute::{
     LeaseEnded,
@@ -442,7 +442,7 @@ impl GrantedLease {
 
     /// Whether another `rows` of a claim may be kept as evidence.
     pub fn keep_rows(&mut self, rows: usize) -> bool {
-        // A worker that repeats itself must not fill our disk: specs/proofs.md §2.
+        // A worker that repeats itself must not fill our disk: specs/protocol/proofs.md §2.
         let rows = self.rows_kept + rows;
         let bound = ROWS_KEPT_PER_TASK * self.given.len() as usize + limits::TASKS_PER_MESSAGE_MAX;
         let may_keep = rows <= bound;

@@ -1,4 +1,4 @@
-//! When a job began, how far it is, and how it ends. specs/jobs.md §1.
+//! When a job began, how far it is, and how it ends. specs/protocol/jobs.md §1.
 
 use crate::{
     compute::{

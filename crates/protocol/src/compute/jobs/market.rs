@@ -1,4 +1,4 @@
-//! The offers of a job and their auctions. specs/auction.md, specs/jobs.md §3.
+//! The offers of a job and their auctions. specs/protocol/auction.md, specs/protocol/jobs.md §3.
 
 use crate::{
     compute::{
@@ -46,7 +46,8 @@ const SEEK: Duration = Duration::from_secs(3);
 const ANSWERED_MAX: usize = 4;
 /// The number of auctions that are kept for people to see.
 const AUCTIONS_KEPT_MAX: usize = 256;
-/// One auction in this many has no premiums, so that newcomers get work. specs/factors.md §3.
+/// One auction in this many has no premiums, so that newcomers get work.
+/// specs/protocol/factors.md §3.
 const LEVEL_ONE_IN: u8 = 4;
 
 /// A bidder's device, as the bidder describes it.

@@ -1,4 +1,5 @@
-//! The order in which the tasks of an audited job are handed out. specs/verification.md §5.
+//! The order in which the tasks of an audited job are handed out.
+//! specs/protocol/verification.md §5.
 //!
 //! If tasks were handed out by their numbers, a worker could tell an audit by its number, which
 //! would come late. So they are shuffled, block by block: tasks that are handed out together have

@@ -1,4 +1,5 @@
-//! The outputs of decided tasks: a result counts only when they are here. specs/verification.md §3.
+//! The outputs of decided tasks: a result counts only when they are here.
+//! specs/protocol/verification.md §3.
 
 use crate::{compute::verification::Ballot, input::Item};
 use alloc::{

@@ -1,5 +1,5 @@
 //! The tasks that the requester runs itself: because its device takes part in the job, to settle a
-//! dispute, or to audit a result. specs/verification.md §1, §3-4.
+//! dispute, or to audit a result. specs/protocol/verification.md §1, §3-4.
 
 use crate::compute::queue_depth::QueueDepth;
 use alloc::{collections::VecDeque, vec::Vec};

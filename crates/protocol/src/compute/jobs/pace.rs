@@ -1,4 +1,5 @@
-//! How much faster than the others a worker has filled its window. specs/verification.md §4.
+//! How much faster than the others a worker has filled its window.
+//! specs/protocol/verification.md §4.
 //!
 //! Saboteurs hold a share of the leases. But a worker that computes nothing is fast, and delivers
 //! more than its share of the results. So the faster a window was filled, the more of it is

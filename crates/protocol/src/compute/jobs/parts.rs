@@ -1,4 +1,4 @@
-//! The inputs of the tasks under way. specs/jobs.md §8.
+//! The inputs of the tasks under way. specs/protocol/jobs.md §8.
 //!
 //! A requester never holds all inputs of a job. The driver reads an input from the job's table when
 //! somebody needs it. Until the task is forgotten, the requester keeps the input's name, which

@@ -1,5 +1,5 @@
 //! How a job is checked: by which rule, by how many audits, and shared by how many workers.
-//! specs/verification.md §1, §4.
+//! specs/protocol/verification.md §1, §4.
 
 use crate::{
     compute::{
@@ -17,7 +17,8 @@ use crate::{
 use core::time::Duration;
 use pocketmesh_types::{Auditors, Policy, Regime, Target, TaskIndex, limits};
 
-/// With this many tasks for each worker, audits alone reach the target. specs/verification.md §4.
+/// With this many tasks for each worker, audits alone reach the target.
+/// specs/protocol/verification.md §4.
 pub const BIG_TASKS_PER_WORKER: usize = 1_000;
 /// A job that the requester can run in this time is small: all of it is run here.
 const SMALL_MAX: Duration = Duration::from_secs(60);

@@ -1,4 +1,4 @@
-//! The reduction of a job: one program merges the outputs of all tasks. specs/jobs.md §9.
+//! The reduction of a job: one program merges the outputs of all tasks. specs/protocol/jobs.md §9.
 //!
 //! Small outputs are merged in a single run on this device. Large ones are merged in a tree. Each
 //! level of the tree is a job of its own, whose tasks merge groups of outputs of the level before.

@@ -1,5 +1,5 @@
 //! Takes the steps of reductions: after a job or a level has ended, and after a restart.
-//! specs/jobs.md §9.
+//! specs/protocol/jobs.md §9.
 
 use super::{job::view::JobView, reduction::Reduction, table::Table};
 use crate::{

@@ -1,4 +1,4 @@
-//! Why peers do not bid for a job, by their own account. specs/bidding.md §1.
+//! Why peers do not bid for a job, by their own account. specs/protocol/bidding.md §1.
 //!
 //! Nothing is decided by this. Peers may lie about their reasons, so it only helps the owner of the
 //! job to see what it lacks.

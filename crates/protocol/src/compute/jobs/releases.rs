@@ -1,5 +1,5 @@
 //! The outputs of a job need not be kept for ever: its owner fetches them, or removes the job.
-//! specs/jobs.md §10.
+//! specs/protocol/jobs.md §10.
 
 use super::{reduction::Reduction, reductions::Reductions, table::Table};
 use crate::{

@@ -1,4 +1,4 @@
-//! The workers of a job. specs/leases.md §2.
+//! The workers of a job. specs/protocol/leases.md §2.
 
 use crate::{
     compute::{

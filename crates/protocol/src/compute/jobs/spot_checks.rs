@@ -1,5 +1,5 @@
 //! The results that rest on trust, and those of them that this device runs again.
-//! specs/trust.md §3.
+//! specs/protocol/trust.md §3.
 
 use crate::context::Context;
 use alloc::{collections::BTreeMap, vec::Vec};

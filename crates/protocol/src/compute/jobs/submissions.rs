@@ -1,4 +1,4 @@
-//! How a job begins: it is checked, and written to the journal. specs/jobs.md §2.
+//! How a job begins: it is checked, and written to the journal. specs/protocol/jobs.md §2.
 
 use super::{
     job::{Job, steering, view::JobView},

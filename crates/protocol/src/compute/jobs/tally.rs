@@ -1,5 +1,5 @@
-//! What is known about each task that somebody works on. specs/verification.md §3, specs/jobs.md
-//! §4-5.
+//! What is known about each task that somebody works on. specs/protocol/verification.md §3,
+//! specs/protocol/jobs.md §4-5.
 
 use crate::compute::{
     jobs::{

@@ -1,4 +1,5 @@
-//! The tasks of a job: which one is handed out next, and which are final. specs/jobs.md §2, §4.
+//! The tasks of a job: which one is handed out next, and which are final.
+//! specs/protocol/jobs.md §2, §4.
 
 use crate::compute::{FinalTask, fuel_mean::FuelMean, jobs::order::Order};
 use alloc::{collections::BTreeMap, vec::Vec};

@@ -1,4 +1,4 @@
-//! From a refuted claim to a conviction. specs/verification.md §7.
+//! From a refuted claim to a conviction. specs/protocol/verification.md §7.
 //!
 //! A requester that refutes a claim by its own run no longer trusts the worker. That alone does not
 //! prove the worker wrong: the requester's host may be faulty, or the engine on its architecture.

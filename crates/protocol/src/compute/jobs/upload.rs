@@ -1,4 +1,4 @@
-//! How long the data of a job has been on its way to the workers. specs/leases.md §2.
+//! How long the data of a job has been on its way to the workers. specs/protocol/leases.md §2.
 
 use core::time::Duration;
 use pocketmesh_types::{Instant, JobSpec};

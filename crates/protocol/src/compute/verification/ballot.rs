@@ -1,4 +1,5 @@
-//! What is known about one task, and every way in which that can change. specs/verification.md.
+//! What is known about one task, and every way in which that can change.
+//! specs/protocol/verification.md.
 
 use super::{checks::Method, cross_checks::Checkers, windows::WindowId};
 use crate::input::Item;
@@ -411,7 +412,8 @@ impl Ballot {
     }
 
     /// Whether a claim was revealed, and fewer than `wanted` workers are left that count because
-    /// they could not have copied it. No later seat can make up for them: specs/verification.md §2.
+    /// they could not have copied it. No later seat can make up for them:
+    /// specs/protocol/verification.md §2.
     pub(super) fn lacks_timely_seats(&self, wanted: usize) -> bool {
         let is_timely = |seat: &&Seat| seat.stage != Stage::Running && !seat.late;
         self.is_revealed

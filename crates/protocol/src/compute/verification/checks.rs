@@ -1,4 +1,4 @@
-//! The rules for audits by a checking program. specs/verification.md §11.
+//! The rules for audits by a checking program. specs/protocol/verification.md §11.
 
 use super::{Audit, Ballot, Step};
 use pocketmesh_types::Outcome;

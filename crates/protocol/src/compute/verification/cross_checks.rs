@@ -1,5 +1,5 @@
 //! Cross-checks: workers check each other, with one tolerance for the whole job.
-//! specs/cross-checks.md has the argument.
+//! specs/protocol/cross-checks.md has the argument.
 //!
 //! Each result gets its checks by lot when its window closes, and windows become final in the order
 //! in which they have closed. So a lie that fails its checks stops all later lies, whichever keys

@@ -1,5 +1,5 @@
 //! Pools: windows that close together, share one sample, and become final together.
-//! specs/verification.md §4.
+//! specs/protocol/verification.md §4.
 //!
 //! A window alone needs about a hundred audits, because a cheat that is found tells on no other
 //! window. In a pool it does: all that is left of the pool is drawn from again, in a larger round.

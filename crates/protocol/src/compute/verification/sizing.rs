@@ -1,4 +1,4 @@
-//! Computes how many audits a window needs. specs/verification.md §4.
+//! Computes how many audits a window needs. specs/protocol/verification.md §4.
 //!
 //! A worker's window holds n results, and c of them are wrong. After delivery, k of them are drawn
 //! and executed once more, either by the requester or by other workers. Saboteurs hold a share f of

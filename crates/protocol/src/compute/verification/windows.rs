@@ -1,5 +1,5 @@
 //! Audit windows: results of one worker that become final together, or void together.
-//! specs/verification.md §4.
+//! specs/protocol/verification.md §4.
 //!
 //! ```text
 //!              deliver        draw_fresh       draw               agree, for each audit

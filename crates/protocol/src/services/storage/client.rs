@@ -1,5 +1,5 @@
 //! The decisions about one locker: when its keepers are visited, when a commit is safe, and, at its
-//! custodian, who is replaced. specs/storage.md §4 and §5.
+//! custodian, who is replaced. specs/protocol/storage.md §4 and §5.
 
 use super::{
     Contact, Effect, RentTerms, Tab, Timer, is_own,

@@ -1,4 +1,5 @@
-//! The keeper's decisions: who gets space, what it bills, and when data goes. specs/storage.md §6.
+//! The keeper's decisions: who gets space, what it bills, and when data goes.
+//! specs/protocol/storage.md §6.
 
 use super::{
     Effect, KeepTerms, Record, Timer, agreement,

@@ -1,4 +1,4 @@
-//! Chooses the code and the keepers of a set. specs/storage.md §5.
+//! Chooses the code and the keepers of a set. specs/protocol/storage.md §5.
 
 use super::is_own;
 use crate::{context::Context, fleet::Fleet};

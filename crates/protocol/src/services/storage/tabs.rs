@@ -1,5 +1,5 @@
 //! What a custodian must remember of its keepers: what each has earned, and how it has behaved.
-//! specs/storage.md §5.
+//! specs/protocol/storage.md §5.
 
 use super::{
     Record, agreement,

@@ -1,4 +1,4 @@
-"""The half of `Executor` that runs at the requester. specs/executor.md says how it works.
+"""The half of `Executor` that runs at the requester. specs/protocol/executor.md says how it works.
 
 | module | job |
 | --- | --- |

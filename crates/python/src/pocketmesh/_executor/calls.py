@@ -1,4 +1,7 @@
-"""Calls, and how they are divided into chunks, each of which is one task. specs/executor.md §2."""
+"""Calls, and how they are divided into chunks, each of which is one task.
+
+specs/protocol/executor.md §2.
+"""
 
 import contextlib
 import math
@@ -23,7 +26,7 @@ _UNTIMED_PER_SLOT = 8
 _PROBE_SECONDS = 30
 """If no call has returned by then, calls are long, and the other devices should wait no longer."""
 _TASKS_WANTED = 10_000
-"""With so many tasks, few results of a job are checked: specs/cross-checks.md §2."""
+"""With so many tasks, few results of a job are checked: specs/protocol/cross-checks.md §2."""
 _CHUNKS_SHARED_MIN = 20
 """A batch with fewer chunks of the usual size ends before strangers are hired."""
 _SHRINK_MAX = 4

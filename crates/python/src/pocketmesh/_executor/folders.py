@@ -1,4 +1,4 @@
-"""The folders that calls read, and the one to which they write. specs/executor.md §6."""
+"""The folders that calls read, and the one to which they write. specs/protocol/executor.md §6."""
 
 import os
 import pickle

@@ -1,4 +1,4 @@
-"""Builds the values of pandas from parts that a stranger chose. specs/executor.md §4.
+"""Builds the values of pandas from parts that a stranger chose. specs/protocol/executor.md §4.
 
 pandas repeats a scalar along an index, reads codes unchecked, and opens the file that a time zone
 names. So it gets only arrays of checked types and lengths, and names from fixed lists.

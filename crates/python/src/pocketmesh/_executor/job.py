@@ -246,7 +246,10 @@ class Job:
         self.is_over = True
 
     def _warn_of_corrections(self) -> None:
-        """A late claim can lead to a run here that corrects a final result: specs/jobs.md §2."""
+        """A late claim can lead to a run here that corrects a final result.
+
+        specs/protocol/jobs.md §2.
+        """
         job = self._client.job(self.id)
         if any(_digest(job.output(task)) != digest for task, digest in self._digests.items()):
             message = f"a result of `{self.batch.name}` proved wrong after it was returned"

@@ -1,4 +1,6 @@
-"""Makes a stranger's model of scikit-learn safe to use, or refuses it. specs/executor.md §7.
+"""Makes a stranger's model of scikit-learn safe to use, or refuses it.
+
+specs/protocol/executor.md §7.
 
 scikit-learn trusts a model's state: it passes arrays to compiled loops, calls methods by their
 names, and opens paths. So each such part is checked here, or made anew.

@@ -1,4 +1,7 @@
-"""Stores the files that calls wrote. A stranger may have named them: specs/executor.md §6."""
+"""Stores the files that calls wrote. A stranger may have named them.
+
+specs/protocol/executor.md §6.
+"""
 
 import os
 import re

@@ -1,7 +1,7 @@
 """Pickles the function and the arguments of calls, so that a common object stays one object.
 
 Each is a pickle of its own, because many calls have the same function or the same large argument.
-specs/executor.md §5.
+specs/protocol/executor.md §5.
 """
 
 import functools

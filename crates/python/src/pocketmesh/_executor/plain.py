@@ -1,6 +1,6 @@
 """Reads plain data from strangers, in time and memory that are proportional to its length.
 
-It never unpickles. specs/executor.md §4 has the format and its bounds.
+It never unpickles. specs/protocol/executor.md §4 has the format and its bounds.
 """
 
 import struct

@@ -1,7 +1,7 @@
 """The classes and functions of scipy and scikit-learn that a result may name.
 
 The requester enforces these lists. A task reads them only to fail with a better message. Before you
-add a name or raise the version, read specs/executor.md §7.
+add a name or raise the version, read specs/protocol/executor.md §7.
 """
 
 import re

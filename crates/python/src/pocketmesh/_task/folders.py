@@ -1,4 +1,7 @@
-"""A task's copy of the caller's folders, and what calls change there. specs/executor.md §6."""
+"""A task's copy of the caller's folders, and what calls change there.
+
+specs/protocol/executor.md §6.
+"""
 
 import os
 import stat
@@ -119,7 +122,7 @@ class Workspace:
             if self._root + folder not in ("/", "/tmp", "/out"):
                 os.mkdir(self._root + folder)
         if _IS_SANDBOX:
-            # Files in `/` count as output unless `/out` hides them: specs/execution.md §3.
+            # Files in `/` count as output unless `/out` hides them: specs/protocol/execution.md §3.
             for path in [*layout.folders, *(path for path, _, _ in layout.files)]:
                 if os.path.dirname(path) == "/":
                     os.makedirs(f"/out{path}", exist_ok=True)

@@ -1,4 +1,4 @@
-"""Runs the calls of a chunk, and writes their answers. specs/executor.md §3."""
+"""Runs the calls of a chunk, and writes their answers. specs/protocol/executor.md §3."""
 
 import binascii
 import functools
@@ -76,7 +76,7 @@ def _set_clock() -> None:
 
 
 def resident() -> None:
-    """Answers chunks until the daemon closes standard input: specs/native.md."""
+    """Answers chunks until the daemon closes standard input: specs/protocol/native.md."""
     # A library that uses descriptor 0 or 1 directly must not get between the frames.
     requests = os.fdopen(os.dup(0), "rb")
     answers = os.fdopen(os.dup(1), "wb")

@@ -1,6 +1,6 @@
 """Writes results as plain data, which a requester can read without trusting it.
 
-specs/executor.md §4 has the format. `_executor/plain.py` reads it.
+specs/protocol/executor.md §4 has the format. `_executor/plain.py` reads it.
 """
 
 import enum

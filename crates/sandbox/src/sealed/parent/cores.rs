@@ -1,4 +1,4 @@
-//! Lends idle cores to the kernels of running tasks. specs/kernels.md §5.
+//! Lends idle cores to the kernels of running tasks. specs/protocol/kernels.md §5.
 //!
 //! A runner reads no message while it works, but must give a core back when the next task begins.
 //! So it looks its number of threads up in a file of one byte. Each has its own, because it could

@@ -1,5 +1,5 @@
 //! One file with the contents of each large tree, for all runners that hold that tree.
-//! specs/memory.md §1.
+//! specs/protocol/memory.md §1.
 
 use crate::contents::{self, LARGE_BYTES, Open};
 use crate::shared_bytes::file;

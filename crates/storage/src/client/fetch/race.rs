@@ -1,4 +1,4 @@
-//! The reads of one range at several keepers. specs/storage.md §3.
+//! The reads of one range at several keepers. specs/protocol/storage.md §3.
 //!
 //! A read that seems stuck gets a rival, its *hedge*. If both then deliver, the slower one is
 //! withdrawn, or all bytes would cross the line twice.

@@ -1,5 +1,5 @@
 //! Has a keeper gather a block from other keepers, so that it need not cross this device's line.
-//! specs/storage.md §4.
+//! specs/protocol/storage.md §4.
 //!
 //! Nothing relies on it: after any failure the caller uploads the rest of the block.
 
@@ -51,7 +51,7 @@ pub fn is_open(links: &Links, source: PeerId, keeper: PeerId) -> bool {
 }
 
 /// Whether a keeper may get the keys of packs. With them, keepers that collude could store fewer
-/// shards than they are paid for: specs/storage.md §7.
+/// shards than they are paid for: specs/protocol/storage.md §7.
 pub async fn may_unmask(links: &Links, chosen: &[PeerId], keeper: PeerId) -> bool {
     chosen.contains(&keeper) || links.host.is_known(keeper).await
 }

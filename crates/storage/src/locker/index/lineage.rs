@@ -1,4 +1,4 @@
-//! The ancestors of a head, across merges and new chains. specs/history.md §2.
+//! The ancestors of a head, across merges and new chains. specs/protocol/history.md §2.
 
 use crate::format::commit::{Change, Entry};
 use pocketmesh_types::{Hash, UnixTime, rental::Head};

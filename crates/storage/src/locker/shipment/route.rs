@@ -1,5 +1,5 @@
 //! The way of one pack to its keepers. The writer uploads as many shards as give the pack, and the
-//! other keepers gather theirs from these. specs/storage.md §4.
+//! other keepers gather theirs from these. specs/protocol/storage.md §4.
 
 use crate::{
     Tenancy,

@@ -1,5 +1,5 @@
 //! Counts what a run has changed, and decides whether that looks like an accident or an attack.
-//! specs/backups.md §5.
+//! specs/protocol/backups.md §5.
 
 use super::{Contents, Difference, Item, Record, Snapshot};
 use crate::{Extent, locker::compact::union};

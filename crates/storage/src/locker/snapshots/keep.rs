@@ -1,4 +1,4 @@
-//! Which snapshots of a source stay. specs/backups.md §4.
+//! Which snapshots of a source stay. specs/protocol/backups.md §4.
 //!
 //! It counts periods that have a snapshot, and never asks for the present time. So a device that
 //! was off for a year, or whose clock is wrong, loses no history.

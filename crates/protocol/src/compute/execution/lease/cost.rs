@@ -1,5 +1,5 @@
 //! What the tasks of a lease cost this worker, in fuel and in time, and whether the offer pays for
-//! that. specs/leases.md §3.
+//! that. specs/protocol/leases.md §3.
 
 use crate::compute::{
     Executed,

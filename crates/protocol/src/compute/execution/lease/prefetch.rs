@@ -1,5 +1,5 @@
-//! Which inputs of a lease to request now, so that no slot waits for its next one. specs/leases.md
-//! §3.
+//! Which inputs of a lease to request now, so that no slot waits for its next one.
+//! specs/protocol/leases.md §3.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -1,5 +1,5 @@
 //! The results of a lease on their way to the requester: committed to, claimed, acknowledged and
-//! accepted. specs/leases.md §3.
+//! accepted. specs/protocol/leases.md §3.
 
 use super::terms::LeaseTerms;
 use crate::{compute::Executed, context::Context};

@@ -1,5 +1,5 @@
 //! Audits after delivery: which results are drawn, who runs their tasks once more, and what becomes
-//! of their windows. specs/verification.md §4.
+//! of their windows. specs/protocol/verification.md §4.
 
 use crate::{
     compute::{

@@ -1,4 +1,4 @@
-//! Begins and ends audits by a checking program. specs/verification.md §11.
+//! Begins and ends audits by a checking program. specs/protocol/verification.md §11.
 //!
 //! A check can confirm a result, but never refute it. Whatever else becomes of a check, this device
 //! runs the task.

@@ -1,4 +1,5 @@
-//! When the windows of a middle job close, and whether workers check them. specs/cross-checks.md.
+//! When the windows of a middle job close, and whether workers check them.
+//! specs/protocol/cross-checks.md.
 
 use crate::{
     compute::{

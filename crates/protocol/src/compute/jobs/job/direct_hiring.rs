@@ -1,5 +1,5 @@
 //! Hires those that need no auction: members of our fleet, lenders, and trusted workers.
-//! specs/fleet.md §5, specs/trust.md §2.
+//! specs/protocol/fleet.md §5, specs/protocol/trust.md §2.
 
 use super::{hiring::Hiring, holder_hiring};
 use crate::{

@@ -1,4 +1,4 @@
-//! Gathers the [`Figures`] of a job from what it has measured. specs/jobs.md §12.
+//! Gathers the [`Figures`] of a job from what it has measured. specs/protocol/jobs.md §12.
 //!
 //! Other jobs say nothing about it: they may burn far more or less fuel with the same program.
 

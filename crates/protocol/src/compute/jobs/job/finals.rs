@@ -1,5 +1,5 @@
-//! From decided to final: results go to disk, and their workers are paid. specs/jobs.md §2,
-//! specs/settlement.md §4.
+//! From decided to final: results go to disk, and their workers are paid.
+//! specs/protocol/jobs.md §2, specs/protocol/settlement.md §4.
 
 use super::auditing::crew;
 use crate::{

@@ -1,4 +1,4 @@
-//! The trials of workers whose claims were refuted. specs/verification.md §7.
+//! The trials of workers whose claims were refuted. specs/protocol/verification.md §7.
 
 use crate::{
     compute::{
@@ -221,8 +221,8 @@ impl Hearing<'_> {
         if !self.roster.is_too_late(now) {
             return may_testify || ballots.any(Ballot::is_open);
         }
-        // specs/jobs.md §5: only the end of its lease stops a worker. One that is idle may stay
-        // until we know who was right.
+        // specs/protocol/jobs.md §5: only the end of its lease stops a worker. One that is idle may
+        // stay until we know who was right.
         let is_judged = |ballot: &Ballot| ballot.is_checking() && ballot.is_disputed();
         granted.running().is_empty() && (may_testify || ballots.any(is_judged))
     }

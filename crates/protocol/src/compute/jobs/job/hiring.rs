@@ -1,4 +1,4 @@
-//! Finding workers: who is wanted, who may bid, and who gets a lease. specs/jobs.md §3.
+//! Finding workers: who is wanted, who may bid, and who gets a lease. specs/protocol/jobs.md §3.
 
 use super::{direct_hiring::unpaid_workers, holder_hiring};
 use crate::{
@@ -119,9 +119,9 @@ impl Hiring<'_> {
         if self.market.is_open() || self.wanted(context) == 0 {
             return false;
         }
-        // specs/verification.md §1: nobody is paid for what this device and its fleet finish within
-        // a minute. If they turn out to be slower, strangers are asked then, if they may be. Until
-        // then, the market's timer also retries members that have declined.
+        // specs/protocol/verification.md §1: nobody is paid for what this device and its fleet
+        // finish within a minute. If they turn out to be slower, strangers are asked then, if they
+        // may be. Until then, the market's timer also retries members that have declined.
         let now = context.now;
         let members = self.roster.live().map(|(_, granted)| granted);
         let efforts = members
@@ -177,7 +177,7 @@ impl Hiring<'_> {
         }
     }
 
-    /// Grants standing leases, if the job can have them. specs/leases.md §5.
+    /// Grants standing leases, if the job can have them. specs/protocol/leases.md §5.
     fn rehire(&mut self, context: &mut Context, awards: &mut Awards, seats: usize) -> bool {
         // Workers can end the awards that they dislike, so an award is no fair draw. It is safe
         // only if this device confirms every result, which it does not while it takes part.

@@ -1,4 +1,4 @@
-//! Prefers the workers that have a job's files already. specs/holders.md §3.
+//! Prefers the workers that have a job's files already. specs/protocol/holders.md §3.
 
 use super::hiring::Hiring;
 use crate::{

@@ -1,5 +1,5 @@
-//! Acts on the messages of workers, and on the outcomes of our own runs. specs/verification.md
-//! §2-5.
+//! Acts on the messages of workers, and on the outcomes of our own runs.
+//! specs/protocol/verification.md §2-5.
 
 use super::{Job, hearing::Refutation};
 use crate::{
@@ -87,7 +87,7 @@ impl Job {
     }
 
     /// Whether a worker was given all of these tasks. If not, it broke the protocol:
-    /// specs/proofs.md §2.
+    /// specs/protocol/proofs.md §2.
     ///
     /// An honest worker may claim a result twice, or one that others have decided in the meantime.
     /// It never claims a result for a task that it was not given. We keep claims on disk as

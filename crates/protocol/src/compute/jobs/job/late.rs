@@ -1,4 +1,4 @@
-//! What a job that has ended may still cost. specs/jobs.md §5.
+//! What a job that has ended may still cost. specs/protocol/jobs.md §5.
 //!
 //! This only reads the job, and tells its owner. Nothing is decided here.
 

@@ -1,5 +1,5 @@
 //! What this device runs itself: tasks that it takes as other workers do, disputed ones, and
-//! audits. specs/jobs.md §5, specs/verification.md §1.
+//! audits. specs/protocol/jobs.md §5, specs/protocol/verification.md §1.
 
 use super::seating::{QUEUED_TASK_MAX, Seating};
 use crate::{

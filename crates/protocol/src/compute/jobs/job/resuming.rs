@@ -1,4 +1,4 @@
-//! Takes up native tasks that workers have kept running without us. specs/native.md §5.
+//! Takes up native tasks that workers have kept running without us. specs/protocol/native.md §5.
 //!
 //! The journal does not say who has which task. Workers report that, and where a task has been
 //! given out again, the run that is further ahead stays.

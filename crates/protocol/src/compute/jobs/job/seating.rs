@@ -1,4 +1,4 @@
-//! Decides who runs which task, and how many at a time. specs/jobs.md §4-5, §8.
+//! Decides who runs which task, and how many at a time. specs/protocol/jobs.md §4-5, §8.
 //!
 //! Workers pull tasks by finishing others. Which task a worker gets is drawn at random among those
 //! that want a seat, so that two colluding workers cannot arrange to get the same task. For an
@@ -149,7 +149,7 @@ impl Seating<'_> {
     }
 
     /// Hedges against slow workers: gives tasks that run longer than most to a second worker that
-    /// has room. specs/jobs.md §5.
+    /// has room. specs/protocol/jobs.md §5.
     pub fn hedge(&mut self, context: &mut Context) {
         let slow = self.slow().filter(|_| self.is_onward());
         let Some(slow) = slow else {

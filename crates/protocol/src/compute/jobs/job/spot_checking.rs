@@ -1,4 +1,4 @@
-//! When this device runs a result of a trusted worker again. specs/trust.md §3.
+//! When this device runs a result of a trusted worker again. specs/protocol/trust.md §3.
 
 use super::Job;
 use crate::{

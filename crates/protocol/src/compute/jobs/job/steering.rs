@@ -1,4 +1,4 @@
-//! How a job pauses, goes on, and ends before its last task. specs/jobs.md §6.
+//! How a job pauses, goes on, and ends before its last task. specs/protocol/jobs.md §6.
 //!
 //! Results are paid before they are final. So a job that stops closes its windows, and waits for
 //! their audits.

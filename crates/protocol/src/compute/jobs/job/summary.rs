@@ -1,4 +1,4 @@
-//! Sums up how a job was checked, and what that took. specs/jobs.md §2.
+//! Sums up how a job was checked, and what that took. specs/protocol/jobs.md §2.
 
 use super::{Job, view::JobView};
 use crate::{

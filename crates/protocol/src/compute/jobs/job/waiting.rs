@@ -1,4 +1,4 @@
-//! What a job waits for while nobody works on it. specs/jobs.md §11.
+//! What a job waits for while nobody works on it. specs/protocol/jobs.md §11.
 //!
 //! This only reads the job, and tells its owner the true cause. Nothing is decided here.
 
@@ -93,7 +93,7 @@ fn reason_of(job: &Job, context: &Context) -> WaitReason {
         .tally
         .seats()
         .max(1 + usize::from(job.audits.plan().has_delegated()));
-    // specs/fleet.md §5: the result of one believed worker suffices.
+    // specs/protocol/fleet.md §5: the result of one believed worker suffices.
     let mut employed = job.roster.employed();
     let has_believed = employed.any(|(_, granted)| granted.is_believed());
     if job.life.course() == Some(Course::Paused) {

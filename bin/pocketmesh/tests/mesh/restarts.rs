@@ -34,16 +34,28 @@ fn wait_until_paid(mesh: &Testnet, id: &str) {
     });
 }
 
-/// The details and the report of a job.
-fn said_about(mesh: &Testnet, id: &str) -> [Value; 2] {
+/// Fetches the result of a job, and returns its report.
+fn fetch(mesh: &Testnet, id: &str) -> Value {
     let out = tempfile::tempdir().expect("a folder");
     let result = out.path().join("result");
     mesh.ok(1, &["job", "get", id, "-o", &result.to_string_lossy()]);
-    [describe(mesh, id), report_in(&result)]
+    report_in(&result)
+}
+
+/// The details and the report of a job, once it counts as fetched.
+fn said_about(mesh: &Testnet, id: &str) -> [Value; 2] {
+    let report = fetch(mesh, id);
+    // `job get` does not wait for the record `Released`, and the job keeps its space until then.
+    mesh.wait_until("the job's space is released", || {
+        describe(mesh, id)["summary"]["disk"] == 0
+    });
+    [describe(mesh, id), report]
 }
 
 fn assert_same(mesh: &Testnet, id: &str, before: &[Value; 2]) {
-    for (after, mut expected) in said_about(mesh, id).into_iter().zip(before.clone()) {
+    // The details come first: fetching again would hide that the restart has forgotten a release.
+    let now = [describe(mesh, id), fetch(mesh, id)];
+    for (after, mut expected) in now.into_iter().zip(before.clone()) {
         if let Some(fields) = after.get("not_kept") {
             for field in list(fields).iter().map(text_of) {
                 assert!(

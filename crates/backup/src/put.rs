@@ -2,6 +2,7 @@
 //! not have as they are. specs/protocol/backups.md §1 and §2.
 
 mod databases;
+mod file_systems;
 mod options;
 mod ownership;
 mod patterns;

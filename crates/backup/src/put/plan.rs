@@ -93,9 +93,7 @@ impl Plan {
             let compare = move || contents::has_etag(&place, &etag).unwrap_or(false);
             stored.len == stat.len && blocking(compare).await
         };
-        // SQLite writes this file through a memory map, which in tmpfs need never change its times.
-        let is_mapped = stored.path.ends_with("-shm");
-        let mut is_same = looks_same && !is_mapped && self.seen.knows(&stat, &stored.etag);
+        let mut is_same = looks_same && self.seen.knows(item, &stored.etag);
         if looks_same && !is_same && has_same_bytes().await {
             self.seen.note(&stat, &stored.etag);
             is_same = true;

@@ -3,6 +3,7 @@
 //! It is a cache. If it is missing, damaged or cannot be written, runs compare contents. It grows
 //! during a run, so an interrupted one goes on where it was. All calls block.
 
+use super::tree::Item;
 use crate::contents::Stat;
 use pocketmesh_io::atomic_file::{self, Access};
 use std::{
@@ -60,8 +61,9 @@ impl Seen {
     }
 
     /// Whether an earlier run has found these bytes in the inode, which is untouched since.
-    pub fn knows(&self, stat: &Stat, etag: &str) -> bool {
-        self.earlier.binary_search(&fingerprint(stat, etag)).is_ok()
+    pub fn knows(&self, item: &Item, etag: &str) -> bool {
+        let found = self.earlier.binary_search(&fingerprint(&item.stat, etag));
+        found.is_ok() && !item.hides_writes
     }
 
     fn is_settled(&self, stat: &Stat) -> bool {
@@ -160,18 +162,47 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         let now = || Stat::of(&file.metadata().unwrap());
         let stat = now();
+        let item = Item::new("file".into(), stat);
         for (age, is_known) in [(0, false), (settling_seconds() + 1, true)] {
             let mut seen = load();
             seen.settled_before += age;
             seen.note(&stat, "etag");
             seen.flush();
-            assert_eq!(load().knows(&stat, "etag"), is_known);
+            assert_eq!(load().knows(&item, "etag"), is_known);
         }
-        assert!(!load().knows(&stat, "another"));
+        assert!(!load().knows(&item, "another"));
         while now() == stat {
             file.set_modified(file.metadata().unwrap().modified().unwrap())
                 .unwrap();
         }
-        assert!(!load().knows(&now(), "etag"));
+        assert!(!load().knows(&Item::new("file".into(), now()), "etag"));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_file_in_tmpfs_is_never_known_however_old_it_is() {
+        use crate::put::{
+            patterns::Patterns,
+            tree::{Root, Tree},
+        };
+
+        let folder = tempfile::tempdir().unwrap();
+        let in_memory = tempfile::NamedTempFile::new_in("/dev/shm").unwrap();
+        // Any writable folder may be in tmpfs too.
+        let elsewhere = Path::new("/proc/version");
+        for (place, is_known) in [(in_memory.path(), false), (elsewhere, true)] {
+            let root = Root {
+                place: place.into(),
+                top: "file".into(),
+            };
+            let tree = Tree::walk(root, Patterns::new(&[], &[], place).unwrap(), |_| false);
+            let item = tree.get("file").unwrap();
+            let load = || Seen::load(folder.path(), place, false);
+            let mut seen = load();
+            seen.settled_before = i64::MAX;
+            seen.note(&item.stat, "etag");
+            seen.flush();
+            assert_eq!(load().knows(item, "etag"), is_known, "{place:?}");
+        }
     }
 }

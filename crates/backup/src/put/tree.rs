@@ -1,10 +1,11 @@
 //! The files of this machine that a run stores, and how far each has got.
 
-use super::patterns::Patterns;
+use super::{file_systems::FileSystems, patterns::Patterns};
 use crate::{contents::Stat, paths};
 use pocketmesh_types::limits;
 use std::{
     collections::BTreeSet,
+    fs::Metadata,
     path::{Path, PathBuf},
 };
 use walkdir::WalkDir;
@@ -18,6 +19,8 @@ pub struct Item {
     pub state: State,
     /// Whether the storage has a version that the run must not replace.
     pub is_aside: bool,
+    /// Whether its bytes may change at any time while `stat` stays the same.
+    pub hides_writes: bool,
 }
 
 pub enum State {
@@ -39,6 +42,7 @@ impl Item {
             stat,
             state: State::New,
             is_aside: false,
+            hides_writes: false,
         }
     }
 
@@ -99,6 +103,7 @@ pub struct Tree {
     pub notes: Vec<String>,
     patterns: Patterns,
     excluded: BTreeSet<String>,
+    file_systems: FileSystems,
 }
 
 impl Tree {
@@ -111,6 +116,7 @@ impl Tree {
             notes: patterns.notes.clone(),
             patterns,
             excluded: BTreeSet::new(),
+            file_systems: FileSystems::default(),
         };
         // An error in the middle of a folder's listing has only a depth.
         let mut folders = vec![tree.root.place.clone()];
@@ -132,7 +138,7 @@ impl Tree {
                 tree.skip(entry.path(), "a peer's data folder");
             } else {
                 match entry.metadata() {
-                    Ok(about) => tree.add(path, entry.path(), Stat::of(&about)),
+                    Ok(about) => tree.add(path, entry.path(), &about),
                     Err(error) => tree.add_unread(path, &error),
                 }
                 folders.truncate(entry.depth() + 1);
@@ -161,11 +167,13 @@ impl Tree {
         self.items.shrink_to_fit();
     }
 
-    fn add(&mut self, path: String, place: &Path, stat: Stat) {
+    fn add(&mut self, path: String, place: &Path, about: &Metadata) {
+        let stat = Stat::of(about);
         if stat.kind().is_none() {
             return self.skip(place, "a socket, a pipe or a device");
         }
         let mut item = Item::new(path, stat);
+        item.hides_writes = self.file_systems.hides_writes(place, about);
         if item.path.len() > limits::STORED_PATH_BYTES_MAX
             || stat.len > limits::STORED_FILE_BYTES_MAX
         {

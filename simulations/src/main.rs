@@ -81,6 +81,9 @@ enum Command {
         /// How the workers are related
         #[arg(long, value_enum, default_value_t)]
         workers: speedup::Relation,
+        /// Instead of the table, draw checked and trusted workers into this file, as SVG
+        #[arg(long, conflicts_with = "workers")]
+        svg: Option<PathBuf>,
     },
     /// Run one job each on random meshes of honest devices; the exit code is 1 if a mesh delays it
     NeverSlower {
@@ -153,10 +156,11 @@ fn main() -> anyhow::Result<ExitCode> {
             let is_kept = grid::cross_checks::table(jobs, 1, |line| println!("{line}"));
             Ok(ExitCode::from(u8::from(!is_kept)))
         }
-        Command::Speedup { seeds, workers } => {
-            speedup::table(workers, seeds, |line| println!("{line}"))?;
-            Ok(ExitCode::SUCCESS)
-        }
+        Command::Speedup {
+            seeds,
+            workers,
+            svg,
+        } => run_speedup(workers, seeds, svg.as_deref()).map(|()| ExitCode::SUCCESS),
         Command::NeverSlower { scenes } => {
             let survey = speedup::Survey::of(1..=scenes, |line| println!("{line}"))?;
             println!("{survey:?} of {scenes} jobs");
@@ -174,6 +178,14 @@ fn main() -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Command::List { folder } => list(&folder).map(|()| ExitCode::SUCCESS),
+    }
+}
+
+fn run_speedup(workers: speedup::Relation, seeds: u64, svg: Option<&Path>) -> anyhow::Result<()> {
+    let print = |line: &str| println!("{line}");
+    match svg {
+        Some(path) => write(path, &speedup::chart(seeds, print)?),
+        None => speedup::table(workers, seeds, print),
     }
 }
 

@@ -1,7 +1,9 @@
 //! Compares the time of a job on a mesh with its time on the requester's laptop alone.
 
+mod chart;
 mod scene;
 
+pub use chart::chart;
 pub use scene::{Relation, Scene, Timing};
 
 use pocketmesh_types::limits;

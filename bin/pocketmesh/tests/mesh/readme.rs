@@ -1,5 +1,5 @@
-//! Every block of the README, the tutorial and the mesh by hand, and the first ones of the guides
-//! to programs and models, pasted as one piece into a fresh shell.
+//! README's blocks for one device, the tutorial, the mesh by hand, and the first blocks of the
+//! guides to programs and models, each pasted as one piece into a fresh shell.
 
 use crate::cli::scripts::place_with_python;
 use crate::lone::{Detached, LoneDaemon};
@@ -65,8 +65,9 @@ fn the_examples_of_the_readme_need_only_the_binary() {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
     let _daemon = Detached(folder.path().join(".local/share/pocketmesh"));
-    // `dist/check-install` tries the ways to install.
-    let mut examples = blocks(README);
+    // `dist/check-install` tries the ways to install, and the lab's `test_readme.py` the rest.
+    let (alone, _) = README.split_once("## Start a mesh").expect("a section");
+    let mut examples = blocks(alone);
     examples.retain(|block| block.starts_with("pocketmesh "));
     let output = shell(&examples.concat(), folder.path())
         .output()

@@ -41,17 +41,21 @@ pub struct RunJob {
     /// For a custodian: a random number. A request that repeats it starts no second job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<pocketmesh_types::Hash>,
+    /// Earlier jobs whose results the client has received. If this job is submitted, the daemon
+    /// marks them as fetched, which saves a request for each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fetched: Vec<pocketmesh_types::JobId>,
 }
 
 /// Whether a job was submitted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Start {
-    /// No: a program is missing, or not compiled.
+    /// Not submitted: a program is missing, or not compiled.
     NotCompiled,
-    /// No: the owner has to agree to this quote.
+    /// Not submitted: the owner has to accept this quote first.
     NotAgreed(Quote),
-    /// Yes, with this quote.
+    /// Submitted, with this quote.
     Submitted { quote: Quote, job: Box<Submitted> },
 }
 
@@ -61,7 +65,7 @@ pub struct RunResult {
     pub report: Report,
     /// Absent if it is too long to be attached.
     pub stdout: Option<Attached>,
-    /// Absent unless they were asked for, and are short enough.
+    /// The job's receipts. Absent unless they were requested and are small enough.
     pub receipts: Option<Attached>,
 }
 

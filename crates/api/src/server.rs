@@ -5,6 +5,7 @@ mod dashboard;
 mod forward;
 mod guard;
 mod incoming;
+mod kept;
 mod login;
 mod loopback;
 mod metrics;
@@ -22,11 +23,12 @@ pub use openapi::{Binary, Operation};
 use crate::{blob::CHUNK_BYTES, socket::Listener};
 use axum::http::{HeaderMap, HeaderName, Request};
 use axum::{Router, middleware};
-use futures::FutureExt;
+use futures::{FutureExt, future::OptionFuture};
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use kept::{Kept, KeptConnections};
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
@@ -75,6 +77,7 @@ pub async fn serve(
 async fn serve_socket(socket: Listener, router: Router, shutdown: impl Future<Output = ()>) {
     let router = router.layer(middleware::from_fn(passed::redirect));
     let mut listener = pocketmesh_io::Listener::new(socket, CALLERS_MAX);
+    let kept = KeptConnections::default();
     let mut restore = tokio::time::interval(RESTORE_EVERY);
     let mut shutdown = pin!(shutdown);
     loop {
@@ -84,33 +87,43 @@ async fn serve_socket(socket: Listener, router: Router, shutdown: impl Future<Ou
                 tracing::debug!(%error, "the control socket is gone, and cannot be made again");
             },
             stream = listener.accept() => {
-                listener.spawn(passed::serve(stream, router.clone()));
+                listener.spawn(passed::serve(stream, router.clone(), kept.clone()));
             }
         }
     }
+    kept.stop();
     listener.close(GRACE).await;
 }
 
-/// Serves one request on one connection. Keeping a local connection open would gain nothing.
+/// Serves one request on a connection, or any number if the connection is `kept`.
 /// The request gets `extension`, which tells the router about the connection.
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
     extension: impl Clone + Send + Sync + 'static,
+    kept: Option<Kept>,
 ) {
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(extension.clone());
         router.call(request)
     });
-    let served = http1::Builder::new()
-        .keep_alive(false)
+    let connection = http1::Builder::new()
+        .keep_alive(kept.is_some())
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
         .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(CHUNK_BYTES)
-        .serve_connection(TokioIo::new(stream), service)
-        .await;
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = pin!(connection);
+    let ended = OptionFuture::from(kept.map(Kept::ended));
+    let served = tokio::select! {
+        served = connection.as_mut() => served,
+        Some(()) = ended => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
     if let Err(error) = served {
         tracing::debug!(%error, "a control connection ended early");
     }

@@ -91,12 +91,21 @@ def compare(work: Work, calls: int, systems: str) -> dict[str, float]:
 
 
 def warm_start(calls: int) -> dict[str, float]:
-    """From `submit` to the result of a call that does nearly nothing, with numpy imported."""
+    """From `submit` to the result of a call that does nearly nothing, with numpy imported.
+
+    Each call sends its function, except in `ray-declared`, which registers the function once.
+    """
+
+    def median(action: Callable[..., Any], *args: object) -> float:
+        return statistics.median(timed(action, *args)[0] for _ in range(calls))
+
     seconds = {}
     for name in ("ray", "native", "sandbox"):
         with system(name) as run:
-            times = [timed(run, functools.partial(arrays, 0), range(1))[0] for _ in range(calls)]
-        seconds[name] = statistics.median(times)
+            seconds[name] = median(run, functools.partial(arrays, 0), range(1))
+            if name == "ray":
+                declared = ray.remote(arrays)
+                seconds["ray-declared"] = median(lambda it: ray.get(it.remote(0, 0)), declared)
     return seconds
 
 

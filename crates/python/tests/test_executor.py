@@ -132,7 +132,7 @@ def test_a_job_whose_confirmation_was_lost_is_not_submitted_twice(data_dir):
             return answer
 
     with Executor(Unlucky(data_dir), name="unlucky") as ex:
-        assert [ex.submit(abs, -x).result() for x in (1, 2)] == [1, 2]
+        assert [list(ex.map(abs, [-x, x])) for x in (1, 2)] == [[1, 1], [2, 2]]
     assert len(jobs_named(data_dir, "unlucky")) == 2
 
 

@@ -30,7 +30,7 @@ pub type OpenTunnel =
 
 /// Answers one request that another daemon has passed on.
 pub async fn serve_tunnel(tunnel: impl Tunnel, api: Api) {
-    serve_connection(tunnel, api.into_router(), ()).await;
+    serve_connection(tunnel, api.into_router(), (), None).await;
 }
 
 pub(super) async fn redirect(

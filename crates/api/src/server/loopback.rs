@@ -135,7 +135,7 @@ impl Callers {
         let authorized = Authorized::default();
         let task = self
             .listener
-            .spawn(serve_connection(stream, router, authorized.clone()));
+            .spawn(serve_connection(stream, router, authorized.clone(), None));
         self.open.push((task, authorized));
     }
 

@@ -1,6 +1,6 @@
 //! Files that a caller passes over the socket in place of a body. specs/protocol/api.md §1.
 
-use super::{HEAD_TIMEOUT, serve_connection};
+use super::{HEAD_TIMEOUT, KeptConnections, serve_connection};
 use crate::{Chunk, Code, Failure, blob::PASSED_FILE};
 use axum::{
     Router,
@@ -35,12 +35,15 @@ const READ_BYTES: usize = 1 << 20;
 struct Passed(Option<Arc<File>>);
 
 /// Serves one connection of the socket.
-pub(super) async fn serve(mut stream: UnixStream, router: Router) {
+pub(super) async fn serve(mut stream: UnixStream, router: Router, connections: KeptConnections) {
     let mut first = [0; FIRST_BYTES];
     if let Ok(Ok((len, passed))) = timeout(HEAD_TIMEOUT, receive(&stream, &mut first)).await {
+        // A passed file belongs to one request.
+        let has_file = passed.0.is_some();
+        let kept = connections.admit(&first[..len]).filter(|_| !has_file);
         let (reader, writer) = stream.split();
         let reader = AsyncReadExt::chain(&first[..len], reader);
-        serve_connection(tokio::io::join(reader, writer), router, passed).await;
+        serve_connection(tokio::io::join(reader, writer), router, passed, kept).await;
     }
 }
 

@@ -1,13 +1,14 @@
 //! The request that runs a job in one round trip. It joins the answers of other requests.
 
-use super::{ControlServer, live, receipts, results, submit};
+use super::{ControlServer, live, receipts, results, submit, tasks};
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::run::{RUN_JOB, RunLine};
 use pocketmesh_api::{
-    ATTACHED_BYTES_MAX, Answer, Api, Attached, Chunks, ResultScope, RunJob, RunResult, Start,
-    endpoint::Items,
+    ATTACHED_BYTES_MAX, Answer, Api, Attached, Chunks, Input, ResultScope, RunJob, RunResult,
+    Source, Start, endpoint::Items,
 };
-use pocketmesh_types::JobId;
+use pocketmesh_io::spawn;
+use pocketmesh_types::{BlobId, JobId};
 use std::sync::Arc;
 
 /// The receipts of a larger job are seldom short enough, and would be gathered twice. *Guess*.
@@ -20,9 +21,42 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn run(server: Arc<ControlServer>, request: RunJob) -> Answer<Items<RunLine>> {
     run_with(Arc::clone(&server), request, |request| {
-        submit::start(&server, request)
+        start_own(server, request)
     })
     .await
+}
+
+/// Starts a job of this device's owner, who alone may name other jobs in the request.
+async fn start_own(server: Arc<ControlServer>, mut request: RunJob) -> Answer<Start> {
+    list_attached_source(&mut request);
+    let fetched = std::mem::take(&mut request.fetched);
+    let start = submit::start(&server, request).await?;
+    if matches!(start, Start::Submitted { .. }) && !fetched.is_empty() {
+        // This waits for the disk, so it runs beside the new job.
+        spawn(mark_fetched(server, fetched));
+    }
+    Ok(start)
+}
+
+/// A client without BLAKE3 cannot name the blob of its attached source, so it may list none.
+fn list_attached_source(request: &mut RunJob) {
+    if let Some(Attached(bytes)) = &request.source
+        && let Input::Split { sources, .. } = &mut request.job.input
+        && sources.is_empty()
+    {
+        sources.push(Source {
+            name: "input".into(),
+            blob: BlobId::of(bytes),
+            len: bytes.len() as u64,
+        });
+    }
+}
+
+async fn mark_fetched(server: Arc<ControlServer>, jobs: Vec<JobId>) {
+    for job in jobs {
+        // The owner may have removed the job meanwhile.
+        let _ = tasks::mark_fetched(&server, job).await;
+    }
 }
 
 /// The same with another way to start the job.

@@ -90,7 +90,7 @@ async fn read(
     Ok(pieces(Box::new(move || Ok(opened))))
 }
 
-async fn mark_fetched(server: &ControlServer, id: JobId) -> Answer<()> {
+pub(super) async fn mark_fetched(server: &ControlServer, id: JobId) -> Answer<()> {
     // Nobody has got the whole result. The rest stays pinned, and the loss stays in view.
     if server.results.losses().finding(&id).is_some() {
         return Ok(());

@@ -31,6 +31,7 @@ fn request() -> RunJob {
         agreed: false,
         with_result: true,
         ticket: None,
+        fetched: Vec::new(),
         with_receipts: false,
     }
 }

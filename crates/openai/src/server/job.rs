@@ -110,6 +110,7 @@ async fn start(daemon: &Daemon, job: SubmitJob, input: Vec<u8>, agreed: bool) ->
         agreed,
         with_result: false,
         ticket: None,
+        fetched: Vec::new(),
         with_receipts: false,
     };
     let mut lines = daemon.api.call(RUN_JOB, request).await?;

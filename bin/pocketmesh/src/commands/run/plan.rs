@@ -244,6 +244,7 @@ impl Plan {
             agreed: false,
             with_result: false,
             ticket: None,
+            fetched: Vec::new(),
             with_receipts: false,
         })
     }

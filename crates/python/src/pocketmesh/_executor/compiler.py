@@ -20,7 +20,7 @@ def compile_runtime(daemon: Daemon, program: str, name: str, has_bar: bool) -> N
     body = {"program": program}
     if daemon.patiently(lambda client: client.post("/v1/programs/check", body))["compiled"]:
         return
-    say(f"compiling {name}, once for this device")
+    say(f"preparing {name}, once for this device")
     began = time.monotonic()
     done = threading.Event()
     follower = threading.Thread(target=_follow, args=(daemon, program, done, has_bar), daemon=True)
@@ -30,7 +30,7 @@ def compile_runtime(daemon: Daemon, program: str, name: str, has_bar: bool) -> N
     finally:
         done.set()
         follower.join()
-    say(f"compiled in {time.monotonic() - began:.0f} s")
+    say(f"ready after {time.monotonic() - began:.0f} s")
 
 
 def _follow(daemon: Daemon, program: str, done: threading.Event, has_bar: bool) -> None:

@@ -1,11 +1,12 @@
 """The thread of an executor. It turns calls into jobs, and follows those until they end.
 
-It asks the daemon again and again, and holds no stream. So any number of jobs need one connection,
-and a restart of the daemon only makes some requests fail.
+It polls the daemon, and holds a stream only for the first second of a small job. So any number of
+jobs need few connections, and a restart of the daemon only makes some requests fail.
 """
 
 import atexit
 import logging
+import os
 import sys
 import threading
 import time
@@ -17,11 +18,16 @@ from .display import Progress, say, say_unchecked
 from .effects import Effects
 from .job import Job
 from .roads import Road
+from .runs import Runs
 
 _GATHER_SECONDS = 0.005
 """Calls of `submit` become a batch after a pause of this length, ..."""
 _GATHER_SECONDS_MAX = 0.5
 """... or when the first has waited this long."""
+_LINGER_SECONDS = 0.5
+"""The idle thread keeps its connection for this long, in case a further call comes."""
+_LISTEN_SECONDS = 0.002
+"""While the thread waits on connections, it looks for new calls this often."""
 
 _THREAD = "pocketmesh"
 # httpx logs each request as INFO, and this thread makes many each second.
@@ -31,23 +37,26 @@ _running: "weakref.WeakSet[Dispatcher]" = weakref.WeakSet()
 
 
 class Dispatcher:
-    """The thread runs only while there are calls."""
+    """The thread runs only while there are calls, and for a moment after the last."""
 
     def __init__(self, daemon: Daemon, road: Road, effects: Effects, progress: Progress) -> None:
         self._daemon = daemon
         self._road = road
         self._effects = effects
         self._progress = progress
+        self._is_closing = False
+        self._reset()
 
+    def _reset(self) -> None:
         self._lock = threading.Condition()
         self._thread: threading.Thread | None = None
         self._calls: weakref.WeakSet[Call] = weakref.WeakSet()
         self._arrived: list[tuple[str, Setup, list[Call]]] = []
         self._gathered: list[tuple[str, Setup, Call]] = []
         self._first_gathered = self._last_gathered = 0.0
-        self._is_closing = False
 
         # Only the thread uses these.
+        self._runs = Runs(self._daemon.client)
         self._batches: list[Batch] = []
         self._jobs: list[Job] = []
         self._slots: Slots | None = None
@@ -77,6 +86,7 @@ class Dispatcher:
     def close(self, *, wait: bool, cancel: bool) -> None:
         with self._lock:
             self._is_closing = True
+            self._lock.notify_all()
             calls = list(self._calls) if cancel else []
         # Their callbacks are the user's code, which must not run under the lock.
         for call in calls:
@@ -84,6 +94,11 @@ class Dispatcher:
         with self._lock:
             if wait and self._thread is not threading.current_thread():
                 self._lock.wait_for(lambda: self._thread is None)
+
+    def leave_to_parent(self) -> None:
+        """A forked process lacks the thread. It must not use the parent's calls or connections."""
+        self._runs.close()
+        self._reset()
 
     def _end_gathering(self) -> None:
         with self._lock:
@@ -107,9 +122,13 @@ class Dispatcher:
                 self._is_closing = True
             for call in list(self._calls):
                 call.settle(error=error)
-            with self._lock:
-                self._thread = None
-                self._lock.notify_all()
+            self._end_thread()
+
+    def _end_thread(self) -> None:
+        with self._lock:
+            self._runs.close()
+            self._thread = None
+            self._lock.notify_all()
 
     def _dispatch(self) -> None:
         pause = 0.0
@@ -138,13 +157,16 @@ class Dispatcher:
 
     def _wait(self, pause: float) -> bool:
         """Takes new calls. Returns false if the thread has nothing left to do."""
+        if not self._has_calls():
+            self._linger()
+        is_listening = self._runs.is_active() and pause < RETRY_SECONDS
+        if is_listening and not self._arrived:
+            self._runs.wait(_LISTEN_SECONDS)
         with self._lock:
-            if not (self._batches or self._arrived or self._gathered):
-                self._progress.close()
-                self._thread = None
-                self._lock.notify_all()
+            if not self._has_calls():
+                self._end_thread()
                 return False
-            if not self._arrived:
+            if not (self._arrived or is_listening):
                 self._lock.wait(_GATHER_SECONDS if self._gathered else max(pause, 0.001))
             now = time.monotonic()
             if (
@@ -159,6 +181,16 @@ class Dispatcher:
             self._arrived = []
             return True
 
+    def _has_calls(self) -> bool:
+        return bool(self._batches or self._arrived or self._gathered)
+
+    def _linger(self) -> None:
+        self._progress.close()
+        with self._lock:
+            self._lock.wait_for(lambda: self._has_calls() or self._is_closing, _LINGER_SECONDS)
+        if not self._has_calls():
+            self._runs.flush()
+
     def _cut(self, batch: Batch) -> None:
         if batch.is_empty():
             return
@@ -170,7 +202,8 @@ class Dispatcher:
             batch.fail(error)
         slots = self._slots or Slots(total=1, unchecked=1)
         if chunks := batch.take(slots, self._road.chunk_seconds, time.monotonic()):
-            self._jobs.append(Job(self._daemon, self._road, self._effects, batch, chunks))
+            job = Job(self._daemon, self._runs, self._road, self._effects, batch, chunks)
+            self._jobs.append(job)
 
     def _step(self, job: Job) -> None:
         try:
@@ -200,6 +233,14 @@ class Dispatcher:
 
 class _Later(Exception):
     """The daemon is away or busy."""
+
+
+def _after_fork() -> None:
+    for dispatcher in _running:
+        dispatcher.leave_to_parent()
+
+
+os.register_at_fork(after_in_child=_after_fork)
 
 
 @atexit.register

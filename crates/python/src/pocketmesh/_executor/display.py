@@ -64,6 +64,11 @@ def say_gain(job: JobSummary) -> None:
     )
 
 
+def say_findings(job: JobSummary) -> None:
+    for finding in (*job.get("suspensions", ()), *job.get("warnings", ())):
+        say_once(f"{finding['text']}: {finding['remedy']}")
+
+
 def say_unchecked(names: Iterable[str]) -> None:
     say(f"the results of {', '.join(sorted(names))} were not checked, because you trust them")
 

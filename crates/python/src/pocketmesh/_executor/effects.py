@@ -76,14 +76,14 @@ class Effects:
         self._given = {*env, "TZ"}
         self._warned: defaultdict[str, set[str]] = defaultdict(set)
 
-    def apply(self, report: Report) -> None:
-        """Raises `Error` if a file cannot be stored."""
+    def apply(self, report: Report, code: Collection[str] = ()) -> None:
+        """`code` has the paths of the job's modules. Raises `Error` if a file cannot be stored."""
         if report.variables:
             for name, value in os.environ.copy().items():
                 if name not in self._given and report.variables.get(name, value) != value:
                     self._warn(_VARIABLE, name, name)
         # Before the files are stored: a call may have looked for one, and then made it.
-        self._warn_of(_SOUGHT, filter(self._is_withheld, self._local(report.sought)))
+        self._warn_of(_SOUGHT, self._withheld(report.sought, code))
         self._warn_of(_DROPPED, report.dropped)
         self._warn_of(_BYPASSED, report.bypassed)
         named = self.folders.named
@@ -105,19 +105,25 @@ class Effects:
         if backup := self.folders.store(entry):
             self._warn_of(_KEPT, [os.path.join(os.path.dirname(path), backup)])
 
-    def _local(self, paths: list[str]) -> Iterable[str]:
-        for path in paths:
+    def _withheld(self, sought: list[str], code: Collection[str]) -> Iterable[str]:
+        """The paths of this device that calls have missed, and that `reads` would give them."""
+        for path in sought:
+            path = path[:_PATH_CHARACTERS_MAX]
+            if path.endswith((".py", ".pyc", "/__pycache__")):
+                continue
             # A module may look beside its own file.
-            bases = sys.path if path.startswith(f"{SITE}/") else [self.folders.cwd]
-            inner = path.removeprefix(f"{SITE}/")[:_PATH_CHARACTERS_MAX]
-            if not inner.endswith((".py", ".pyc")):
-                yield from (os.path.abspath(os.path.join(base, inner)) for base in bases)
+            bases = _own_import_folders() if path.startswith(f"{SITE}/") else [self.folders.cwd]
+            for base in bases:
+                local = os.path.abspath(os.path.join(base, path.removeprefix(f"{SITE}/")))
+                if self._is_withheld(local, _names_in(path, code)):
+                    yield local
 
-    def _is_withheld(self, path: str) -> bool:
+    def _is_withheld(self, path: str, sent_names: Iterable[str]) -> bool:
         if self.folders.sends(path) or path in self._warned[_SOUGHT]:
             return False
-        with suppress(OSError, ValueError), os.scandir(path) as entries:
-            return not all(self.folders.sends(entry.path) for entry in entries)
+        with suppress(OSError, ValueError):
+            names = set(os.listdir(path)) - {"__pycache__", *sent_names}
+            return not all(self.folders.sends(os.path.join(path, name)) for name in names)
         return os.path.exists(path)
 
     def _warn_of(self, message: str, paths: Iterable[str]) -> None:
@@ -131,6 +137,16 @@ class Effects:
         if group not in warned and len(warned) < _WARNINGS_MAX:
             warned.add(group)
             say(message.format(name[:_PATH_CHARACTERS_MAX].replace("\n", "\\n")))
+
+
+def _own_import_folders() -> list[str]:
+    """Installed packages travel whole, so they miss nothing that `reads` could send."""
+    return [folder for folder in map(str, sys.path) if not folder.endswith("-packages")]
+
+
+def _names_in(folder: str, paths: Iterable[str]) -> Iterable[str]:
+    prefix = f"{folder}/"
+    return (path[len(prefix) :].partition("/")[0] for path in paths if path.startswith(prefix))
 
 
 def _inode(path: str) -> int | None:

@@ -19,6 +19,9 @@ from .._errors import CannotTravel
 # These fall back to Python where their compiled part is missing.
 _OPTIONAL_SPEED_UPS = {"charset-normalizer", "markupsafe", "msgpack", "pyyaml", "simplejson"}
 
+# Packages find their version and their plug-ins in these. Others contain paths of this device.
+_SENT_RECORDS = ("METADATA", "entry_points.txt")
+
 _DEVELOPMENT_EXTRAS = re.compile(
     r"test|lint|bench|example|maint|mypy|typing|\b(dev|develop\w*|docs?|documentation|build|ci)\b"
 )
@@ -52,8 +55,7 @@ class Package:
         """What a task needs to import it."""
         files = {}
         for path in self._distribution.files or ():
-            # The other records of an installation contain paths of this device.
-            is_record = path.parts[0].endswith(".dist-info") and path.name != "METADATA"
+            is_record = path.parts[0].endswith(".dist-info") and path.name not in _SENT_RECORDS
             is_unused = path.suffix in (".pyc", ".pyi", ".pth", ".so") or "tests" in path.parts
             if not (is_record or is_unused or ".." in path.parts or path.is_absolute()):
                 if Path(path.locate()).is_file():

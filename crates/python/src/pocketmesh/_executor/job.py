@@ -1,7 +1,6 @@
 """One job of an executor: submits chunks, and settles their calls as the tasks become final."""
 
 import base64
-import errno
 import hashlib
 import math
 import os
@@ -9,16 +8,18 @@ import pickle
 import time
 import warnings
 from collections.abc import Callable
-from typing import Any
 
 from .._errors import ApiError, BadResult, Error, RemoteError, RemoteTraceback, TaskFailed
 from .._task.main import NONCE_BYTES
+from ..types import JobSummary, Unchecked
 from . import extras, forms, plain
+from .advice import advice_for
 from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
-from .display import echo, printable, say, say_gain, say_once
+from .display import echo, printable, say, say_findings, say_gain
 from .effects import Effects, Report
 from .roads import SITE, Road
+from .runs import TOO_EXPENSIVE, Run, Runs
 
 _ENDED = ("complete", "partial", "failed", "stopped")
 _EXPLAIN_SECONDS = 2
@@ -35,10 +36,18 @@ class Job:
     """`step` does what is due. If that raises because the daemon is away, it can be repeated."""
 
     def __init__(
-        self, daemon: Daemon, road: Road, effects: Effects, batch: Batch, chunks: list[Chunk]
+        self,
+        daemon: Daemon,
+        runs: Runs,
+        road: Road,
+        effects: Effects,
+        batch: Batch,
+        chunks: list[Chunk],
     ) -> None:
         self._daemon = daemon
         self._client = daemon.client
+        self._runs = runs
+        self._run: Run | None = None
         self._road = road
         self._effects = effects
         self.batch = batch
@@ -67,11 +76,16 @@ class Job:
         """`advance` is told how many calls are about to be settled."""
         if not self.id:
             self.id = self._find() if self._may_exist else ""
+        is_new = not self.id and self.is_wanted()
+        if is_new:
+            self.id = self._submit()
+        if self._run:
+            # The job stays due: the dispatcher waits on the connection instead.
+            self._follow(self._run, advance)
+            return
         if not self.is_wanted():
             self._end()
-        elif not self.id:
-            self.id = self._submit()
-        else:
+        elif not is_new:
             is_due = time.monotonic() - self._explained > _EXPLAIN_SECONDS
             # Asked first, so that the grid has every result of a job that has ended.
             summary = self._client.job(self.id).describe()["summary"] if is_due else None
@@ -106,18 +120,37 @@ class Job:
         return base64.b64encode(self._nonce + pickle.dumps(calls, 5)) + b"\n"
 
     def _post(self, setup: Setup, lines: bytes) -> str:
+        job = setup.fields | {"name": self.batch.name, "files": self._daemon.files(setup.files)}
+        # The calls of a larger job are settled one by one, which takes the grid.
+        if self._tasks == 1:
+            self._may_exist = True
+            self._run = self._runs.start(job, lines)
+            if self._run:
+                return self._run.job
         source = self._client._file(lines, name="calls")
-        job = setup.fields | {
-            "name": self.batch.name,
-            "files": self._daemon.files(setup.files),
-            "input": {"split": {"sources": [source], "split": {"raw_lines": 1}}},
-        }
+        job["input"] = {"split": {"sources": [source], "split": {"raw_lines": 1}}}
         if self._daemon.settings.get("jobs.ask_above") and "budget" not in job:
             quote = self._client.post("/v1/quote", job)
             if quote["ask_above"] and int(quote["ceiling"]) > int(quote["ask_above"]):
-                raise Error("the calls may cost more than `jobs.ask_above`: give a `budget`")
+                raise Error(TOO_EXPENSIVE)
         self._may_exist = True
         return str(self._client.post("/v1/jobs", job)["id"])
+
+    def _follow(self, run: Run, advance: Callable[[int], None]) -> None:
+        """Whatever the run leaves undone, later steps do by polling."""
+        if self.is_wanted() and run.follow():
+            return
+        self._runs.finish(run)
+        self._run = None
+        if not (run.result and run.summary and self.is_wanted()):
+            return
+        # The report and the output are read apart, so a run does not prove who has sent a result.
+        if not self._road.guards_against_lenders and (data := run.stdout()):
+            self._deliver(0, data, False, advance)
+            self._open.clear()
+            self._conclude(run.summary, run.result["report"]["unchecked"])
+            self._runs.mark_fetched(self.id)
+            self.is_over = True
 
     def _find(self) -> str:
         """The daemon may have stored the job and died before it answered. Nothing is paid twice."""
@@ -141,12 +174,14 @@ class Job:
         grid = self._client.get(f"/v1/jobs/{self.id}/grid?from={first}&cells={self._tasks}")
         for task, stage in enumerate(grid["cells"], first):
             if stage == "f" and task in self._open:
-                self._deliver(task, advance)
+                data, is_lent = self._output(task)
+                self._deliver(task, data, is_lent, advance)
                 del self._open[task]
 
-    def _deliver(self, task: int, advance: Callable[[int], None]) -> None:
+    def _deliver(
+        self, task: int, data: bytes, is_lent: bool, advance: Callable[[int], None]
+    ) -> None:
         chunk = self._open[task]
-        data, is_lent = self._output(task)
         if self._has_extras and not data and self._give_up_extras(task):
             self.batch.put_back(chunk)
             return
@@ -167,7 +202,7 @@ class Job:
         echo(stdout, stderr)
         advance(len(chunk))
         try:
-            self._effects.apply(report)
+            self._effects.apply(report, self.batch.setup.files)
         except Error as failure:
             self._effects.folders.renew()
             for call in chunk:
@@ -215,8 +250,9 @@ class Job:
         said = printable(self._stream(self.id, task, "stderr")[-2000:].decode(errors="replace"))
         return TaskFailed(f"task {task} of job {self.id[:8]} failed: {why}\n{said}".strip())
 
-    def _explain(self, summary: Any) -> None:
+    def _explain(self, summary: JobSummary) -> None:
         self._explained = time.monotonic()
+        say_findings(summary)
         reason = summary["waits_for"] or summary.get("refused_for")
         if summary["state"] in _ENDED and self._open:
             error = TaskFailed(f"job {self.id[:8]} is {summary['state']}: {summary['message']}")
@@ -236,14 +272,16 @@ class Job:
             summary = detail["summary"]
             if summary["state"] not in _ENDED:
                 return
-            if summary["voided"] and summary["state"] != "stopped":
-                self._warn_of_corrections()
-            say_gain(summary)
-            for suspension in summary.get("suspensions", ()):
-                say_once(f"{suspension['text']}: {suspension['remedy']}")
-            self.unchecked = {row["name"] for row in detail.get("unchecked", ())}
+            self._conclude(summary, detail.get("unchecked", []))
             self._client.post(f"/v1/jobs/{self.id}/fetched")
         self.is_over = True
+
+    def _conclude(self, summary: JobSummary, unchecked: list[Unchecked]) -> None:
+        if summary["voided"] and summary["state"] != "stopped":
+            self._warn_of_corrections()
+        say_gain(summary)
+        say_findings(summary)
+        self.unchecked = {row["name"] for row in unchecked}
 
     def _warn_of_corrections(self) -> None:
         """A late claim can lead to a run here that corrects a final result.
@@ -280,14 +318,8 @@ def _settle(call: Call, answer: object, road: Road, is_lent: bool) -> None:
             # A `SystemExit` in a task must not end the requester.
             if not isinstance(error, Exception):
                 error = RemoteError(printable(summary))
-            if type(error) is FileNotFoundError:
-                error.add_note("calls have only the paths in `Executor(reads=, writes=, files=)`")
-            elif type(error) is OSError and error.args[:1] == (errno.EROFS,):
-                error.add_note("name the folder to which calls write in `Executor(writes=)`")
-            elif type(error) in (ImportError, ModuleNotFoundError):
-                error.add_note("if you have that module, send it with `Executor(modules=[NAME])`")
-            elif type(error) is MemoryError:
-                error.add_note('raise the limit with `Executor(limits={"memory": BYTES})`')
+            if advice := advice_for(error, trace, road):
+                error.add_note(advice)
             # Even a frozen dataclass gets its cause.
             BaseException.__setattr__(error, "__cause__", RemoteTraceback(f"\n{printable(trace)}"))
             call.settle(error=error)

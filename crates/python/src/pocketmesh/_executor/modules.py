@@ -18,6 +18,7 @@ from .._errors import CannotTravel
 from . import installed
 
 VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
+NEVER_SENT = ("__main__", "builtins", "pocketmesh")
 
 
 class Import(NamedTuple):
@@ -61,11 +62,11 @@ def follow(imports: Iterable[Import], library: Callable[[str], Needs]) -> Needs:
     needs = Needs()
     queue = [(wanted, "") for wanted in sorted(imports)]
     for wanted, importer in queue:
-        if wanted in seen or top(wanted.name) in ("__main__", "builtins", "pocketmesh"):
+        if wanted in seen or top(wanted.name) in NEVER_SENT:
             continue
         seen.add(wanted)
         try:
-            if _is_own(top(wanted.name)):
+            if is_own(top(wanted.name)):
                 for inner in _add_own(wanted.name, needs):
                     is_certain = inner.is_certain and wanted.is_certain
                     queue.append((Import(inner.name, is_certain), wanted.name))
@@ -108,29 +109,29 @@ def _changed(path: str) -> float:
     return os.path.getmtime(path) if os.path.exists(path) else 0
 
 
-def _is_own(name: str) -> bool:
-    spec = _find(name)
+def is_own(name: str) -> bool:
+    spec = find(name)
     if spec is None or spec.origin in ("built-in", "frozen"):
         return False
     places = [spec.origin] if spec.origin else spec.submodule_search_locations or []
     return not any(installed.contains(name, Path(place)) for place in places)
 
 
-def _find(name: str) -> ModuleSpec | None:
+def find(name: str) -> ModuleSpec | None:
     if name in sys.modules:
         return getattr(sys.modules[name], "__spec__", None)
     parent, _, last = name.rpartition(".")
     if not parent:
         return importlib.util.find_spec(name)
     # `importlib.util.find_spec` would import the parent.
-    outer = _find(parent)
+    outer = find(parent)
     folders = list(outer.submodule_search_locations or []) if outer else []
     return PathFinder.find_spec(last, folders)
 
 
 def _add_own(name: str, needs: Needs) -> Iterator[Import]:
     """Adds one of the user's modules, and yields what that imports."""
-    spec = _find(name)
+    spec = find(name)
     if spec is None:
         raise CannotTravel(f"there is no module `{name}`")
     parent = name.rpartition(".")[0]

@@ -28,7 +28,7 @@ from .zone import is_utc
 SITE = "_pocketmesh"
 """The folder, among a job's files, from which its tasks import."""
 
-_NATIVE_HINT = "`Executor(native=True)` runs it on your own devices"
+NATIVE_HINT = "`Executor(native=True)` runs it on your own devices"
 
 # The largest runtime has these for its other packages. They are pure Python, so the user's own
 # copies travel, and code that needs no more than them keeps a small runtime.
@@ -72,8 +72,12 @@ class Road(abc.ABC):
     def slots(self) -> Slots: ...
 
     @abc.abstractmethod
-    def library(self, module: str) -> Needs:
+    def needs_of(self, module: str) -> Needs:
         """What it takes to import a module that is not the user's."""
+
+    def library(self, module: str) -> Needs:
+        """The same for a module that calls do import, so that results may have its classes."""
+        return self.needs_of(module)
 
     @abc.abstractmethod
     def prepare(self, needs: Needs) -> dict[str, Any]:
@@ -121,12 +125,12 @@ class Sandbox(Road):
         others = max(0, self._daemon.client.status()["peers"] - len(present))
         return Slots(total=unchecked + others, unchecked=unchecked)
 
-    def library(self, module: str) -> Needs:
+    def needs_of(self, module: str) -> Needs:
         needs = Needs(libraries={module})
         if top(module) in self._modules:
             return needs
         if top(module) in sys.stdlib_module_names:
-            raise CannotTravel(f"the sandbox has no `{top(module)}`: {_NATIVE_HINT}")
+            raise CannotTravel(f"the sandbox has no `{top(module)}`: {NATIVE_HINT}")
         packages = installed.packages_for(top(module), leaves=self._packages)
         for package in packages:
             if package.name in self._packages:
@@ -137,7 +141,7 @@ class Sandbox(Road):
                 which = "" if package is packages[0] else f" needs `{package.name}`, which"
                 raise CannotTravel(
                     f"the package `{packages[0].name}`{which} has compiled code that the sandbox "
-                    f"cannot run: {_NATIVE_HINT}"
+                    f"cannot run: {NATIVE_HINT}"
                 )
         return needs
 
@@ -214,6 +218,9 @@ class Native(Road):
 
     def library(self, module: str) -> Needs:
         self.classes.libraries.add(top(module))
+        return self.needs_of(module)
+
+    def needs_of(self, module: str) -> Needs:
         needs = Needs()
         if top(module) in sys.stdlib_module_names:
             return needs
@@ -238,15 +245,12 @@ class Native(Road):
         # The other cores have processes of their own, so libraries should start no threads there.
         threads = {f"{name}_NUM_THREADS": str(self._cores) for name in ("OMP", "OPENBLAS", "MKL")}
         zone = {"TZ": "UTC"} if ZONE not in needs.files and is_utc() else {}
-        encoding = (
-            {PACKAGES_VARIABLE: _packages_among_files(needs)}
-            if self.guards_against_lenders
-            else {PICKLES_VARIABLE: "1"}
-        )
+        packages = {PACKAGES_VARIABLE: _packages_among_files(needs)}
+        encoding = {} if self.guards_against_lenders else {PICKLES_VARIABLE: "1"}
         return {
             "native": {"python": python, "resident": True, **self._device_needs},
             "args": ["python", "-P", "-c", "from pocketmesh._task import main; main.resident()"],
-            "env": {"PYTHONPATH": SITE, **threads, **zone, **encoding},
+            "env": {"PYTHONPATH": SITE, **threads, **zone, **packages, **encoding},
         }
 
     def decode(self, data: bytes, is_lent: bool) -> Any:

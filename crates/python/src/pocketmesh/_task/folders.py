@@ -10,14 +10,20 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from importlib.machinery import SourceFileLoader
 from types import ModuleType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from .instances import PACKAGES_VARIABLE
 from .paths import PATHS_MAX, Watch, is_above
 from .site import CONTENTS, LAYOUT, ORIGINS, SITE, load_from_site, open_in_site
 
 _COPY_BYTES = 1 << 20
 _JOB_FOLDER = os.path.dirname(SITE)
 _IS_SANDBOX = sys.platform == "wasi"
+_PACKAGES = {"pocketmesh", *os.environ.get(PACKAGES_VARIABLE, "").split(",")}
+
+# Libraries probe these to learn about the system, and to find its programs.
+_SYSTEM_FOLDERS = """/bin /dev /etc /proc /sbin /sys /usr/bin /usr/local/bin /usr/sbin
+    /usr/share""".split()
 
 Written = tuple[str, bytes | None, str]
 """A path below the folder of `writes`, its bytes unless it is a folder, and how it was written."""
@@ -75,7 +81,7 @@ class Workspace:
             self._cwd = self._root + self._layout.cwd
             self._named = self._layout.named
             self._unpack(self._layout)
-            _restore_origins(load_from_site(ORIGINS))
+            _restore_origins(load_from_site(ORIGINS), self._named, self._root)
         above = {parent for path in self._named for parent in parents(path)}
         self._absent_parents = {parent for parent in above if not os.path.exists(parent)}
         self._known = self._scan()
@@ -104,9 +110,10 @@ class Workspace:
         dropped = {path for path in changed - written.keys() if found[path]}
         removed = self._known.keys() - found.keys()
         listed = {path for path in watch.listed if is_above(path) or is_within(path, [self._top])}
+        sought = {path for path in watch.missed | listed - {SITE} if not _is_in_package(path)}
         report: dict[str, object] = {
             "written": list(written.values()),
-            "sought": self._for_caller(watch.missed | listed - {SITE}),
+            "sought": self._for_caller(sought),
             "dropped": self._for_caller(dropped),
             "removed": self._for_caller(removed),
             "bypassed": sorted(watch.bypassed)[:PATHS_MAX],
@@ -192,8 +199,7 @@ class Workspace:
 
     def _for_caller(self, paths: set[str]) -> list[str]:
         """Paths among the job's files become relative."""
-        # Libraries probe these to learn about the system.
-        probed = ["/proc", "/sys", "/dev", "/etc", "/usr/share", f"{sys.base_prefix}/lib"]
+        probed = [*_SYSTEM_FOLDERS, f"{sys.base_prefix}/lib"]
         names = []
         for path in sorted(path for path in paths if not is_within(path, probed))[:PATHS_MAX]:
             if self._layout and self._root and is_within(path, [self._root]):
@@ -204,13 +210,30 @@ class Workspace:
         return names
 
 
-def _restore_origins(origins: dict[str, str]) -> None:
+def _is_in_package(path: str) -> bool:
+    """Whether the path belongs to an installed package, all of whose files the job has."""
+    if not path.startswith(f"{SITE}/"):
+        return False
+    name = path.removeprefix(f"{SITE}/").partition("/")[0]
+    return name in _PACKAGES or name.endswith(".dist-info")
+
+
+def _restore_origins(origins: dict[str, str], named: list[str], root: str) -> None:
     """Gives the user's modules their `__file__`, by which they find the folders beside them."""
     execute = SourceFileLoader.exec_module
+    find_resources = SourceFileLoader.get_resource_reader
 
     def exec_module(self: SourceFileLoader, module: ModuleType) -> None:
         if module.__name__ in origins:
             module.__file__ = origins[module.__name__]
+            folder = os.path.dirname(module.__file__)
+            # A package may list its folder to find plug-ins, which no import names.
+            if hasattr(module, "__path__") and is_within(folder, named):
+                module.__path__.append(root + folder)
         execute(self, module)
 
+    def get_resource_reader(self: SourceFileLoader, name: str | None = None) -> Any:
+        return find_resources(SourceFileLoader(self.name, origins.get(self.name, self.path)), name)
+
+    SourceFileLoader.get_resource_reader = get_resource_reader  # type: ignore[method-assign,assignment]
     SourceFileLoader.exec_module = exec_module  # type: ignore[method-assign,assignment]

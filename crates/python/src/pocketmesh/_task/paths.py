@@ -12,6 +12,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from .site import SITE
+
 PATHS_MAX = 256
 """How many paths of one kind a task reports."""
 
@@ -99,7 +101,7 @@ class _Wrapper:
         names = list(map(os.fsdecode, given))
         places = list(map(self._watch.redirect, names))
         rest = args[len(given) :]
-        is_search = sys._getframe(1).f_globals.get("__name__") in _SEARCHERS
+        is_search = _is_search(sys._getframe(1).f_globals.get("__name__"), names[0])
         try:
             result = self.__wrapped__(*(given if places == names else places), *rest, **options)
         except OSError as error:
@@ -128,6 +130,11 @@ class _Wrapper:
                 _add_sought(watch.listed, path)
             case "os", "access" if not result:
                 _add_sought(watch.missed, path)
+
+
+def _is_search(module: str | None, path: str) -> bool:
+    # Within a package of the job, `pkgutil` may miss plug-ins that were not sent.
+    return module in _SEARCHERS or (module == "pkgutil" and not path.startswith(f"{SITE}/"))
 
 
 def _add(paths: set[str], path: str) -> None:

@@ -1,0 +1,165 @@
+"""A small call is one request on a kept connection, and still runs exactly once."""
+
+import multiprocessing
+import signal
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+from conftest import lone_daemon
+from daemons import until
+
+from pocketmesh import ApiError, Client, DaemonUnavailable, Executor
+from pocketmesh._executor import dispatcher, runs
+from pocketmesh._executor.connection import Connection
+from pocketmesh._executor.display import say_once
+
+
+@pytest.fixture(autouse=True)
+def patience(monkeypatch):
+    """However slow the machine is, no call falls back to polling."""
+    monkeypatch.setattr(runs, "_FOLLOW_SECONDS", 600)
+    monkeypatch.setattr(dispatcher, "_LINGER_SECONDS", 600)
+
+
+def record(monkeypatch, kind, name):
+    """Returns a list that gets the arguments of each call of a method, once it has returned."""
+    calls = []
+    original = getattr(kind, name)
+
+    def method(*args, **options):
+        result = original(*args, **options)
+        calls.append(args)
+        return result
+
+    monkeypatch.setattr(kind, name, method)
+    return calls
+
+
+def jobs_named(folder, name):
+    return [job for job in Client(folder).jobs() if job["name"] == name]
+
+
+def test_each_warm_call_is_one_request_on_the_same_connection(road, monkeypatch):
+    with Executor(**road) as ex:
+        ex.submit(abs, 0).result()
+        posts = record(monkeypatch, Connection, "post")
+        others = record(monkeypatch, Client, "_send")
+        assert [ex.submit(abs, -x).result() for x in range(5)] == list(range(5))
+        assert not others
+    assert len({connection for connection, _, _ in posts}) == 1
+    assert [len(body["fetched"]) for _, _, body in posts] == [1] * 5
+    assert [path.rpartition("/")[2] for _, _, path in others] == ["fetched"]
+
+
+def test_the_next_call_releases_the_result_of_the_last(alone):
+    with Executor(alone, name="released") as ex:
+        ex.submit(bytes, 10_000).result()
+        [job] = jobs_named(alone, "released")
+        ex.submit(abs, 1).result()
+        assert until(lambda: list(alone.glob(f"*/{job['id']}/released")))
+
+
+def test_large_arguments_and_results_take_further_requests(alone):
+    with Executor(alone) as ex:
+        assert ex.submit(len, bytes(20_000)).result() == 20_000
+        assert ex.submit(bytes, 20_000).result() == bytes(20_000)
+
+
+@pytest.mark.parametrize("method", ["post", "read"])
+def test_a_call_whose_answer_is_lost_runs_once(alone, monkeypatch, method):
+    original = getattr(Connection, method)
+
+    def lose(connection, *args):
+        original(connection, *args)
+        connection.close()
+        raise DaemonUnavailable("it died before it answered")
+
+    monkeypatch.setattr(Connection, method, lose)
+    with Executor(alone, name=method) as ex:
+        assert [ex.submit(abs, -x).result() for x in (1, 2)] == [1, 2]
+    assert len(jobs_named(alone, method)) == 2
+
+
+@pytest.mark.parametrize("stop", [signal.SIGKILL, signal.SIGTERM])
+def test_a_call_survives_a_restart_and_runs_once(tmp_path, monkeypatch, stop):
+    posts = record(monkeypatch, Connection, "post")
+    with lone_daemon(tmp_path / "peer", stop) as client:
+        ex = Executor(client)
+        future = ex.submit(sum, range(5_000_000))
+        until(lambda: posts)
+    with lone_daemon(tmp_path / "peer"), ex:
+        assert future.result() == sum(range(5_000_000))
+        assert ex.submit(abs, -1).result() == 1
+        assert len(client.jobs()) == 2
+
+
+def test_a_followed_call_blocks_no_other_and_can_be_cancelled(alone):
+    with Executor(alone, name="followed") as ex:
+        endless = ex.submit(sum, range(10**15))
+        until(lambda: jobs_named(alone, "followed"))
+        other = ex.submit(abs, -1)
+        until(lambda: len(jobs_named(alone, "followed")) == 2)
+        assert endless.cancel() and other.result() == 1
+    assert {job["state"] for job in jobs_named(alone, "followed")} == {"complete", "stopped"}
+
+
+def test_threads_get_their_own_results(alone):
+    with Executor(alone, name="threads") as ex, ThreadPoolExecutor(12) as threads:
+        assert list(threads.map(lambda x: ex.submit(abs, -x).result(), range(36))) == [*range(36)]
+
+
+def test_a_forked_process_leaves_the_calls_and_the_connection_to_its_parent(alone):
+    def work(start):
+        for x in range(start, start + 3):
+            assert ex.submit(abs, -x).result() == x
+
+    with Executor(alone, name="forked") as ex:
+        work(0)
+        pending = ex.submit(abs, -7)
+        child = multiprocessing.get_context("fork").Process(target=work, args=(10,), daemon=True)
+        child.start()
+        work(20)
+        child.join(600)
+        assert (child.exitcode, pending.result()) == (0, 7)
+    assert sum(job["tasks"] for job in jobs_named(alone, "forked")) == 10
+
+
+def test_an_older_daemon_is_asked_only_once(alone, monkeypatch):
+    refusals = [ApiError("invalid", "unknown field `fetched`")]
+
+    def refuse(connection, *_):
+        connection.close()
+        raise refusals.pop()
+
+    monkeypatch.setattr(Connection, "post", refuse)
+    with Executor(alone) as ex:
+        assert [ex.submit(abs, -x).result() for x in (1, 2)] == [1, 2]
+    assert not refusals
+
+
+def test_the_daemon_keeps_few_connections_and_only_on_request(alone):
+    def is_kept(stack):
+        connection = Connection(Client(alone)._endpoint)
+        stack.callback(connection.close)
+        connection._send("/v1/run", b"{}")
+        return (b"connection", b"close") not in connection._next_event(blocks=True).headers
+
+    with ExitStack() as stack:
+        assert {is_kept(stack) for _ in range(40)} == {True, False}
+    assert Client(alone)._send("GET", "/v1/status").headers["connection"] == "close"
+
+
+def test_the_warnings_of_a_job_are_shown_once(alone, caplog):
+    class Lagging(Client):
+        def get(self, path):
+            answer = super().get(path)
+            if "summary" in answer:
+                finding = {"code": "checkpoints_lag", "text": "they lag", "remedy": "save less"}
+                answer["summary"]["warnings"] = [finding]
+            return answer
+
+    say_once.cache_clear()
+    with Executor(Lagging(alone)) as ex:
+        assert [list(ex.map(abs, [x, x])) for x in (1, 2)] == [[1, 1], [2, 2]]
+    assert caplog.text.count("they lag: save less") == 1

@@ -133,6 +133,9 @@ impl Driver {
                 }
                 continue;
             }
+            if self.spares_dials(now) && !self.is_listed_as_reachable(peer) {
+                continue;
+            }
             let absence = self.calls.absent.entry(peer).or_insert(Absence::new(now));
             let pause = match now - absence.since {
                 absent if absent < OFTEN_FOR || (is_alone && !is_frugal) => OFTEN,
@@ -144,6 +147,11 @@ impl Driver {
                 self.call(peer);
             }
         }
+    }
+
+    fn is_listed_as_reachable(&self, peer: PeerId) -> bool {
+        let book = self.shared.book.lock();
+        book.get(&peer).is_some_and(|it| !it.public.is_empty())
     }
 
     /// The reachable members first. Distance is the same from both ends, so in a larger mesh most

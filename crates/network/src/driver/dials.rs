@@ -2,12 +2,12 @@
 
 use super::{Driver, Finished, relays};
 use crate::{
-    address::{self, Socket},
+    address::{self, Socket, Transport},
     dial::{self, DialError, Target},
     discovery::{ConnectionsByDepth, DIALLING_MAX, FEW_PEERS},
     identity,
     line::Window,
-    peers::{DialReply, Peer},
+    peers::{DialReply, Peer, Phase},
 };
 use libp2p::{
     Multiaddr,
@@ -30,6 +30,8 @@ const ATTEMPTS_PER_PEER_MAX: usize = 2;
 /// After this time, a dial no longer stands in the way of another one through a relay. The relay
 /// may have refused it long ago, while a private address of the peer keeps it waiting.
 const CIRCUIT_RETRY: Window = Window::new(Duration::from_secs(2), 12);
+/// How long a device that saves data waits for a reachable member, before it tries other ways.
+const HEAD_START: Duration = Duration::from_secs(2);
 
 /// How often a feeler checks a candidate, as in Bitcoin. Source: Heilman et al., 2015.
 pub(super) const FEELER_INTERVAL: Duration = Duration::from_secs(120);
@@ -62,6 +64,14 @@ pub(crate) struct Attempt {
     /// The address as given, for log lines and errors.
     given: Multiaddr,
     began: Instant,
+}
+
+impl Attempt {
+    /// A member lists TCP only at addresses that anybody can dial.
+    fn calls_reachable_member(&self) -> bool {
+        let mut sockets = self.at_once.iter().filter_map(Socket::of);
+        matches!(self.origin, Origin::Member) && sockets.any(|it| it.transport == Transport::Tcp)
+    }
 }
 
 /// A caller that waits for a connection.
@@ -261,9 +271,21 @@ impl Driver {
         }
     }
 
+    /// Whether a frugal device saves data, and has a public neighbour or is about to get one.
+    /// Measured: a second connection costs 9 kB, and a dial over QUIC that nobody answers 12 kB.
+    pub(super) fn spares_dials(&self, now: Instant) -> bool {
+        if !self.config.frugal || !self.rules.borrow().saves_data {
+            return false;
+        }
+        let mut recent = self.dials.values().filter(|it| now < it.began + HEAD_START);
+        recent.any(Attempt::calls_reachable_member)
+            || self.count(|it| it.is_public() || matches!(it.phase, Phase::Unidentified { .. })) > 0
+    }
+
     /// Dials each bootstrap address whose peer is not connected.
     pub(super) fn dial_bootstrap_peers(&mut self, now: Instant) {
-        if self.config.frugal && self.count(Peer::is_public) >= self.config.limits.outbound_target {
+        let has_enough = self.count(Peer::is_public) >= self.config.limits.outbound_target;
+        if (self.config.frugal && has_enough) || self.spares_dials(now) {
             return;
         }
         for index in 0..self.bootstrap_peers.len() {

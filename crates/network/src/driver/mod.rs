@@ -404,8 +404,9 @@ impl Driver {
         if self.swarm.behaviour().gate.is_closed {
             return;
         }
-        self.dial_bootstrap_peers(now);
+        // A call may make the bootstrap addresses unnecessary.
         self.call_members(now);
+        self.dial_bootstrap_peers(now);
         self.redial_lost(now);
         self.dial_partners(now);
         self.dial_candidates(now);

@@ -135,9 +135,14 @@ impl Driver {
         self.shared
             .note_outer_ips(outer.chain(evidence.announced.iter().map(|it| it.ip)));
         // A hole in a strict router is unlikely, and the attempts take over 100 kB.
-        let needs_ipv6 = self.rules.borrow().saves_data && evidence.nat() == Nat::Symmetric;
+        let saves_data = self.rules.borrow().saves_data;
+        let needs_ipv6 = saves_data && evidence.nat() == Nat::Symmetric;
         let hole_punching = &mut self.swarm.behaviour_mut().hole_punching;
         hole_punching.needs_ipv6 = needs_ipv6;
+        // The router may turn out to be strict, and libp2p cannot take an address back.
+        if evidence.nat() == Nat::Unknown && (saves_data || self.config.frugal) {
+            return;
+        }
         for socket in evidence.punchable() {
             if socket.ip.is_ipv6() || !needs_ipv6 {
                 hole_punching.suggest(socket);

@@ -14,6 +14,10 @@ use std::io::{self, BufWriter};
 pub(crate) const RUNNER_FILE_BYTES_MAX: u64 = 1 << 30;
 #[cfg(target_os = "linux")]
 const HUGE_PAGE: usize = 2 << 20;
+/// Larger files are mostly models, which kernels read without a task's mapping. In a virtual
+/// machine, that can take nearly twice as long from huge pages.
+#[cfg(target_os = "linux")]
+const HUGE_FILE_BYTES_MAX: usize = 64 << 20;
 
 /// A file with the bytes that `fill` writes.
 pub(crate) fn immutable(fill: Fill<'_>) -> io::Result<File> {
@@ -34,7 +38,7 @@ pub(crate) fn immutable(fill: Fill<'_>) -> io::Result<File> {
 /// and unmaps it faster. Measured: specs/protocol/memory.md §4.
 #[cfg(target_os = "linux")]
 pub(super) fn prefer_huge_pages(file: &File, len: usize) {
-    if len >= 4 * HUGE_PAGE {
+    if (4 * HUGE_PAGE..=HUGE_FILE_BYTES_MAX).contains(&len) {
         // Without them, tasks are only slower.
         let _ = use_huge_pages(file, len);
     }

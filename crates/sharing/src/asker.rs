@@ -103,9 +103,10 @@ impl Asker {
     pub async fn ask(self: Arc<Self>, request: AskShared) -> Answer<BoxStream<'static, AskUpdate>> {
         let choice = self.choices.get(request.model).await?;
         let parts = split(&request, &choice)?;
+        let parallel = choice.parallel();
         let (updates, mut received) = mpsc::channel(1);
         let work = async move {
-            if let Err(error) = self.answer_all(request, parts, &updates).await {
+            if let Err(error) = self.answer_all(request, parts, parallel, &updates).await {
                 let _ = updates.send(AskUpdate::Failed { error }).await;
             }
         };
@@ -118,6 +119,7 @@ impl Asker {
         self: Arc<Self>,
         request: AskShared,
         parts: Vec<Part>,
+        parallel: usize,
         updates: &mpsc::Sender<AskUpdate>,
     ) -> Answer<()> {
         let request = Arc::new(request);
@@ -129,7 +131,7 @@ impl Asker {
             let work = async move {
                 let live = Live::new(request.stream && request.lines.len() == 1);
                 tokio::select! {
-                    answered = this.answer(&request, part, &live) => answered,
+                    answered = this.answer(&request, part, parallel, &live) => answered,
                     never = live.report(&updates), if is_single => match never {},
                 }
             };
@@ -146,9 +148,14 @@ impl Asker {
         Ok(())
     }
 
-    async fn answer(&self, request: &AskShared, part: Part, live: &Live) -> Answer<AskUpdate> {
+    async fn answer(
+        &self,
+        request: &AskShared,
+        part: Part,
+        parallel: usize,
+        live: &Live,
+    ) -> Answer<AskUpdate> {
         let ticket = self.router.enqueue(request);
-        let parallel = self.choices.get(request.model).await?.parallel();
         // One more question waits at each holder.
         ticket
             .turn(parallel, |place| live.set_place(place + 1))

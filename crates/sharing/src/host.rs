@@ -1,12 +1,9 @@
 //! What holders and askers need of the daemon.
 
 use crate::message::Execution;
-use pocketmesh_api::{Answer, Builtin, Failure, Model, SubmitJob};
+use pocketmesh_api::{Answer, Model, SubmitJob};
 use pocketmesh_io::BoxStream;
-use pocketmesh_types::{
-    Hash, JobSpec, Output, PeerId, PerGib, Policy, Prefix, Price, ProfileId, Tree, UnixTime,
-    tree::File,
-};
+use pocketmesh_types::{Hash, PeerId, Prefix};
 use std::{collections::BTreeSet, io};
 
 /// The daemon.
@@ -68,47 +65,6 @@ pub struct Task {
     pub input: Vec<u8>,
     pub is_for_fleet: bool,
     pub on_output: OnOutput,
-}
-
-impl Task {
-    /// The job and its files. Without a nonce or a time, every holder makes the same one.
-    pub fn spec(&self, profile: ProfileId) -> Answer<(JobSpec, Tree)> {
-        let job = self.job.clone();
-        let files = job.files.into_iter().map(|file| File {
-            path: file.path,
-            content: Output {
-                id: file.blob,
-                len: file.len,
-            },
-        });
-        let files = Tree::new(files.collect()).map_err(Failure::internal)?;
-        let spec = JobSpec {
-            program: job.program,
-            program_len: Builtin::with_id(job.program).map_or(0, Builtin::size),
-            name: job.name,
-            args: job.args,
-            env: job.env,
-            files: Output::of(files.to_text().as_bytes()),
-            inputs: Output::default(),
-            input_name: String::new(),
-            tasks: 1,
-            first_index: 0,
-            check: None,
-            stream: false,
-            ok_codes: Vec::new(),
-            native: None,
-            limits: job.limits.resolve(),
-            policy: Policy::Replicas(1),
-            max_price: Price::default(),
-            per_gib: PerGib::default(),
-            budget: None,
-            profile,
-            epoch: UnixTime(0),
-            nonce: [0; 16],
-        };
-        spec.check().map_err(pocketmesh_api::Refusal::Bounds)?;
-        Ok((spec, files))
-    }
 }
 
 /// A task that has an outcome.

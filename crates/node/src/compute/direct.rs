@@ -1,14 +1,14 @@
 //! Runs single tasks for a service on the daemon's executor, where models are loaded already.
 //! Nothing of them reaches the journal.
 
-use super::runner::task_of;
+use super::{local::job_of_one_task, runner::task_of, runs};
 use crate::answers::{on_disk, stopping};
-use pocketmesh_api::{Answer, Code, Failure};
+use pocketmesh_api::{Answer, Builtin, Code, Failure, Refusal, SubmitJob};
 use pocketmesh_blobs::Store;
 use pocketmesh_protocol::{Run, RunId};
 use pocketmesh_sandbox::{Executor, OutputData, Priority, Submission, Tap, Ticket};
 use pocketmesh_sharing::{Ran, Task, message::Execution};
-use pocketmesh_types::{JobId, Output, TaskInput};
+use pocketmesh_types::{JobId, JobSpec, Output, ProfileId, TaskInput, Tree, tree::File};
 use pocketmesh_wire::envelope;
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, time::sleep};
@@ -52,12 +52,17 @@ impl DirectRunner {
 
     /// Runs a compiled program with kernels. Dropping the future stops the task.
     pub async fn run(&self, task: Task, allowance: Allowance) -> Answer<Ran> {
-        let (job, files) = task.spec(self.executor.profile().with_kernels())?;
+        let (job, files) = spec_of(task.job, self.executor.profile().with_kernels())?;
         let id = JobId(envelope::id(&job.clone().into()));
         let run = Run::of_task(RunId(0), &job, &id, 0, TaskInput::None);
         let mut prepared = task_of(run, task.input.into(), Arc::new(files));
         prepared.tap = Some(Tap::new(task.on_output));
-        let priority = self.priority(task.is_for_fleet, allowance);
+        // Own jobs keep the cores of the normal priority to themselves.
+        let priority = if allowance.has_own_jobs {
+            Priority::Idle
+        } else {
+            runs::priority(task.is_for_fleet, self.dedicated, allowance.cpu_percent)
+        };
         self.executor.set_cores(priority, allowance.cores);
         let (done, ended) = oneshot::channel();
         let submitted = self.executor.submit(Submission {
@@ -83,16 +88,6 @@ impl DirectRunner {
         })
     }
 
-    /// The sandbox limits the share of a core only at idle priority.
-    fn priority(&self, is_for_fleet: bool, allowance: Allowance) -> Priority {
-        let competes = is_for_fleet || self.dedicated && allowance.cpu_percent >= 100;
-        if competes && !allowance.has_own_jobs {
-            Priority::Normal
-        } else {
-            Priority::Idle
-        }
-    }
-
     async fn read(&self, data: OutputData) -> Answer<Vec<u8>> {
         let Output { id, len } = match data {
             OutputData::Inline(bytes) => return Ok(bytes),
@@ -102,6 +97,31 @@ impl DirectRunner {
         let read = on_disk(move || store.get(id, len)).await?;
         read.map_err(Failure::internal)
     }
+}
+
+/// The job and its files. Every holder makes the same one.
+fn spec_of(job: SubmitJob, profile: ProfileId) -> Answer<(JobSpec, Tree)> {
+    let files = job.files.into_iter().map(|file| File {
+        path: file.path,
+        content: Output {
+            id: file.blob,
+            len: file.len,
+        },
+    });
+    let files = Tree::new(files.collect()).map_err(Failure::internal)?;
+    let program = Output {
+        id: job.program,
+        len: Builtin::with_id(job.program).map_or(0, Builtin::size),
+    };
+    let spec = JobSpec {
+        name: job.name,
+        args: job.args,
+        env: job.env,
+        profile,
+        ..job_of_one_task(program, &files, job.limits.resolve())
+    };
+    spec.check().map_err(Refusal::Bounds)?;
+    Ok((spec, files))
 }
 
 /// Ends if the owner's programs leave a running task too little time. A person waits for it.
@@ -115,5 +135,38 @@ async fn starved(processor_time: impl Fn() -> Option<Duration>, percent: u8) {
         if gained.is_some_and(|it| !it.is_zero() && it < least) {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::{Instant, timeout};
+
+    /// The second in which a task is refused, if it has `used` so much after each time.
+    async fn refused_at(percent: u8, used: fn(Duration) -> Option<Duration>) -> Option<u64> {
+        let began = Instant::now();
+        let refusal = starved(|| used(began.elapsed()), percent);
+        timeout(10 * STARVING_FOR, refusal).await.ok()?;
+        Some(began.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_starves_below_a_tenth_of_its_share() {
+        assert_eq!(refused_at(100, |time| Some(time / 11)).await, Some(30));
+        assert_eq!(refused_at(100, |time| Some(time / 9)).await, None);
+        assert_eq!(refused_at(50, |time| Some(time / 11)).await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_good_start_does_not_hide_starving() {
+        let refused = refused_at(100, |time| Some(time.min(STARVING_FOR) / 2 + time / 100));
+        assert_eq!(refused.await, Some(60));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_waits_for_its_turn_does_not_starve() {
+        assert_eq!(refused_at(100, |_| None).await, None);
+        assert_eq!(refused_at(100, |_| Some(Duration::ZERO)).await, None);
     }
 }

@@ -346,6 +346,7 @@ fn plan(settings: Sandbox, memory: u64) -> ExecutorOptions {
         cache_dir: None,
         memory,
         provided_memory: None,
+        machine_code: None,
     }
 }
 
@@ -393,6 +394,34 @@ fn tree_of(files: Vec<LocalFile>, blobs: &mut Blobs) -> Result<Tree, Refusal> {
     Ok(Tree::new(files.into_iter().map(file).collect())?)
 }
 
+/// A job that is never offered, so it has no price, no time and no nonce.
+pub(super) fn job_of_one_task(program: Output, files: &Tree, limits: TaskLimits) -> JobSpec {
+    JobSpec {
+        program: program.id,
+        program_len: program.len,
+        name: String::new(),
+        args: Vec::new(),
+        env: Vec::new(),
+        files: Output::of(files.to_text().as_bytes()),
+        inputs: Output::default(),
+        input_name: String::new(),
+        tasks: 1,
+        first_index: 0,
+        check: None,
+        stream: false,
+        ok_codes: Vec::new(),
+        native: None,
+        limits,
+        policy: Policy::Replicas(1),
+        max_price: Price::default(),
+        per_gib: PerGib::default(),
+        budget: None,
+        profile: ProfileId::default(),
+        epoch: UnixTime(0),
+        nonce: [0; 16],
+    }
+}
+
 /// Checks the task as a job of one task would be, and returns it with its blobs.
 fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
     let mut blobs = Blobs::default();
@@ -405,28 +434,13 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         },
     };
     let job = JobSpec {
-        program: program.id,
-        program_len: program.len,
         name: local.name,
         args: local.args,
         env: local.env,
-        files: Output::of(tree.to_text().as_bytes()),
-        inputs: Output::default(),
         input_name: local.input_name,
-        tasks: 1,
         first_index: local.index,
-        check: None,
-        stream: false,
-        ok_codes: Vec::new(),
-        native: None,
-        limits: local.limits,
-        policy: Policy::Replicas(1),
-        max_price: Price::default(),
-        per_gib: PerGib::default(),
-        budget: None,
-        profile: ProfileId::default(),
         epoch: EPOCH,
-        nonce: [0; 16],
+        ..job_of_one_task(program, &tree, local.limits)
     };
     job.check()?;
     let len = local.stdin.len() as u64;

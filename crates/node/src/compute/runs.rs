@@ -30,6 +30,16 @@ pub async fn next_finished(from: &mut mpsc::Receiver<Finished>) -> Option<Vec<Fi
     (count > 0).then_some(runs)
 }
 
+/// The work of other peers waits for the owner's programs, unless this device is dedicated to it.
+pub(super) fn priority(is_ours: bool, is_dedicated: bool, cpu_percent: u8) -> Priority {
+    // The sandbox limits the share of a core only at idle priority.
+    if is_ours || (is_dedicated && cpu_percent >= 100) {
+        Priority::Normal
+    } else {
+        Priority::Idle
+    }
+}
+
 /// The run of a task of our own, until the protocol knows its end.
 #[derive(Debug)]
 struct OwnRun {
@@ -199,18 +209,11 @@ impl Runs {
     }
 
     /// Our own jobs compete with the owner's other programs. So do those of our fleet, while we
-    /// have none. The work of other peers waits for all of them, unless this device is dedicated to
-    /// it.
+    /// have none.
     fn priority_of(&self, run: RunId, peer: &Peer, config: &Config) -> Priority {
         let jobs = peer.jobs();
         let is_ours = jobs.runs_here(&run) || (jobs.are_over() && peer.is_for_member(run));
-        // The sandbox limits the share of a core only at idle priority.
-        let is_limited = config.rules.cpu_usage_limit < 100;
-        if is_ours || (self.dedicated && !is_limited) {
-            Priority::Normal
-        } else {
-            Priority::Idle
-        }
+        priority(is_ours, self.dedicated, config.rules.cpu_usage_limit)
     }
 
     /// The number of tasks of a priority that may run at once. The protocol queues more than that,

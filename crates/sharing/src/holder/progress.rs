@@ -10,7 +10,10 @@ use tokio::{
 };
 
 /// Tokens share a packet if they come faster than this, because its headers outweigh them.
-const PACE: Duration = Duration::from_millis(100);
+const PACE_FIRST: Duration = Duration::from_millis(100);
+/// The pause grows to this, as the text runs ahead of its reader.
+const PACE_LAST: Duration = Duration::from_millis(500);
+const PACE_STEP: Duration = Duration::from_millis(20);
 const PIECE_BYTES: usize = 16 << 10;
 
 /// Clones share all state.
@@ -55,6 +58,7 @@ impl Progress {
     pub async fn report(&self, stream: &mut Framed, with_output: bool) -> io::Result<()> {
         let mut states = self.0.subscribe();
         let mut told = State::default();
+        let mut pace = PACE_FIRST;
         loop {
             let is_news = |now: &State| {
                 now.is_finished
@@ -66,7 +70,7 @@ impl Progress {
                 () = news => {}
                 _ = stream.get_mut().read_u8() => return Err(io::ErrorKind::BrokenPipe.into()),
             }
-            let next = Instant::now() + PACE;
+            let next = Instant::now() + pace;
             let replies = told.catch_up(&states.borrow(), with_output);
             for reply in replies {
                 stream.send(&reply).await?;
@@ -75,6 +79,7 @@ impl Progress {
                 return Ok(());
             } else if !told.output.is_empty() {
                 drop(timeout_at(next, states.wait_for(|now| now.is_finished)).await);
+                pace = (pace + PACE_STEP).min(PACE_LAST);
             }
         }
     }

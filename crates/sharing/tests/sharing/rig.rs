@@ -3,14 +3,15 @@
 use futures::{StreamExt, stream::BoxStream};
 use parking_lot::Mutex;
 use pocketmesh_api::sharing::{AskShared, AskUpdate, Basis, ChooseShared, SharedModel};
-use pocketmesh_api::{Answer, Failure, Model, ModelDescription, ModelKind};
+use pocketmesh_api::{Answer, Code, Failure, Model, ModelDescription, ModelKind, SubmitJob};
 use pocketmesh_io::BoxStream as Stream;
 use pocketmesh_sharing::message::Execution;
 use pocketmesh_sharing::{
     Asker, Audience, Delivery, Engine, Holder, Host, Permission, Policy, Ran, Share, Standing, Task,
 };
 use pocketmesh_types::{
-    BlobId, Exit, Fuel, Hash, JobId, Outcome, Output, PeerId, Prefix, UnixTime,
+    BlobId, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, Tree, UnixTime,
+    tree::File,
 };
 use pocketmesh_wire::{Key, Signer};
 use serde_json::{Value, json};
@@ -36,6 +37,7 @@ pub struct State {
     pub lie: Option<&'static str>,
     pub has_other_release: bool,
     pub is_off: bool,
+    pub is_starved: bool,
     pub trusts_all: bool,
     /// The inputs of its tasks.
     pub begun: Vec<String>,
@@ -277,6 +279,9 @@ impl Host for Daemon {
     async fn run(&self, task: Task) -> Answer<Ran> {
         let input = String::from_utf8_lossy(&task.input);
         self.state.lock().begun.push(input.to_string());
+        if self.state.lock().is_starved {
+            return Err(Failure::new(Code::Busy, "other programs take all cores"));
+        }
         let tokens = ["a", self.state.lock().lie.unwrap_or("b"), "c"];
         let mut stdout = String::new();
         for line in input.lines() {
@@ -289,7 +294,7 @@ impl Host for Daemon {
             let last = json!({"id": line["id"], "text": tokens.concat(), "prompt_tokens": 7});
             stdout += &format!("{last}\n");
         }
-        let (mut job, _) = task.spec(Default::default())?;
+        let mut job = spec_of(task.job);
         if self.state.lock().has_other_release {
             job.program = BlobId::of(b"another program");
         }
@@ -307,6 +312,41 @@ impl Host for Daemon {
 
     async fn on_received(&self, delivery: Delivery) {
         self.state.lock().deliveries.push(delivery);
+    }
+}
+
+fn spec_of(job: SubmitJob) -> JobSpec {
+    let files = job.files.into_iter().map(|file| File {
+        path: file.path,
+        content: Output {
+            id: file.blob,
+            len: file.len,
+        },
+    });
+    let files = Tree::new(files.collect()).expect("valid paths");
+    JobSpec {
+        program: job.program,
+        program_len: 1,
+        name: job.name,
+        args: job.args,
+        env: job.env,
+        files: Output::of(files.to_text().as_bytes()),
+        inputs: Output::default(),
+        input_name: String::new(),
+        tasks: 1,
+        first_index: 0,
+        check: None,
+        stream: false,
+        ok_codes: Vec::new(),
+        native: None,
+        limits: job.limits.resolve(),
+        policy: pocketmesh_types::Policy::Replicas(1),
+        max_price: Default::default(),
+        per_gib: Default::default(),
+        budget: None,
+        profile: Default::default(),
+        epoch: UnixTime(0),
+        nonce: [0; 16],
     }
 }
 

@@ -29,6 +29,17 @@ async fn requests_go_to_the_warm_holder_unless_it_is_busy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_holder_that_starves_leaves_the_question_to_another() {
+    let rig = Rig::trusting(&["ana", "ben"]).await;
+    rig.ask(prompt(0)).await;
+    let warm = rig.devices().iter().find(|it| it.tasks() == 1).unwrap();
+    warm.daemon.state.lock().is_starved = true;
+    let heard = rig.ask(prompt(1)).await;
+    assert_eq!(heard.answers[0]["text"], "abc");
+    assert_eq!(tasks(&rig), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_conversation_stays_with_its_holder() {
     let rig = Rig::trusting(&["ana", "ben", "cleo"]).await;
     let topics = ["rivers", "hills", "towns"];

@@ -54,7 +54,7 @@ pub struct Runtime {
 
 /// The ids that runtimes had in earlier releases, the oldest first. Stored jobs, studies and the
 /// owner's lists of programs name them.
-const FORMER_IDS: [(&str, &str); 2] = [
+const FORMER_IDS: [(&str, &str); 4] = [
     (
         "python-numpy",
         "1944dc5b81aa40eb95da4e0a23ccb002c43bded5f327c18b1714236483111757",
@@ -62,6 +62,14 @@ const FORMER_IDS: [(&str, &str); 2] = [
     (
         "python-science",
         "1d86b29226056c8e55a3b1a6272668cb39689136487aad7d763967b2aa41baa7",
+    ),
+    (
+        "python-numpy",
+        "aed5c3f55be99e6c088ec249e4f5546a8923f278566d64d89d969bcaee2cf1b8",
+    ),
+    (
+        "python-science",
+        "74df47756cff7eedefbdc5a79117f1540813632740b5d68660ed53e1034e7ea0",
     ),
 ];
 

@@ -1,4 +1,5 @@
-# The steps of the recipe. `build` runs them in an empty folder; specs/python.md explains them.
+# The steps of the recipe. `build` runs them in an empty folder.
+# specs/protocol/python.md explains them.
 
 RECIPE := $(patsubst %/,%,$(dir $(abspath $(MAKEFILE_LIST))))
 export WORK := $(CURDIR)
@@ -133,6 +134,13 @@ liblapack.a: lapack.unpacked f2c.unpacked libf2c.unpacked $(RECIPE)/tools/lapack
 	  blas-*.c $(RECIPE)/src/science/lapack.c $(addprefix ../../libf2c/,$(F2C_PARTS))
 	llvm-ar rc $@ lapack/c/*.o
 
+# Our own products, sort, `exp` and `log`. Complex numbers follow Fortran's rules, as in BLAS.
+numeric.o: tools.done $(wildcard $(RECIPE)/src/numeric/*)
+	rm -rf numeric && mkdir numeric
+	cd numeric && wasi-c++ -std=gnu++23 -O2 -Wall -Werror -fno-exceptions -fcx-fortran-rules \
+	  -ffp-contract=off -c $(RECIPE)/src/numeric/*.cpp
+	wasm-ld --relocatable -o $@ numeric/*.o
+
 # What we add to the standard library. `zoneinfo` needs tzdata.
 standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 	mkdir -p standard
@@ -142,14 +150,15 @@ standard.installed: cpython.built tzdata.unpacked $(RECIPE)/src/_task.py
 # The runtimes
 
 python-numpy_PACKAGES := numpy
-python-numpy_OPTIONS := operator.o
-python-numpy.wasm: operator.o
+python-numpy_OPTIONS := operator.o numeric.o
+python-numpy.wasm: operator.o numeric.o
 # scipy precedes pandas. Otherwise the type of its catch blocks gets an index from 64 to 127, which
 # --compress-relocations writes without its sign, and the module is invalid.
 python-science_PACKAGES := numpy scipy sklearn pandas $(PURE)
 python-science_OPTIONS := -DSCIENCE -Izstd/lib --embed-dir=. $(RECIPE)/src/science/unpack.c \
-  operator.o exceptions.o -llapack -lsetjmp -lzstd
-python-science.wasm: operator.o exceptions.o liblapack.a libzstd.a $(RECIPE)/src/science/unpack.c
+  operator.o numeric.o exceptions.o -llapack -lsetjmp -lzstd
+python-science.wasm: operator.o numeric.o exceptions.o liblapack.a libzstd.a \
+  $(RECIPE)/src/science/unpack.c
 # The library has no sources, so the columns of its bytecode would mark nothing in a traceback.
 python-science_PACK := -X no_debug_ranges
 WRAPPED := open stat lstat opendir readdir closedir Py_FinalizeEx Py_Exit

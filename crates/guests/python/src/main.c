@@ -1,5 +1,5 @@
 // The two entry points: the warm-up starts the interpreter, and _start runs CPython's command line
-// in it. Only the memory passes from one to the other (specs/memory.md §3).
+// in it. Only the memory passes from one to the other (specs/protocol/memory.md §3).
 
 #define Py_BUILD_CORE
 #include "runtime.h"

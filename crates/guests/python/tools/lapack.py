@@ -146,6 +146,9 @@ def main(folder: Path) -> None:
         for at in range(0, len(names), ROUTINES_IN_FILE):
             batch = names[at : at + ROUTINES_IN_FILE]
             code = [translate(name, routines[name]) for name in batch]
+            if library == "blas":
+                # src/numeric/blas.cpp replaces some of them.
+                code = [f"#pragma weak {name.lower()}_\n" for name in batch] + code
             (folder / f"{library}-{batch[0]}.c").write_text("".join(macros + code))
 
 

@@ -60,6 +60,23 @@ def test_both_releases_work_for_each_other(lab, place):
     until(lambda: old.id in new.direct_peers())
 
 
+def test_python_runs_for_the_other_release_and_its_receipts_replay(lab: Lab) -> None:
+    start_relay(lab)
+    old, new = [public(lab, it) for it in (RELEASE, BINARY)]
+    script = "import numpy as np\nprint(round(np.linalg.inv(np.eye(99) + 1).sum(), 6))\n"
+    write(lab.folder, {"task.py": script})
+    # Their runtimes differ, so the worker fetches the job's, and the receipt contains it.
+    for requester, worker in [(old, new), (new, old)]:
+        job = Job(requester, [lab.folder / "task.py"])
+        assert job.wait() == 1
+        assert requester.cli("job", "get", job.id).stdout == "0.99\n"
+        wallets_agree(requester, worker)
+        receipt = lab.folder / f"{job.id}.receipt"
+        requester.cli("receipts", "export", job.id, "--task", 0, "-o", receipt)
+        for peer in (old, new):
+            peer.cli("receipts", "replay", receipt)
+
+
 def test_a_trusted_worker_of_the_release_serves_unchecked(lab: Lab) -> None:
     start_relay(lab)
     old, new = [public(lab, it) for it in (RELEASE, BINARY)]

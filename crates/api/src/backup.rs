@@ -26,12 +26,12 @@ pub struct Backup {
     /// When the keepers last confirmed a run. Null before the first.
     pub stored: Option<UnixTime>,
     pub is_running: bool,
-    /// The rule of the device for which it waits, such as `on_battery`.
+    /// The rule that pauses the backup, such as `on_battery`.
     pub paused_by: Option<String>,
     pub is_overdue: bool,
-    /// Whether the last run had trouble, or the keepers have.
+    /// Whether there is a problem with the last run or with the keepers.
     pub is_at_risk: bool,
-    /// What is wrong with its runs. The storage has the findings about keepers.
+    /// Problems with the backup's runs. Problems with keepers are in the status of the storage.
     pub findings: Vec<Finding>,
     /// The newest snapshot of its source, with the number of files and bytes.
     pub snapshot: Option<Snapshot>,

@@ -14,16 +14,16 @@ pub const CHANGE_SETTING: Endpoint<Json<ChangeSetting>, Configuration> =
 /// One setting. Values are written as a person types them: as in TOML, but a text has no quotes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Setting {
-    /// With its section, such as `rules.run_on_batteries`.
+    /// The full key, such as `rules.run_on_batteries`.
     pub key: String,
     /// The value in the file, if there is one.
     pub value: Option<String>,
-    /// The value that holds otherwise. Absent if the setting is off by default, or if its default
-    /// depends on the device.
+    /// The default value. Absent if the setting is off by default, or if the default depends on the
+    /// device.
     pub default: Option<String>,
     /// A valid value.
     pub example: String,
-    /// What it means. Settings that belong together share this text.
+    /// The description of the setting. Related settings share one.
     pub help: String,
 }
 
@@ -32,7 +32,7 @@ pub struct Setting {
 #[serde(deny_unknown_fields)]
 pub struct ChangeSetting {
     pub key: String,
-    /// Written like the value of a `Setting`. Without it, the default holds again.
+    /// The new value, in the format of a `Setting`. Omit it to restore the default.
     pub value: Option<String>,
 }
 

@@ -16,17 +16,17 @@ pub const GET_EARNINGS: Endpoint<(), Earnings> =
 pub struct Earnings {
     /// The last 30 days, the newest first.
     pub days: Vec<Earned>,
-    /// What has no row: it is older, or the journal no longer has its receipts.
+    /// Earnings that are not in `days`, because they are older or their receipts are gone.
     pub earlier: Credits,
-    /// All that the ledger has received: the rows, and `earlier`.
+    /// The total earnings: `days` plus `earlier`.
     pub total: Credits,
     /// What peers still owe this device.
     pub credit: Credits,
-    /// The part of it that needs no trust: a vault holds it, or we owe the same peer.
+    /// The part of `credit` that is backed by a vault, or offset by a debt to the same peer.
     pub covered: Credits,
-    /// What the credit buys, all spent on one service, if the peers that owe it sell that.
+    /// How much of each service the whole credit would buy, if the debtors sell that service.
     pub buys: Vec<Purchase>,
-    /// What this device has given is part of `total`, but not of `credit`.
+    /// Donated work. Donations by this device count in `total`, but not in `credit`.
     #[serde(default)]
     pub gifts: Gifts,
     /// The one change that would raise the earnings most.
@@ -36,7 +36,7 @@ pub struct Earnings {
 /// One service on one day.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Earned {
-    /// Its beginning, in UTC.
+    /// The start of the day, in UTC.
     pub day: UnixTime,
     /// Absent for computing.
     pub service: Option<Service>,
@@ -63,7 +63,7 @@ pub struct Quantity {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Engagement {
     pub client: PeerId,
-    /// For people. It may hold the name that the client gave its job, which is not trusted.
+    /// A description of the work. It may contain the client's job name, which is untrusted text.
     pub what: String,
     pub since: UnixTime,
 }

@@ -34,16 +34,17 @@ pub const STOP_PROXY: Endpoint<Json<StopProxy>, ()> =
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RunProxy {
-    /// With 0, it is a free one.
+    /// The local port. 0 picks a free one.
     pub port: u16,
-    /// Without it, any exit that meets the requirements, of which there must be some.
+    /// The exit to use. If it is omitted, the daemon chooses one by `require`, which must not be
+    /// empty.
     pub via: Option<PeerId>,
     pub require: Requirements,
     /// A domain that the exit must allow.
     pub to: Option<Domain>,
     /// Forwards to the port that `via` has exposed under this name, instead.
     pub forward: Option<String>,
-    /// Whether programs need a password, which the first line has.
+    /// Whether clients need a password. The first line of the response contains it.
     pub password: bool,
 }
 
@@ -70,7 +71,7 @@ pub struct ProxyPort {
     pub price: PerGib,
     /// The domains that the exit allows, on port 443. Absent for any public address.
     pub only: Option<Vec<Domain>>,
-    /// For how long its owner sees who went where.
+    /// For how many days the exit keeps its connection log.
     pub log_days: u64,
 }
 
@@ -82,7 +83,7 @@ pub struct StopProxy {
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ProxyStatus {
-    /// The terms on which it began.
+    /// The port, exit and price with which the proxy started.
     pub listening: ProxyPort,
     /// The exposed port to which it leads, if it is a forward.
     pub forward: Option<String>,
@@ -93,7 +94,7 @@ pub struct ProxyStatus {
     pub connections: u64,
     /// The connections that wait for the exit to come back.
     pub interrupted: u64,
-    /// Both directions together, since the daemon started.
+    /// The bytes sent and received since the daemon started.
     pub transfer: Transfer,
     /// The last target that was not reached, and why.
     pub last_refusal: Option<String>,
@@ -102,9 +103,9 @@ pub struct ProxyStatus {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ExitStatus {
     pub is_on: bool,
-    /// The peers that may go anywhere, besides the fleet.
+    /// The peers outside the fleet that may connect to any public address.
     pub friends: Vec<PeerId>,
-    /// Where strangers may go.
+    /// The domains that any peer may connect to.
     pub domains: Vec<Domain>,
     /// The ports that the fleet can reach, even while the exit is off.
     pub exposed: BTreeMap<String, u16>,

@@ -31,7 +31,7 @@ pub struct FleetMember {
     pub peer: PeerId,
     /// Whether it can invite and remove others.
     pub is_owner: bool,
-    /// Whether it is the device that answers.
+    /// Whether the member is this device.
     pub is_here: bool,
     pub is_connected: bool,
 }
@@ -47,7 +47,7 @@ pub struct InviteDevice {
 /// The code with which one device can join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FleetCode {
-    /// What the other device enters. Whichever device uses it first joins the fleet.
+    /// The argument for `pocketmesh fleet join`. Only the first device that uses it can join.
     pub code: String,
     pub expires: UnixTime,
 }

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "snake_case")]
 pub enum TaskStage {
-    /// Nobody has it. In a job that has ended, it has no result.
+    /// The task is not assigned. If the job has ended, the task has no result.
     Waiting,
-    /// A worker or this device has it.
+    /// The task is assigned to a worker or to this device.
     Running,
     /// Somebody has finished it, and the result is not yet confirmed or stored.
     Claimed,

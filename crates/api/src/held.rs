@@ -49,7 +49,7 @@ pub struct HeldBlob {
     pub kept: bool,
     /// Whether it is safe from eviction, because its owner keeps it or a job needs it.
     pub pinned: bool,
-    /// What it is to a job of this peer, in words. Only the list of all blobs says so.
+    /// How a local job uses the blob, as text. Present only in the list of all blobs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
 }

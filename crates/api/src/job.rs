@@ -47,7 +47,7 @@ pub struct StopJob {
     pub now: bool,
 }
 
-/// How a job goes on.
+/// A request to resume a job.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ResumeJob {

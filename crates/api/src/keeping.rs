@@ -13,16 +13,16 @@ pub const GET_KEEPING: Endpoint<(), Keeping> =
     Endpoint::get("/v1/keep", "Show what this device keeps for others");
 /// Its custodian sends it again, unless the setting `keep.refused` names it.
 pub const DROP_KEPT: Endpoint<Path<LockerPath>, ()> =
-    Endpoint::delete("/v1/keep/{id}", "Delete what is kept of a locker").within(SUBMIT);
+    Endpoint::delete("/v1/keep/{id}", "Delete the data of another peer's storage").within(SUBMIT);
 /// It answers when all lockers have moved. Their clients get no answer until then.
 pub const MOVE_KEPT: Endpoint<Json<KeepDisk>, ()> =
-    Endpoint::post("/v1/keep", "Move what is kept to another disk").within(Duration::MAX);
+    Endpoint::post("/v1/keep", "Move other peers' data to another disk").within(Duration::MAX);
 
-/// Where a keeper has its lockers.
+/// The location at which this device stores other peers' data.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeepDisk {
-    /// The absolute path of a folder that exists. The daemon makes its own in there.
+    /// The absolute path of an existing folder. The daemon creates a subfolder in it.
     pub folder: String,
 }
 
@@ -37,11 +37,11 @@ pub struct Keeping {
     pub folder: String,
     pub friends: Vec<PeerId>,
     pub rentals: Vec<Rental>,
-    /// Why it takes nothing now.
+    /// Why this device accepts no new data.
     pub findings: Vec<Finding>,
 }
 
-/// One locker at this keeper.
+/// One storage of another peer, of which this device keeps shards.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Rental {
     pub locker: LockerId,
@@ -50,11 +50,12 @@ pub struct Rental {
     pub used: u64,
     /// Nano-credits for a GiB and an hour. 0 for the own fleet.
     pub price: u64,
-    /// Whether it is that of a friend or of the fleet.
+    /// Whether the storage belongs to a friend or to the fleet.
     pub is_welcome: bool,
     /// Whether another keeper has taken its place.
     pub is_released: bool,
-    /// When it goes at the earliest, without a further payment. Absent without an end.
+    /// The earliest time at which the data is deleted without further payment. Absent if there is
+    /// no limit.
     pub kept_until: Option<UnixTime>,
 }
 

@@ -21,6 +21,7 @@ pub mod exit;
 pub mod failure;
 pub mod files;
 pub mod fleet;
+pub mod grant;
 pub mod grid;
 pub mod held;
 pub mod job;
@@ -64,6 +65,7 @@ pub use estimate::Estimate;
 pub use failure::{Answer, Code, Failure, Refusal};
 pub use files::{InputFile, Origin, OutputFile, TaskFiles};
 pub use fleet::{Fleet, FleetChange, FleetCode, FleetMember, InviteDevice};
+pub use grant::Grant;
 pub use grid::{Grid, GridRange, SeatRow, SeatVerdict, TaskSeats, TaskStage};
 pub use held::{
     CollectBlobs, CollectedBlobs, FetchBlob, FetchUpdate, HeldBlob, HeldBlobs, PeerBytes,

@@ -25,7 +25,7 @@ pub const INVITE: Endpoint<Json<Invite>, MeshInvitation> =
 /// Two homes that nobody can dial meet when both dial. A reply tells the other home where to.
 pub const EXCHANGE_REPLIES: Endpoint<Json<Meeting>, MeshReply> = Endpoint::post(
     "/v1/mesh/replies",
-    "Dial the sender of a reply, and get this device's own",
+    "Connect to the sender of a reply code, and get this device's reply code",
 );
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -35,7 +35,7 @@ pub struct Mesh {
     pub is_closed: bool,
     /// What this device may do in a closed mesh.
     pub role: MeshRole,
-    /// An open mesh has no list, so these are this device and its neighbours.
+    /// All members. In an open mesh: this device and its connected peers.
     pub members: Vec<MeshMember>,
     /// The invitations with which devices can still enter a closed mesh.
     pub invited: Vec<Invited>,
@@ -63,20 +63,20 @@ pub struct MeshMember {
     pub name: Option<String>,
     pub owner: Option<String>,
     pub is_deputy: bool,
-    /// Whether it has entered with the key of the mesh.
+    /// Whether the member is a founder's device, which joined with the mesh's key.
     #[serde(default)]
     pub is_founder: bool,
     /// Whether it could be dialled from the internet, by the last test that it has reported.
     #[serde(default)]
     pub is_reachable: bool,
-    /// Whether it is the device that answers.
+    /// Whether the member is this device.
     pub is_here: bool,
     pub is_connected: bool,
-    /// As it says itself. Absent if nobody that was asked has seen it.
+    /// The version that the member reports. Absent if no queried peer has seen the member.
     pub version: Option<String>,
-    /// The same.
+    /// The resources that the member reports offering. Absent if no queried peer has seen it.
     pub gives: Option<Gives>,
-    /// By this device, or by a neighbour.
+    /// When this device or a connected peer last saw the member.
     pub last_seen: Option<UnixTime>,
 }
 
@@ -92,14 +92,14 @@ pub struct Gives {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Invited {
     pub owner: String,
-    /// How many can still enter.
+    /// How many more devices can join with the invitation.
     pub devices: usize,
     pub expires: UnixTime,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberNames {
-    /// Empty in an open mesh, where nobody vouches for a name.
+    /// The name of each member, by peer id. Empty in an open mesh.
     pub names: BTreeMap<PeerId, String>,
 }
 
@@ -107,11 +107,12 @@ pub struct MemberNames {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Invite {
-    /// Who owns the devices that enter with it. The default is a new name that begins with `guest`.
+    /// The owner name for the invited devices. The default is a new name that begins with `guest`.
     pub owner: Option<String>,
-    /// How many can enter. The default is 1.
+    /// How many devices can join with the invitation. The default is 1.
     pub devices: Option<u16>,
-    /// The default is a week in a closed mesh, and no limit in an open one.
+    /// How long the invitation is valid, in seconds. The default is a week in a closed mesh, and no
+    /// limit in an open one.
     pub valid_for_s: Option<u64>,
 }
 
@@ -122,29 +123,30 @@ pub struct MeshInvitation {
     pub owner: Option<String>,
     pub devices: Option<u16>,
     pub expires: Option<UnixTime>,
-    /// Those that it names.
+    /// The addresses in the invitation.
     pub addresses: Vec<String>,
-    /// From where one of them can be reached.
+    /// The widest scope from which one of the addresses is reachable.
     pub scope: Scope,
-    /// Whether a dial from the internet has arrived at one of them.
+    /// Whether a connection from the internet has reached one of the addresses.
     #[serde(default)]
     pub is_tested: bool,
 }
 
-/// What a person has typed, so that this device meets another of its closed mesh.
+/// A request to connect two devices of a closed mesh that are both behind NAT.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Meeting {
-    /// The IPv4 address of this device's router on the internet, if the router does not tell it.
+    /// The public IPv4 address of this device's router, if it cannot be detected.
     pub address: Option<String>,
     /// The reply or the invitation of the other device. Its addresses are dialled for an hour.
     pub code: Option<String>,
 }
 
-/// Where this device waits for another. It is no secret, and admits nobody.
+/// A reply code with this device's address. It is not secret, and grants no access.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MeshReply {
-    /// The argument of `pocketmesh join` there. Absent while the router's address is unknown.
+    /// The argument for `pocketmesh join` on the other device. Absent while the router's address is
+    /// unknown.
     pub code: Option<String>,
 }
 
@@ -159,7 +161,8 @@ pub enum Scope {
     Machine,
 }
 
-/// A member is named by its name or its id, or by its owner if that has no other device.
+/// A change of membership. Identify a member by name, by peer id, or by an owner who has only one
+/// device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum MeshChange {
@@ -170,7 +173,7 @@ pub enum MeshChange {
     Disown(String),
     /// Makes this member a deputy.
     Appoint(String),
-    /// Ends that. The members that it has invited stay.
+    /// Revokes a deputy's rights. The members that the deputy invited remain.
     Dismiss(String),
     /// Ends the open invitations of this owner. Its devices stay.
     Withdraw(String),

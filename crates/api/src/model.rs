@@ -69,17 +69,18 @@ pub struct ModelDescription {
     pub kind: ModelKind,
     /// Such as `llama` or `bert`.
     pub architecture: String,
-    /// As the file states it, if it does.
+    /// The licence that the model file states, if any.
     pub licence: Option<String>,
     /// The number of weights.
     pub parameters: u64,
-    /// The most tokens of one text, or of a prompt and its answer.
+    /// The context length in tokens.
     pub context: u32,
     /// The length of the model's vectors, or the number of its classes.
     pub dimensions: u32,
     /// The bytes that a task needs besides the file; for a language model, with up to 2,048 tokens.
     pub working_memory: u64,
-    /// Only a language model has it, unless an earlier release has added that.
+    /// Details of a language model. Absent for other kinds, and if an older release added the
+    /// model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<Generation>,
     /// The commit of the hub from which it was downloaded.
@@ -106,7 +107,7 @@ pub enum ModelKind {
     Embed,
     /// Answers prompts.
     Generate,
-    /// Says what pictures show.
+    /// Classifies images.
     Classify,
     /// Says how well texts answer a query.
     Rerank,
@@ -134,7 +135,8 @@ pub struct RemoveModel {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StopModel {
-    /// Its name, or a part of it. Without one, all models go, also those of other peers' jobs.
+    /// The model's name, or a part of it. If it is omitted, all models are unloaded, including
+    /// those of other peers' jobs.
     pub name: Option<String>,
 }
 

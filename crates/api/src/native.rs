@@ -35,6 +35,7 @@ pub struct NativeDevice {
     pub is_allowed: bool,
     /// Whether it is connected, and allows this device to run commands there.
     pub allows_us: bool,
-    /// How many of them it would run at once. 0 while its rules let it work for nobody.
+    /// How many of this device's native tasks the device can run at once. 0 while its rules pause
+    /// it.
     pub slots: u16,
 }

@@ -38,7 +38,8 @@ pub struct Peer {
     pub since: UnixTime,
     #[serde(default)]
     pub factors: Factors,
-    /// What its record earns it in the auctions of this device, in per cent.
+    /// The price premium that the peer's measured speed and uptime earn in this device's auctions,
+    /// in percent.
     #[serde(default)]
     pub premium: u32,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub const QUOTE_JOB: Endpoint<Json<SubmitJob>, Quote> = Endpoint::post(
     "/v1/quote",
-    "Get the price and the promise of a job without submitting it",
+    "Get a job's price and error bound without submitting it",
 )
 .within(SUBMIT);
 

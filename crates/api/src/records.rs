@@ -35,7 +35,7 @@ pub struct Balance {
 /// The payments to or from one peer for one job or one service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PaymentSum {
-    /// The time of the last of them.
+    /// The time of the latest payment.
     pub time: UnixTime,
     pub peer: PeerId,
     /// Absent for a service.

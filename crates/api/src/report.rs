@@ -57,8 +57,8 @@ pub struct Report {
     pub workers: Vec<WorkerRow>,
     /// The first thousand tasks that did not succeed.
     pub failed: Vec<FailedTask>,
-    /// Whether the joined standard output does not show which part of it is whose. Then a result
-    /// folder also has the output of each task by itself.
+    /// Whether the concatenated standard output hides the boundaries between tasks. If so, a result
+    /// folder also has each task's output separately.
     #[serde(default)]
     pub outputs_apart: bool,
     /// Every task in order, also those without a result. Empty for jobs with more than 20,000

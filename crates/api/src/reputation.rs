@@ -20,7 +20,7 @@ pub struct Reputation {
     pub peer: PeerId,
     /// Executions that it claimed, or committed to.
     pub claimed: u64,
-    /// Executions of its that were accepted.
+    /// The number of the peer's executions that were accepted.
     pub accepted: u64,
     /// Its claims that our own execution refuted.
     pub refuted: u32,

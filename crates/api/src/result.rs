@@ -54,10 +54,8 @@ pub const GET_REPORT: Endpoint<(Job, ResultScope), Report> =
 pub const GET_RECEIPTS: Endpoint<Job, Raw> =
     Endpoint::get("/v1/jobs/{id}/receipts", "Download a job's receipts");
 
-pub const MARK_FETCHED: Endpoint<Job, ()> = Endpoint::post(
-    "/v1/jobs/{id}/fetched",
-    "Say that a job's result need not be kept",
-);
+pub const MARK_FETCHED: Endpoint<Job, ()> =
+    Endpoint::post("/v1/jobs/{id}/fetched", "Mark a job's result as fetched");
 
 /// The longest list of one task's files. The list itself has at most 1 MiB; JSON adds keys and may
 /// have to escape every path.

@@ -25,7 +25,7 @@ pub const FORGET_SHARED: Endpoint<Json<ForgetShared>, ()> =
 
 /// Closing the connection cancels the request.
 pub const ASK_SHARED: Endpoint<Json<AskShared>, Lines<AskUpdate, ANSWER_BYTES_MAX>> =
-    Endpoint::post("/v1/shared-models/ask", "Let a shared model answer lines").within(DIAL);
+    Endpoint::post("/v1/shared-models/ask", "Send prompts to a shared model").within(DIAL);
 
 pub const GET_ANSWER_RECEIPT: Endpoint<Query<AnswerOf>, Raw> = Endpoint::get(
     "/v1/shared-models/receipt",
@@ -58,9 +58,9 @@ pub struct SharedModel {
     pub kind: ModelKind,
     /// `None` if another program runs the model. Its answers cannot be checked.
     pub file: Option<Output>,
-    /// The most tokens of a prompt and its answer. 0 if it is not known.
+    /// The context length in tokens. 0 if it is unknown.
     pub context: u32,
-    /// The length of its vectors. 0 if it is not known.
+    /// The length of the model's embeddings. 0 if it is unknown.
     pub dimensions: u32,
     /// Whether the owner has agreed to use it.
     pub is_chosen: bool,
@@ -127,7 +127,7 @@ pub struct AskShared {
     #[serde(default)]
     pub first: u64,
     pub lines: Vec<String>,
-    /// A JSON object with the options that a prompt's line lacks.
+    /// A JSON object with default options for all lines.
     #[serde(default)]
     pub defaults: Option<String>,
     /// Whether the tokens of a single line come as they are written.
@@ -142,7 +142,7 @@ pub struct AskShared {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum AskUpdate {
-    /// The request waits at this place of a queue. With 0, its turn has come.
+    /// The request's position in the queue. 0 means that processing has started.
     Queued { place: u32 },
     /// The line of a token, which nobody has checked yet.
     Token { line: String },
@@ -152,26 +152,26 @@ pub enum AskUpdate {
     Failed { error: Failure },
 }
 
-/// Why an answer can be believed. A later one in this list is stronger.
+/// How an answer was verified, from weakest to strongest.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Assurance {
-    /// Another program has computed it, and nobody can repeat that.
+    /// An external server computed the answer, so it cannot be reproduced.
     Unchecked,
-    /// Its holder has signed it. Anybody with the model can replay its receipt.
+    /// The answering device signed the answer. Anybody with the model can replay the receipt.
     Signed,
-    /// Its holder is in the fleet, or the owner trusts it.
+    /// The answering device is in the fleet, or is trusted.
     Trusted,
-    /// A holder of another owner has computed the same.
+    /// A device of a different owner computed the same answer.
     Checked,
 }
 
-/// What the answers of a shared model rest on.
+/// Who computed and checked the answers of a shared model.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Basis {
-    /// Of several answers, the weakest.
+    /// The weakest assurance among the answers.
     pub assurance: Assurance,
     /// One sentence for people.
     pub summary: String,
@@ -180,7 +180,7 @@ pub struct Basis {
     /// The holders whose answers two others have contradicted.
     pub outvoted: BTreeSet<String>,
     pub answers: u64,
-    /// Those that are neither checked nor trusted.
+    /// The number of answers that are neither checked nor trusted.
     pub unchecked: u64,
     pub cost: Credits,
 }
@@ -191,7 +191,7 @@ pub struct Basis {
 pub struct AnswerOf {
     /// The request's `job`, or its first digits.
     pub job: String,
-    /// From 0.
+    /// The line number, starting at 0.
     pub line: u64,
 }
 
@@ -199,7 +199,7 @@ pub struct AnswerOf {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OwnShare {
     pub name: String,
-    /// Who may ask, in words.
+    /// Who may use the model, as text.
     pub audience: String,
     /// The address of the program that runs the model, unless this daemon does.
     pub server: Option<String>,

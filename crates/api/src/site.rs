@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub const GET_SITES: Endpoint<(), Sites> =
-    Endpoint::get("/v1/sites", "Show the own sites, and the opened ones").within(SUBMIT);
+    Endpoint::get("/v1/sites", "List published and opened sites").within(SUBMIT);
 pub const STAGE_SITE: Endpoint<Json<Vec<Output>>, Vec<Output>> = Endpoint::post(
     "/v1/sites/stage",
-    "Name blobs of a site, and learn which to upload",
+    "Find out which blobs of a site need uploading",
 )
 .within(SUBMIT);
 pub const PUT_SITE_BLOB: Endpoint<Upload, Blob> =
@@ -28,19 +28,25 @@ pub const PUT_SITE_BLOB: Endpoint<Upload, Blob> =
 pub const PUBLISH_SITE: Endpoint<Json<PublishSite>, SiteName> =
     Endpoint::post("/v1/sites", "Publish a site, or update it").within(Duration::MAX);
 pub const LIST_SITE_FILES: Endpoint<Json<SiteName>, SiteFiles> =
-    Endpoint::post("/v1/sites/files", "List the paths of an own site");
+    Endpoint::post("/v1/sites/files", "List the files of a published site");
 pub const CHECK_SITE: Endpoint<Json<SiteName>, ()> =
-    Endpoint::post("/v1/sites/check", "Begin to challenge the edges of a site");
-pub const ROLL_BACK_SITE: Endpoint<Json<SiteName>, ()> =
-    Endpoint::post("/v1/sites/rollback", "Publish the version before").within(Duration::MAX);
+    Endpoint::post("/v1/sites/check", "Start a check of a site's edges");
+pub const ROLL_BACK_SITE: Endpoint<Json<SiteName>, ()> = Endpoint::post(
+    "/v1/sites/rollback",
+    "Roll a site back to its previous version",
+)
+.within(Duration::MAX);
 pub const REMOVE_SITE: Endpoint<Json<SiteName>, ()> =
-    Endpoint::post("/v1/sites/remove", "Take a site off its edges");
-pub const RESTORE_SITE: Endpoint<Json<RestoreSite>, SiteName> =
-    Endpoint::post("/v1/sites/restore", "Bring a site back from its words").within(Duration::MAX);
+    Endpoint::post("/v1/sites/remove", "Unpublish a site");
+pub const RESTORE_SITE: Endpoint<Json<RestoreSite>, SiteName> = Endpoint::post(
+    "/v1/sites/restore",
+    "Restore a site from the site recovery phrase",
+)
+.within(Duration::MAX);
 pub const OPEN_SITE: Endpoint<Json<SiteName>, OpenedSite> =
     Endpoint::post("/v1/sites/open", "Serve any site on loopback, verified").within(DIAL);
 pub const CLOSE_SITE: Endpoint<Json<SiteName>, ()> =
-    Endpoint::post("/v1/sites/close", "Stop serving it there");
+    Endpoint::post("/v1/sites/close", "Stop serving a site on loopback");
 pub const GET_EDGE: Endpoint<(), EdgeStatus> =
     Endpoint::get("/v1/edge", "Show what this device serves in public").within(SUBMIT);
 
@@ -53,7 +59,7 @@ pub struct Sites {
     pub restoring: Option<Transfer>,
 }
 
-/// An own site, as the last visits have found its edges.
+/// A site that this device publishes, with the last known state of its edges.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Site {
     pub label: String,
@@ -62,9 +68,9 @@ pub struct Site {
     /// Whether it is listed only until its edges have heard of its removal.
     pub is_removed: bool,
     pub files: u64,
-    /// What rent is paid for. Each file is rounded up to 4 KiB.
+    /// The billed size in bytes. Each file is rounded up to 4 KiB.
     pub bytes: u64,
-    /// How often it can roll back.
+    /// The number of earlier versions available for a rollback.
     pub earlier: u32,
     pub wanted: u32,
     pub edges: Vec<SiteEdge>,
@@ -75,7 +81,7 @@ pub struct Site {
     #[serde(default)]
     pub notes: Vec<String>,
     pub is_visiting: bool,
-    /// Whether it asks for further edges just now.
+    /// Whether the daemon is looking for more edges.
     pub is_searching: bool,
     /// How much of the site has reached its edges. Absent unless they are fetching it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,11 +93,11 @@ pub struct Site {
 pub struct SiteEdge {
     pub peer: PeerId,
     pub url: String,
-    /// The page there that leads to a reader's nearest edge.
+    /// A URL on this edge that sends readers to their nearest edge.
     pub near_url: String,
     pub state: EdgeState,
     pub reason: Option<String>,
-    /// The bytes that it still fetches.
+    /// The bytes that the edge has yet to download.
     pub left: u64,
     pub prices: Option<EdgePrices>,
 }
@@ -99,10 +105,10 @@ pub struct SiteEdge {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EdgeState {
-    /// No visit with the present version has ended.
+    /// The edge has not been checked since the current version was published.
     Unasked,
     Fetching,
-    /// It has passed a challenge on the present version.
+    /// The edge has passed a check of the current version.
     Serving,
     Failing,
 }
@@ -115,7 +121,7 @@ pub struct SiteFiles {
     pub front: Option<String>,
 }
 
-/// What is absent stays as it was.
+/// A request to publish or update a site. Omitted fields keep their values.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PublishSite {
@@ -126,9 +132,9 @@ pub struct PublishSite {
     pub edges: Option<u8>,
     /// The only peers that may be edges. Empty for any.
     pub chosen: Option<Vec<PeerId>>,
-    /// What a stranger must meet to be hired.
+    /// The requirements for edges that belong to strangers.
     pub require: Option<Requirements>,
-    /// What the edges of the own fleet serve the site at. Empty for none.
+    /// The domains at which the fleet's edges serve the site. Empty for none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domains: Option<Vec<Domain>>,
     /// Drops the hashed files of earlier versions at once. It holds for this publication only.
@@ -155,7 +161,7 @@ pub struct OpenedSite {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct EdgeStatus {
     pub is_on: bool,
-    /// Absent while the port is not open.
+    /// The address on which the edge listens. Absent while the port is closed.
     pub listens: Option<String>,
     pub space: u64,
     pub used: u64,
@@ -172,7 +178,7 @@ pub struct EdgeStatus {
 pub struct EdgeCertificate {
     /// Its domain, or the file of `edge.cert`.
     pub name: String,
-    /// Absent until the authority has issued it.
+    /// When the certificate expires. Absent until it is issued.
     pub expires: Option<UnixTime>,
 }
 
@@ -183,7 +189,7 @@ pub struct HostedSite {
     pub url: String,
     #[serde(default)]
     pub domains: Vec<Domain>,
-    /// Whether its publisher has given this edge a place.
+    /// Whether the site's publisher has hired this edge.
     pub is_hired: bool,
     /// The time of the version that readers get. Absent if they get none.
     pub published: Option<UnixTime>,
@@ -191,7 +197,7 @@ pub struct HostedSite {
     pub bytes: u64,
     pub prices: Option<EdgePrices>,
     pub last_paid: Option<UnixTime>,
-    /// Requests and bytes since the daemon started, by its own account. They move no credit.
+    /// Requests and bytes served since the daemon started. They do not affect payment.
     pub hits: u64,
     pub sent: u64,
 }

@@ -17,12 +17,12 @@ pub const LIST_SNAPSHOTS: Endpoint<(), Vec<Snapshot>> =
 /// order. The files must have been stored with these paths and ETags.
 pub const RECORD_SNAPSHOT: Endpoint<Upload, Snapshot> = Endpoint::post(
     "/v1/storage/snapshots",
-    "Make a snapshot, and thin out the earlier ones",
+    "Create a snapshot, and prune older ones",
 )
 .within(LONG);
 pub const GET_BASELINE: Endpoint<Json<SnapshotSource>, Baseline> = Endpoint::post(
     "/v1/storage/snapshots/baseline",
-    "Get what the next run of a backup starts from",
+    "Get the baseline for the next backup",
 )
 .within(LONG);
 pub const COMPARE_SNAPSHOTS: Endpoint<Json<CompareSnapshots>, Vec<SnapshotDifference>> =
@@ -40,7 +40,7 @@ pub const ACCEPT_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> = Endpoint::post(
 pub const FORGET_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> =
     Endpoint::post("/v1/storage/snapshots/forget", "Delete these snapshots").within(LONG);
 
-/// What one file or folder of one device held in one run.
+/// The state of a file or folder at the time of one backup.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Snapshot {
     pub id: String,
@@ -55,15 +55,15 @@ pub struct Snapshot {
     pub bytes: u64,
     /// The paths that the run could not read.
     pub unread: u64,
-    /// New paths of files, since the snapshot before.
+    /// Files added since the previous snapshot.
     pub added: u64,
-    /// Files with other contents.
+    /// Files whose contents have changed.
     pub replaced: u64,
     /// Files that are gone, and have not moved.
     pub vanished: u64,
     /// The retention of its run, such as `daily=14,monthly=12`.
     pub keep: String,
-    /// What the next run has found, if that keeps this snapshot until the owner answers.
+    /// The large change that the next backup found. While this is set, the snapshot is not pruned.
     pub hold: Option<String>,
     /// Whether it is only on this device so far.
     pub is_pending: bool,
@@ -122,14 +122,14 @@ pub struct CompareSnapshots {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct GetArchive {
     pub snapshot: String,
-    /// `/` and the path of the folder.
+    /// The folder's path, with a leading `/`.
     pub path: String,
     /// How many unread or lost paths the archive may lack. With more, the request fails.
     #[serde(default)]
     pub missing: u64,
 }
 
-/// A path that two snapshots have differently. A folder's time does not count.
+/// A path that differs between two snapshots. Modification times of folders are ignored.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotDifference {
     pub path: String,
@@ -143,7 +143,7 @@ pub struct SnapshotDifference {
 pub enum SnapshotChange {
     Added,
     Removed,
-    /// It has other contents.
+    /// The contents differ.
     Changed,
     /// Only its time or its mode differs.
     Metadata,

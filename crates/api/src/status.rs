@@ -120,7 +120,7 @@ pub struct Reach {
     pub is_tested: bool,
     /// Set if no member of its closed mesh is connected, or fewer than two can be dialled.
     pub warning: Option<crate::Finding>,
-    /// The addresses that they are told, the most useful first, each with `/p2p/…`.
+    /// The addresses announced to other peers, the most useful first, each with `/p2p/…`.
     pub advertised: Vec<String>,
     /// The relays through which some of these addresses lead.
     pub relays: Vec<PeerId>,
@@ -160,10 +160,10 @@ pub struct Work {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Storage {
     pub used: u64,
-    /// The part that cannot make room for anything else, because somebody needs it.
+    /// The bytes that are in use, and cannot be evicted.
     pub needed: u64,
     pub quota: u64,
-    /// The jobs that keep most of it, the largest first; at most five.
+    /// Up to five jobs that use the most space, the largest first.
     pub jobs: Vec<JobSpace>,
 }
 

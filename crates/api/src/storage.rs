@@ -22,18 +22,23 @@ pub const BATCH_BYTES_MAX: u64 = 8 << 20;
 
 pub const GET_STORAGE: Endpoint<(), Lockers> =
     Endpoint::get("/v1/storage", "Show the health of the storage").within(LONG);
-pub const INIT_STORAGE: Endpoint<Json<InitStorage>, NewStorage> =
-    Endpoint::post("/v1/storage/init", "Begin a storage, and get its words");
-pub const RESTORE_STORAGE: Endpoint<Json<RestoreStorage>, ()> =
-    Endpoint::post("/v1/storage/restore", "Bring a storage back from its words").within(LONG);
+pub const INIT_STORAGE: Endpoint<Json<InitStorage>, NewStorage> = Endpoint::post(
+    "/v1/storage/init",
+    "Create a storage, and get its recovery phrase",
+);
+pub const RESTORE_STORAGE: Endpoint<Json<RestoreStorage>, ()> = Endpoint::post(
+    "/v1/storage/restore",
+    "Restore a storage from its recovery phrase",
+)
+.within(LONG);
 pub const ARRANGE_STORAGE: Endpoint<Json<ArrangeStorage>, ()> = Endpoint::post(
     "/v1/storage/arrange",
-    "Name the custodian, or chosen keepers",
+    "Set the custodian or the preferred keepers",
 )
 .within(LONG);
 /// It answers when repairs have ended too, with the keepers that had lost data.
 pub const CHECK_STORAGE: Endpoint<Json<CheckStorage>, Vec<PeerId>> =
-    Endpoint::post("/v1/storage/check", "Visit all keepers now").within(LONG);
+    Endpoint::post("/v1/storage/check", "Check all keepers now").within(LONG);
 pub const SYNC_STORAGE: Endpoint<(), Lines<SyncUpdate, LINE_BYTES_MAX>> = Endpoint::post(
     "/v1/storage/sync",
     "Wait until the keepers have all that is stored",
@@ -43,7 +48,7 @@ pub const SURVEY_STORAGE: Endpoint<(), ()> =
     Endpoint::post("/v1/storage/survey", "Ask the keepers now what they hold").within(LONG);
 pub const GET_STORAGE_TRANSFERS: Endpoint<(), StorageTransfers> = Endpoint::get(
     "/v1/storage/transfers",
-    "Show what moves to and from the keepers",
+    "Show the progress of uploads and downloads",
 )
 .within(LONG);
 pub const LIST_STORED: Endpoint<Json<ListStored>, Vec<StoredFile>> =
@@ -68,7 +73,7 @@ pub const GET_STORED_PARTS: Endpoint<Query<PutStored>, Vec<String>> = Endpoint::
 /// It answers with the number of paths.
 pub const CANCEL_STORED: Endpoint<(), u64> = Endpoint::post(
     "/v1/storage/cancel",
-    "Take back changes that no keeper has yet",
+    "Discard changes that are not uploaded yet",
 )
 .within(LONG);
 pub const GET_STORED: Endpoint<Query<GetStored>, Raw> =
@@ -105,9 +110,9 @@ pub const CLOSE_S3: Endpoint<(), ()> =
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StorageRetention {
-    /// At least 7. After a shorter choice, the one before applies for another week.
+    /// The retention in days, at least 7. A reduction takes effect after a week.
     pub days: u32,
-    /// In an answer: a listing of an earlier time may lack files.
+    /// Only in responses: listings for times before this one may be incomplete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_since: Option<UnixTime>,
 }
@@ -116,11 +121,11 @@ pub struct StorageRetention {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Lockers {
     pub own: Option<Locker>,
-    /// Those of other members, whose custodian this device is. It cannot see their files.
+    /// The storages of other fleet members that this device maintains. It cannot read their files.
     pub in_custody: Vec<Locker>,
 }
 
-/// The files under one set of words, as the last visits have found their keepers.
+/// One storage: the files that a recovery phrase opens, and the last known state of their keepers.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Locker {
     pub id: LockerId,
@@ -132,9 +137,9 @@ pub struct Locker {
     pub bytes: u64,
     /// The time of the newest change.
     pub changed: Option<UnixTime>,
-    /// What is on this disk and not safe at the keepers yet.
+    /// The bytes that are waiting to be uploaded and confirmed.
     pub waiting_bytes: u64,
-    /// The bytes of further files that the present keepers take. Absent until they have answered.
+    /// The free space at the current keepers, in bytes of files. Absent until they have answered.
     pub room: Option<u64>,
     /// The files with bytes that are lost or damaged at the keepers.
     #[serde(default)]
@@ -142,7 +147,7 @@ pub struct Locker {
     /// Absent until there are keepers.
     pub health: Option<LockerHealth>,
     pub keepers: Vec<Keeper>,
-    /// What waits or is at risk, the most urgent first.
+    /// Delays and risks, the most urgent first.
     pub findings: Vec<Finding>,
 }
 
@@ -153,20 +158,20 @@ pub struct LockerHealth {
     /// The keepers that answer, and have all their shards.
     pub whole: u32,
     pub needed: u32,
-    /// Until when enough of them keep the data if nobody pays any more. Absent without an end.
+    /// How long the data stays recoverable without further payment. Absent if there is no limit.
     pub kept_until: Option<UnixTime>,
     /// The time of the oldest answer on which `whole` rests.
     pub confirmed: Option<UnixTime>,
 }
 
-/// A peer that holds shards of a locker.
+/// A peer that stores erasure-coded shards of a storage.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Keeper {
     pub peer: PeerId,
     pub state: KeeperState,
-    /// Why the last visit has failed.
+    /// Why the last check of the keeper failed.
     pub reason: Option<String>,
-    /// When it last said what it holds, since the daemon started.
+    /// When the keeper last confirmed its shards, since the daemon started.
     pub confirmed: Option<UnixTime>,
     pub held: u64,
     pub lacking: u64,
@@ -175,18 +180,18 @@ pub struct Keeper {
     pub price: u64,
 }
 
-/// What the last visit to a keeper has found.
+/// The result of the last check of a keeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeeperState {
-    /// It has not answered yet: since the daemon started, or since it was last asked.
+    /// The keeper has not yet answered the latest request, or has not been asked.
     Unasked,
     Whole,
-    /// It lacks shards, and gets them from the custodian.
+    /// The keeper lacks shards, and the custodian is sending them.
     Behind,
-    /// It does not answer, or refuses.
+    /// The keeper does not answer, or refuses requests.
     Silent,
-    /// It has failed a challenge.
+    /// The keeper failed to prove that it has the data.
     Damaged,
     Leaving,
 }
@@ -194,13 +199,13 @@ pub enum KeeperState {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct InitStorage {
-    /// Keepers that come before all others.
+    /// The preferred keepers.
     pub chosen: Vec<PeerId>,
 }
 
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub struct NewStorage {
-    /// No request gives them a second time.
+    /// The storage recovery phrase: twelve words. The API returns it only once.
     pub words: String,
 }
 
@@ -215,7 +220,7 @@ pub struct RestoreStorage {
     pub read_only: bool,
 }
 
-/// What is absent stays as it is.
+/// A request to change the custodian or the preferred keepers. Omitted fields keep their values.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ArrangeStorage {
@@ -238,13 +243,13 @@ pub struct CheckStorage {
 /// The traffic with the keepers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StorageTransfers {
-    /// In bytes of files, each of which goes to several keepers.
+    /// The progress of the upload, in bytes of files before redundancy.
     pub upload: Transfer,
-    /// What reaches the keepers, for all of them and for repairs together.
+    /// The total upload rate to all keepers, including repairs.
     pub sent_bytes_per_s: u64,
     /// All reads since the daemon started, without a total.
     pub download: Transfer,
-    /// Rises whenever unsent changes are taken back.
+    /// A counter that increases whenever pending uploads are cancelled.
     pub cancellations: u64,
     /// The keepers that this device cannot reach, although it is online.
     #[serde(default)]
@@ -276,15 +281,15 @@ pub struct SyncUpdate {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ListStored {
-    /// How all listed paths begin, such as `photos/`.
+    /// Lists only paths with this prefix, such as `photos/`.
     pub prefix: String,
     /// The last path of the page before. A page has at most 2,000 rows.
     pub after: String,
-    /// Whether to list what is in further folders, instead of their names.
+    /// Whether to list subfolders recursively.
     pub recursive: bool,
     /// Lists up to 2,000 versions of each path instead, also removed ones. A page ends with a path.
     pub versions: bool,
-    /// A time within the retention. The default is the present.
+    /// Lists the state at this time, which must be within the retention period. The default is now.
     pub at: Option<UnixTime>,
     /// The id of a snapshot whose files to list instead.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -320,9 +325,9 @@ pub struct StoredFile {
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct PutStored {
-    /// `/` and the path.
+    /// The file's path, with a leading `/`.
     pub path: String,
-    /// That of the whole file.
+    /// The length of the whole file in bytes.
     pub len: u64,
     /// Where the body begins in the file.
     #[serde(default)]
@@ -330,7 +335,7 @@ pub struct PutStored {
     pub mode: Option<u32>,
     /// Seconds since 1970, a colon, and nanoseconds.
     pub modified: Option<String>,
-    /// For a folder to remember: its absolute path on this machine.
+    /// The absolute local path to record as a folder's source.
     pub source: Option<String>,
     /// Keeps the file for the next snapshot, and leaves the stored one as it is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -339,11 +344,11 @@ pub struct PutStored {
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct GetStored {
-    /// `/` and the path.
+    /// The file's path, with a leading `/`.
     pub path: String,
     #[serde(default)]
     pub offset: u64,
-    /// With the time at which a file was stored, this reads that very version.
+    /// Reads the version that was current at this time.
     pub at: Option<UnixTime>,
     /// The id of a snapshot from which to read it instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -354,7 +359,7 @@ pub struct GetStored {
 #[serde(deny_unknown_fields)]
 pub struct ReadStored {
     pub files: Vec<GetStored>,
-    /// Where the answer begins in the joined bytes.
+    /// The byte offset in the concatenated files at which the response starts.
     #[serde(default)]
     pub offset: u64,
 }
@@ -379,7 +384,7 @@ pub struct ExportedBlock {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OpenS3 {
-    /// The default is the one that it had, or else the first free one from 9555 on.
+    /// The port. The default is the previous one, or else the first free one from 9555.
     pub port: Option<u16>,
 }
 

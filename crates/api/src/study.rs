@@ -17,8 +17,11 @@ use std::time::Duration;
 pub const GET_STUDIES: Endpoint<(), Studies> =
     Endpoint::get("/v1/studies", "Show studies, and the budgets of data").within(SUBMIT);
 /// The rounds go on without the caller.
-pub const RUN_STUDY: Endpoint<Json<StudyId>, ()> =
-    Endpoint::post("/v1/studies/run", "Begin the rounds of an own study").within(SUBMIT);
+pub const RUN_STUDY: Endpoint<Json<StudyId>, ()> = Endpoint::post(
+    "/v1/studies/run",
+    "Start a study that this device has created",
+)
+.within(SUBMIT);
 pub const FETCH_TERMS: Endpoint<Json<FetchTerms>, Raw> =
     Endpoint::post("/v1/studies/terms", "Fetch the terms of an invitation").within(Duration::MAX);
 
@@ -53,12 +56,12 @@ pub struct OwnStudy {
     pub about: String,
     pub invitation: String,
     pub state: StudyState,
-    /// What it is doing, for people.
+    /// The study's current activity, as text.
     pub text: String,
     /// The holders that wait for a round, or work on one.
     pub holders: Vec<PeerId>,
     pub rounds: u32,
-    /// Both directions together. Absent unless a round is under way.
+    /// The bytes sent and received in the current round. Absent between rounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<Transfer>,
     pub trouble: Option<String>,
@@ -72,13 +75,13 @@ pub struct JoinedStudy {
     pub researcher: PeerId,
     pub data: String,
     pub state: StudyState,
-    /// What this device is doing for it, for people.
+    /// This device's current activity in the study, as text.
     pub text: String,
     pub answers: u32,
-    /// Both directions together. Absent unless a round is under way.
+    /// The bytes sent and received in the current round. Absent between rounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<Transfer>,
-    /// The researcher is not told.
+    /// A local problem with the study. It is not reported to the researcher.
     pub trouble: Option<String>,
 }
 
@@ -88,11 +91,11 @@ pub struct DataSet {
     pub path: String,
     /// The column that names a person. Without one, each row is protected by itself.
     pub person: Option<String>,
-    /// As ε. Absent if there is no limit.
+    /// The privacy budget, as ε. Absent if there is no limit.
     pub budget: Option<f64>,
-    /// As ε. Absent after an answer without noise.
+    /// The spent privacy budget, as ε. Absent after an answer without noise.
     pub spent: Option<f64>,
-    /// The same as ρ.
+    /// The spent privacy budget, as ρ of zero-concentrated differential privacy.
     pub spent_rho: Option<Rho>,
     /// More may have been spent, because the journal was lost or has come from a backup.
     #[serde(default)]
@@ -104,16 +107,16 @@ pub struct DataSet {
     pub log: Vec<DataUse>,
 }
 
-/// All that has left for one study.
+/// The answers that this device has sent to one study.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct DataUse {
     pub study: StudyId,
     pub name: String,
     pub researcher: PeerId,
-    /// Each is a sum of this many `numbers`.
+    /// The number of answers. Each is a vector of sums, whose length is `numbers`.
     pub answers: u32,
     pub numbers: usize,
-    /// Absent without noise.
+    /// The privacy cost of these answers, as ε. Absent if the study adds no noise.
     pub epsilon: Option<f64>,
     pub last: UnixTime,
 }

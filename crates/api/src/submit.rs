@@ -111,7 +111,7 @@ pub struct SubmitJob {
     /// replicas, a target other than the default, and a checking program imply this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub check_trusted: bool,
-    /// What a stranger must meet to be hired.
+    /// The requirements for workers that belong to strangers.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub require: Requirements,
     /// How long the job may take, in milliseconds. It then ends with the results that are final. By

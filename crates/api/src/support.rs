@@ -34,11 +34,11 @@ impl Parameter for ProjectPath {
     }
 }
 
-/// What this device is to give, and what was given in both directions.
+/// The supported projects, and the gifts made and received.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Support {
     pub projects: Vec<Project>,
-    /// Why some of them get nothing.
+    /// Why some projects get no work from this device.
     pub findings: Vec<Finding>,
     pub gifts: Gifts,
 }
@@ -48,8 +48,8 @@ pub struct Support {
 #[serde(deny_unknown_fields)]
 pub struct Project {
     pub project: PeerId,
-    /// In percent of the time that own jobs and the fleet leave. All shares together are at most
-    /// 100. In a request, 0 ends the support.
+    /// The project's share, in percent of the time left after local and fleet jobs. All shares add
+    /// up to at most 100. In a request, 0 ends the support.
     pub share: u8,
     /// Whether its tasks may take longer than `provide.max_task_time`.
     #[serde(default)]
@@ -59,9 +59,9 @@ pub struct Project {
 /// All gifts since the accounts began, the largest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Gifts {
-    /// By this device, also to projects that it no longer supports.
+    /// Gifts from this device, including those to projects that it no longer supports.
     pub given: Vec<Gift>,
-    /// To this device.
+    /// Gifts to this device.
     pub received: Vec<Gift>,
 }
 
@@ -71,6 +71,6 @@ pub struct Gift {
     pub peer: PeerId,
     /// The processor time of the tasks. The project has only the giver's word for it.
     pub core_hours: f64,
-    /// The debt that it has cancelled. It is never more than the project's receipts say.
+    /// The debt that the gift has cancelled. It never exceeds the project's receipts.
     pub amount: Credits,
 }

@@ -24,7 +24,7 @@ pub const RERUN_JOB: Endpoint<(Job, Json<RerunJob>), Submitted> = Endpoint::post
 /// Empty if the client that submitted the job has named none.
 pub const LIST_ORIGINS: Endpoint<Job, Vec<Origin>> = Endpoint::get(
     "/v1/jobs/{id}/origins",
-    "List where the owner has a job's program and files",
+    "List the local paths of a job's program and files",
 );
 
 /// The input of a request for one task: its job, and its value of `{index}`.

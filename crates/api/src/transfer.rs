@@ -9,9 +9,9 @@ pub struct Transfer {
     pub bytes_done: u64,
     /// 0 if it is not known.
     pub bytes_total: u64,
-    /// Mostly over the last ten seconds.
+    /// The transfer rate, weighted towards the last ten seconds.
     pub bytes_per_s: u64,
-    /// At that rate. Null while nothing moves.
+    /// The estimated remaining time in milliseconds. Null while the transfer is stalled.
     pub left_ms: Option<u64>,
     pub wait: Option<Wait>,
 }
@@ -29,7 +29,7 @@ pub enum Wait {
     RelayLimit,
     /// The owner's limit on bandwidth.
     OwnLimit,
-    /// This device's line is full.
+    /// This device's internet connection is saturated.
     OwnLine,
     /// The other peer does not answer.
     SilentPeer,

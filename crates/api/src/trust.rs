@@ -46,7 +46,7 @@ pub struct Borrower {
     pub is_connected: bool,
     /// `None` if the loan has ended.
     pub loan: Option<LoanTerms>,
-    /// The time that its tasks have had here, all cores together.
+    /// The core-seconds that the borrower's tasks have used on this device.
     pub lent_seconds: u64,
 }
 
@@ -68,12 +68,12 @@ pub struct Lender {
     pub is_connected: bool,
     /// Only a trusted lender gets tasks.
     pub is_trusted: bool,
-    /// 0 unless it is connected, still lends, and may work now.
+    /// The cores that the lender offers. 0 if it is disconnected or paused, or has ended the loan.
     pub cores: u16,
-    /// For all tasks together, in bytes.
+    /// The memory for all tasks together, in bytes.
     pub memory: u64,
     pub labels: BTreeSet<String>,
-    /// The time that it has given to this device by its own account, all cores together.
+    /// The core-seconds that the lender reports having given to this device.
     pub lent_seconds: u64,
 }
 
@@ -82,7 +82,7 @@ pub struct Lender {
 pub struct Unchecked {
     pub peer: PeerId,
     pub name: String,
-    /// Includes those of the job's reduction.
+    /// The number of unchecked results, including those of the reduce step.
     pub results: u64,
     /// Whether the device has since lost the owner's trust by a wrong result.
     pub is_suspended: bool,

@@ -71,7 +71,8 @@ pub struct Cost {
     pub all_per_result: f64,
     /// Results drawn for an audit.
     pub audits: u64,
-    /// Those of them that the checking program has confirmed, without a second run of the task.
+    /// The number of audited results that the checking program confirmed without rerunning the
+    /// task.
     #[serde(default)]
     pub checks: u64,
     /// Audit windows that became final.
@@ -82,7 +83,7 @@ pub struct Cost {
     pub refuted: u32,
     /// Workers that delivered at least one result.
     pub workers: u32,
-    /// The share of those workers that had a claim refuted.
+    /// The fraction of `workers` that had a claim refuted.
     pub saboteurs_seen: f64,
     /// Whether the daemon restarted during the job. If so, these numbers count from the restart.
     pub since_restart: bool,

@@ -52,19 +52,20 @@ pub struct ServiceTurnover {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Account {
     pub peer: PeerId,
-    /// What it owes us. Mutual debts are offset, so this or `owed_by_us` is zero.
+    /// The amount that the peer owes this device. Mutual debts are offset, so this or `owed_by_us`
+    /// is zero.
     pub owes_us: Credits,
-    /// What we owe it.
+    /// The amount that this device owes the peer.
     pub owed_by_us: Credits,
-    /// The value of all work that it has ever done for us.
+    /// The total value of the work that the peer has done for this device.
     pub done_for_us: Credits,
-    /// The value of all work that we have ever done for it.
+    /// The total value of the work that this device has done for the peer.
     pub done_by_us: Credits,
     /// The part of its debts that was settled outside the mesh.
     pub settled: Credits,
-    /// What it will owe us for work in progress.
+    /// The amount that the peer will owe for work in progress.
     pub reserved_by_us: Credits,
-    /// What we will owe it for work in progress.
+    /// The amount that this device will owe for work in progress.
     pub reserved_for_it: Credits,
 }
 

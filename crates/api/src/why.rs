@@ -35,7 +35,7 @@ pub const PING: Endpoint<Json<Ping>, Pong> = Endpoint::post(
 /// One reason, with what to do about it. specs/reasons.md lists all of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
-    /// For programs, such as `on_battery`.
+    /// A machine-readable reason code, such as `on_battery`.
     pub code: String,
     /// One sentence for people.
     pub text: String,
@@ -76,7 +76,7 @@ pub struct Cause {
 /// What a job waits for, and what its neighbours say about it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
-    /// How the job stands, as in its summary.
+    /// The job's status message, as in its summary.
     pub message: String,
     /// `None` if somebody works on the job, or if it has ended.
     pub waits_for: Option<Finding>,

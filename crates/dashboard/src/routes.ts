@@ -10,6 +10,7 @@ import { Device } from "./pages/Device";
 import { Earnings } from "./pages/Earnings";
 import { Edge } from "./pages/Edge";
 import { Files } from "./pages/Files";
+import { Grants } from "./pages/Grants";
 import { Investing } from "./pages/Investing";
 import { Jobs } from "./pages/Jobs";
 import { Keeping } from "./pages/Keeping";
@@ -110,6 +111,8 @@ const COMPUTING: Route[] = [
   { path: "trust", title: "Trust", View: Trust },
 ];
 
+const GRANTS: Route = { path: "grants", title: "Grants", View: Grants };
+
 const CHAIN: Route[] = [
   { path: "wallet", title: "Wallet", View: Wallet },
   { path: "investing", title: "Investing", View: Investing },
@@ -130,7 +133,7 @@ export interface Routes {
 /** Sorts the pages, and does so again whenever the person goes to another `path`. */
 export function useRoutes(path: string | undefined, hasChain: boolean): Routes {
   const inUse = usePoll(servicesInUse, SERVICES_EVERY_MS, [path]).data ?? [];
-  const listed = [...MAIN, ...inUse, ...COMPUTING, ...(hasChain ? CHAIN : [])];
+  const listed = [...MAIN, ...inUse, ...COMPUTING, GRANTS, ...(hasChain ? CHAIN : [])];
   return {
     tabs: listed.slice(0, TABS_MAX),
     others: listed.slice(TABS_MAX),

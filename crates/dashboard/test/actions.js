@@ -214,7 +214,7 @@ for (const width of [390, 1280]) {
   act("a storage begins, takes a file, and gets a tab", async () => {
     await visit("Files");
     await button("Begin a storage").click();
-    const words = card("Your twelve words").getByRole("listitem");
+    const words = card("Your storage recovery phrase").getByRole("listitem");
     await words.last().or(page.getByRole("alert")).waitFor();
     assert.equal((await words.allInnerTexts()).join(" "), await founder.cli("storage", "words"));
     await review("words");

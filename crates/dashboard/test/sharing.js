@@ -135,3 +135,14 @@ step("the holder sees its shares and its pay, and its own models need no search"
   await see("Asking other devices");
   await see("Only this device", readers);
 });
+
+step("a grant is listed until the command beside it has run", async () => {
+  await ana.cli("trust", ben.name, "--yes");
+  await visit("Grants");
+  await see(`${ben.name} may deliver results`, card("Computing"));
+  await inspect(page, "grants");
+  const grant = card("Models").getByRole("listitem").filter({ hasText: "your model big" });
+  const command = await grant.locator("code").textContent();
+  await ana.cli(...command.split(" ").slice(1));
+  await grant.waitFor({ state: "detached" });
+});

@@ -9,6 +9,7 @@ mod documents;
 mod files;
 mod fleet;
 mod follower;
+mod grants;
 mod handover;
 mod invite;
 mod jobs;
@@ -56,6 +57,7 @@ pub fn api(server: ControlServer, services: &Services) -> Api {
     blobs::register(&mut api, server);
     config::register(&mut api, server);
     fleet::register(&mut api, server);
+    grants::register(&mut api, server);
     jobs::register(&mut api, server);
     mesh::register(&mut api, server);
     models::register(&mut api, server);

@@ -9,6 +9,7 @@
 //! | `settings.rs` | its tables in `config.toml`; `home` reads them, so they import nothing of this crate |
 //! | `host.rs` | what the service's crate needs of the daemon |
 //! | `handlers.rs` | the owner's requests |
+//! | `grants.rs` | what the owner lets others do, and the commands that revoke it |
 //! | `views.rs` | what the owner is shown, and the service's health |
 //!
 //! Its reason codes are in [`pocketmesh_api::reason`], because clients need them too.
@@ -40,7 +41,7 @@ use crate::{
 };
 use chain::Plugin;
 use context::Context;
-use contract::{Activity, Declaration, Health, Rules, Service, StreamLimits};
+use contract::{Activity, Declaration, Grants, Health, Rules, Service, StreamLimits};
 use futures::{FutureExt, future::BoxFuture};
 use inbox::Inbox;
 use list::Running;
@@ -224,6 +225,20 @@ impl Services {
                 }
             }
             Ok(problems)
+        };
+        gather.boxed()
+    }
+
+    /// The grants of all services. The future must run outside the event loop.
+    pub fn grants(&self, peer: &Peer, config: &Config) -> Grants {
+        let lists =
+            ServiceKind::ALL.map(|kind| (kind, self.running.get(kind).grants(peer, config)));
+        let gather = async move {
+            let mut all = Vec::new();
+            for (kind, grants) in lists {
+                all.extend(grants.await?.into_iter().map(|it| it.of(kind.name())));
+            }
+            Ok(all)
         };
         gather.boxed()
     }

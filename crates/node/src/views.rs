@@ -4,6 +4,7 @@ pub mod detail;
 pub mod earnings;
 pub mod estimate;
 pub mod event_log;
+pub mod grants;
 pub mod job_transfer;
 pub mod members;
 mod needs;

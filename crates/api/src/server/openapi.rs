@@ -82,6 +82,26 @@ impl Operation<'_> {
     }
 }
 
+/// Descriptions come from doc comments, whose links and `None` mean nothing to a reader of JSON.
+fn without_rust(schema: &mut Schema) {
+    let Some(Value::String(text)) = schema.get_mut("description") else {
+        return;
+    };
+    let mut plain = String::new();
+    let mut rest = text.as_str();
+    while let Some((before, link)) = rest.split_once('[')
+        && let Some((label, after)) = link.split_once(']')
+        && let Some((_, after)) = after.strip_prefix('(').and_then(|it| it.split_once(')'))
+    {
+        plain.extend([before, label]);
+        rest = after;
+    }
+    *text = (plain + rest)
+        .replace("`None`", "`null`")
+        .replace("[`", "`")
+        .replace("`]", "`");
+}
+
 /// Stands for raw bytes in the document.
 #[derive(JsonSchema)]
 #[schemars(inline, with = "String", description = "Raw bytes.", extend("format" = "binary"))]
@@ -96,7 +116,8 @@ struct Schemas {
 
 impl Schemas {
     fn new() -> Self {
-        let mut settings = SchemaSettings::draft2020_12();
+        let mut settings =
+            SchemaSettings::draft2020_12().with_transform(RecursiveTransform(without_rust));
         settings.definitions_path = "/components/schemas".into();
         Self {
             requests: settings

@@ -10,6 +10,7 @@ const PATHS = {
   market: "M4 8h15l-4-4M20 16H5l4 4",
   credit: "M4 4v16h16M8 15l4-5 3 3 5-6",
   trust: "M12 3l7 3v6q0 6-7 9-7-3-7-9V6zM9 12l2 2 4-4",
+  grants: `${ring(7.5, 12, 3.5)}M11 12h9v4M16 12v3`,
   submit: "M12 15V4M8 8l4-4 4 4M5 15v5h14v-5",
   chat: "M6 4h12q2 0 2 2v8q0 2-2 2H9l-5 4V6q0-2 2-2z",
   files: "M4 5h6l2 3h8v11H4z",

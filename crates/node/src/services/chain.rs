@@ -6,16 +6,18 @@
 pub(crate) mod entries;
 mod handlers;
 
-use super::{Activity, Context, Declaration, Health, Request, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, services::View};
+use super::{
+    Activity, Context, Declaration, Grants, Health, Request, Rules, Service, StreamLimits,
+};
+use crate::{admission::Admitted, answers::on_disk, home::Config, services::View};
 use futures::{
     AsyncReadExt, AsyncWriteExt, FutureExt,
     future::{self, BoxFuture},
 };
-use pocketmesh_api::{Answer, Api, chain::ChainStatus, reason};
+use pocketmesh_api::{Answer, Api, Grant, chain::ChainStatus, reason};
 use pocketmesh_io::spawn;
 use pocketmesh_ledger::driver::{Backing, Dealings};
-use pocketmesh_protocol::Input;
+use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::PeerId;
 use serde_json::Value;
 use std::{
@@ -45,6 +47,8 @@ pub trait Plugin: Send + Sync {
     fn on_message(&self, from: PeerId, bytes: Vec<u8>);
     /// `None` if this peer has joined no chain. This must not block.
     fn status(&self) -> Option<ChainStatus>;
+    /// The peers whose vouchers this one cashes as their tower. It may block.
+    fn watched(&self) -> Vec<PeerId>;
     /// Answers [`GET_CHAIN_VIEW`](pocketmesh_api::chain::GET_CHAIN_VIEW). It may block.
     fn view(&self, name: &str) -> Answer<Option<Value>>;
     /// Answers [`ACT_ON_CHAIN`](pocketmesh_api::chain::ACT_ON_CHAIN). It may block.
@@ -161,5 +165,15 @@ impl Service for Chain {
                 .push(reason::chain::SETTLEMENT_HELD.saying(text));
         }
         future::ok(health).boxed()
+    }
+
+    fn grants(&self, _: &Peer, _: &Config) -> Grants {
+        let plugin = self.plugin.clone();
+        let read = move || {
+            let peers = plugin.map(|it| it.watched()).unwrap_or_default();
+            let may = "have their vouchers cashed at your cost";
+            Vec::from_iter(Grant::to_peers(&peers, may, "chain watch-for --none"))
+        };
+        on_disk(read).boxed()
     }
 }

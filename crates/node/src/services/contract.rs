@@ -7,7 +7,7 @@ use crate::{
     home::{Config, layout::Entry},
 };
 use futures::future::BoxFuture;
-use pocketmesh_api::{Answer, Api, Finding, Reason, earnings::Engagement};
+use pocketmesh_api::{Answer, Api, Finding, Grant, Reason, earnings::Engagement};
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::PeerId;
 
@@ -36,7 +36,13 @@ pub trait Service: Send + Sync {
 
     /// What the owner has to look after. Every `status` waits for it, so it asks no other peer.
     fn health(&self) -> BoxFuture<'static, Answer<Health>>;
+
+    /// All that the owner lets others do through this service, even while a rule suspends it.
+    fn grants(&self, peer: &Peer, config: &Config) -> Grants;
 }
+
+/// The answer of [`Service::grants`]. It may read the disk, and asks no other peer.
+pub type Grants = BoxFuture<'static, Answer<Vec<Grant>>>;
 
 /// The name, the files, the reasons and the streams of a service.
 #[derive(Clone, Copy)]

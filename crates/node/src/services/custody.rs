@@ -4,8 +4,8 @@
 pub mod entries;
 mod guest;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::no_member, transfer};
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::no_member, home::Config, transfer};
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
@@ -14,7 +14,7 @@ use guest::Custodian;
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Local, RunJob, Start, endpoint::Items, run::RunLine, server::Tunnel,
 };
-use pocketmesh_protocol::Input;
+use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::{JobId, PeerId};
 use std::{
     io,
@@ -106,6 +106,11 @@ impl Service for Custody {
     fn health(&self) -> BoxFuture<'static, Answer<Health>> {
         // Its jobs report as all others do, and its files are checked as entries.
         future::ok(Health::default()).boxed()
+    }
+
+    fn grants(&self, _: &Peer, _: &Config) -> Grants {
+        // It serves exactly the members of the fleet, whose grants include it.
+        future::ok(Vec::new()).boxed()
     }
 }
 

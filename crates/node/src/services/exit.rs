@@ -2,14 +2,18 @@
 //! bills and pays them. specs/protocol/exit.md.
 
 pub mod entries;
+mod grants;
 mod handlers;
 mod host;
 mod proxies;
 pub mod settings;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::on_disk, clock::wall};
-use futures::{FutureExt, future::BoxFuture};
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::on_disk, clock::wall, home::Config};
+use futures::{
+    FutureExt,
+    future::{self, BoxFuture},
+};
 use host::Host;
 use pocketmesh_api::{Answer, Api, earnings::Engagement, exit::ExitStatus, reason};
 use pocketmesh_exit::{Consent, Exit, Policy, log};
@@ -148,5 +152,9 @@ impl Service for Exits {
             health
         };
         on_disk(check).boxed()
+    }
+
+    fn grants(&self, _: &Peer, _: &Config) -> Grants {
+        future::ok(grants::all(&self.status(), &self.proxies.list())).boxed()
     }
 }

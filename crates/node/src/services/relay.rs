@@ -4,13 +4,19 @@
 
 pub mod entries;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, clock::wall, device::connects_members, home::Config};
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{
+    admission::Admitted,
+    clock::wall,
+    device::connects_members,
+    home::Config,
+    views::grants::{admitted, audience},
+};
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
-use pocketmesh_api::{Answer, Api, Finding, reason};
+use pocketmesh_api::{Answer, Api, Finding, Grant, reason};
 use pocketmesh_io::{OnDamage, StateFile, atomic_file};
 use pocketmesh_network::{Event, Handle, ReachedLimit, RelayDay, RelayLimits};
 use pocketmesh_protocol::{
@@ -212,5 +218,17 @@ impl Service for Relay {
             .warnings
             .extend(limits.iter().map(|limit| finding_of(limit, me)));
         future::ok(health).boxed()
+    }
+
+    fn grants(&self, peer: &Peer, config: &Config) -> Grants {
+        let who = if connects_members(peer, config) {
+            admitted(peer, config)
+        } else {
+            audience(peer, config)
+        };
+        let limit = config.provide.relay_per_day;
+        let may = format!("relay traffic through this device, up to {limit} a day in total");
+        let grant = Grant::new(who, may, "config set provide.relay false");
+        future::ok(Vec::from_iter(config.provide.relay.then_some(grant))).boxed()
     }
 }

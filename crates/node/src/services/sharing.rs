@@ -1,16 +1,17 @@
 //! Shared models: puts `pocketmesh-sharing` under the owner's rules. specs/protocol/sharing.md.
 
 pub mod entries;
+mod grants;
 mod handlers;
 mod host;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::on_disk, compute::direct::DirectRunner};
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::on_disk, compute::direct::DirectRunner, home::Config};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_device::Reason;
-use pocketmesh_protocol::Input;
+use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_sharing::{Asker, Holder, Permission, Policy, Shares};
 use pocketmesh_types::Service as Metered;
 use std::{path::Path, sync::Arc};
@@ -142,5 +143,9 @@ impl Service for Sharing {
             Ok(health)
         };
         check.boxed()
+    }
+
+    fn grants(&self, _: &Peer, _: &Config) -> Grants {
+        grants::all(Arc::clone(&self.sides)).boxed()
     }
 }

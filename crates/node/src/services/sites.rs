@@ -3,18 +3,25 @@
 
 mod certificates;
 pub mod entries;
+mod grants;
 mod handlers;
 mod host;
 mod links;
 pub mod settings;
 mod views;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, clock::wall};
-use futures::{FutureExt, future::BoxFuture};
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, clock::wall, home::Config};
+use futures::{
+    FutureExt,
+    future::{self, BoxFuture},
+};
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
-use pocketmesh_protocol::services::sites::{Effect, Input, Terms};
+use pocketmesh_protocol::{
+    Peer,
+    services::sites::{Effect, Input, Terms},
+};
 use pocketmesh_types::{Service as Metered, site::Verdict};
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use tokio::task::JoinSet;
@@ -103,6 +110,10 @@ impl Service for Sites {
 
     fn health(&self) -> BoxFuture<'static, Answer<Health>> {
         views::health(Arc::clone(&self.host)).boxed()
+    }
+
+    fn grants(&self, _: &Peer, config: &Config) -> Grants {
+        future::ok(grants::all(&config.edge)).boxed()
     }
 }
 

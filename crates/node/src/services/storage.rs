@@ -5,6 +5,7 @@ pub mod backups;
 mod disk;
 pub mod entries;
 mod files;
+mod grants;
 mod handlers;
 mod history;
 mod host;
@@ -15,10 +16,13 @@ mod snapshots;
 mod sync;
 mod views;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::admission::Admitted;
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, home::Config};
 use backups::Backups;
-use futures::{FutureExt, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{self, BoxFuture},
+};
 use host::Host;
 use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_protocol::{
@@ -148,6 +152,10 @@ impl Service for Storage {
 
     fn health(&self) -> BoxFuture<'static, Answer<Health>> {
         Arc::clone(&self.backups).health().boxed()
+    }
+
+    fn grants(&self, peer: &Peer, config: &Config) -> Grants {
+        future::ok(grants::all(&self.host, peer, config)).boxed()
     }
 }
 

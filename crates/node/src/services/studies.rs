@@ -2,21 +2,22 @@
 //! specs/protocol/studies.md.
 
 pub mod entries;
+mod grants;
 mod handlers;
 mod host;
 mod joined;
 mod own;
 mod views;
 
-use super::{Activity, Context, Declaration, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::on_disk};
+use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
+use crate::{admission::Admitted, answers::on_disk, home::Config};
 use futures::{FutureExt, future::BoxFuture};
 use host::Host;
 use joined::Joined;
 use own::Own;
 use parking_lot::Mutex;
 use pocketmesh_api::{Answer, Api, reason};
-use pocketmesh_protocol::{Input, services::studies::Effect};
+use pocketmesh_protocol::{Input, Peer, services::studies::Effect};
 use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
 use pocketmesh_types::Service as Metered;
 use std::{
@@ -147,6 +148,11 @@ impl Service for Studies {
     fn health(&self) -> BoxFuture<'static, Answer<Health>> {
         let state = Arc::clone(&self.state);
         on_disk(move || views::health(&state)).boxed()
+    }
+
+    fn grants(&self, _: &Peer, _: &Config) -> Grants {
+        let state = Arc::clone(&self.state);
+        on_disk(move || grants::all(&state.folder)).boxed()
     }
 }
 

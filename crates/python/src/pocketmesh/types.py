@@ -1223,6 +1223,14 @@ class Gifts(TypedDict):
     received: list[Gift]
 
 
+class Grant(TypedDict):
+    may: str
+    peer: PeerId | None
+    revoke: str
+    service: str
+    who: str
+
+
 class HeardAuction(TypedDict):
     job: JobId
     lease_price: Price | None
@@ -2544,6 +2552,7 @@ class ModelResponse(TypedDict):
 
 class RunJob(TypedDict):
     agreed: NotRequired[bool]
+    fetched: NotRequired[list[JobId]]
     job: SubmitJob
     only_if_compiled: NotRequired[bool]
     origins: NotRequired[list[Origin]]

@@ -69,6 +69,11 @@ impl Plugin for Settlement {
         status.clone()
     }
 
+    fn watched(&self) -> Vec<PeerId> {
+        let settings = self.folder.settings();
+        settings.map(|it| it.watch_for).unwrap_or_default()
+    }
+
     fn view(&self, name: &str) -> Answer<Option<Value>> {
         let settings = match self.folder.settings() {
             Err(FolderError::NotJoined) => return Ok(None),

@@ -14,7 +14,7 @@ export function Begin({ onBegun }: { onBegun: (words: string) => void }) {
       title="This device has no storage"
       about={
         <>
-          It needs three peers that give space. If you already have twelve words, run{" "}
+          It needs three peers that give space. If you already have a storage recovery phrase, run{" "}
           <code>pocketmesh storage restore</code> instead.
         </>
       }
@@ -30,8 +30,8 @@ export function Begin({ onBegun }: { onBegun: (words: string) => void }) {
 export function Words({ words, onNoted }: { words: string; onNoted: () => void }) {
   return (
     <Card
-      title="Your twelve words"
-      about="Write them on paper, and keep it away from this device. You need them to restore your files. Anyone with them can read and delete those."
+      title="Your storage recovery phrase"
+      about="Write these twelve words on paper, and keep it away from this device. You need them to restore your files. Anyone with them can read and delete your files."
     >
       <ol class="words" translate={false}>
         {words.split(" ").map((word) => (

@@ -21,7 +21,7 @@ pub const FOLDER: Entry = Entry {
             files: "sites/own/*",
             read: check::own_file,
             remedy: "move it away, restart the daemon, and run `pocketmesh site restore` \
-                with your twelve words",
+                with your site recovery phrase",
         },
         Check {
             files: "sites/edge/*",

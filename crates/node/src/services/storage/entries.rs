@@ -4,7 +4,7 @@ use super::backups::{Records, schedule::Schedule};
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_storage::check;
 
-const FROM_WORDS: &str = "run `pocketmesh storage restore` with your twelve words";
+const FROM_WORDS: &str = "run `pocketmesh storage restore` with your storage recovery phrase";
 const APPOINT_AGAIN: &str =
     "run `pocketmesh storage custodian` again on the device that owns the storage";
 pub const SCHEDULE_AGAIN: &str =

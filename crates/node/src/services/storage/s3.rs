@@ -65,6 +65,11 @@ impl Server {
         }
     }
 
+    /// Whether the owner has turned S3 on, even if its port is taken.
+    pub fn is_on(&self) -> bool {
+        self.file.path().exists()
+    }
+
     /// Why S3 is not served, although the owner has turned it on.
     pub fn failure(&self) -> Option<Finding> {
         self.failure.lock().clone()

@@ -1,0 +1,47 @@
+//! Who may store files on this device, and who may act on the owner's storage.
+
+use super::Host;
+use crate::{home::Config, views::grants::audience};
+use pocketmesh_api::Grant;
+use pocketmesh_protocol::Peer;
+
+pub(super) fn all(host: &Host, peer: &Peer, config: &Config) -> Vec<Grant> {
+    let mut grants = Vec::new();
+    let keep = &config.keep;
+    if let Some(space) = keep.space.filter(|space| space.0 > 0 && !keep.leaving) {
+        let may = format!("store encrypted files here, up to {space} in total");
+        grants.push(Grant::new(audience(peer, config), may, "keep leave"));
+    }
+    for &friend in keep.friends.union(&keep.forever) {
+        let may = if keep.forever.contains(&friend) {
+            "use all the space that you give, even without paying"
+        } else {
+            "use all the space that you give"
+        };
+        grants.push(Grant::to_peer(
+            friend,
+            may,
+            format!("keep allow {friend} --rm"),
+        ));
+    }
+    for client in peer.services().storage.clients().values() {
+        let outline = client.outline();
+        if outline.writer == peer.me() && outline.custodian != peer.me() {
+            let may = "check, pay and replace the keepers of your storage";
+            grants.push(Grant::to_peer(
+                outline.custodian,
+                may,
+                "storage custodian self",
+            ));
+        }
+    }
+    if host.s3.is_on() {
+        let may = "read, write and delete your stored files";
+        grants.push(Grant::new(
+            "local programs with the S3 keys",
+            may,
+            "storage s3 --off",
+        ));
+    }
+    grants
+}

@@ -1,0 +1,148 @@
+//! The grants of computing, of the fleet and of the mesh. Each service lists its own.
+
+use crate::home::Config;
+use pocketmesh_api::{
+    Fleet, Grant, NativeStatus, TrustStatus,
+    mesh::{Mesh, MeshRole},
+    trust::LoanTerms,
+};
+use pocketmesh_protocol::Peer;
+use pocketmesh_types::text::{count, quoted};
+
+/// Whom the device serves without a grant by name.
+pub fn audience(peer: &Peer, config: &Config) -> String {
+    if config.provide.private {
+        "your fleet".into()
+    } else {
+        admitted(peer, config)
+    }
+}
+
+/// The audience of a device that is not private.
+///
+/// An entry of the allow list is no grant of its own: removing the last one admits everybody.
+pub fn admitted(peer: &Peer, config: &Config) -> String {
+    let allowed = Vec::from_iter(config.allow.requesters.iter().map(|it| it.short()));
+    let who = if !allowed.is_empty() {
+        format!("your fleet and the allow list ({})", allowed.join(", "))
+    } else if peer.membership().is_some() {
+        "all members".into()
+    } else {
+        "any peer".into()
+    };
+    if config.deny.requesters.is_empty() {
+        who
+    } else {
+        format!("{who} (unless denied)")
+    }
+}
+
+/// The grants in the sections `[provide]` and `[support]`.
+pub fn of_settings(peer: &Peer, config: &Config) -> Vec<Grant> {
+    let mut grants = Vec::new();
+    let provide = &config.provide;
+    let who = audience(peer, config);
+    if provide.enabled {
+        let cores = count(provide.cores().into(), "core");
+        let may = format!("run sandboxed tasks on {cores}");
+        grants.push(Grant::new(&who, may, "config set provide.enabled false"));
+    }
+    if !provide.private {
+        let may = "use this device from outside your fleet, and fetch blobs by their hash";
+        grants.push(Grant::new(&who, may, "config set provide.private true"));
+    }
+    if provide.members && peer.membership().is_some() {
+        let may = if provide.private {
+            "connect to each other through this device"
+        } else {
+            "send long tasks, and use all the space that you give"
+        };
+        grants.push(Grant::new(
+            "all members",
+            may,
+            "config set provide.members false",
+        ));
+    }
+    for support in &config.support.projects {
+        let may = format!("use {}% of this device without debt", support.share);
+        let revoke = format!("support {} --share 0", support.project);
+        grants.push(Grant::to_peer(support.project, may, revoke));
+    }
+    grants
+}
+
+/// The grants of `native allow`.
+pub fn of_native(native: &NativeStatus) -> Vec<Grant> {
+    let may = "run any command here as you, outside the sandbox";
+    let allowed = native.devices.iter().filter(|it| it.is_allowed);
+    allowed
+        .map(|it| Grant::to_peer(it.peer, may, format!("native deny {}", it.peer)))
+        .collect()
+}
+
+/// The grants of `trust` and `lend`.
+pub fn of_trust(trust: &TrustStatus) -> Vec<Grant> {
+    let mut grants = Vec::new();
+    for device in trust.trusted.iter().filter(|it| it.suspended.is_none()) {
+        let may = "deliver results for your jobs without checks";
+        let revoke = format!("trust --remove {}", device.peer);
+        grants.push(Grant::to_peer(device.peer, may, revoke));
+    }
+    for borrower in &trust.borrowers {
+        if let Some(loan) = &borrower.loan {
+            let revoke = format!("lend --remove {}", borrower.peer);
+            grants.push(Grant::to_peer(borrower.peer, rights_of(loan), revoke));
+        }
+    }
+    grants
+}
+
+fn rights_of(loan: &LoanTerms) -> String {
+    let mut rights = vec!["run confined native commands".to_owned()];
+    rights.extend(loan.folders.iter().map(|folder| format!("read {folder}")));
+    rights.extend(loan.network.then(|| "use the network".into()));
+    rights.extend(loan.gpu.then(|| "use the GPU".into()));
+    rights.join(", ")
+}
+
+/// Only the owner's device can remove a member. Any other device can only leave.
+pub fn of_fleet(fleet: &Fleet) -> Vec<Grant> {
+    let may = "use this device for free, hand jobs over to it, and deliver unchecked results";
+    let others = fleet.members.iter().filter(|it| !it.is_here);
+    let others = Vec::from_iter(others.map(|it| it.peer));
+    if !fleet.members.iter().any(|it| it.is_here && it.is_owner) {
+        return Vec::from_iter(Grant::to_peers(&others, may, "fleet leave"));
+    }
+    others
+        .into_iter()
+        .map(|peer| Grant::to_peer(peer, may, format!("fleet remove {peer}")))
+        .collect()
+}
+
+/// The deputies and the open invitations, if this device has the right to end them.
+pub fn of_mesh(mesh: &Mesh) -> Vec<Grant> {
+    let mut grants = Vec::new();
+    if mesh.role == MeshRole::Founder {
+        for deputy in mesh.members.iter().filter(|it| it.is_deputy && !it.is_here) {
+            let revoke = format!("mesh dismiss {}", deputy.peer);
+            grants.push(Grant::to_peer(
+                deputy.peer,
+                "invite and remove members",
+                revoke,
+            ));
+        }
+    }
+    if mesh.role != MeshRole::Member {
+        for invited in &mesh.invited {
+            grants.push(Grant::new(
+                format!("anybody with the invitation for {}", invited.owner),
+                format!(
+                    "add {} to the mesh",
+                    count(invited.devices as u64, "device")
+                ),
+                format!("mesh withdraw {}", quoted(&invited.owner)),
+            ));
+        }
+    }
+    grants
+}

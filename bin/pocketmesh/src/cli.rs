@@ -1,6 +1,7 @@
 //! The command line, as clap parses it. Scripts rely on the names of commands and flags.
 
 mod admission;
+pub mod aliases;
 mod bench;
 mod blob;
 #[cfg(feature = "chain")]
@@ -12,6 +13,7 @@ pub mod exit;
 mod fleet;
 mod grants;
 mod help;
+pub mod hints;
 mod job;
 mod mesh;
 mod model;
@@ -28,6 +30,7 @@ pub use admission::Admission;
 pub use bench::{Bench, BenchCommand, Compare, Load};
 pub use blob::Blob;
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::error::ErrorKind;
 use clap::{ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
@@ -46,8 +49,7 @@ use std::path::PathBuf;
 pub use support::Support;
 pub use testnet::{Cheats, Demo, Testnet};
 
-/// A fully decentralised compute mesh: share what your devices can spare, and run programs on those
-/// of others
+/// Pool computers, back up files and share AI models, without a central server
 #[derive(Debug, Parser)]
 #[command(
     name = "pocketmesh",
@@ -73,10 +75,20 @@ impl Cli {
         only_run
             .try_get_matches()
             .and_then(|mut matches| Self::from_arg_matches_mut(&mut matches))
-            .or_else(|_| {
-                let mut matches = help::grouped(Self::command()).try_get_matches()?;
-                Self::from_arg_matches_mut(&mut matches)
-            })
+            .or_else(|_| Self::with_all_commands())
+    }
+
+    fn with_all_commands() -> Result<Self, clap::Error> {
+        let args = Vec::from_iter(std::env::args_os());
+        let mut root = help::overview(Self::command(), &args);
+        let mut matches = match root.try_get_matches_from_mut(&args) {
+            Err(error) if error.kind() == ErrorKind::InvalidSubcommand => {
+                let args = aliases::resolve(&root, args);
+                root.try_get_matches_from(args)?
+            }
+            parsed => parsed?,
+        };
+        Self::from_arg_matches_mut(&mut matches)
     }
 }
 
@@ -117,7 +129,7 @@ pub enum Command {
         #[arg(long, value_name = "KIND")]
         profile: Option<Profile>,
     },
-    /// Run the peer until it is stopped
+    /// Start the daemon, which connects this device to the mesh
     Daemon(Daemon),
     /// Stop the running daemon
     Stop,
@@ -130,7 +142,7 @@ pub enum Command {
     Version,
     /// Show what the daemon is doing
     Status {
-        /// Show why this device earns something or nothing, and check each of your rules
+        /// Explain the device's earnings, and check each of your rules
         #[arg(long)]
         why: bool,
     },
@@ -140,11 +152,16 @@ pub enum Command {
         #[arg(long)]
         no_browser: bool,
     },
-    /// Show the base URL and the key for OpenAI's clients
+    /// Show the base URL and the API key for OpenAI-compatible clients
     Api,
     /// Choose when this device works for others
     #[command(subcommand)]
     Provide(Provide),
+    /// Show who may do what on this device, and how to revoke each grant
+    ///
+    /// The list covers all services. It includes grants that your rules or `provide never` suspend
+    /// at the moment.
+    Grants,
     /// Show or change the settings
     #[command(subcommand)]
     Config(Config),
@@ -157,12 +174,12 @@ pub enum Command {
     /// Never serve or hire certain peers, or never run certain programs
     #[command(subcommand)]
     Deny(Admission),
-    /// Give a project a share of this device, without debt; show who gave what
+    /// Donate a share of this device to a project, or list donations
     ///
     /// Your own jobs and your fleet still come first, and a share that the project does not use
     /// goes to others. What the project already owes for computing is forgiven.
     Support(Support),
-    /// Check this machine: what it can provide, what is missing, and how to fix it
+    /// Check this device for problems, and say how to fix them
     Doctor,
     /// List the connected peers, ping one, or connect to one
     #[command(subcommand)]
@@ -170,13 +187,13 @@ pub enum Command {
     /// Show or edit the addresses through which this peer joins the network
     #[command(subcommand)]
     Bootstrap(Bootstrap),
-    /// Show a string and a QR code with which others can join this mesh
+    /// Print an invitation to this mesh, as text and as a QR code
     Invite(Invite),
-    /// Join the mesh of an invitation: create the peer, start its daemon, and connect
+    /// Join a mesh with an invitation, and start the daemon
     ///
-    /// It first says what this device will give, and asks.
+    /// The command shows what this device will share, and asks for confirmation.
     Join(Join),
-    /// Start a mesh; list and remove its members; name deputies
+    /// Create a mesh, and manage its members
     #[command(subcommand)]
     Mesh(Mesh),
     /// Join your own devices into a fleet, whose members trust each other
@@ -185,22 +202,22 @@ pub enum Command {
     /// Choose which of your devices may run commands here, outside the sandbox
     #[command(subcommand)]
     Native(Native),
-    /// Believe the results of colleagues, so that each task runs once
+    /// Accept the results of chosen devices unchecked, so that each task runs once
     ///
-    /// Your jobs hire trusted devices at once, and give no error bound for their results. Idle cores
-    /// still repeat a few sandboxed tasks, and a wrong result suspends the trust. Trust gives nobody
-    /// a right on this device. A device that joins later needs this command again.
+    /// Your jobs use trusted devices immediately, and report no error bound for their results. Idle
+    /// cores still repeat a few sandboxed tasks, and a wrong result suspends the trust. Trust gives
+    /// nobody access to this device. Repeat the command for devices that join later.
     ///
-    /// Without names, it lists whom you trust.
+    /// Without names, the command lists the trusted devices.
     Trust(Grantees),
-    /// Let colleagues run native commands here, confined
+    /// Let chosen devices run native commands here, with restricted access
     ///
-    /// Their tasks read the system's programs and write only their own folder. That is weaker than
-    /// the sandbox: lend only to people whom you know. The time is a gift, and your rules hold. A
-    /// borrower has to `trust` this device too. Lending again replaces the options, and restarts
-    /// that borrower's tasks if they differ.
+    /// Their tasks can read the system's programs, and can write only to their own folder. This
+    /// isolation is weaker than the sandbox, so lend only to people you know. The time is unpaid,
+    /// and your rules still apply. The borrower must also `trust` this device. Repeating the
+    /// command replaces the options, and restarts the borrower's tasks if the options have changed.
     ///
-    /// Without names, it lists borrowers and lenders, with their hours.
+    /// Without names, the command lists borrowers and lenders, with the hours used.
     Lend {
         #[command(flatten)]
         devices: Grantees,
@@ -216,15 +233,18 @@ pub enum Command {
     Exec(Box<Exec>),
     /// List the built-in programs: Python, examples, and those for AI models
     Programs {
-        /// Compile these now, e.g. python-numpy, so that no first task waits for that [default:
-        /// all Python runtimes]
+        /// Compile these programs in advance, e.g. python-numpy [default: all Python runtimes]
         #[arg(long, value_name = "NAME", num_args = 0..)]
         compile: Option<Vec<String>>,
+        /// For packagers: write the machine code of the Python runtimes for x86-64 and ARM64 to this
+        /// folder, and print its hashes
+        #[arg(long, value_name = "DIR", value_parser = path(), conflicts_with = "compile")]
+        machine_code: Option<PathBuf>,
     },
-    /// Submit job files; list, watch, fetch, stop, repeat and remove jobs
+    /// List, watch and stop jobs, and fetch their results
     #[command(subcommand)]
     Job(Job),
-    /// Add, list and remove AI models
+    /// Add, share, list and remove AI models
     #[command(subcommand)]
     Model(Model),
     /// Talk to a language model
@@ -243,7 +263,7 @@ pub enum Command {
     /// -o DIR, the answers alone are in DIR/answers.jsonl. Blank lines get no answer. If a request
     /// fails, the exit code is 3.
     Generate(Generate),
-    /// Turn texts into vectors, for search and clustering
+    /// Compute embeddings of texts, for search and clustering
     ///
     /// Each line of the input that is not blank is a text. The result has a row of little-endian
     /// 32-bit floats for each, and `-o FILE.npy` saves them for numpy. On a terminal, and for texts
@@ -260,23 +280,23 @@ pub enum Command {
         #[command(flatten)]
         texts: Infer,
     },
-    /// Say what pictures show
+    /// Classify images
     ///
     /// Each file of the input is a PNG or JPEG of up to 24 megapixels. The result has a line of
     /// JSON for each, in the same order, with its name if there are several; with -o DIR, in
     /// DIR/answers.jsonl. `-- --top N` sets the number of classes. If a file is no such picture,
     /// the exit code is 3.
     Classify(Infer),
-    /// Keep your files at other peers, encrypted; twelve words bring them back
+    /// Back up and restore your files, stored encrypted on other peers
     #[command(subcommand)]
     Storage(storage::Storage),
-    /// Give disk space to the encrypted files of others
+    /// Offer disk space for other peers' encrypted files
     #[command(subcommand)]
     Keep(storage::Keep),
     /// Publish a folder as a website, which peers near its readers serve
     #[command(subcommand)]
     Site(site::Site),
-    /// Serve the sites that you accept to the public
+    /// Host websites on this device
     #[command(subcommand)]
     Edge(site::Edge),
     /// Reach the internet through another peer: SOCKS5 and HTTP, until Ctrl-C or with --keep
@@ -284,7 +304,7 @@ pub enum Command {
     /// Let peers that you choose reach the internet from your address
     #[command(subcommand)]
     Exit(exit::ExitCommand),
-    /// Compute statistics or train a model over data that stays with its holders
+    /// Compute statistics or train a model on data that never leaves its owners' devices
     #[command(subcommand)]
     Study(study::Study),
     /// Register data for studies, with a privacy budget
@@ -312,25 +332,25 @@ pub enum Command {
     /// Reputation orders bids and shortens waits. It never reduces audits.
     #[command(subcommand)]
     Reputation(Reputation),
-    /// Show or audit the journal
+    /// Show or audit the journal of jobs and payments
     #[command(subcommand)]
     Ledger(Ledger),
     /// Copy the data folder, even while the daemon runs
     ///
-    /// The copy is a data folder with the peer's key, settings, credit, jobs and results. It
-    /// leaves out stored files, sites and consents, and names them. `restore` brings it back.
-    /// To back up your own files, use `storage put`.
+    /// The copy contains the peer's key, settings, credit, jobs and results. It omits stored files,
+    /// sites and consents, and the command lists these omissions. `restore` restores the copy. To
+    /// back up your own files, use `storage backup` or `storage put`.
     Backup {
         /// The destination: a new or empty folder outside the data folder
         #[arg(value_parser = path())]
         dir: PathBuf,
     },
-    /// Go back to the credit, jobs and results of a backup; stop the daemon first
+    /// Restore credit, jobs and results from a copy of the data folder; stop the daemon first
     ///
-    /// What the data folder still has of these stays as it is: settings, the fleet, spent privacy
-    /// budgets, your storage and sites, and the files that you keep for others. Consents to studies
-    /// end. What is replaced moves to `before-restore-NUMBER` in the data folder, so the disk needs
-    /// room for the backup. If the command is interrupted, repeat it.
+    /// The command keeps the current settings, fleet, spent privacy budgets, storage and sites, and
+    /// the files that you store for others. It withdraws your consent to all studies. Replaced
+    /// files move to `before-restore-NUMBER` in the data folder, so the disk needs room for both
+    /// versions. If the command is interrupted, repeat it.
     Restore {
         /// A folder that `backup` has made, in this release or an earlier one; it is not changed
         #[arg(value_parser = path())]
@@ -341,7 +361,7 @@ pub enum Command {
     Upgrade(Upgrade),
     /// Run a mesh of several peers on this machine until it is stopped
     Testnet(Testnet),
-    /// Run a demonstration: real peers, a real job, a saboteur and a picture
+    /// Start local peers, render an image, and catch a cheating worker
     Demo(Demo),
     /// Measure the speed of a mesh on this machine
     Bench(Bench),
@@ -422,13 +442,13 @@ pub struct Daemon {
 pub enum Peers {
     /// List the connected peers, and how this peer learned of each
     List {
-        /// Show what this device has measured of each instead; --require goes by that
+        /// Show the measurements of each peer, which --require uses
         #[arg(long)]
         wide: bool,
     },
-    /// Estimate the countries and networks of peers from these files, in place of any before
+    /// Set the GeoIP databases that give the country and network of each peer
     Locate {
-        /// Address files in the format MMDB; they stay where they are, and may be renewed there
+        /// MMDB files; the daemon reads them in place, so you can update them there
         #[arg(required = true, value_parser = path())]
         files: Vec<PathBuf>,
     },

@@ -23,6 +23,7 @@ mod exec;
 mod exit;
 mod explain;
 mod fleet;
+mod grants;
 mod identity;
 mod infer;
 mod job;
@@ -81,6 +82,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Status { why: true } => provide::why(&context).await,
         Command::Provide(command) => provide::set(&context, command).await,
         Command::Open { no_browser } => open::run(&context, no_browser).await,
+        Command::Grants => grants::list(&context).await,
         Command::Api => api::run(&context).await,
         Command::Config(command) => config::dispatch(&context, command).await,
         Command::Key(Key::Export { file }) => identity::export(&context, &file),
@@ -100,10 +102,10 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Lend { devices, extras } => lend::run(&context, &devices, extras).await,
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
-        Command::Programs { compile: None } => programs::list(&context),
         Command::Programs {
-            compile: Some(names),
-        } => programs::compile(&context, &names).await,
+            compile,
+            machine_code,
+        } => programs::run(&context, compile, machine_code).await,
         Command::Job(command) => job::dispatch(&context, command).await,
         Command::Model(command) => model::dispatch(&context, command).await,
         Command::Chat(args) => chat::run(&context, args).await,

@@ -118,6 +118,17 @@ impl Error {
         }
     }
 
+    /// Lets the advice to run `command` begin with `program`, which names the data folder. The
+    /// daemon and the libraries do not know how the person has called us.
+    pub fn aim_advice(self, program: &str, command: &str) -> Self {
+        let plain = format!("`pocketmesh {command} ");
+        let aimed = format!("`{program} {command} ");
+        Self {
+            message: self.message.map(|message| message.replace(&plain, &aimed)),
+            ..self
+        }
+    }
+
     /// Writing to standard output failed. A closed pipe is no error: the reader has seen enough.
     pub fn output(error: &io::Error) -> Self {
         match error.kind() {

@@ -38,10 +38,11 @@ pub async fn chosen(context: &Context, args: &Grantees) -> Result<Devices, Error
     for name in &args.names {
         let mut found = matching(&known, name);
         if found.is_empty() && context.is_in_closed_mesh() {
+            let advice = in_other_case(&known, name)
+                .unwrap_or_else(|| format!("`{} mesh members` shows them", context.program));
             return Err(Error::usage(format!(
-                "no member has the name or id `{}`: `{} mesh members` shows them",
-                one_line(name),
-                context.program
+                "no member has the name or id `{}`: {advice}",
+                one_line(name)
             )));
         } else if found.is_empty() {
             let peer = which_peer::among(name, [])?;
@@ -69,8 +70,10 @@ pub fn revoked(args: &Grantees, holders: Devices) -> Result<Devices, Error> {
     for name in &args.names {
         let found = matching(&holders, name);
         if found.is_empty() {
+            let advice = in_other_case(&holders, name)
+                .unwrap_or_else(|| "the command without arguments shows who is".into());
             return Err(Error::usage(format!(
-                "`{}` is not on the list: the command without arguments shows who is",
+                "`{}` is not on the list: {advice}",
                 one_line(name)
             )));
         }
@@ -169,6 +172,13 @@ pub fn matching(devices: &Devices, wanted: &str) -> Devices {
         None => (is_meant(name) && *name != peer.short()) || names::of(peer).is_some_and(is_meant),
     });
     found
+}
+
+/// Suggests a name that differs from `wanted` only by capitals. It may be another person's.
+fn in_other_case(devices: &Devices, wanted: &str) -> Option<String> {
+    let mut names = devices.values().flat_map(|it| [owner_of(it), it.as_str()]);
+    let similar = names.find(|it| *it != wanted && it.eq_ignore_ascii_case(wanted))?;
+    Some(format!("did you mean `{similar}`?"))
 }
 
 fn owner_of(name: &str) -> &str {

@@ -80,7 +80,13 @@ impl Program {
         if let Some(is) = what_else_it_names(path) {
             return Err(Error::usage(format!("{what} {shown} {is}")));
         }
-        let bytes = whole_file::read(what, path, PROGRAM)?;
+        let bytes = whole_file::read(what, path, PROGRAM).map_err(|error| {
+            if what == "the program" && may_name_model(path) {
+                error.advise("`pocketmesh chat --model NAME` runs a language model")
+            } else {
+                error
+            }
+        })?;
         if let Some(is) = why_not_a_module(&bytes) {
             return Err(Error::usage(format!("{what} {shown} {is}")));
         }
@@ -149,6 +155,14 @@ fn what_else_it_names(path: &Path) -> Option<String> {
         let is_builtin = Builtin::all().any(|builtin| builtin.name() == name);
         is_builtin.then(|| format!("is no file: write {BUILTIN}{name} for the built-in one"))
     }
+}
+
+/// Ollama's `run` takes the name of a model, such as `mistral` or `llama3.2`.
+fn may_name_model(path: &Path) -> bool {
+    let name = path.to_string_lossy();
+    let mut endings = name.split('.').skip(1);
+    let has_extension = endings.any(|it| it.starts_with(char::is_alphabetic));
+    !has_extension && !name.contains('/') && !path.exists()
 }
 
 /// Explains what `bytes` are if they are no WebAssembly core module; `None` if they are.

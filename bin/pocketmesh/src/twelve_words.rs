@@ -1,4 +1,4 @@
-//! Shows and reads the twelve words of a storage, of sites, or of a closed mesh.
+//! Shows and reads the recovery phrase of a storage, of sites, or of a closed mesh.
 
 use crate::{context::Context, exit::Error, output};
 use pocketmesh_text::Limit;
@@ -13,11 +13,39 @@ const NOTE: Limit = Limit {
     remedy: "give only the twelve words",
 };
 
-/// Prints the words: numbered on a terminal, and else on one line.
-pub fn print(context: &Context, words: &str) -> Result<(), Error> {
+/// What a phrase opens. A person may have three, which look alike.
+#[derive(Debug, Clone, Copy)]
+pub enum Phrase {
+    Mesh,
+    Storage,
+    Site,
+}
+
+impl Phrase {
+    fn subject(self) -> &'static str {
+        match self {
+            Self::Mesh => "mesh",
+            Self::Storage => "storage",
+            Self::Site => "site",
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Mesh => "Mesh recovery phrase, for `pocketmesh mesh recover`:",
+            Self::Storage => "Storage recovery phrase, for `pocketmesh storage restore`:",
+            Self::Site => "Site recovery phrase, for `pocketmesh site restore`:",
+        }
+    }
+}
+
+/// Prints the words: numbered on a terminal, and else on one line. The label goes to standard
+/// error, so that a file gets only the words.
+pub fn print(context: &Context, phrase: Phrase, words: &str) -> Result<(), Error> {
     if context.json {
         return output::json(&json!({ "words": words }));
     }
+    context.note(phrase.label());
     if !io::stdout().is_terminal() {
         return output::text(words);
     }
@@ -31,10 +59,13 @@ pub fn print(context: &Context, words: &str) -> Result<(), Error> {
 }
 
 /// Reads the words from standard input. It does not check them.
-pub fn read() -> Result<String, Error> {
+pub fn read(phrase: Phrase) -> Result<String, Error> {
     let mut words = String::new();
     if io::stdin().is_terminal() {
-        output::note("Type the twelve words:");
+        let subject = phrase.subject();
+        output::note(format!(
+            "Type the twelve words of your {subject} recovery phrase:"
+        ));
         for line in io::stdin()
             .lines()
             .map_while(Result::ok)

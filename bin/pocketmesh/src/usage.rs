@@ -1,25 +1,12 @@
 //! Reports errors in the command line itself: one line, like every other error.
 
-use crate::cli::Cli;
+use crate::cli::{Cli, aliases, hints};
 use crate::exit::{Error, Exit};
 use clap::CommandFactory;
 use clap::error::{ContextKind, ErrorKind};
 use std::error::Error as _;
 use std::num::ParseIntError;
 use std::process::ExitCode;
-
-/// Commands that people know from other programs, and ours for the same purpose.
-const SYNONYMS: [(&str, &str); 9] = [
-    ("start", "daemon"),
-    ("serve", "daemon"),
-    ("dashboard", "open"),
-    ("logs", "job logs"),
-    ("submit", "job submit"),
-    ("wait", "job watch"),
-    ("cancel", "job stop"),
-    ("pause", "provide never"),
-    ("resume", "job resume"),
-];
 
 /// What only a binary with the feature `chain` has, with the command that it follows.
 const ON_CHAIN: [(&str, &str); 3] = [
@@ -43,19 +30,24 @@ pub fn show(error: &clap::Error) -> ExitCode {
             let _ = error.print();
             Exit::Usage.into()
         }
-        _ => Error::usage(line(error, &command())).report(),
+        _ => Error::usage(line(error, &command(error))).report(),
     }
 }
 
 /// The command that the arguments of this process name, such as `pocketmesh job get`.
-fn command() -> String {
+fn command(error: &clap::Error) -> String {
+    let unknown = error
+        .get(ContextKind::InvalidSubcommand)
+        .map(ToString::to_string);
     let root = Cli::command();
     let mut command = &root;
     let mut names = vec![root.get_name()];
-    for word in std::env::args_os().skip(1) {
+    for word in aliases::resolve(&root, std::env::args_os()).iter().skip(1) {
         if let Some(inner) = command.find_subcommand(word) {
             names.push(inner.get_name());
             command = inner;
+        } else if unknown.as_deref().is_some_and(|it| word == it) {
+            break;
         }
     }
     names.join(" ")
@@ -65,10 +57,6 @@ fn command() -> String {
 fn line(error: &clap::Error, command: &str) -> String {
     let part = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let help = format!("see `{command} --help`");
-    let suggest = |kind| match part(kind).rsplit(", ").next() {
-        None | Some("") => help.clone(),
-        Some(best) => format!("try `{best}`, or {help}"),
-    };
     let arg = part(ContextKind::InvalidArg);
     let other = part(ContextKind::PriorArg);
     let name = part(ContextKind::InvalidSubcommand);
@@ -76,10 +64,7 @@ fn line(error: &clap::Error, command: &str) -> String {
         ErrorKind::InvalidSubcommand if is_on_chain(command, &name) => lacks_chain(&name),
         ErrorKind::UnknownArgument if is_on_chain(command, &arg) => lacks_chain(&arg),
         ErrorKind::InvalidSubcommand => {
-            let advice = match SYNONYMS.iter().find(|(theirs, _)| *theirs == name) {
-                Some((_, ours)) => format!("use `pocketmesh {ours}`"),
-                None => suggest(ContextKind::SuggestedSubcommand),
-            };
+            let advice = instead_of(command, &name, &help);
             format!("there is no command `{name}`: {advice}")
         }
         ErrorKind::MissingSubcommand => {
@@ -89,10 +74,15 @@ fn line(error: &clap::Error, command: &str) -> String {
             )
         }
         ErrorKind::UnknownArgument => {
-            let mut advice = suggest(ContextKind::SuggestedArg);
-            if advice == help && matches!(command, "pocketmesh run" | "pocketmesh exec") {
-                advice = format!("put the program's arguments after `--`, or {help}");
-            }
+            let advice = match part(ContextKind::SuggestedArg).rsplit(", ").next() {
+                Some(best) if !best.is_empty() && hints::is_safe(&arg, best) => {
+                    format!("try `{best}`, or {help}")
+                }
+                _ if matches!(command, "pocketmesh run" | "pocketmesh exec") => {
+                    format!("put the program's arguments after `--`, or {help}")
+                }
+                _ => help,
+            };
             format!("unexpected argument `{arg}`: {advice}")
         }
         ErrorKind::MissingRequiredArgument if lacks_native(command, &arg) => {
@@ -122,6 +112,30 @@ fn line(error: &clap::Error, command: &str) -> String {
             let message = rendered.lines().next().unwrap_or_default();
             format!("{}: {help}", message.trim_start_matches("error: "))
         }
+    }
+}
+
+/// Says what to type in place of the unknown `word` after `command`.
+fn instead_of(command: &str, word: &str, help: &str) -> String {
+    let root = Cli::command();
+    let path = command.split(' ').skip(1);
+    let typed = Vec::from_iter(path.clone().chain([word])).join(" ");
+    // The next word may say more, as in `system prune`.
+    let next = std::env::args_os().skip_while(|it| it != word).nth(1);
+    let longer = format!("{typed} {}", next.unwrap_or_default().display());
+    let mut ours = hints::by_purpose(&root, &longer);
+    if ours.is_empty() {
+        ours = hints::by_purpose(&root, &typed);
+    }
+    if !ours.is_empty() {
+        return format!("use `pocketmesh {}`", ours.join("` or `pocketmesh "));
+    }
+    let group = path.fold(&root, |group, name| {
+        group.find_subcommand(name).unwrap_or(group)
+    });
+    match hints::by_spelling(group, word) {
+        Some(best) => format!("try `{best}`, or {help}"),
+        None => help.into(),
     }
 }
 

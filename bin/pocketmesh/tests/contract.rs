@@ -5,6 +5,7 @@
 //! to hold to the contract.
 
 mod duties;
+pub mod grants;
 
 use crate::{
     lone::assert_snapshot,
@@ -52,7 +53,7 @@ fn every_service_keeps_the_five_duties() {
 }
 
 #[test]
-fn the_status_shows_every_service_in_use() -> Checked {
+fn status_and_grants_show_every_service_in_use() -> Checked {
     let _turn = Testnet::turn();
     let pair = Pair::new()?;
     for &service in ServiceKind::ALL.iter() {
@@ -83,7 +84,7 @@ fn the_status_shows_every_service_in_use() -> Checked {
         "tests/contract/status.txt",
         &format!("# The provider\n{provider}\n# The client\n{client}"),
     );
-    Ok(())
+    grants::are_listed_and_revocable(&pair)
 }
 
 /// The first line of each subject, with `#` for each figure, id and address.

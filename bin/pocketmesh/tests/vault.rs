@@ -45,7 +45,13 @@ fn join(net: &Testnet, rpc: &str, ids: &[&str]) {
     // Gas is so dear that no daemon cashes by itself.
     let terms = ["--rpc", rpc, "--coin-price", "1000000"];
     let deployed = net.json(CLIENT, &[&["chain", "deploy"][..], &terms].concat());
-    net.ok(CLIENT, &[&["chain", "watch-for"], ids].concat());
+    let watch = [&["chain", "watch-for"], ids].concat();
+    net.ok(CLIENT, &watch);
+    let grants = || net.json(CLIENT, &["grants"]).to_string();
+    assert!(grants().contains("chain watch-for --none"));
+    net.ok(CLIENT, &["chain", "watch-for", "--none"]);
+    assert!(!grants().contains("watch-for"));
+    net.ok(CLIENT, &watch);
     for worker in 1..=LIAR {
         net.ok(
             worker,

@@ -44,7 +44,7 @@ pub struct Compare {
     #[arg(long, value_name = "N", default_value_t = 3,
         value_parser = value_parser!(u16).range(1..))]
     pub rounds: u16,
-    /// Void a pair of runs if other processes kept more cores busy than this
+    /// Discard a pair of runs if other processes used more than this many cores
     #[arg(long, value_name = "CORES", default_value_t = 0.3)]
     pub others_max: f64,
     #[command(flatten)]

@@ -13,13 +13,13 @@ pub enum Blob {
         /// The files to store; `-` is standard input
         #[arg(value_name = "FILE", required = true, value_parser = path())]
         files: Vec<PathBuf>,
-        /// Do not keep them: they can be removed when space is needed, and are not announced
+        /// Do not pin or announce the blobs; they can be evicted when space is needed
         #[arg(long)]
         no_keep: bool,
     },
     /// Fetch a blob from the peers that have it, and write it out
     Get {
-        /// The blob's hash; if it is here, its first six digits or more
+        /// The blob's hash; for a local blob, the first six digits are enough
         #[arg(value_name = "HASH", value_parser = digits)]
         id: String,
         /// Write to this file instead of standard output
@@ -33,19 +33,19 @@ pub enum Blob {
     Ls,
     /// Show one blob
     Stat {
-        /// The blob's hash; if it is here, its first six digits or more
+        /// The blob's hash; for a local blob, the first six digits are enough
         #[arg(value_name = "HASH", value_parser = digits)]
         id: String,
     },
     /// Keep a blob even when space is needed, and announce it to the mesh
     Pin {
-        /// The blob's hash; if it is here, its first six digits or more
+        /// The blob's hash; for a local blob, the first six digits are enough
         #[arg(value_name = "HASH", value_parser = digits)]
         id: String,
     },
     /// Stop keeping a blob: it can be removed when space is needed
     Unpin {
-        /// The blob's hash; if it is here, its first six digits or more
+        /// The blob's hash; for a local blob, the first six digits are enough
         #[arg(value_name = "HASH", value_parser = digits)]
         id: String,
     },

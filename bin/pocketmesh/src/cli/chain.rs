@@ -60,7 +60,7 @@ pub enum Chain {
     },
     /// Send a copy of each voucher to these peers, which cash it for you while you are away
     Towers(Peers),
-    /// Be the tower of these peers: cash their vouchers for them, at your cost
+    /// Act as a watchtower for these peers: cash their vouchers, and pay the gas
     WatchFor(Peers),
 }
 
@@ -85,7 +85,7 @@ pub struct DevnetLimits {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct Peers {
-    /// Their ids, which replace the ones before
+    /// The peers' ids, which replace the current list
     pub peers: Vec<PeerId>,
     /// Empty the list
     #[arg(long)]
@@ -127,15 +127,15 @@ pub enum Wallet {
     Reserve {
         /// The peer's id or short name
         peer: String,
-        /// In tokens
+        /// The amount in tokens
         amount: Tokens,
     },
-    /// Ask for a reserve; after the thaw, repeat this to take it back
+    /// Request the return of a reserve; repeat the command after the waiting period
     Release {
         /// The peer's id or short name
         peer: String,
     },
-    /// Ask for a part of the deposit; after the thaw, repeat this without an amount to take it
+    /// Request a withdrawal; after the waiting period, repeat the command without an amount
     Withdraw {
         /// In tokens; 0 cancels a request
         amount: Option<Tokens>,
@@ -151,7 +151,7 @@ pub enum Wallet {
         /// The address, with its capital letters, which are a checksum
         #[arg(value_parser = checksummed)]
         to: Address,
-        /// In tokens
+        /// The amount in tokens
         amount: Tokens,
     },
 }
@@ -221,7 +221,7 @@ pub enum Positions {
     Bid {
         /// The auction's number
         auction: u32,
-        /// In tokens
+        /// The amount in tokens
         amount: Tokens,
         /// Confirm the disclosure without being asked
         #[arg(long)]

@@ -22,7 +22,7 @@ pub struct Proxy {
     /// The port on 127.0.0.1; 0 takes a free one
     #[arg(long, default_value_t = 1080)]
     pub port: u16,
-    /// Make up a password; without one, every user and app of this device can use the port
+    /// Generate a password; without one, every user and app on this device can use the port
     #[arg(long)]
     pub password: bool,
     /// Return at once; the daemon keeps the port, also after a restart, until `proxy stop`
@@ -45,11 +45,11 @@ pub enum ProxyCommand {
         #[arg(long)]
         keep: bool,
     },
-    /// Show the proxies and forwards, what they carry, and what they wait for
+    /// List proxies and port forwards, with their traffic and state
     List,
-    /// Close a port that the daemon keeps, and end its connections
+    /// Stop a proxy or forward that was started with --keep, and close its connections
     Stop {
-        /// As `proxy list` shows it
+        /// The local port, as `proxy list` shows it
         port: u16,
     },
 }
@@ -57,41 +57,41 @@ pub enum ProxyCommand {
 /// `exit`
 #[derive(Debug, Subcommand)]
 pub enum ExitCommand {
-    /// Say what an exit means, and ask; this works only in a terminal
+    /// Turn the exit on, after a warning and a confirmation; needs a terminal
     Enable,
     /// Turn the exit off, and end its connections; the lists and exposed ports stay
     Disable,
-    /// Let a peer go to any public address, or everybody to one domain on port 443
+    /// Let one peer connect to any public address, or all peers to one domain on port 443
     Allow {
         /// A peer's whole id, or a domain without its subdomains
         #[arg(value_name = "PEER|DOMAIN")]
         what: String,
     },
-    /// Take that back, and end those connections
+    /// Revoke `exit allow` for a peer or a domain, and close its connections
     Deny {
-        /// As `exit list` shows it
+        /// The peer or domain, as `exit list` shows it
         #[arg(value_name = "PEER|DOMAIN")]
         what: String,
     },
     /// Let your fleet reach a port on 127.0.0.1 of this device; the exit may stay off
     Expose {
-        /// What members call it, e.g. ssh
+        /// A name for the port, e.g. ssh
         name: String,
-        /// Its number
+        /// The port number
         #[arg(required_unless_present = "rm", value_parser = value_parser!(u16).range(1..))]
         port: Option<u16>,
-        /// Take that back
+        /// Revoke the permission
         #[arg(long, conflicts_with = "port")]
         rm: bool,
     },
-    /// Show whether the exit is on, and who may go where
+    /// Show whether the exit is on, and the allowed peers, domains and ports
     List,
-    /// Show who went where and when, in the last 30 days
+    /// Show the exit's connections of the last 30 days
     Log {
-        /// Only this far back, e.g. 2h
+        /// Show only entries newer than this, e.g. 2h
         #[arg(long, value_name = "T", value_parser = quantity::duration, default_value = "30d")]
         since: Duration,
-        /// At most this many of the newest entries
+        /// The maximum number of entries to show
         #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
         last: usize,
     },

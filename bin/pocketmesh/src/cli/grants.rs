@@ -8,16 +8,16 @@ use std::path::PathBuf;
 /// The devices that `trust` or `lend` concerns.
 #[derive(Debug, Args)]
 pub struct Grantees {
-    /// An owner for all of its present devices, OWNER/DEVICE, or a peer id
+    /// An owner (meaning all their current devices), OWNER/DEVICE, or a peer id
     #[arg(value_name = "NAME", group = "devices")]
     pub names: Vec<String>,
     /// All present members of your closed mesh; with --remove, all devices on the list
     #[arg(long, group = "devices")]
     pub all: bool,
-    /// Take it back, which ends running tasks
+    /// Revoke the grant, and end running tasks
     #[arg(long, requires = "devices")]
     pub remove: bool,
-    /// Ask no question
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
 }
@@ -44,7 +44,7 @@ pub struct Extras {
     /// A label for which jobs can ask with `run --needs label=L`; can be repeated
     #[arg(long, value_name = "L")]
     pub label: Vec<String>,
-    /// The most that one task may write, and that a borrower's packages may take [default: 20GiB]
+    /// The disk limit for each task, and for a borrower's packages [default: 20GiB]
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
 }

@@ -2,10 +2,25 @@
 
 use crate::fold;
 use clap::Command;
-use std::io;
+use std::{ffi::OsString, io};
+
+/// A title, and the names of its commands.
+type Group = (&'static str, &'static [&'static str]);
+
+/// What `-h` shows, in the order in which a newcomer needs it.
+const FIRST_STEPS: &[Group] = &[
+    ("Get started", &["demo", "mesh", "invite", "join", "status"]),
+    ("Use the mesh", &["run", "job", "storage", "chat"]),
+    ("Look after this device", &["daemon", "grants", "doctor"]),
+];
+
+const AFTER_FIRST_STEPS: &str = "`pocketmesh --help` lists all commands.";
+const AFTER_GROUPS: &str = "\
+Common verbs are interchangeable: list and ls, show and status, rm and remove.
+New here? `pocketmesh -h` lists the commands to start with.";
 
 /// The commands by what a person wants. The most used groups and commands come first.
-const GROUPS: &[(&str, &[&str])] = &[
+const GROUPS: &[Group] = &[
     ("Run programs", &["run", "job", "exec", "programs", "blob"]),
     (
         "Start and watch your peer",
@@ -23,7 +38,8 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Share this device",
         &[
-            "provide", "support", "lend", "keep", "edge", "exit", "allow", "deny", "native",
+            "provide", "grants", "support", "lend", "keep", "edge", "exit", "allow", "deny",
+            "native",
         ],
     ),
     (
@@ -89,12 +105,20 @@ pub const RUN_EXAMPLES: &str = "\
 
 They need a daemon, and offer to start one.";
 
-/// Makes the help of `root` list its commands in groups.
-pub fn grouped(root: Command) -> Command {
+/// Makes the help of `root` list commands in groups: all of them if `args` ask for the long help.
+pub fn overview(root: Command, args: &[OsString]) -> Command {
+    if args.iter().any(|arg| arg == "--help" || arg == "help") {
+        grouped(root, GROUPS, AFTER_GROUPS)
+    } else {
+        grouped(root, FIRST_STEPS, AFTER_FIRST_STEPS)
+    }
+}
+
+fn grouped(root: Command, groups: &[Group], footer: &str) -> Command {
     let heading = *root.get_styles().get_header();
     let literal = *root.get_styles().get_literal();
     let mut list = String::new();
-    for (title, names) in GROUPS {
+    for (title, names) in groups {
         list += &format!("{heading}{title}:{heading:#}\n");
         for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
             let name = command.get_name();
@@ -106,7 +130,7 @@ pub fn grouped(root: Command) -> Command {
     let list = fold::for_stream(io::stdout(), &list);
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}{heading}Options:{heading:#}\n\
-         {{options}}\n\nNew here? `pocketmesh demo` shows a mesh at work on this machine.\n\
+         {{options}}\n\n{footer}\n\
          `pocketmesh COMMAND --help` explains a command."
     ))
 }
@@ -120,7 +144,8 @@ mod tests {
     #[test]
     fn every_command_is_in_exactly_one_group() {
         let root = Cli::command();
-        let mut commands = Vec::from_iter(root.get_subcommands().map(Command::get_name));
+        let visible = root.get_subcommands().filter(|it| !it.is_hide_set());
+        let mut commands = Vec::from_iter(visible.map(Command::get_name));
         let mut listed = Vec::from_iter(GROUPS.iter().flat_map(|(_, names)| *names).copied());
         commands.sort_unstable();
         listed.sort_unstable();

@@ -27,7 +27,7 @@ pub enum Job {
         #[command(flatten)]
         layout: Layout,
     },
-    /// Print what the tasks wrote, as far as their results are final
+    /// Print the output of the tasks whose results are final
     Logs(Logs),
     /// Show what happened to a job, and when
     ///
@@ -38,7 +38,7 @@ pub enum Job {
     },
     /// List all jobs, newest first
     List {
-        /// Show also how much of the disk is kept because of each job
+        /// Also show the disk space that each job uses
         #[arg(long)]
         wide: bool,
     },
@@ -69,7 +69,7 @@ pub enum Job {
         #[command(flatten)]
         layout: Layout,
     },
-    /// Begin no further task of a job until `job resume`
+    /// Pause a job: start no new tasks until `job resume`
     ///
     /// Tasks that are under way are finished and audited. The pause outlasts a restart of the
     /// daemon. A deadline still holds.

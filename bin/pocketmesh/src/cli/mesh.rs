@@ -15,7 +15,7 @@ pub struct Invite {
     /// In a closed mesh: how many devices can join with each invitation [default: 1]
     #[arg(long, value_name = "N")]
     pub devices: Option<u16>,
-    /// How long it can be used, e.g. 2h or 30d [default: 7d; in an open mesh, for ever]
+    /// How long the invitation is valid, e.g. 2h or 30d [default: 7d; no limit in an open mesh]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration)]
     pub expires: Option<Duration>,
     /// Print a line for Linux or Termux that first installs pocketmesh, from the packages that you
@@ -29,7 +29,7 @@ pub struct Invite {
 /// What the router of a home may not tell.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Router {
-    /// In a closed mesh: your router's IPv4 address on the internet, if it does not tell that itself
+    /// In a closed mesh: your router's public IPv4 address, if it cannot be detected
     #[arg(long, value_name = "IP", value_parser = outer_ip)]
     pub address: Option<Ipv4Addr>,
 }
@@ -37,7 +37,7 @@ pub struct Router {
 /// `join`
 #[derive(Debug, Args)]
 pub struct Join {
-    /// The string that `pocketmesh invite` has printed, or the reply of a device that has reached nobody
+    /// An invitation from `pocketmesh invite`, or a reply code from `mesh reply`
     #[arg(value_name = "INVITATION", allow_hyphen_values = true)]
     pub invitation: String,
     /// Its further parts, if a mail has broken it
@@ -53,7 +53,7 @@ pub struct Join {
     /// Also start the daemon after each reboot, as `service install` does
     #[arg(long)]
     pub service: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
 }
@@ -87,13 +87,13 @@ pub struct Founder {
 pub enum Mesh {
     /// Start a new mesh on this device, and run its daemon in the background
     ///
-    /// A closed mesh can begin at home: it asks the router for a port. An open one needs a device
-    /// with a public address, or one local network.
+    /// A closed mesh works behind a home router, and asks the router to forward a port. An open
+    /// mesh needs a device with a public address, unless all devices are on one local network.
     Create {
-        /// The name of its network: a-z, 0-9 and -
+        /// The name of the mesh: a-z, 0-9 and -
         #[arg(value_name = "NETWORK")]
         network: String,
-        /// Admit only invited devices; twelve words bring the mesh's key back
+        /// Admit only invited devices, and print the mesh recovery phrase
         #[arg(long)]
         closed: bool,
         #[command(flatten)]
@@ -103,21 +103,21 @@ pub enum Mesh {
     Members,
     /// Remove a device, or all devices and invitations of an owner
     ///
-    /// Connected members hear of it within seconds. One that is cut off hears of it when it next
-    /// connects to one of them. The invitation of a removed device admits nobody else.
+    /// Connected members learn of the removal within seconds, and others when they reconnect. The
+    /// removed device's invitation becomes invalid.
     Remove {
         /// OWNER, OWNER/DEVICE or a peer id, as `members` shows them
         #[arg(value_name = "MEMBER")]
         member: String,
-        /// For a deputy: also remove those that it has invited, and undo its removals; this works
-        /// after a plain removal too
+        /// For a stolen deputy: also remove the members it invited, and undo its removals; works
+        /// even if the deputy is already removed
         #[arg(long)]
         stolen: bool,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
-    /// End the open invitations of an owner; its devices stay
+    /// Cancel an owner's unused invitations; devices that have joined remain members
     Withdraw {
         /// The name that was given to `invite`
         #[arg(value_name = "OWNER")]
@@ -129,32 +129,33 @@ pub enum Mesh {
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Print a short reply with this device's address, for a member that it cannot reach
+    /// Print a reply code with this device's address, to send to a member that it cannot reach
     ///
-    /// That member runs `pocketmesh join REPLY`. Then both dial, which gets through ordinary routers.
+    /// That member runs `pocketmesh join REPLY`. Both devices then connect at the same time, which
+    /// works through most home routers.
     Reply(Router),
-    /// Leave the mesh: set the data folder aside, and begin a new one with this device's rules
+    /// Leave the mesh: archive the data folder, and create a new one with the same rules
     Leave {
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
-    /// Let a device invite and remove members, also while yours is off
+    /// Make a member a deputy, who can invite and remove members even while you are offline
     Appoint {
         #[arg(value_name = "MEMBER")]
         member: String,
     },
-    /// End that; the members that the deputy has invited stay
+    /// Revoke a deputy's rights; the members that it invited remain
     Dismiss {
         #[arg(value_name = "MEMBER")]
         member: String,
     },
-    /// Become the founder again, with the twelve words from standard input
+    /// Regain the founder's rights; reads the mesh recovery phrase from standard input
     Recover {
         /// The name of the mesh's network
         #[arg(value_name = "NETWORK")]
         network: String,
-        /// The address of a member; can be repeated [default: wait until a member dials this home]
+        /// The address of a member; can be repeated [default: wait for a member to connect]
         #[arg(long, value_name = "ADDRESS")]
         bootstrap: Vec<String>,
         #[command(flatten)]

@@ -38,7 +38,7 @@ const SERVER: &str = "Your own server";
 /// `model`
 #[derive(Debug, Subcommand)]
 pub enum Model {
-    /// Check a model, and keep it under a name
+    /// Add a model from a file or from Hugging Face
     ///
     /// For `chat` and `generate`, try --from-hub HuggingFaceTB/SmolLM2-135M-Instruct. For `embed`,
     /// try --from-hub sentence-transformers/all-MiniLM-L6-v2. `model list --available` has more.
@@ -48,36 +48,37 @@ pub enum Model {
     Add(AddModel),
     /// List your models, and those that other devices share with you
     List {
-        /// List models of the hub that are known to work instead
+        /// List Hugging Face models that are known to work
         #[arg(long)]
         available: bool,
         /// List only the shared ones; without this, --json lists only your own
         #[arg(long, conflicts_with = "available")]
         shared: bool,
     },
-    /// Let other devices ask a model that runs here, or list what you share
+    /// Let other devices use a model that runs here, or list the models that you share
     ///
-    /// They send only their prompts, and need neither the file nor its memory. By default, all
-    /// members of your closed mesh may ask; in an open mesh, only your fleet. Your rules on
-    /// battery, hours and use hold. Sharing it again keeps who may ask, unless you name others.
+    /// Other devices send only prompts, so they need neither the model file nor the memory for it.
+    /// By default, all members of a closed mesh have access; in an open mesh, only your fleet does.
+    /// Your rules on battery, hours and use still apply. Repeating the command keeps the audience,
+    /// unless you name a new one.
     Share(ShareModel),
-    /// Stop sharing a model, and end its answers
+    /// Stop sharing a model, and cancel its running requests
     Unshare {
         /// The whole name under which it is shared
         name: String,
     },
     /// Choose a model that other devices share, and see who can read your prompts
     ///
-    /// Only the devices that hold it now are asked. Repeat the command to include later ones.
-    /// `model rm NAME` takes the choice back.
+    /// Prompts go only to the devices that share the model now. Repeat the command to include newer
+    /// ones. `model rm NAME` stops using the model.
     Use {
-        /// Its name in `model list`, or a part of it
+        /// The model's name in `model list`, or a part of it
         name: String,
-        /// Ask only these holders: an owner, OWNER/DEVICE, or a peer id
+        /// Send prompts only to these devices: an owner, OWNER/DEVICE, or a peer id
         #[arg(long, value_name = "HOLDER", value_delimiter = ',')]
         only: Vec<String>,
     },
-    /// Choose the model for commands and requests that name none
+    /// Set the default model for commands and API requests
     Default {
         /// The model's name, or a part of it
         name: String,
@@ -163,16 +164,15 @@ pub struct ShareModel {
     /// The model gives embeddings, and does not chat
     #[arg(long, requires = "from", help_heading = SERVER)]
     pub embeddings: bool,
-    /// The requests that the server gets at once, up to 16; further ones wait
+    /// The maximum number of concurrent requests to the server, up to 16; others are queued
     #[arg(long, value_name = "N", requires = "from", help_heading = SERVER)]
     #[arg(default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub parallel: u16,
-    /// The longest answer
+    /// The maximum number of tokens in an answer
     #[arg(long, value_name = "N", requires = "from", help_heading = SERVER)]
     #[arg(default_value_t = 8192, value_parser = clap::value_parser!(u64).range(1..=131_072))]
     pub max_tokens: u64,
-    /// States that this is the same model as on other devices with this label, so that they all
-    /// share the requests
+    /// Balance requests across all devices that share a model under this label
     #[arg(long, value_name = "TEXT", requires = "from", help_heading = SERVER)]
     pub label: Option<String>,
 }
@@ -217,7 +217,7 @@ impl From<Generate> for Infer {
 /// How much a task of `generate` holds.
 #[derive(Debug, Default, Clone, Copy, Args)]
 pub struct Sizing {
-    /// The most tokens of a prompt and its answer [default: what the prompts need]
+    /// The context length, for prompt and answer together [default: what the prompts need]
     #[arg(long, value_name = "TOKENS", value_parser = clap::value_parser!(u32).range(2..))]
     pub context: Option<u32>,
     /// Prompts in one task, up to 8; if they fit the context together, they share each pass over
@@ -234,29 +234,29 @@ pub struct Chat {
     /// The model's name, or a part of it [default: see `model list`]
     #[arg(short, long, value_name = "NAME")]
     pub model: Option<String>,
-    /// Instructions that precede the conversation
+    /// The system prompt
     #[arg(long, value_name = "TEXT")]
     pub system: Option<String>,
-    /// The most tokens of one answer and its thoughts [default: 256, or 2048 if it may think]
+    /// The token limit for one answer, including reasoning [default: 256, or 2048 with reasoning]
     #[arg(long, value_name = "N")]
     pub max_tokens: Option<u32>,
     /// Whether the model thinks first; thoughts go to standard error [default: as the model does]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true")]
     pub think: Option<bool>,
-    /// How freely tokens are drawn, from 0 to 2; with 0, the likeliest one is taken
+    /// The sampling temperature, from 0 to 2; 0 always picks the most likely token
     #[arg(long, value_name = "T", default_value_t = 0.0)]
     pub temperature: f64,
-    /// Draw only among so many of the likeliest tokens
+    /// Sample only from the N most likely tokens
     #[arg(long, value_name = "N")]
     pub top_k: Option<i32>,
-    /// Draw only among the likeliest tokens that have this probability together
+    /// Sample only from the most likely tokens whose probabilities add up to P
     #[arg(long, value_name = "P")]
     pub top_p: Option<f64>,
-    /// Draw no token with less than this share of the highest probability
+    /// Skip tokens whose probability is below P times the highest one
     #[arg(long, value_name = "P")]
     pub min_p: Option<f64>,
-    /// Decides the draws: the same seed gives the same answers [default: a fresh one]
+    /// The random seed; the same seed gives the same answers [default: random]
     #[arg(long, value_name = "N")]
     pub seed: Option<u32>,
     /// Let another peer answer, which can then read the conversation

@@ -32,17 +32,17 @@ pub enum Native {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Take that back, and kill the device's commands
+    /// Revoke `native allow` for a device, and kill its running commands
     Deny {
         /// A member's name or peer id, or self for the jobs of this device
         #[arg(value_name = "NAME|PEER|self")]
         device: String,
     },
-    /// Show who may run commands here, and where this device may
+    /// Show who may run commands here, and where this device may run commands
     List,
     /// Show the commands that have run here
     Log {
-        /// How many of the newest to show
+        /// How many recent commands to show
         #[arg(long, value_name = "N", default_value_t = 50)]
         last: usize,
     },
@@ -53,10 +53,10 @@ pub enum Native {
 pub struct NativeJob {
     /// Run ARGS as a command, outside the sandbox, on devices that allow it
     ///
-    /// These are yours after `native allow`, and those that you `trust` and that `lend` to you.
-    /// Nobody checks the results, and a task may run twice. A task finds the files of -i SRC:DST in
-    /// its current folder, and leaves its own in out/. A command such as ./simulate is sent along.
-    /// By default a task may take 30 days by the clock, and write 1GiB.
+    /// Your own devices need `native allow`. Other devices must `lend` to you, and you must `trust`
+    /// them. Nobody checks the results, and a task may run twice. A task finds the files of -i
+    /// SRC:DST in its current folder, and writes its output files to out/. A local program such as
+    /// ./simulate is uploaded with the job. By default a task may run for 30 days, and write 1GiB.
     #[arg(long, requires = "args", conflicts_with_all = NOT_NATIVE)]
     pub native: bool,
     /// Give a native command this Python, e.g. 3.12; each device needs uv
@@ -75,11 +75,12 @@ pub struct NativeJob {
     pub requirements: Option<PathBuf>,
     /// What each native task needs, e.g. cores=4,memory=8GiB,label=gpu,command=ffmpeg; can be repeated
     ///
-    /// Tasks go only to devices that have all of it. A task that takes more memory is ended.
+    /// Tasks run only on devices that meet all requirements. A task that exceeds its memory is
+    /// killed.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = need)]
     #[arg(requires = "native", conflicts_with = "program")]
     pub needs: Vec<Need>,
-    /// Pass what a native task saves in checkpoint/ to its next run, if it loses its device
+    /// If a native task loses its device, pass the files in its checkpoint/ folder to the next run
     ///
     /// The task should look there when it starts, and close its files after each save.
     #[arg(long, requires = "native", conflicts_with = "program")]

@@ -13,7 +13,7 @@ pub enum Provide {
     Always(Period),
     /// Work when your rules in config.toml allow it
     Auto(Period),
-    /// Hand running tasks back, and accept no more
+    /// Abort other peers' running tasks, and accept no more
     Never(Period),
     /// Complete running tasks, and accept no more
     Finish,

@@ -112,7 +112,7 @@ pub struct Run {
     /// The member hires, checks and pays. `job list`, `get` and `stop` ask it later.
     #[arg(long, value_name = "MEMBER", conflicts_with = "native")]
     pub custodian: Option<String>,
-    /// Hire only strangers that this device has measured so, e.g. 'country=DE,uptime>=0.95,speed>=2'
+    /// Use strangers only if their measurements match, e.g. 'country=DE,uptime>=0.95,speed>=2'
     #[arg(long, value_name = "LIST")]
     pub require: Option<Requirements>,
     #[command(flatten)]

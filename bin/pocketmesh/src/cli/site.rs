@@ -21,21 +21,21 @@ pub enum Site {
     Publish(Box<Publish>),
     /// List your sites, and those that you have opened
     List,
-    /// Challenge the edges of a site now, pay those that pass, and show each with its link
+    /// Verify and pay the peers that host a site (edges), and show their links
     Status {
         /// The site's label
         site: String,
     },
-    /// Go back to the version before; this device keeps five
+    /// Roll a site back to its previous version; this device keeps five versions
     Rollback {
         /// The site's label
         site: String,
     },
-    /// Take a site off its edges, and delete its versions here; its name stays yours
+    /// Unpublish a site, and delete its local versions; you keep its name
     Rm {
         /// The site's label
         site: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
@@ -49,19 +49,19 @@ pub enum Site {
     },
     /// Stop serving an opened site to your browser
     Close {
-        /// Its name or label
+        /// The site's name or label
         site: String,
     },
-    /// Bring a site to this device; reads the twelve words from standard input
+    /// Recover a site on this device; reads the site recovery phrase from standard input
     ///
-    /// This device then publishes and pays in place of the one before it. The exit code is 3 if an
-    /// edge does not confirm that.
+    /// This device takes over publishing and paying from the previous one. The exit code is 3 if an
+    /// edge does not confirm the change.
     Restore {
         /// The label under which it was published
         #[arg(value_parser = label)]
         label: String,
     },
-    /// Print the twelve words of your sites again
+    /// Print the site recovery phrase (twelve words)
     Words,
 }
 
@@ -70,30 +70,31 @@ pub struct Publish {
     /// The folder with the finished files; without an index.html, readers get a list of them
     #[arg(value_parser = path())]
     pub dir: PathBuf,
-    /// What you call the site; with your twelve words it gives the site's name
+    /// Your label for the site; the public name is derived from it and the site recovery phrase
     #[arg(long = "as", value_parser = label)]
     pub label: String,
     /// Answer unknown pages with index.html, for a single-page application
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_name = "true|false", hide_possible_values = true)]
     pub spa: Option<bool>,
-    /// Serve it at this domain, which leads to an edge of your fleet; can be repeated, and `none`
-    /// lifts it
+    /// Serve the site at this domain, which must point to an edge of your fleet; can be repeated,
+    /// and `none` clears the list
     #[arg(long, value_delimiter = ',')]
     pub domain: Vec<Domain>,
     /// Remove the hashed files of earlier versions now, not after a week
     #[arg(long)]
     pub fresh: bool,
-    /// How many edges to hire [default: 3, or all of --with]
+    /// How many peers should host the site [default: 3, or all of --with]
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=limits::EDGES_MAX as i64))]
     pub edges: Option<u8>,
-    /// Hire only this peer, by its id or short name; can be repeated, and `any` lifts it
+    /// Host the site only on this peer, by id or short name; can be repeated, and `any` clears the
+    /// list
     #[arg(long, value_name = "PEER")]
     pub with: Vec<String>,
-    /// Hire only strangers that this device has measured so, e.g. 'country=DE'; '' lifts it
+    /// Use strangers only if their measurements match, e.g. 'country=DE'; '' removes the filter
     #[arg(long, value_name = "LIST")]
     pub require: Option<Requirements>,
-    /// Also publish what is left out, such as .nojekyll or '*.pem'; can be repeated
+    /// Publish files that are excluded by default, such as .nojekyll or '*.pem'; can be repeated
     #[arg(long, value_name = "PATTERN")]
     pub include: Vec<glob::Pattern>,
     /// Only list the files that would be published
@@ -107,16 +108,17 @@ pub struct Publish {
 /// `edge`
 #[derive(Debug, Subcommand)]
 pub enum Edge {
-    /// Serve your fleet's sites and those that you accept; what you do not name stays as it was
+    /// Start hosting your fleet's sites and those you allow; omitted options keep their values
     Enable(Enable),
     /// Close the ports, and delete the files of all sites
     Disable,
-    /// Accept a site with all its future versions, or take back the denial of a file
+    /// Agree to host a site and all its future versions, or unblock a file
     Allow {
         /// The name of a site, or the hash of a file
         #[arg(value_name = "NAME|HASH")]
         what: String,
-        /// Add a domain that leads to this device; can be repeated; without this, the site has none
+        /// Serve the site at this domain, which must point to this device; can be repeated
+        /// [default: no domain]
         #[arg(long, value_delimiter = ',')]
         domain: Vec<Domain>,
     },
@@ -135,7 +137,7 @@ pub struct Enable {
     /// The address and port for browsers [default: 0.0.0.0:8080]
     #[arg(long, value_name = "IP:PORT", value_parser = socket)]
     pub listen: Option<SocketAddr>,
-    /// Where readers reach that port, if a router forwards another to it
+    /// The public address and port, if a router forwards them to --listen
     #[arg(long, value_name = "IP:PORT", value_parser = socket)]
     pub public: Option<SocketAddr>,
     /// Give each site the host NAME.DOMAIN; *.DOMAIN must lead to this device
@@ -144,19 +146,19 @@ pub struct Enable {
     /// Get and renew a certificate for each domain, from Let's Encrypt; opens ports 80 and 443
     #[arg(long)]
     pub https: bool,
-    /// The same from another authority, by the link of its ACME directory
+    /// Get certificates from this ACME directory instead of Let's Encrypt
     #[arg(long, value_name = "URL")]
     pub acme: Option<String>,
     /// Serve HTTPS and HTTP/2 with this chain of certificates, in PEM
     #[arg(long, value_name = "FILE", requires = "key", value_parser = path())]
     pub cert: Option<PathBuf>,
-    /// Its private key, in PEM
+    /// The certificate's private key, in PEM
     #[arg(long, value_name = "FILE", requires = "cert", value_parser = path())]
     pub key: Option<PathBuf>,
     /// The disk space for all sites [default: 10GiB]
     #[arg(long, value_name = "SIZE")]
     pub space: Option<Size>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
 }

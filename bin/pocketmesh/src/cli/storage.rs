@@ -9,63 +9,63 @@ use std::{path::PathBuf, time::Duration};
 /// `storage`
 #[derive(Debug, Subcommand)]
 pub enum Storage {
-    /// Begin a storage, and print the twelve words that bring it back
+    /// Set up your storage, and print the storage recovery phrase
     Init {
-        /// A keeper that you know: a peer's id or short name, or a member's name; can be repeated
+        /// A peer that should store your data (a keeper), by id or name; can be repeated
         #[arg(long, value_name = "PEER")]
         with: Vec<String>,
-        /// Hire only strangers that this device has measured so, e.g. 'country=DE'; sets rent.require
+        /// Use strangers only if their measurements match, e.g. 'country=DE'; sets rent.require
         #[arg(long, value_name = "LIST")]
         require: Option<Requirements>,
     },
-    /// Store a file or a folder; exits with 0 only when the keepers have it
+    /// Upload a file or a folder; exits with 0 only when other peers have stored it
     ///
-    /// Names, times, modes, links and empty folders are kept. Only what the keepers lack is sent, so
-    /// the same command continues after a break.
+    /// Names, times, permissions, links and empty folders are preserved. Only missing data is sent,
+    /// so repeating the command resumes an interrupted upload.
     Put {
         #[command(flatten)]
         args: Put,
-        /// Remove nothing where a person would be asked, and record a snapshot
+        /// Skip removals that would need confirmation, and record a snapshot
         #[arg(long, conflicts_with = "yes")]
         unattended: bool,
     },
-    /// Store a folder, and record a snapshot that gives it back as it is now
+    /// Back up a folder, and record a snapshot of its current state
     ///
-    /// If the folder has a schedule, its options apply too. Earlier snapshots are thinned out as
-    /// --keep says. The exit code is 3 if a file could not be read.
+    /// If the folder has a schedule, the schedule's options apply too. Old snapshots are pruned
+    /// according to --keep. The exit code is 3 if a file could not be read.
     Backup(Backup),
     /// List the snapshots of backups; compare, accept or delete them
     Snapshots(Snapshots),
-    /// Take back all changes that wait on this device, such as those of an interrupted put
+    /// Discard all changes that are not uploaded yet, such as those of an interrupted put
     Cancel,
-    /// Have the daemon back up a folder again and again; without arguments, list these backups
+    /// Back up a folder at regular intervals; without arguments, list the schedules
     Schedule(ScheduleArgs),
     /// End a scheduled backup; its stored files and snapshots stay
     Unschedule {
-        /// Its source, or its path in the storage
+        /// The backup's local folder, or its path in the storage
         #[arg(value_name = "SOURCE|PATH", value_parser = path())]
         name: PathBuf,
     },
     /// List stored files
     Ls(Ls),
-    /// Fetch a file or a folder; the same command continues after a break
+    /// Download a file or a folder; repeat the command to resume
     Get(Get),
     /// Remove stored files; `get --at` still finds them for 7 days
     Rm {
         /// Stored files or folders
         #[arg(required = true)]
         paths: Vec<String>,
-        /// Remove folders with all that is in them
+        /// Remove folders and their contents
         #[arg(short, long)]
         recursive: bool,
         #[command(flatten)]
         patience: Patience,
     },
-    /// Wait until the keepers have all that was stored, also through S3
+    /// Wait until all pending uploads are complete, including those made through S3
     Sync(Patience),
-    /// Show what loss the data survives, until when it is kept, and each keeper
+    /// Show the peers that store your data (keepers), how many may fail, and when the data expires
     Status,
-    /// Read random pieces from each keeper now, pay those that have them, and repair
+    /// Verify random samples at each keeper, pay the keepers that pass, and repair missing data
     ///
     /// The daemon does this once a day by itself. The exit code is 3 if a keeper had lost data, or
     /// still lacks any.
@@ -77,22 +77,23 @@ pub enum Storage {
         #[arg(long)]
         replace: bool,
     },
-    /// Bring a storage to this device; reads the twelve words from standard input
+    /// Recover your storage on this device; reads the storage recovery phrase from standard input
     ///
-    /// This device then writes and pays, and the one before it only reads. If too few keepers answer,
-    /// it warns, and merges what the others have when they return.
+    /// This device takes over writing and paying, and the previous device becomes read-only. If too
+    /// few keepers answer, the command warns, and the daemon merges the remaining data when they
+    /// return. Download your files with `storage get`.
     Restore {
-        /// Only read, and let the other device go on writing: for a second device, or a rehearsal
+        /// Open the storage read-only, e.g. on a second device or to test a recovery
         #[arg(long)]
         read_only: bool,
         /// The address of a keeper, if none is found without it
         #[arg(long, value_name = "MULTIADDR")]
         from: Option<String>,
-        /// After a theft of the words: only read, what the keepers had at that time, e.g. 2d
+        /// If the phrase was stolen: open the storage read-only, as it was at this time, e.g. 2d
         #[arg(long, value_name = "TIME", value_parser = time)]
         at: Option<UnixTime>,
     },
-    /// Copy the whole storage, still encrypted, to a folder that the words alone open
+    /// Export the encrypted storage to a folder; reading it needs only the storage recovery phrase
     Export {
         /// A new folder, or that of an earlier export
         #[arg(value_parser = path())]
@@ -100,20 +101,20 @@ pub enum Storage {
     },
     /// Serve the storage as S3 on this machine, and print settings for restic, rclone and others
     S3 {
-        /// The port from now on [default: as before, or 9555]
+        /// The port to listen on [default: the previous one, or 9555]
         #[arg(long)]
         port: Option<u16>,
         /// Stop serving, and forget the keys
         #[arg(long, conflicts_with = "port")]
         off: bool,
     },
-    /// Let a device of your fleet that is always on challenge, pay and repair; it cannot read
+    /// Let an always-on device of your fleet check, pay and replace keepers; it cannot read files
     Custodian {
         /// A member's name, or self
         #[arg(value_name = "MEMBER|self")]
         member: String,
     },
-    /// Name all the keepers that you know; they take the places of strangers
+    /// Set the list of preferred keepers, which replace strangers
     With {
         /// Peers' ids or short names, or members' names; none empties the list
         #[arg(value_name = "PEER")]
@@ -121,11 +122,11 @@ pub enum Storage {
     },
     /// Show or choose how long replaced and removed files stay readable
     Retention {
-        /// E.g. 90d; at least 7d, and the time beyond that costs rent
+        /// The number of days, e.g. 90d; the minimum is 7d, and longer periods cost extra
         #[arg(value_parser = days)]
         days: Option<u32>,
     },
-    /// Print the twelve words again
+    /// Print the storage recovery phrase (twelve words)
     Words,
 }
 
@@ -134,7 +135,7 @@ pub struct Put {
     /// A file or a folder of this machine
     #[arg(value_parser = path())]
     pub source: PathBuf,
-    /// Its path in the storage; a file goes into one that ends with / [default: its name]
+    /// The destination in the storage; a trailing / means a folder [default: the source's name]
     pub path: Option<String>,
     #[command(flatten)]
     pub selection: Selection,
@@ -148,19 +149,19 @@ pub struct Put {
 #[derive(Debug, Clone, Default, Args)]
 #[group(requires = "source")]
 pub struct Selection {
-    /// Remove from the stored folder what this one no longer has
+    /// Delete stored files that no longer exist in the source
     #[arg(long)]
     pub delete: bool,
-    /// Leave out what matches, as in .gitignore, e.g. '*.tmp' or /cache/; can be repeated
+    /// Exclude paths by a .gitignore pattern, e.g. '*.tmp' or /cache/; can be repeated
     #[arg(long, value_name = "PATTERN")]
     pub exclude: Vec<String>,
-    /// Read such patterns from a file, one on each line; can be repeated
+    /// Read exclude patterns from a file, one per line; can be repeated
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub exclude_from: Vec<PathBuf>,
-    /// Compare the contents of all files, also of those that the file system calls untouched
+    /// Compare the contents of all files, even if their metadata is unchanged
     #[arg(short, long)]
     pub checksum: bool,
-    /// Begin even if the keepers seem to lack room, as for copies of stored files
+    /// Start even if the keepers seem to lack space, e.g. when most files are duplicates
     #[arg(long)]
     pub ignore_room: bool,
     /// Do not ask about a large removal, another source or an emptied folder
@@ -182,8 +183,8 @@ pub struct Backup {
 #[derive(Debug, Args)]
 #[group(requires = "source")]
 pub struct Policy {
-    /// Which snapshots stay: the newest in each of so many periods; yearly=N works too [default: as
-    /// before, or last=10,hourly=24,daily=14,weekly=8,monthly=12]
+    /// How many snapshots to keep, one per period; yearly=N works too [default: the previous
+    /// policy, or last=10,hourly=24,daily=14,weekly=8,monthly=12]
     #[arg(long, value_name = "COUNTS", overrides_with = "keep")]
     pub keep: Option<pocketmesh_backup::Keep>,
     /// A shell command to run first in your home folder, e.g. a database's dump; if it fails, the
@@ -194,7 +195,7 @@ pub struct Policy {
 
 #[derive(Debug, Args)]
 pub struct Snapshots {
-    /// Only those of the backups that this stored path belongs to
+    /// List only the snapshots of backups that contain this stored path
     pub path: Option<String>,
     #[command(subcommand)]
     pub action: Option<SnapshotAction>,
@@ -204,23 +205,23 @@ pub struct Snapshots {
 pub enum SnapshotAction {
     /// List the files in which two snapshots differ
     Diff {
-        /// An id, or a local time as for `get --snapshot`
+        /// The first snapshot: an id, or a local time as for `get --snapshot`
         from: String,
-        /// The same [default: the newest snapshot of the same folder]
+        /// The second snapshot [default: the newest snapshot of the same folder]
         to: Option<String>,
     },
-    /// Answer an alert about a large change: the held snapshot may be thinned out like any other
+    /// Confirm that a large change was intended, so that the snapshot on hold can be pruned
     Accept {
         /// Held snapshots [default: all]
         #[arg(value_name = "ID")]
         ids: Vec<String>,
     },
-    /// Delete snapshots, also held ones and the last of a folder
+    /// Delete snapshots, even one on hold or a folder's only snapshot
     Forget {
-        /// As `storage snapshots` shows them
+        /// The ids, as `storage snapshots` shows them
         #[arg(value_name = "ID", required = true)]
         ids: Vec<String>,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
@@ -231,7 +232,7 @@ pub struct ScheduleArgs {
     /// A file or a folder of this machine
     #[arg(value_parser = path(), requires = "every")]
     pub source: Option<PathBuf>,
-    /// Its path in the storage [default: its name]
+    /// The destination in the storage [default: the source's name]
     pub path: Option<String>,
     /// The time between two runs, e.g. 1h or 1d
     #[arg(long, value_name = "T", value_parser = quantity::duration, requires = "source")]
@@ -249,7 +250,7 @@ pub struct ScheduleArgs {
 pub struct Ls {
     /// A stored file or folder [default: the top]
     pub path: Option<String>,
-    /// List what is in further folders too
+    /// List subfolders recursively
     #[arg(short, long)]
     pub recursive: bool,
     /// List all versions of the last 7 days, also removed ones; `get --at` takes their times
@@ -274,29 +275,31 @@ pub struct Get {
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct Retrieval {
-    /// Replace files that exist, and have other contents
+    /// Overwrite local files that differ
     #[arg(short, long)]
     pub force: bool,
-    /// Give up if the keepers stay away for this long [default: 20s; 10m once begun, or offline]
+    /// Give up if the keepers are unreachable for this long [default: 20s; 10m during a download or
+    /// while offline]
     #[arg(long, value_name = "T", value_parser = quantity::duration)]
     pub timeout: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub struct When {
-    /// As a backup saw it: a snapshot's id, latest, or the newest up to a local time, such as
-    /// tuesday, 3d or '2030-01-31 18:00'
+    /// Read from a snapshot: its id, latest, or the newest up to a local time, such as tuesday, 3d
+    /// or '2030-01-31 18:00'
     #[arg(long, value_name = "ID|TIME", conflicts_with = "at")]
     pub snapshot: Option<String>,
-    /// As it was stored at a time of the last 7 days: yesterday, 90m, 3d, or '2030-01-31 18:00' in UTC
+    /// Read the state at a time in the last 7 days: yesterday, 90m, 3d, or '2030-01-31 18:00' in
+    /// UTC
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub at: Option<UnixTime>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct Patience {
-    /// Exit with 3 if the keepers take nothing for this long; the daemon goes on [default: 60s, and
-    /// 10m in an outage]
+    /// Exit with 3 if the upload stalls for this long; the daemon keeps trying [default: 60s, or
+    /// 10m during an outage]
     #[arg(long, value_name = "T", value_parser = quantity::duration)]
     pub timeout: Option<Duration>,
 }
@@ -304,12 +307,12 @@ pub struct Patience {
 /// `keep`
 #[derive(Debug, Subcommand)]
 pub enum Keep {
-    /// Give this much of the disk to the encrypted files of other peers
+    /// Set how much disk space other peers may use for their encrypted files
     Space {
-        /// E.g. 200GiB; less than is used deletes nothing
+        /// The limit, e.g. 200GiB; lowering it deletes nothing
         size: Size,
     },
-    /// Keep the files on another disk, and move those that are here
+    /// Move other peers' files to another disk, and store new ones there
     Disk {
         /// A folder on that disk; keeping pauses whenever it is not mounted
         #[arg(value_parser = path())]
@@ -319,21 +322,21 @@ pub enum Keep {
     Allow {
         /// The peer's id or short name
         peer: String,
-        /// Keep its files even if it never pays or calls again
+        /// Keep the peer's files even if it never pays or connects again
         #[arg(long, conflicts_with = "rm")]
         forever: bool,
-        /// Take that back
+        /// Revoke the permission
         #[arg(long)]
         rm: bool,
     },
     /// Show what this device keeps, for whom, and until when
     List,
-    /// Delete a locker at once, and never take it again
+    /// Delete one owner's data (a locker) immediately, and refuse it from now on
     Drop {
-        /// Its id, or the beginning that `keep list` shows
+        /// The locker's id, or the prefix that `keep list` shows
         locker: String,
     },
-    /// Stop keeping: each locker is deleted when another keeper has it, or after 14 days
+    /// Stop storing files for others; their data is deleted once it has moved, or after 14 days
     Leave,
 }
 

@@ -13,23 +13,23 @@ use std::path::PathBuf;
 pub enum Data {
     /// Register a CSV file or a folder, or change its settings; nothing leaves this device
     Add(AddData),
-    /// List the data, and what is spent of each budget
+    /// List the data sets, and how much of each privacy budget is spent
     List,
-    /// Show what has left, and to whom
+    /// Show which answers were sent to which researchers
     Log {
-        /// Only of this data
+        /// Show only this data set
         name: Option<String>,
     },
-    /// Take data out of all studies; its files stay, and what is spent stays spent
+    /// Withdraw a data set from all studies; its files remain, and its budget is not reset
     Rm {
-        /// As `data list` shows it
+        /// The data set's name, as `data list` shows it
         name: String,
     },
 }
 
 #[derive(Debug, Args)]
 pub struct AddData {
-    /// What you call it
+    /// A name for the data set
     pub name: String,
     /// A CSV file with a header, a folder of them, or a folder with LABEL/*.txt
     #[arg(value_parser = path())]
@@ -37,10 +37,10 @@ pub struct AddData {
     /// The column that names a person; without it, each row is protected by itself
     #[arg(long, value_name = "COLUMN")]
     pub person: Option<String>,
-    /// The privacy budget of all studies together, at first 4; `none` allows studies without noise
+    /// The total privacy budget for all studies, initially 4; `none` allows studies without noise
     #[arg(long, value_name = "E")]
     pub epsilon: Option<Epsilon>,
-    /// Its ids or rows match those of earlier data only by chance: give it a budget of its own
+    /// Give the data set its own budget, because matches with earlier data sets are coincidental
     #[arg(long)]
     pub other_people: bool,
 }
@@ -50,41 +50,41 @@ pub struct AddData {
 pub enum Study {
     /// Run a study here on sample data, with the real noise
     Try(TryStudy),
-    /// Open a study, and print the invitation for its holders
+    /// Create a study, and print the invitation for data holders
     New {
         /// The study, in TOML
         #[arg(value_parser = path())]
         file: PathBuf,
     },
-    /// Run its rounds, and show the result; they go on after Ctrl-C
+    /// Run a study, and show the result; the study continues after Ctrl-C
     Run {
-        /// As `study status` shows it
+        /// The study's name, as `study status` shows it
         name: String,
         /// Write the model or table, the report and the plot into this new folder
         #[arg(short, long, value_name = "DIR", value_parser = path())]
         output: Option<PathBuf>,
-        /// Take the result so far, and begin nothing
+        /// Show the result so far, without starting the study
         #[arg(long)]
         partial: bool,
     },
     /// List your studies, and those that you have joined
     Status {
-        /// Only this one, with its invitation and its result so far
+        /// Show only this study, with its invitation and its result so far
         name: Option<String>,
     },
     /// End a study of yours, and delete its results
     Rm {
-        /// As `study status` shows it
+        /// The study's name, as `study status` shows it
         name: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
-    /// Check your data against a study, say what can leave, and ask
+    /// Join a study, after reviewing what it can learn from your data
     Join {
         /// The researcher's invitation
         code: String,
-        /// Which data, if you have added more than one
+        /// The data set to use, if you have added more than one
         #[arg(long, value_name = "NAME")]
         data: Option<String>,
         #[command(flatten)]
@@ -93,9 +93,9 @@ pub enum Study {
         #[arg(short, long)]
         yes: bool,
     },
-    /// End your part at once; what has left stays with the researcher
+    /// Leave a study; the researcher keeps the answers that were already sent
     Leave {
-        /// Its name or id, as `study status` shows them
+        /// The study's name or id, as `study status` shows it
         name: String,
     },
 }
@@ -105,16 +105,16 @@ pub struct TryStudy {
     /// The study, in TOML
     #[arg(value_parser = path())]
     pub file: PathBuf,
-    /// A CSV file or a folder, which is dealt out to made-up holders
+    /// A CSV file or a folder, which is split among simulated data holders
     #[arg(value_parser = path())]
     pub sample: PathBuf,
-    /// This many holders, instead of those in the file
+    /// The number of data holders [default: as in the study file]
     #[arg(long, value_name = "N")]
     pub holders: Option<u8>,
     /// Show the spread over this many runs; 20 for a regression with noise, else 1
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub runs: Option<u16>,
-    /// Draw the same noise each time
+    /// The random seed, for reproducible noise
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
     /// The column that names a person
@@ -129,13 +129,13 @@ pub struct TryStudy {
 
 #[derive(Debug, Clone, Args)]
 pub struct MapTable {
-    /// What your file calls a column of the study, as in age=years
+    /// Map a column of the study to a column of your file, e.g. age=years
     #[arg(long, value_name = "COLUMN=YOURS")]
     column: Vec<String>,
-    /// What your file writes for a label of the study, as in ill:yes=1
+    /// Map a label of the study to a value in your file, e.g. ill:yes=1
     #[arg(long, value_name = "COLUMN:LABEL=YOURS")]
     label: Vec<String>,
-    /// A cell that counts as empty, as in age=999; without a column, in all
+    /// Treat a value as missing, e.g. age=999; without a column, it applies to all columns
     #[arg(long, value_name = "[COLUMN=]CODE", allow_negative_numbers = true)]
     missing: Vec<String>,
     /// Your decimal mark, `point` or `comma`; the other one separates thousands

@@ -12,6 +12,7 @@ use crate::terminal::one_line;
 use crate::{output, quantity};
 use futures::TryStreamExt;
 use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts, sharing::Target};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_openai::{
     ChatChunk, ChatRequest, FinishReason, JobOptions, Message, Role, ThinkingSwitch,
 };
@@ -20,9 +21,12 @@ use pocketmesh_types::{Price, text::quoted};
 use serde_json::json;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
 
 const HELP: &str = "Each line is a message. /clear forgets them all; /bye or Ctrl-D ends the chat.\n\
+    Ctrl-C stops an answer, and the conversation goes on without that message.\n\
     /set think and /set nothink switch the thoughts of a model that has them.";
 
 /// Answers one message, or each line of standard input.
@@ -75,24 +79,7 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
     };
     match args.message {
         Some(message) => conversation.answer(message).await?,
-        None => {
-            if io::stdin().is_terminal() {
-                context.note(row(
-                    "model",
-                    format!(
-                        "{}; /bye ends the chat, and /help says more",
-                        conversation.model.name()
-                    ),
-                ));
-            }
-            let mut lines = infer::lines_of(&Source::Stdin, io::stdin());
-            while let Some(message) = next_message(&mut lines)? {
-                if message.trim() == "/bye" {
-                    break;
-                }
-                conversation.take(message).await?;
-            }
-        }
+        None => conversation.follow_input().await?,
     }
     Ok(Exit::Complete)
 }
@@ -115,12 +102,23 @@ fn readers(options: JobOptions) -> &'static str {
 }
 
 /// The next line of standard input that is not blank.
-fn next_message(lines: &mut Items<io::Stdin>) -> Result<Option<String>, Error> {
+async fn next_message(lines: &Arc<Mutex<Items<io::Stdin>>>) -> Result<Option<String>, Error> {
     if io::stdin().is_terminal() {
         output::foreign_note(b"\n> ");
     }
-    let line = tokio::task::block_in_place(|| lines.next()).transpose();
-    Ok(line.map_err(Error::usage)?.map(|item| item.text))
+    let mut lines = Arc::clone(lines).lock_owned().await;
+    let line = spawn_blocking(move || lines.next().transpose()).await;
+    let line = line.map_err(Error::failed)?.map_err(Error::usage)?;
+    Ok(line.map(|item| item.text))
+}
+
+/// `None` if the person presses Ctrl-C first. Without a terminal, the signal ends the process.
+async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        Ok(()) = tokio::signal::ctrl_c(), if io::stdin().is_terminal() => None,
+        done = work => Some(done),
+    }
 }
 
 /// An answer as it was streamed, and the chunk that says whether it is right.
@@ -139,6 +137,34 @@ struct Conversation<'a> {
 }
 
 impl Conversation<'_> {
+    /// Takes each line of standard input.
+    async fn follow_input(&mut self) -> Result<(), Error> {
+        if io::stdin().is_terminal() {
+            let name = self.model.name();
+            let greeting = format!("{name}; /bye ends the chat, and /help says more");
+            self.context.note(row("model", greeting));
+        }
+        let lines = Arc::new(Mutex::new(infer::lines_of(&Source::Stdin, io::stdin())));
+        loop {
+            let Some(line) = unless_interrupted(next_message(&lines)).await else {
+                output::foreign_note(b"\n");
+                return Err(Error::interrupted("the chat has ended"));
+            };
+            let Some(line) = line?.filter(|it| it.trim() != "/bye") else {
+                return Ok(());
+            };
+            let turns = self.request.messages.len();
+            // Dropping the request closes its connection, which makes the daemon stop the work.
+            match unless_interrupted(self.take(line)).await {
+                Some(taken) => taken?,
+                None => {
+                    self.request.messages.truncate(turns);
+                    output::note("\nstopped: this answer is unchecked, and left out of the chat");
+                }
+            }
+        }
+    }
+
     /// Obeys a line, or answers it.
     async fn take(&mut self, line: String) -> Result<(), Error> {
         let thinks = match &self.model {

@@ -7,7 +7,7 @@ use crate::terminal::one_line;
 use crate::{output, quantity, wait};
 use pocketmesh_node::LockError;
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
-use pocketmesh_node::folder::restore::{self, Prepared, Report, RestoreError, Restored};
+use pocketmesh_node::folder::restore::{self, Mismatch, Prepared, Report, RestoreError, Restored};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -47,6 +47,10 @@ pub async fn run(context: &Context, from: &Path) -> Outcome {
 
 fn explain(context: &Context, error: RestoreError) -> Error {
     match error {
+        RestoreError::Refused(Mismatch::NoBackup(_)) => Error::usage(error).advise(format!(
+            "`{} storage get PATH --snapshot latest` restores your own files",
+            context.program
+        )),
         RestoreError::Refused(_) => Error::usage(error),
         RestoreError::Lock(LockError::InUse { .. }) => Error::failed(format!(
             "nothing was restored, because the data folder is in use: run `{} stop` first",

@@ -16,7 +16,7 @@ use crate::{
     spending,
     table::{self, Table},
     terminal::one_line,
-    twelve_words,
+    twelve_words::{self, Phrase},
 };
 use follow::{POLL_LAST, is_settled};
 use pocketmesh_api::{
@@ -68,7 +68,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             client.call(api::GET_SITES, ()).await?;
             let request = RestoreSite {
                 label,
-                words: twelve_words::read()?,
+                words: twelve_words::read(Phrase::Site)?,
             };
             let activity = Activity::new(context, &[]);
             activity.show("fetching the site from its edges");
@@ -84,7 +84,7 @@ pub async fn dispatch(context: &Context, command: cli::Site) -> Outcome {
             let saved = saved.ok_or_else(|| {
                 Error::usage("there are no words yet: the first `site publish` makes them")
             })?;
-            twelve_words::print(context, &saved).map(|()| Exit::Complete)
+            twelve_words::print(context, Phrase::Site, &saved).map(|()| Exit::Complete)
         }
     }
 }

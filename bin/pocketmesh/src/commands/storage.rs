@@ -41,6 +41,11 @@ const PUT_CONTINUES: &str = "the same command continues; `pocketmesh storage can
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
+    let outcome = run(context, command).await;
+    outcome.map_err(|error| error.aim_advice(&context.program, "storage"))
+}
+
+async fn run(context: &Context, command: Storage) -> Outcome {
     match command {
         Storage::Init { with, require } => {
             words::init(context, which_peer::others(context, &with).await?, require).await

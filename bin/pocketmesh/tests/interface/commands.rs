@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 /// The short help, with one line for each entry.
 fn help(place: &Place, path: &str) -> String {
-    let words = Vec::from_iter(path.split(' ').skip(1).chain(["-h"]));
+    // At the top, `-h` lists only the first steps.
+    let flag = if path == "pocketmesh" { "--help" } else { "-h" };
+    let words = Vec::from_iter(path.split(' ').skip(1).chain([flag]));
     let output = place.command(&words).env("COLUMNS", "10000").output();
     String::from_utf8(output.expect("it runs").stdout).expect("text")
 }

@@ -29,7 +29,9 @@ fn row(cells: &[&str]) -> String {
 fn help(command: &[&str]) -> String {
     let place = Place::new();
     let mut help = place.command(command);
-    let output = help.arg("-h").env("COLUMNS", "1000").output();
+    // At the top, `-h` lists only the first steps.
+    let flag = if command.is_empty() { "--help" } else { "-h" };
+    let output = help.arg(flag).env("COLUMNS", "1000").output();
     String::from_utf8(output.expect("it runs").stdout).expect("text")
 }
 

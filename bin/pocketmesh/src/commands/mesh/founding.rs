@@ -7,7 +7,7 @@ use crate::commands::{identity, trust};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use crate::twelve_words;
+use crate::twelve_words::{self, Phrase};
 use pocketmesh_api::mesh::GET_MESH;
 use pocketmesh_io::Words;
 use pocketmesh_node::Home;
@@ -34,10 +34,10 @@ pub async fn create(context: &Context, network: &str, closed: bool, args: Founde
         output::json(&json!({ "network": network, "is_closed": closed, "words": words }))?;
     } else if let Some(words) = words {
         context.note(
-            "Write these twelve words on paper, and keep it away from this device.\n\
-             They are shown only once. Anyone with them can invite and remove members.\n",
+            "Write this phrase and its title on paper, and keep it away from this device.\n\
+             The words are shown only once. Anyone with them can invite and remove members.\n",
         );
-        twelve_words::print(context, &words.to_string())?;
+        twelve_words::print(context, Phrase::Mesh, &words.to_string())?;
     }
     context.note(identity::gives(folder.home.config()));
     if closed {
@@ -69,7 +69,9 @@ pub async fn recover(
     addresses.iter().try_for_each(|text| address::check(text))?;
     entering::require_no_daemon(context)?;
     let earlier_pass = home::mesh::pass_in(&context.dir).map_err(Error::failed)?;
-    let words: Words = twelve_words::read()?.parse().map_err(Error::usage)?;
+    let words: Words = twelve_words::read(Phrase::Mesh)?
+        .parse()
+        .map_err(Error::usage)?;
     let is_new = !Home::is_initialised(&context.dir);
     let mut folder = entering::open(context, network, &args.device).await?;
     let listen = json!(folder.home.config().listen).to_string();

@@ -92,8 +92,8 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
     // Standard error may go to the log of a build, so the words themselves are not shown.
     if !had_words {
         context.note(format!(
-            "Twelve words and the label bring this site back if this device is lost.\n\
-             Print them with `{} site words`, and write them on paper.",
+            "If this device is lost, you need the label and your site recovery phrase.\n\
+             Print the phrase with `{} site words`, and write it on paper.",
             context.program
         ));
     }

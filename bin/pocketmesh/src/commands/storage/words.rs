@@ -7,7 +7,8 @@ use crate::{
     exit::{Error, Exit, Outcome},
     output,
     question::terminal,
-    settings, twelve_words,
+    settings,
+    twelve_words::{self, Phrase},
 };
 use pocketmesh_api::{
     Connect, Finding,
@@ -25,7 +26,7 @@ use std::{
 
 pub fn show(context: &Context) -> Outcome {
     let words = pocketmesh_node::saved_words(&context.dir).map_err(Error::usage)?;
-    twelve_words::print(context, &words.to_string()).map(|()| Exit::Complete)
+    twelve_words::print(context, Phrase::Storage, &words.to_string()).map(|()| Exit::Complete)
 }
 
 pub async fn init(
@@ -44,12 +45,12 @@ pub async fn init(
         .await?
         .words;
     context.note(
-        "Write these twelve words on paper, and keep it away from this device.\n\
-         You need them to restore your files. Anyone with them can read and delete those.\n",
+        "Write this phrase and its title on paper, and keep it away from this device.\n\
+         A restore needs these words. Anyone with them can read and delete your files.\n",
     );
-    twelve_words::print(context, &words)?;
+    twelve_words::print(context, Phrase::Storage, &words)?;
     if twelve_words::of_sites(context).is_ok_and(|it| it.is_some_and(|it| it != words)) {
-        context.note("\nYour sites have other words: keep their note too.");
+        context.note("\nYour sites have a different recovery phrase: keep both.");
     }
     if context.json || context.quiet {
         return Ok(Exit::Complete);
@@ -105,7 +106,7 @@ pub async fn restore(
         None => drop(client.call(pocketmesh_api::peer::LIST_PEERS, ()).await?),
     }
     let request = RestoreStorage {
-        words: twelve_words::read()?,
+        words: twelve_words::read(Phrase::Storage)?,
         at,
         read_only,
     };

@@ -1,6 +1,7 @@
 //! Trust and loans among the members of a closed mesh, on real daemons. specs/protocol/trust.md.
 
 use super::device::Device;
+use crate::contract::grants::revoke_all;
 use crate::program::{assert_contains, list, text_of};
 use crate::rig::{LIMIT, poll};
 use pocketmesh_node::{native::loans, trust};
@@ -229,4 +230,37 @@ fn a_task_with_checkpoints_outlives_three_devices_and_its_requester() {
         "1 2 3 4 5 6 7 8 9 10 11 12\n"
     );
     assert_eq!(list(&ben.json("native log")).len(), 4);
+}
+
+#[test]
+fn the_grants_of_a_founder_are_listed_and_revocable() {
+    let (ana, _ben) = lab();
+    assert_contains(&ana.fails("lend Ben --yes", &[]), "did you mean `ben`?");
+    for line in [
+        "native allow self --yes",
+        "trust ben",
+        "lend ben --yes --network",
+        "mesh appoint ben",
+        "invite cleo",
+    ] {
+        ana.ok(line, &[]);
+    }
+    assert_contains(
+        &ana.ok("grants", &[]),
+        "ben/pc may run confined native commands, use the network",
+    );
+    revoke_all(
+        |line| ana.ok(line, &[]),
+        &[
+            "config set provide.enabled",
+            "config set provide.private",
+            "config set provide.members",
+            "native deny",
+            "trust --remove",
+            "lend --remove",
+            "mesh dismiss",
+            "mesh withdraw cleo",
+            "config set provide.relay",
+        ],
+    );
 }

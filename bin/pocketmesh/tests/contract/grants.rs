@@ -1,0 +1,75 @@
+//! `grants` lists what each service permits, and each listed command revokes its grant.
+
+use crate::{
+    pair::{Checked, Pair, eventually},
+    program::{list, text_of},
+    scenes::Switch,
+};
+use serde_json::Value;
+
+/// Runs every listed command, and asserts that exactly its grant is gone. `expected` has the start
+/// of each command, in the order of the list. `run` returns the output of a command line.
+#[track_caller]
+pub fn revoke_all(run: impl Fn(&str) -> String, expected: &[&str]) {
+    let listed = || {
+        let grants: Value = serde_json::from_str(&run("--json grants")).expect("JSON");
+        Vec::from_iter(list(&grants).iter().map(|it| text_of(&it["revoke"])))
+    };
+    let mut commands = listed();
+    let page = run("grants");
+    assert_eq!(commands.len(), expected.len(), "{page}");
+    for (command, start) in commands.iter().zip(expected) {
+        assert!(command.starts_with(start), "{start} in {page}");
+        assert!(page.contains(command), "{command} in {page}");
+    }
+    while let Some(command) = commands.pop() {
+        run(&command);
+        assert_eq!(listed(), commands, "after `{command}`");
+    }
+}
+
+/// The pair uses all services. This adds the grants that their scenes lack.
+pub fn are_listed_and_revocable(pair: &Pair) -> Checked {
+    let Pair { provider, client } = pair;
+    provider.ok("exit allow example.org")?;
+    provider.ok("exit expose ssh 22")?;
+    provider.ok(&format!("support {} --share 10", client.id))?;
+    client.ok(&format!("proxy --keep --port 0 --via {}", provider.id))?;
+    eventually(|| client.ok("storage custodian nas"))?;
+    revoke_all(
+        |line| client.ok(line).expect("it succeeds"),
+        &[
+            "config set provide.enabled",
+            "config set provide.private",
+            "fleet leave",
+            "storage custodian self",
+            "storage s3 --off",
+            "proxy stop",
+            "config set provide.relay",
+            "model rm tiny",
+        ],
+    );
+    // The client has just left the fleet.
+    eventually(|| Switch::Membership.turn_on(pair))?;
+    revoke_all(
+        |line| provider.ok(line).expect("it succeeds"),
+        &[
+            "config set provide.enabled",
+            "config set provide.private",
+            "support",
+            "fleet remove",
+            "keep leave",
+            "keep allow",
+            "edge disable",
+            "edge deny",
+            "exit disable",
+            "exit deny 12D3",
+            "exit deny example.org",
+            "exit expose ssh",
+            "study leave",
+            "config set provide.relay",
+            "model unshare tiny",
+        ],
+    );
+    Ok(())
+}

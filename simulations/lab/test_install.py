@@ -162,10 +162,11 @@ def test_one_line_makes_a_member_of_a_phone_that_uses_the_services(lab, founder,
     visit = phone.host.run("curl", "-fsS", "-x", "socks5h://127.0.0.1:1080", f"http://{site.ip}/")
     assert visit.stdout == founder.host.ip
 
-    # The phone compiles the runtime for itself, which takes minutes in the emulator.
+    # A phone has too little memory to compile this runtime, so it needs the package's code.
     if IS_LONG:
-        write(phone.files, {"task.py": "print(6 * 7)"})
-        assert phone.cli("run", "--fleet-only", "task.py").stdout == "42\n"
+        script = "import pandas; print((pandas.Series(range(1000)) ** 0.3).std().hex())"
+        task = "run", "--fleet-only", "builtin:python-science", "--", "-c", script
+        assert phone.cli(*task).stdout == founder.cli(*task).stdout != ""
 
 
 def test_a_changed_byte_stops_it_unless_another_edge_is_honest(lab, founder, packages):

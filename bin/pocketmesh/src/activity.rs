@@ -104,7 +104,7 @@ impl Activity {
     pub fn show_compiling(&self, program: Preparing, percent: u8) {
         let step = match program {
             Preparing::Runtime(runtime) => {
-                format!("compiling {}, once for this device", runtime.name())
+                format!("preparing {}, once for this device", runtime.name())
             }
             Preparing::Program(len) => format!("compiling the program ({})", Size(len)),
         };

@@ -9,6 +9,7 @@ pub mod flows;
 mod holders;
 #[cfg(test)]
 mod hostile_tests;
+pub mod machine_code;
 pub mod notes;
 mod queue;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use futures::{
     AsyncWriteExt, future,
     stream::{self, StreamExt, TryStreamExt},
 };
+use machine_code::CodeFiles;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
@@ -44,13 +46,14 @@ use queue::{Cause, FetchQueue, FetchRequest};
 use slots::Slots;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs::File,
     sync::Arc,
     time::Duration,
 };
 use streams::Streams;
 use tokio::{
     sync::{Semaphore, mpsc},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 /// Fetches that run at once for the owner's own commands; further ones wait. [`queue`] bounds the
@@ -64,6 +67,8 @@ const FILES_AT_ONCE: usize = 4;
 const SHARED_FILES_AT_ONCE: usize = 8;
 /// How long the fetch of a job waits for a peer that is not connected. Its work can go to others.
 const ABSENCE: Window = Window::new(Duration::from_secs(20), 24);
+/// A daemon that has just started has found its first neighbours after this time. *Guess*.
+const FIRST_NEIGHBOURS: Duration = Duration::from_secs(2);
 /// Ended fetches that wait for the event loop. When this many wait, further fetches wait to end.
 const FETCHED_MAX: usize = 4096;
 /// The end of a fetch.
@@ -96,6 +101,7 @@ pub struct Exchange {
     silent: Arc<Mutex<BTreeSet<PeerId>>>,
     access: Arc<Mutex<AccessControl>>,
     slots: Slots,
+    code_files: CodeFiles,
     /// The longest transfer from each peer since the last report: its bytes and its time.
     transfers: Arc<Mutex<BTreeMap<PeerId, (u64, Duration)>>>,
     pub(crate) announcements: Arc<Announcements>,
@@ -119,6 +125,7 @@ impl Exchange {
         network: Handle,
         gate: Gate,
         uplink: Uplink,
+        code_files: CodeFiles,
     ) -> (Self, mpsc::Receiver<FetchEnded>) {
         let (fetched, receiver) = mpsc::channel(FETCHED_MAX);
         let announcements = Announcements::new(store.clone(), network.clone());
@@ -135,6 +142,7 @@ impl Exchange {
             silent: Arc::default(),
             access: Arc::default(),
             slots: Slots::default(),
+            code_files,
             transfers: Arc::default(),
             announcements: Arc::new(announcements),
         };
@@ -154,7 +162,7 @@ impl Exchange {
         };
         let this = self.clone();
         spawn(async move {
-            let admits = |blob| this.admits(peer, blob);
+            let admits = |blob| this.on_request(peer, blob);
             let serving = serve(
                 &mut stream,
                 peer,
@@ -170,6 +178,14 @@ impl Exchange {
             }
             drop(slot);
         });
+    }
+
+    async fn on_request(&self, peer: PeerId, blob: BlobId) -> bool {
+        let is_admitted = self.admits(peer, blob);
+        if is_admitted {
+            self.code_files.supply(blob, &self.store).await;
+        }
+        is_admitted
     }
 
     /// Returns the bytes sent to each peer since the daemon started, hashes included.
@@ -536,6 +552,34 @@ impl Exchange {
         let _permit = self.own_fetches.acquire().await;
         self.fetch_from(wanted, sources, Options::default(), progress)
             .await
+    }
+
+    /// Fetches a blob that any connected peer may have, and opens it. Nothing is announced.
+    pub(crate) async fn fetch_from_neighbours(
+        self,
+        blob: Output,
+        progress: Arc<Progress>,
+    ) -> Option<File> {
+        if self.network.peers().await.ok()?.is_empty() {
+            sleep(FIRST_NEIGHBOURS).await;
+        }
+        let mut neighbours = self.network.peers().await.ok()?;
+        neighbours.sort_by_key(|it| it.round_trip.unwrap_or(Duration::MAX));
+        let holders = Holders {
+            from: neighbours.into_iter().map(|it| it.peer).collect(),
+            is_private: true,
+            ..Holders::default()
+        };
+        let options = Options {
+            absence: self.network.time(ABSENCE),
+            ..Options::default()
+        };
+        let wanted = Wanted::new(blob.id, Some(blob.len), blob.len);
+        self.fetch_from(wanted, holders, options, progress)
+            .await
+            .ok()?;
+        let (file, _) = self.store.open_file(blob.id).ok()?;
+        Some(file)
     }
 
     async fn fetch_from(

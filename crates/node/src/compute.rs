@@ -1,5 +1,6 @@
 //! Batch computing in the daemon: the inputs, executions, results and proofs of tasks.
 
+pub mod ahead;
 pub mod checkpoints;
 pub mod checks;
 pub mod direct;
@@ -11,6 +12,7 @@ pub mod job_notes;
 mod large_files;
 pub mod last_words;
 pub mod local;
+pub mod machine_code;
 pub mod models;
 pub mod native;
 pub mod outputs;

@@ -53,6 +53,7 @@ mod statements;
 mod transfer;
 mod views;
 
+pub use blobs::machine_code;
 pub use compute::{local, proofs, sandbox, split::SEGMENT_BYTES};
 pub use control::{DEFAULT_CEILING, loopback};
 pub use device::inspect_rules;

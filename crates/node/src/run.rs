@@ -7,6 +7,8 @@ pub use error::RunError;
 use crate::{
     blobs,
     compute::{
+        ahead::AheadOfNeed,
+        machine_code::MachineCode,
         models::Models,
         runner::{QUEUE_LEN, not_stored},
         sandbox,
@@ -119,7 +121,7 @@ async fn start_and_serve(
     let store =
         Store::open_with_notes(home.blobs(), home.config().storage.quota.0, Box::new(notes))?;
     let models = Models::open(&home, store.clone());
-    let executor = start_executor(&home, &store)?;
+    let (executor, ahead) = start_executor(&home, &store)?;
     let config = protocol_config(&home, &key, seed.bytes(), executor.as_ref())?;
     withdraw_if_journal_lost(&home).map_err(|error| RunError::Results(home.dir().into(), error))?;
     let mut recovered = recover(&home, &lock, index, config, &store)?;
@@ -159,6 +161,7 @@ async fn start_and_serve(
         store,
         executor,
         task_executor,
+        ahead,
         recovered,
         dedicated: options.dedicated,
         chain: options.chain,
@@ -178,8 +181,7 @@ async fn start_and_serve(
     drop(end_serving);
     peers::save(network.clone(), index).await;
     network.shutdown().await;
-    // These must live until here, because the network stops when the receiver of its events is
-    // dropped.
+    // These live until here, because the network stops without the receiver of its events.
     drop((driver, sources));
     // The server's task ends with its channel. Its result no longer matters.
     let _ = served.await;
@@ -221,9 +223,13 @@ fn loader(store: &Store) -> Loader {
     })
 }
 
-fn start_executor(home: &Home, store: &Store) -> Result<Arc<dyn Executor>, RunError> {
+fn start_executor(
+    home: &Home,
+    store: &Store,
+) -> Result<(Arc<dyn Executor>, AheadOfNeed), RunError> {
     let provide = &home.config().provide;
     let tasks = home.config().executors();
+    let code = MachineCode::new(Some(home.cache()));
     let options = sandbox::ExecutorOptions {
         settings: home.config().sandbox,
         executors: NonZeroUsize::new(tasks.into()).unwrap_or(NonZeroUsize::MIN),
@@ -232,6 +238,7 @@ fn start_executor(home: &Home, store: &Store) -> Result<Arc<dyn Executor>, RunEr
         // The owner's own jobs may need more memory than the device offers to others.
         memory: limits::TASK_MEMORY_BYTES_MAX,
         provided_memory: Some(provide.memory()),
+        machine_code: Some(Arc::clone(&code)),
     };
     let saver_store = store.clone();
     let saver: OutputStore = Arc::new(move |mut bytes, len| {
@@ -240,7 +247,8 @@ fn start_executor(home: &Home, store: &Store) -> Result<Arc<dyn Executor>, RunEr
             .map_err(not_stored)?;
         Ok(Output { id, len })
     });
-    Ok(sandbox::start(options, loader(store), Some(saver))?)
+    let executor = sandbox::start(options.clone(), loader(store), Some(saver))?;
+    Ok((executor, AheadOfNeed::new(options, code)))
 }
 
 fn protocol_config(

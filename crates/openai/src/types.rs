@@ -112,7 +112,7 @@ pub struct Usage {
     pub completion_tokens_details: Option<CompletionDetails>,
 }
 
-/// The part of `completion_tokens` that is no answer.
+/// The part of `completion_tokens` that was spent on reasoning.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CompletionDetails {
     pub reasoning_tokens: u64,

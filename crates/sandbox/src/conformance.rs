@@ -10,6 +10,8 @@
 //!
 //! All scripts run, including those for features that the profile switches off: see [`refused`].
 
+#[path = "../tests/recorded/mod.rs"]
+mod recorded;
 mod refused;
 mod script;
 mod spectest;
@@ -17,6 +19,7 @@ mod traps;
 mod values;
 
 use crate::{Backend, Config, profile};
+use recorded::Results;
 use refused::{DIFFERENCES, DISABLED};
 use script::{Conclusion, Script, Verdict};
 use std::collections::BTreeSet;
@@ -137,8 +140,13 @@ impl UsedEntries {
     }
 }
 
-/// Runs one script, and returns the verdict on each directive with its line.
-fn run(engine: &Engine, file: &TestFile<'_>) -> wasmtime::Result<Vec<(usize, Verdict)>> {
+/// Runs one script, and returns the verdict on each directive with its line. Adds the fuel that
+/// the script has used to `fuel`.
+fn run(
+    engine: &Engine,
+    file: &TestFile<'_>,
+    fuel: &mut Results,
+) -> wasmtime::Result<Vec<(usize, Verdict)>> {
     let text = file.wast().expect("the suite's files are made of tokens");
     let mut script = Script::new(engine)?;
     let directives = text.directives().expect("the suite's files are scripts");
@@ -152,11 +160,17 @@ fn run(engine: &Engine, file: &TestFile<'_>) -> wasmtime::Result<Vec<(usize, Ver
         from = at;
         (line, script.perform(directive))
     });
-    Ok(run.collect())
+    let verdicts = run.collect();
+    fuel.add(
+        &name(file),
+        file.raw().as_bytes(),
+        script.fuel_used()?.to_string(),
+    );
+    Ok(verdicts)
 }
 
-/// Runs all scripts on this backend. Fails if a directive neither conforms nor is listed, or if a
-/// listed entry is stale.
+/// Runs all scripts on this backend. Fails if a directive neither conforms nor is listed, if a
+/// listed entry is stale, or if a script uses other fuel than was recorded.
 fn conforms(backend: Backend) -> wasmtime::Result<Tally> {
     let engine = Engine::new(&profile::configure(&Config {
         backend,
@@ -165,10 +179,11 @@ fn conforms(backend: Backend) -> wasmtime::Result<Tally> {
     })?)?;
     let mut tally = Tally::default();
     let mut used = UsedEntries::default();
+    let mut fuel = Results::default();
     let mut wrong = Vec::new();
     for file in files() {
         let name = name(&file);
-        let differs = tally.add(run(&engine, &file)?);
+        let differs = tally.add(run(&engine, &file, &mut fuel)?);
         let not_listed = differs
             .into_iter()
             .filter(|(line, why)| !used.is_listed(&name, *line, why));
@@ -181,6 +196,7 @@ fn conforms(backend: Backend) -> wasmtime::Result<Tally> {
         wrong.len(),
         wrong.join("\n")
     );
+    fuel.assert_recorded("fuel", profile::id());
     Ok(tally)
 }
 
@@ -238,7 +254,9 @@ fn a_wrong_script_fails_in_every_directive() {
         name: "wrong.wast".into(),
         contents: WRONG,
     };
-    let mut verdicts = run(&engine, &file).expect("a store").into_iter();
+    let mut verdicts = run(&engine, &file, &mut Results::default())
+        .expect("a store")
+        .into_iter();
     assert_eq!(verdicts.next(), Some((2, Ok(Conclusion::Conforms))));
     assert_eq!(
         verdicts
@@ -265,7 +283,7 @@ fn directives_that_need_a_rejected_module_are_inconclusive() {
         name: "moot.wast".into(),
         contents,
     };
-    let verdicts = run(&engine, &file).expect("a store");
+    let verdicts = run(&engine, &file, &mut Results::default()).expect("a store");
     assert!(
         verdicts[0]
             .1

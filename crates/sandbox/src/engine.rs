@@ -33,7 +33,8 @@ pub struct Config {
     /// How many tasks can run at once. Counts only with pooling.
     pub slots: u32,
     pub deadline: Deadline,
-    /// Whether to reserve little address space, as phones need. Cannot be combined with pooling.
+    /// Whether to reserve little address space, which slows programs by a third. Cannot be combined
+    /// with pooling.
     pub scarce_address_space: bool,
     /// How many compiled programs are held in memory.
     pub programs: usize,
@@ -287,11 +288,11 @@ impl Engine {
         serialize(&module, &program)
     }
 
-    /// Loads a program that another engine with the same fingerprint has compiled.
+    /// Loads a program that another engine has compiled with the same settings.
     ///
     /// # Safety
     ///
-    /// Machine code can do anything. It must come from an engine of this fingerprint, unchanged.
+    /// Machine code can do anything. It must come from our compiler, unchanged.
     #[expect(
         unsafe_code,
         reason = "the only way to load machine code that was compiled elsewhere"

@@ -55,7 +55,7 @@ impl std::fmt::Debug for Submission {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compiling {
     pub program: BlobId,
-    /// The share of its functions that are done.
+    /// The share of its functions that are done, or of its code that is downloaded.
     pub percent: u8,
 }
 

@@ -28,6 +28,7 @@ mod mappings;
 #[cfg(unix)]
 pub mod platform;
 mod pool;
+mod precompiled;
 mod profile;
 mod program;
 mod proposal;
@@ -53,6 +54,7 @@ pub use executor::{
 };
 pub use pocketmesh_kernels::Form;
 pub use pool::{Pool, PoolConfig};
+pub use precompiled::{CodeSource, Target};
 pub use profile::{Backend, ENGINE_VERSION, id as profile_id};
 pub use program::{Program, ProgramError};
 pub use proposal::Proposal;

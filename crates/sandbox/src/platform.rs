@@ -6,6 +6,10 @@
 /// All the address space that most Android kernels give a process.
 const PHONE_ADDRESS_BYTES: u64 = 1 << 39;
 
+/// Twice the address space that a task reserves: 4 GiB and guards for its memory, and as much for
+/// its exceptions.
+const TASK_ADDRESS_BYTES: u64 = 17 << 30;
+
 /// What the system allows this process, and so its children. None of it changes any outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Platform {
@@ -29,6 +33,13 @@ impl Platform {
             has_unnamed_files: crate::cache::unnamed().is_ok(),
         }
     }
+}
+
+/// Whether this many tasks in one process can reserve all that they can address, and so need no
+/// bounds checks. A phone has room for that, though not for a pool of instances.
+pub fn has_address_space_for(tasks: usize) -> bool {
+    let bytes = TASK_ADDRESS_BYTES.saturating_mul(tasks as u64);
+    usize::try_from(bytes).is_ok_and(|bytes| can_map(bytes, &[]))
 }
 
 /// On ARM64, the engine makes new code visible to all cores with one of these barriers. Android 9

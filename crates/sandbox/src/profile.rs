@@ -17,9 +17,12 @@ use wasmtime::{
     Collector, Enabled, InstanceAllocationStrategy, Module, OperatorCost, PoolingAllocationConfig,
 };
 
-/// The engine's version. A bug fixed between two versions can change an outcome, so outcomes of
-/// different versions are never compared. A test keeps this equal to `Cargo.lock`.
-pub const ENGINE_VERSION: &str = "48.0.8";
+/// The engine's version. A test keeps this equal to `Cargo.lock`.
+pub const ENGINE_VERSION: &str = "48.0.12";
+
+/// The version whose outcomes define the profile. Another one may run it as long as it gives the
+/// outcomes and the fuel in `tests/recorded`.
+const REFERENCE_ENGINE: &str = "48.0.8";
 
 /// Native stack for WebAssembly frames. It is deep enough for parsers and interpreters, and half of
 /// the smallest thread stack that [`Engine::run`](crate::Engine::run) may be called on.
@@ -168,7 +171,7 @@ pub fn id() -> ProfileId {
 /// Every setting that an outcome depends on, one per line. Changing one changes the profile's id.
 fn description() -> String {
     let mut text = format!(
-        "det-2\nengine wasmtime {ENGINE_VERSION}\noutcome {}\n",
+        "det-2\nengine wasmtime {REFERENCE_ENGINE}\noutcome {}\n",
         Outcome::LAYOUT
     );
     for (name, _, on) in FEATURES {
@@ -202,6 +205,11 @@ pub(crate) fn compile(engine: &wasmtime::Engine, wasm: &[u8]) -> wasmtime::Resul
     Module::new(engine, pocketmesh_floats::canonicalise(wasm)?)
 }
 
+/// The same for an engine that may be for another processor.
+pub(crate) fn precompile(engine: &wasmtime::Engine, wasm: &[u8]) -> wasmtime::Result<Vec<u8>> {
+    engine.precompile_module(&pocketmesh_floats::canonicalise(wasm)?)
+}
+
 /// The engine's configuration: the profile, and the settings that `config` is free to choose.
 pub(crate) fn configure(config: &Config) -> wasmtime::Result<wasmtime::Config> {
     let mut engine = wasmtime::Config::new();
@@ -232,8 +240,8 @@ pub(crate) fn configure(config: &Config) -> wasmtime::Result<wasmtime::Config> {
     Ok(engine)
 }
 
-/// Address space that a memory reserves on phones, where a process may have no more than 2^39 bytes
-/// of it.
+/// Address space that a memory reserves if the system refuses the usual 4 GiB. Every access then
+/// needs a bounds check.
 const SCARCE_RESERVATION_BYTES: u64 = 64 << 20;
 
 /// How much of a table a slot clears and keeps, instead of returning it to the system.
@@ -279,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_engine_is_the_version_that_the_profile_names() {
+    fn the_engine_is_the_locked_version() {
         let lock = include_str!("../../../Cargo.lock");
         assert!(lock.contains(&format!(
             "name = \"wasmtime\"\nversion = \"{ENGINE_VERSION}\""

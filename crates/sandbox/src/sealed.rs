@@ -27,6 +27,7 @@ use crate::cache::DiskCache;
 use crate::executor::{
     Compiling, Executor, Loader, OnPrepared, OutputStore, Priority, QueueFull, Submission, Ticket,
 };
+use crate::precompiled::CodeSource;
 use crate::profile::{self, Backend};
 use parent::cores::Cores;
 use parent::group::Group;
@@ -67,7 +68,7 @@ pub struct SealedConfig {
     /// cannot be used, nothing is kept.
     pub cache_dir: Option<PathBuf>,
     pub backend: Backend,
-    /// Whether to reserve little address space, as phones need.
+    /// Whether to do without a pool of instances, as phones need.
     pub scarce_address_space: bool,
     /// The largest memory limit that a task may have, in bytes.
     pub memory: u64,
@@ -84,6 +85,9 @@ pub struct SealedConfig {
     pub builtin_compile_memory: u64,
     /// How much of that a program is known to need. With less, no compiler is started.
     pub compile_bytes_min: fn(BlobId) -> u64,
+    /// Where programs are found already compiled. Only for [`Backend::Cranelift`], and only if a
+    /// task [has its usual address space](crate::platform::has_address_space_for).
+    pub precompiled: Option<Arc<dyn CodeSource>>,
     /// How long a runner without a task is kept. It holds up to hundreds of megabytes of programs
     /// and files, and starting another one takes milliseconds. After a task with large files, it is
     /// kept longer: specs/protocol/memory.md §3.
@@ -108,6 +112,7 @@ impl SealedConfig {
             is_builtin: |_| false,
             builtin_compile_memory: 3 << 30,
             compile_bytes_min: |_| 0,
+            precompiled: None,
             idle_time: Duration::from_secs(60),
         }
     }
@@ -177,6 +182,15 @@ impl Sealed {
         programs
             .seal()
             .ok_or_else(|| SealedError::Executor("it did not report its restrictions".into()))
+    }
+
+    /// Like [`Executor::prepare`], but with [`Priority::Idle`].
+    pub fn prepare_when_idle(
+        &self,
+        program: BlobId,
+        on_prepared: OnPrepared,
+    ) -> Result<(), QueueFull> {
+        self.idle.shared().prepare(program, on_prepared)
     }
 
     fn group(&self, priority: Priority) -> &Group {

@@ -107,7 +107,7 @@ impl Sites {
             }
             Ask::Blobs => {
                 let uplink = self.uplink(name, from);
-                let gives = |blob| self.gives(name, from, blob);
+                let gives = |blob| std::future::ready(self.gives(name, from, blob));
                 let mut exchange = stream.get_mut().compat();
                 let serving = pocketmesh_blobs::serve(
                     &mut exchange,

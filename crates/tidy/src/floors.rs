@@ -73,7 +73,7 @@ const FLOORS: &[Floor] = &[
     },
     Floor {
         package: "wasmtime",
-        version: "48.0.8",
+        version: "48.0.12",
         why: "the escapes and aborts fixed in the 48 series",
     },
 ];

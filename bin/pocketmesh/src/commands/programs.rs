@@ -10,10 +10,40 @@ use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::local::{self, Module, Options};
+use pocketmesh_node::{machine_code::Listing, sandbox::Target};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub async fn run(
+    context: &Context,
+    names: Option<Vec<String>>,
+    folder: Option<PathBuf>,
+) -> Outcome {
+    match (names, folder) {
+        (Some(names), _) => compile(context, &names).await,
+        (None, Some(folder)) => write_machine_code(context, &folder),
+        (None, None) => list(context),
+    }
+}
+
+/// Writes the files for the packages, and prints the list that belongs into the source.
+fn write_machine_code(context: &Context, folder: &Path) -> Outcome {
+    let mut listings = Vec::new();
+    for target in Target::ALL {
+        for runtime in Runtime::all().iter().map(Builtin::Python) {
+            context.note(format!("{} for {}…", runtime.name(), target.name()));
+            let built = Listing::build(runtime, target, folder).map_err(|error| {
+                Error::failed(format!("cannot compile into {}: {error}", folder.display()))
+            });
+            listings.push(built?);
+        }
+    }
+    output::json(&listings)?;
+    Ok(Exit::Complete)
+}
+
 /// Prints the list.
-pub fn list(context: &Context) -> Outcome {
+fn list(context: &Context) -> Outcome {
     let programs = Vec::from_iter(Builtin::all().map(Builtin::describe));
     if context.json {
         output::json(&programs)?;
@@ -29,7 +59,7 @@ pub fn list(context: &Context) -> Outcome {
 }
 
 /// Compiles the named programs, or all runtimes, into the cache that this user's daemons share.
-pub async fn compile(context: &Context, names: &[String]) -> Outcome {
+async fn compile(context: &Context, names: &[String]) -> Outcome {
     let builtins = match names {
         [] => Vec::from_iter(Runtime::all().iter().map(Builtin::Python)),
         _ => {

@@ -41,14 +41,16 @@ pub enum ServeError {
 /// Answers the requests of a peer until it closes the stream or leaves it idle.
 ///
 /// `authorise` decides about each blob; a refusal looks to the peer as if the blob were not here.
+/// It may also put the blob into the store.
+///
 /// An answer fails if the peer takes no byte for `patience`, on any stream. While one answer is
 /// being sent the next is read from disk, so two parts are held in memory.
-pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
+pub async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = bool>>(
     stream: &mut S,
     peer: PeerId,
     store: &Store,
     uplink: &Uplink,
-    authorise: impl Fn(BlobId) -> bool,
+    authorise: impl Fn(BlobId) -> F,
     patience: Duration,
 ) -> Result<Served, ServeError> {
     let server = Server {
@@ -86,7 +88,7 @@ struct Server<'a, A> {
     stream: Activity,
 }
 
-impl<A: Fn(BlobId) -> bool> Server<'_, A> {
+impl<A: Fn(BlobId) -> F, F: Future<Output = bool>> Server<'_, A> {
     /// Reads a request and prepares the answer. `None` if the peer sends no more requests.
     async fn prepare(
         &self,
@@ -133,7 +135,7 @@ impl<A: Fn(BlobId) -> bool> Server<'_, A> {
             selection,
             mode,
         } = request;
-        if !(self.authorise)(id) {
+        if !(self.authorise)(id).await {
             return Ok(Response::NotHere);
         }
         if mode != Mode::Plain

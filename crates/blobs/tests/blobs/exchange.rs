@@ -184,7 +184,14 @@ async fn serve_to<T>(
     let uplink = Uplink::default();
     let (_kept, served) = futures::join!(
         client(near),
-        serve(&mut far, peer_id(1), &store, &uplink, |_| true, patience)
+        serve(
+            &mut far,
+            peer_id(1),
+            &store,
+            &uplink,
+            async |_| true,
+            patience
+        )
     );
     served
 }
@@ -213,7 +220,7 @@ async fn missing_and_forbidden_blobs_look_alike_and_the_stream_stays_usable() {
     let (mut near, mut far) = pipe(1000);
     let serving = tokio::spawn(async move {
         let uplink = Uplink::default();
-        let is_public = |id| id != secret;
+        let is_public = |id| std::future::ready(id != secret);
         serve(&mut far, peer_id(1), &store, &uplink, is_public, PATIENT).await
     });
     for id in [secret, BlobId::of(b"absent")] {

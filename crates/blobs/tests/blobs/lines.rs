@@ -46,7 +46,7 @@ impl Wire {
                 let (asked, answers) = stream.split();
                 let (from, mut to) = near.split();
                 tokio::select! {
-                    _ = serve(&mut far, asker, &store, &uplink, |_| true, PATIENT) => {}
+                    _ = serve(&mut far, asker, &store, &uplink, async |_| true, PATIENT) => {}
                     _ = futures::io::copy(asked, &mut to) => {}
                     _ = wire.carry(from, answers) => {}
                 }

@@ -124,7 +124,7 @@ impl Swarm {
             let out = out.clone();
             async move {
                 // The tests look at the other end.
-                let _ = serve(&mut stream, peer, &giving, &out, |_| true, PATIENT).await;
+                let _ = serve(&mut stream, peer, &giving, &out, async |_| true, PATIENT).await;
             }
         });
         Peer {
@@ -168,7 +168,7 @@ impl Swarm {
             async move {
                 let (mut near, mut far) = pipe(1 << 16);
                 let uplink = Uplink::default();
-                let serving = serve(&mut far, peer, &store, &uplink, |_| true, PATIENT);
+                let serving = serve(&mut far, peer, &store, &uplink, async |_| true, PATIENT);
                 let (mut asked, mut answers) = stream.split();
                 let (mut from, mut to) = (&mut near).split();
                 let requests = futures::io::copy(&mut asked, &mut to);

@@ -146,7 +146,7 @@ fn serve_requests(fixture: &Fixture, requests: &[u8]) -> Vec<u8> {
         PEER,
         &fixture.source,
         &uplink,
-        |_| true,
+        async |_| true,
         TIMEOUT,
     ));
     if let Err(error) = served {

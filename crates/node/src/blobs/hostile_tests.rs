@@ -31,6 +31,7 @@ async fn peer(seed: u8) -> Peer {
         handle.clone(),
         Gate::default(),
         Uplink::default(),
+        super::CodeFiles::default(),
     );
     let serving = exchange.clone();
     tokio::spawn(async move {

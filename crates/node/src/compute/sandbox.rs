@@ -1,11 +1,12 @@
 //! Starts the executor of programs, as the owner's settings say and as the system allows.
 
+use super::machine_code::MachineCode;
 use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::{
-    Backend, Config, Engine, EngineError, Executor, LoadError, Loader, OutputStore, Pool,
-    PoolConfig,
+    Backend, CodeSource, Config, Engine, EngineError, Executor, LoadError, Loader, OutputStore,
+    Pool, PoolConfig,
 };
 use pocketmesh_types::{BlobId, ProfileId, Tree, limits};
 use std::io;
@@ -13,7 +14,8 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub use pocketmesh_sandbox::platform::{Platform, survive_forbidden_calls};
+pub use pocketmesh_sandbox::Target;
+pub use pocketmesh_sandbox::platform::{Platform, has_address_space_for, survive_forbidden_calls};
 
 /// The hidden command that turns a process of this binary into an executor.
 pub const EXECUTOR_COMMAND: &str = "executor";
@@ -61,6 +63,8 @@ pub struct ExecutorOptions {
     /// The memory that other peers may use, in bytes. It bounds compilers. `None` if no program
     /// comes from another peer.
     pub provided_memory: Option<u64>,
+    /// A daemon's source of machine code. Without it, only files on this device are found.
+    pub machine_code: Option<Arc<MachineCode>>,
 }
 
 /// Why the executor could not be started.
@@ -104,10 +108,14 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
     let usual = SealedConfig::new(command, vec![EXECUTOR_COMMAND.into()], plan.executors);
     let platform = Platform::detect();
     let provided = plan.provided_memory.unwrap_or(u64::MAX);
+    let backend = backend(plan.settings, platform);
+    let local = || MachineCode::new(plan.cache_dir.as_deref());
+    let code: Arc<dyn CodeSource> = plan.machine_code.unwrap_or_else(local);
     Ok(SealedConfig {
+        precompiled: (backend == Backend::Cranelift && has_address_space_for(1)).then_some(code),
         queue: plan.queue.saturating_sub(plan.executors.get()),
         cache_dir: plan.cache_dir,
-        backend: backend(plan.settings, platform),
+        backend,
         scarce_address_space: platform.scarce_address_space,
         memory: plan.memory,
         files_memory: provided,
@@ -127,7 +135,8 @@ fn in_process(plan: ExecutorOptions, loader: Loader) -> Result<Pool, StartError>
     let engine = Engine::new(&Config {
         cache_dir: plan.cache_dir,
         backend: backend(plan.settings, platform),
-        scarce_address_space: platform.scarce_address_space,
+        scarce_address_space: platform.scarce_address_space
+            && !has_address_space_for(threads.get()),
         pooling: !platform.scarce_address_space,
         slots: u32::try_from(threads.get()).unwrap_or(u32::MAX),
         ..Config::default()

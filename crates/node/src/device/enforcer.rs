@@ -4,6 +4,7 @@
 use super::{Device, settings::Settings};
 use crate::{
     blobs::Exchange,
+    compute::ahead::AheadOfNeed,
     disk::space,
     home::{Config, Home},
 };
@@ -31,6 +32,7 @@ pub struct Enforcer {
     network: Handle,
     exchange: Exchange,
     executor: Arc<dyn Executor>,
+    ahead: AheadOfNeed,
 }
 
 impl Enforcer {
@@ -40,6 +42,7 @@ impl Enforcer {
         network: Handle,
         exchange: Exchange,
         executor: Arc<dyn Executor>,
+        ahead: AheadOfNeed,
     ) -> Self {
         Self {
             device,
@@ -48,6 +51,7 @@ impl Enforcer {
             network,
             exchange,
             executor,
+            ahead,
         }
     }
 
@@ -73,6 +77,7 @@ impl Enforcer {
         let home = self.settings.reload()?;
         self.executor
             .set_cpu_share(home.config().rules.cpu_usage_limit);
+        self.ahead.interrupt();
         Some(home)
     }
 
@@ -144,6 +149,7 @@ impl Enforcer {
             .set_rules(self.device.network_rules(peer, config, has_own_work));
         self.exchange
             .serve_strangers(verdict.pause.is_none() && !config.provide.private);
+        self.rule_machine_code(peer, config, is_secluded);
 
         let is_finishing = verdict.pause == Some(Reason::Finish);
         let may_run = (verdict.pause.is_none() || is_finishing) && !is_secluded;
@@ -160,6 +166,26 @@ impl Enforcer {
             (is_finishing != capacity.is_finishing()).then_some(Input::Finishing(is_finishing)),
         ];
         changes.into_iter().flatten().collect()
+    }
+
+    /// Decides whether the runtimes may be downloaded, and whether now is the time to prepare them.
+    fn rule_machine_code(&mut self, peer: &Peer, config: &Config, is_secluded: bool) {
+        let verdict = self.device.verdict();
+        let exchange = (!verdict.is_offline).then_some(&self.exchange);
+        self.ahead.code().download_through(exchange);
+        let has_clients = peer
+            .peers()
+            .any(|it| !config.provide.private || peer.is_member(it));
+        let is_offered = verdict.pause.is_none() && peer.capacity().slots() > 0 && has_clients;
+        let is_busy = is_secluded
+            || has_leases(peer)
+            || self.has_own_work(peer)
+            || self.executor.compiling().is_some();
+        if is_offered && !is_busy && !config.frugal {
+            self.ahead.on_idle(config, peer.admission());
+        } else {
+            self.ahead.interrupt();
+        }
     }
 
     /// How long begun tasks may stay suspended while the device has no slots.

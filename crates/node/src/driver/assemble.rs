@@ -3,10 +3,10 @@
 use super::{Commands, Driver, EventSources, Mesh, Request};
 use crate::{
     admission::Gate,
-    blobs::Exchange,
+    blobs::{Exchange, FetchEnded},
     clock::Clock,
     compute::{
-        Compute, direct::DirectRunner, native::NativeRuns, proofs::ProofStore,
+        Compute, ahead::AheadOfNeed, direct::DirectRunner, native::NativeRuns, proofs::ProofStore,
         provisional::PieceSender, runner::TaskRunner, runs::Runs,
     },
     credit::payments::Payments,
@@ -43,6 +43,7 @@ pub struct Opened {
     pub executor: Arc<dyn Executor>,
     /// Runs the protocol's tasks. It may be the same.
     pub task_executor: Arc<dyn Executor>,
+    pub ahead: AheadOfNeed,
     pub recovered: Recovered,
     /// Whether the work of others need not wait for the owner's programs.
     pub dedicated: bool,
@@ -61,19 +62,19 @@ pub struct Handles {
 
 /// Connects the parts of a daemon.
 pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
+    let gate = Gate::default();
+    let (exchange, fetched) = start_exchange(&opened, gate.clone());
     let Opened {
         home,
         network,
         store,
         executor,
         recovered,
+        device,
+        ahead,
         ..
     } = opened;
     let key = Arc::new(opened.key);
-    let gate = Gate::default();
-    let (exchange, fetched) =
-        Exchange::new(store.clone(), network.clone(), gate.clone(), uplink(&home));
-    exchange.announcements.add_kept();
     let direct = DirectRunner::new(&opened.task_executor, &store, opened.dedicated);
     let (runner, finished) = TaskRunner::new(opened.task_executor, store.clone());
     let pieces = PieceSender::new(network.clone(), Arc::clone(&key));
@@ -120,7 +121,7 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         payments: Payments::new(key),
         compute,
         services: Services::new(shared, exchange.clone(), opened.chain),
-        rules: Enforcer::new(opened.device, settings, network, exchange, executor),
+        rules: Enforcer::new(device, settings, network, exchange, executor, ahead),
         observer: Observer::default(),
         owner_log: OwnerLog::default(),
         commands: Commands::default(),
@@ -139,6 +140,18 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         services: service_receiver,
     };
     (driver, sources, handles)
+}
+
+fn start_exchange(opened: &Opened, gate: Gate) -> (Exchange, mpsc::Receiver<FetchEnded>) {
+    let (exchange, fetched) = Exchange::new(
+        opened.store.clone(),
+        opened.network.clone(),
+        gate,
+        uplink(&opened.home),
+        opened.ahead.code().files.clone(),
+    );
+    exchange.announcements.add_kept();
+    (exchange, fetched)
 }
 
 fn uplink(home: &Home) -> Uplink {

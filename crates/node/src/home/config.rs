@@ -52,6 +52,8 @@ pub const DEFAULT_NETWORK: &str = "main";
 const DEFAULT_PRICE: u64 = 100;
 /// A rule holds for 30 s after its last bad reading, so this outlasts a cause of 90 s. *Guess*.
 const DEFAULT_SHORT_PAUSE: Duration = Duration::from_secs(120);
+/// Whoever only tries a few commands pays nothing for Python. *Guess*.
+const DEFAULT_PREPARE_AFTER: Duration = Duration::from_secs(300);
 const DEFAULT_QUOTA: Size = Size(10 << 30);
 /// The uplink of a good home line. *Guess*.
 const DEFAULT_STRANGERS: Size = Size(8 << 20);
@@ -194,6 +196,8 @@ pub struct Provide {
     pub max_task_time: Span,
     /// How long begun tasks wait for the end of a pause.
     pub short_pause: Span,
+    /// After how long without work it prepares the Python runtimes.
+    pub prepare_after: Span,
     /// Whether it carries the traffic of peers that cannot reach each other.
     pub relay: bool,
     /// What it asks of each end for that, in nano-credits.
@@ -316,6 +320,7 @@ impl Default for Provide {
             unpaid: Unpaid::Idle,
             max_task_time: Span(Duration::from_millis(limits::DEFAULT_TASK_WALL_MS)),
             short_pause: Span(DEFAULT_SHORT_PAUSE),
+            prepare_after: Span(DEFAULT_PREPARE_AFTER),
             relay: true,
             relay_price: PerGib(5_000),
             relay_per_peer: Size(1 << 30),

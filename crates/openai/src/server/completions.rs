@@ -23,7 +23,7 @@ pub(super) const COMPLETE: Endpoint<Json<TextRequest>, Reply<TextCompletion, Tex
 pub(super) struct TextRequest {
     model: String,
     prompt: Texts,
-    /// Asks how likely each token was, and for so many of the likeliest ones.
+    /// Requests log probabilities, with this many alternative tokens for each position.
     logprobs: Option<u32>,
     max_tokens: Option<u32>,
     temperature: Option<f64>,

@@ -14,14 +14,14 @@ pub struct ChatRequest {
     pub messages: Vec<Message>,
     /// The most tokens of the answer and its thoughts: by default 256, or 2,048 if it may think.
     pub max_tokens: Option<u32>,
-    /// The same, and it wins.
+    /// An alias of `max_tokens`, which takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_completion_tokens: Option<u32>,
     /// From 0 to 2. The default is 0, which always takes the most likely token.
     pub temperature: Option<f64>,
     /// From 0 to 1, which is the default.
     pub top_p: Option<f64>,
-    /// The model draws among so many of the likeliest tokens; with 0 or -1, among all.
+    /// Samples only from this many of the most likely tokens. 0 and -1 mean no limit.
     pub top_k: Option<i32>,
     /// From 0 to 1: it draws no token with less than this share of the highest probability.
     pub min_p: Option<f64>,
@@ -33,11 +33,11 @@ pub struct ChatRequest {
     pub stop: Option<Texts>,
     /// From -2 to 2: taken from a token's score for each time that the answer has it.
     pub frequency_penalty: Option<f64>,
-    /// The same, but only once.
+    /// From -2 to 2: subtracted once from the score of each token that the answer already has.
     pub presence_penalty: Option<f64>,
     /// Whether the answer says how likely each of its tokens was.
     pub logprobs: Option<bool>,
-    /// With that, up to 20 of the likeliest tokens for each place.
+    /// With `logprobs`: how many alternative tokens to list for each position, up to 20.
     pub top_logprobs: Option<u32>,
     pub response_format: Option<ResponseFormat>,
     pub tools: Option<Vec<Tool>>,
@@ -226,7 +226,7 @@ pub struct DeltaChoice {
     pub delta: Delta,
     /// Set once the streamed text is complete, and known to be right.
     pub finish_reason: Option<FinishReason>,
-    /// Those of the whole answer come with `finish_reason`.
+    /// The log probabilities of the whole answer, sent together with `finish_reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logprobs: Option<Logprobs>,
 }

@@ -16,7 +16,7 @@ pub(crate) struct EmbeddingRequest {
     pub model: String,
     input: Texts,
     pub encoding_format: Option<Encoding>,
-    /// Only the model's own number is possible.
+    /// The length of the embeddings. Only the model's native length is supported.
     pub dimensions: Option<u32>,
     #[serde(default, deserialize_with = "or_default")]
     #[schemars(extend("default" = JobOptions::plain()))]

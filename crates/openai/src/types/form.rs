@@ -137,7 +137,7 @@ fn enclosed(name: &str, arguments: &str) -> String {
     )
 }
 
-/// The model's wish that the caller run a function.
+/// A function call that the model asks the client to make.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ToolCall {
     /// Its place among the calls of an answer.

@@ -77,7 +77,7 @@ pub struct Thoughts {
     /// What the model has thought before its answer, where Ollama's clients look for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reasoning: Option<String>,
-    /// The same, for the clients of llama.cpp and DeepSeek.
+    /// A copy of `reasoning`, for clients of llama.cpp and DeepSeek.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reasoning_content: Option<String>,
 }

@@ -30,7 +30,8 @@ impl Needs {
 
 /// A compiled program.
 ///
-/// Loading `code` executes whatever it contains. It may come only from our own compiler or cache.
+/// Loading `code` executes whatever it contains. It may come only from our own compiler or cache,
+/// or have a hash that this binary expects.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Artifact {
     pub(crate) needs: Needs,
@@ -56,6 +57,8 @@ impl Fingerprint {
         engine.precompile_compatibility_hash().hash(&mut hasher);
         // The engine does not know how the profile has rewritten the program.
         hasher.write(profile.as_bytes());
+        // It knows only its major version, and a security release must replace the old code.
+        hasher.write(crate::ENGINE_VERSION.as_bytes());
         Self(*hasher.0.finalize().as_bytes())
     }
 }

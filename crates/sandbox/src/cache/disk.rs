@@ -2,8 +2,8 @@
 //!
 //! Loading machine code executes it. The cache therefore reads only files that this user's daemon
 //! wrote: the directory has mode 0700 and its files 0600. A checksum over program and engine
-//! detects damage and mix-ups. Anything wrong counts as a miss. No machine code ever comes from the
-//! network.
+//! detects damage and mix-ups. Anything wrong counts as a miss. Code from elsewhere enters only
+//! with a hash that this binary expects.
 
 use super::compiled_file::{CacheKey, CompiledFile, CompiledFileWriter};
 use super::{Artifact, Needs};

@@ -72,6 +72,11 @@ impl Script {
         })
     }
 
+    /// The fuel of all directives so far.
+    pub(super) fn fuel_used(&self) -> wasmtime::Result<u64> {
+        Ok(limits::TASK_FUEL_MAX - self.store.get_fuel()?)
+    }
+
     /// Executes one directive.
     pub(super) fn perform(&mut self, directive: WastDirective<'_>) -> Verdict {
         match directive {
@@ -98,7 +103,10 @@ impl Script {
                 trapped(ended, message)
             }
             WastDirective::AssertExhaustion { call, message, .. } => {
+                // The depth of the stack, and so this fuel, depends on the machine.
+                let fuel = self.store.get_fuel().expect("fuel is on");
                 let ended = self.invoke(&call)?;
+                self.store.set_fuel(fuel).expect("fuel is on");
                 trapped(ended, message)
             }
             WastDirective::AssertMalformed { module, .. }

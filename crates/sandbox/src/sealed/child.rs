@@ -17,6 +17,7 @@ use super::request::{Request, Role, Start};
 use super::seal::{self, Seal};
 use crate::engine::{Config, Deadline, Engine};
 use crate::executor::Priority;
+use crate::platform::has_address_space_for;
 use crate::profile::{Backend, WASM_STACK_BYTES};
 use outbox::Outbox;
 use std::io::{self, Write as _};
@@ -125,7 +126,7 @@ fn config(start: &Start) -> Config {
         pooling: !start.scarce_address_space && cfg!(target_pointer_width = "64"),
         slots: 1,
         deadline: Deadline::Outside,
-        scarce_address_space: start.scarce_address_space,
+        scarce_address_space: start.scarce_address_space && !has_address_space_for(1),
         ..Config::default()
     }
 }

@@ -24,6 +24,7 @@ pub(super) mod kind {
     pub(in crate::sealed) const RUN: u8 = 8;
     pub(in crate::sealed) const CHECK: u8 = 9;
     pub(in crate::sealed) const INPUT: u8 = 10;
+    pub(in crate::sealed) const PRECOMPILE: u8 = 11;
 }
 
 /// More than a task's numeric fields take.
@@ -43,7 +44,7 @@ pub(super) enum Role {
 pub(super) struct Start {
     pub(super) role: Role,
     pub(super) backend: Backend,
-    /// See [`Config::scarce_address_space`](crate::Config::scarce_address_space).
+    /// See [`super::SealedConfig::scarce_address_space`].
     pub(super) scarce_address_space: bool,
     /// The parent's process id.
     pub(super) parent: u32,
@@ -181,6 +182,8 @@ pub(super) enum Request {
     Start(Start),
     Check(Vec<u8>),
     Compile(Vec<u8>),
+    /// Compile for this processor's [`Target`](crate::Target), instead of for all its features.
+    Precompile(Vec<u8>),
     Program {
         number: u64,
         id: BlobId,
@@ -221,6 +224,7 @@ impl Request {
             kind::TASK => return decode_task(fields, bulk).map(Box::new).map(Self::Task),
             kind::CHECK => Self::Check(bulk),
             kind::COMPILE => Self::Compile(bulk),
+            kind::PRECOMPILE => Self::Precompile(bulk),
             kind::PROGRAM => {
                 let number = fields.u64()?;
                 let id = fields.array()?;

@@ -1,7 +1,8 @@
 //! The same profile on different backends and settings: the outcomes are equal, fuel included.
 
+use crate::recorded::Results;
 use crate::rig::{
-    ENGINE, PULLEY, command, engine, guest, outcome_in, reading, task, wat, with_args,
+    ENGINE, PULLEY, command, engine, guest, outcome_in, reading, summary, task, wat, with_args,
 };
 use pocketmesh_sandbox::{Config, Deadline, Executed, Task};
 use pocketmesh_types::{Exit, Fuel};
@@ -84,6 +85,16 @@ fn all(engine: &pocketmesh_sandbox::Engine) -> Vec<Executed> {
         .into_iter()
         .map(|(_, wasm, task)| outcome_in(engine, &wasm, task))
         .collect()
+}
+
+#[test]
+fn the_outcomes_are_the_recorded_ones() {
+    let mut results = Results::default();
+    for (index, (_, wasm, task)) in works().into_iter().enumerate() {
+        let outcome = outcome_in(&ENGINE, &wasm, task).outcome;
+        results.add(&format!("{index:02}"), &wasm, summary(&outcome));
+    }
+    results.assert_recorded("programs", ENGINE.profile());
 }
 
 #[test]

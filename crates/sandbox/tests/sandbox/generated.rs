@@ -6,7 +6,8 @@
 //! the modules may trap. The others are generated to avoid it.
 
 use crate::preview1::{FUNCTIONS, import};
-use crate::rig::{ENGINE, PULLEY, task, wat};
+use crate::recorded::Results;
+use crate::rig::{ENGINE, PULLEY, summary, task, wat};
 use arbitrary::Unstructured;
 use pocketmesh_sandbox::{Contents, Engine, Failure, LoadError, Task};
 use pocketmesh_types::{BlobId, Exit, Fuel, Outcome};
@@ -342,6 +343,18 @@ fn assert_equal(seeds: Range<u64>) {
             && tally.out_of_fuel * 50 > modules,
         "{tally:?}"
     );
+}
+
+#[test]
+fn generated_modules_end_as_recorded() {
+    let mut results = Results::default();
+    for seed in (100..200).chain(SEED_OF_JUMPS + 100..SEED_OF_JUMPS + 150) {
+        let wasm = command(seed);
+        if let End::Outcome(outcome) = end(&ENGINE, seed, &wasm) {
+            results.add(&seed.to_string(), &wasm, summary(&outcome));
+        }
+    }
+    results.assert_recorded("generated", ENGINE.profile());
 }
 
 #[test]

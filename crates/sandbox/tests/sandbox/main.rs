@@ -22,5 +22,7 @@ mod pool;
 #[path = "../preview1/mod.rs"]
 mod preview1;
 mod programs;
+#[path = "../recorded/mod.rs"]
+mod recorded;
 mod rig;
 mod wasi;

@@ -3,7 +3,7 @@
 use pocketmesh_sandbox::{Backend, Config, Contents, Engine, Executed, Failure, Program, Task};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::tree::{File, Tree};
-use pocketmesh_types::{BlobId, Exit, Fuel, Output, UnixTime};
+use pocketmesh_types::{BlobId, Exit, Fuel, Outcome, Output, UnixTime};
 use std::sync::{Arc, LazyLock};
 
 /// The engine that most tests share: pooling, Cranelift, and deadlines checked inside.
@@ -75,6 +75,12 @@ pub fn exit(wasm: &[u8], task: Task) -> Exit {
 /// The exit of a command with this body.
 pub fn exit_of(body: &str) -> Exit {
     exit(&command(body), task())
+}
+
+/// An outcome in one line. Equal lines mean equal outcomes.
+pub fn summary(outcome: &Outcome) -> String {
+    let (exit, fuel) = (outcome.exit, outcome.fuel.0);
+    format!("{exit:?}, {fuel} fuel, {}", outcome.digest().short())
 }
 
 pub fn wat(text: &str) -> Vec<u8> {

@@ -24,6 +24,8 @@ mod kernel_calls;
 mod memory;
 #[path = "../sandbox/memory_vectors.rs"]
 mod memory_vectors;
+#[cfg(target_os = "linux")]
+mod precompiled;
 mod programs;
 #[expect(
     dead_code,
@@ -62,6 +64,8 @@ fn test() -> ExitCode {
     let claims = [
         tasks::CLAIMS,
         programs::CLAIMS,
+        #[cfg(target_os = "linux")]
+        precompiled::CLAIMS,
         faults::CLAIMS,
         inside::CLAIMS,
         memory::CLAIMS,

@@ -2,7 +2,7 @@
 
 use super::finding::Finding;
 use pocketmesh_node::home::{Sandbox, SandboxExecutor};
-use pocketmesh_node::sandbox::Platform;
+use pocketmesh_node::sandbox::{Platform, has_address_space_for};
 use std::process::Command;
 
 /// The API level of Android 12, which began to kill the child processes of apps.
@@ -13,7 +13,11 @@ const KILLER_PROPERTY: &str = "persist.sys.fflag.override.settings_enable_monito
 /// One finding for each restriction that was found.
 pub fn findings(sandbox: Sandbox, platform: Platform) -> Vec<Finding> {
     let addresses = platform.scarce_address_space.then(|| {
-        let text = "scarce, as on most phones: tasks reserve little of it, and run more slowly";
+        let text = if has_address_space_for(1) {
+            "scarce, as on most phones: each task takes a little longer to start"
+        } else {
+            "scarce: tasks reserve little of it, and run more slowly"
+        };
         Finding::ok("address space", text)
     });
     let kernel = (!platform.has_unnamed_files).then(|| {

@@ -137,7 +137,17 @@ impl Requester {
                     let uplink = self.uplink.clone();
                     // How the stream ends does not matter here. The test watches the other side.
                     tokio::spawn(async move {
-                        drop(serve(&mut stream, peer, &store, &uplink, |_| true, rig::LIMIT).await);
+                        drop(
+                            serve(
+                                &mut stream,
+                                peer,
+                                &store,
+                                &uplink,
+                                async |_| true,
+                                rig::LIMIT,
+                            )
+                            .await,
+                        );
                     });
                 }
                 Event::Message { from, bytes } => {

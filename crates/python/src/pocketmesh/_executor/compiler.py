@@ -1,4 +1,4 @@
-"""Has the daemon compile a runtime, and shows how far that is."""
+"""Has the daemon fetch or compile a runtime, and shows how far that is."""
 
 import contextlib
 import threading
@@ -42,6 +42,6 @@ def _follow(daemon: Daemon, program: str, done: threading.Event, has_bar: bool) 
             rows = daemon.client.get("/v1/programs/compiling")
             percent = max([shown, *(row["percent"] for row in rows if row["program"] == program)])
             if not has_bar and percent // _LOG_PERCENT > shown // _LOG_PERCENT:
-                say(f"compiled {percent} %")
+                say(f"prepared {percent} %")
             bar.update(percent - shown)
             shown = percent

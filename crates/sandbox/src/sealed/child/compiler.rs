@@ -7,7 +7,9 @@
 use super::super::answer;
 use super::super::request::Request;
 use super::{Outbox, progress};
+use crate::cache::Artifact;
 use crate::engine::Engine;
+use crate::precompiled::Target;
 use crate::program::ProgramError;
 use std::io;
 use std::sync::Arc;
@@ -41,15 +43,22 @@ pub(super) fn serve(engine: &Engine, outbox: &Arc<Outbox>) -> io::Result<()> {
             }
             Err(error) => refuse(outbox, &error),
         },
-        Some(Request::Compile(wasm)) => compile(engine, &wasm, outbox),
+        Some(Request::Compile(wasm)) => {
+            progress::report(&wasm, outbox);
+            send(engine.artifact(&wasm), outbox)
+        }
+        Some(Request::Precompile(wasm)) => {
+            let target = Target::of_host().ok_or(io::ErrorKind::Unsupported)?;
+            progress::report(&wasm, outbox);
+            send(target.artifact(&wasm), outbox)
+        }
         Some(_) => Err(io::Error::other("this is a compiler")),
         None => Ok(()),
     }
 }
 
-fn compile(engine: &Engine, wasm: &[u8], outbox: &Arc<Outbox>) -> io::Result<()> {
-    progress::report(wasm, outbox);
-    match engine.artifact(wasm) {
+fn send(compiled: Result<Artifact, ProgramError>, outbox: &Outbox) -> io::Result<()> {
+    match compiled {
         Ok(artifact) => {
             let head = answer::encode_needs(artifact.needs);
             outbox.send(

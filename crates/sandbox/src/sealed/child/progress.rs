@@ -1,7 +1,7 @@
 //! Tells the parent how far a compiler is.
 //!
-//! The engine has no callback for that, but it logs each function that it has translated. The
-//! profile fixes the engine's version, and a test notices if another one words that differently.
+//! The engine has no callback for that, but it logs each function that it has translated. A
+//! test notices if another version words that differently.
 
 use super::super::answer;
 use super::Outbox;

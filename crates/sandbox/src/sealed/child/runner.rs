@@ -70,7 +70,7 @@ impl Runner<'_> {
                     .map(super::threads::follow)
                     .transpose()?;
                 // SAFETY: the parent sends only code from our own compiler, made for the engine
-                // whose fingerprint this child has reported.
+                // whose fingerprint this child has reported, or with a hash from the binary.
                 #[expect(unsafe_code, reason = "the compiler is a process of its own")]
                 let adopted = unsafe { self.engine.adopt(id, &Artifact { needs, code }) };
                 let held = adopted.map(|program| drop(self.programs.insert(number, program)));
@@ -91,9 +91,10 @@ impl Runner<'_> {
             }
             Request::Input(len) => self.map_input(len),
             Request::Run => self.run_batch(),
-            Request::Start(_) | Request::Check(_) | Request::Compile(_) => {
-                Err(io::Error::other("this is a runner"))
-            }
+            Request::Start(_)
+            | Request::Check(_)
+            | Request::Compile(_)
+            | Request::Precompile(_) => Err(io::Error::other("this is a runner")),
         }
     }
 

@@ -144,7 +144,7 @@ impl<'a> Wait<'a> {
         Ok(end)
     }
 
-    fn check_interruption(&self) -> Result<(), LinkError> {
+    pub(super) fn check_interruption(&self) -> Result<(), LinkError> {
         if (self.is_interrupted)() {
             return Err(LinkError::Interrupted);
         }

@@ -1,4 +1,5 @@
-//! The daemon's compiled programs: files, which compiler processes produce.
+//! The daemon's compiled programs: files, which compiler processes produce, or which have come
+//! from elsewhere with the expected hash.
 //!
 //! The daemon neither compiles nor loads any machine code. It only passes it on, in small pieces. A
 //! compiler process knows one program and nothing else. If a hostile program takes it over, it can
@@ -7,19 +8,20 @@
 use super::launch::{Launch, LaunchError};
 use super::link::{Link, LinkError, Wait};
 use crate::LoadError;
-use crate::blob::Blob;
+use crate::blob::{self, Blob};
 use crate::cache::{
     CacheKey, Cacheable, CompiledFile, CompiledFileWriter, DiskCache, Fingerprint, MemoryCache,
     Needs,
 };
 use crate::executor::Compiling;
+use crate::precompiled::CodeSource;
 use crate::program::{self, ProgramError};
 use crate::sealed::SealedConfig;
 use crate::sealed::answer::{self, Ready};
 use crate::sealed::frame::Head;
 use crate::sealed::request::{self, Role};
 use crate::sealed::seal::Seal;
-use pocketmesh_types::BlobId;
+use pocketmesh_types::{BlobId, Output};
 use std::convert::Infallible;
 use std::io::{self, Read};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -39,6 +41,9 @@ const CODE_BYTES_PER_BYTE: u64 = 32;
 const CODE_BYTES_LEAST: u64 = 32 << 20;
 /// How much of a program is examined before a compiler is started for it.
 const BEGINNING_BYTES: u64 = 4 << 10;
+
+/// Code from elsewhere passes through the daemon in pieces of this size.
+const PIECE_BYTES: usize = 256 << 10;
 
 /// Processor time for compiling, in seconds: a base, and more for each mebibyte of the program.
 const COMPILE_CPU_S: u64 = 45;
@@ -68,6 +73,7 @@ pub(in crate::sealed) struct ProgramStore {
     is_builtin: fn(BlobId) -> bool,
     builtin_compile_memory: u64,
     compile_bytes_min: fn(BlobId) -> u64,
+    precompiled: Option<Arc<dyn CodeSource>>,
     compiling: Mutex<Option<Compiling>>,
     open_files: MemoryCache<Arc<CompiledFile>>,
     disk: Option<Arc<DiskCache>>,
@@ -91,6 +97,7 @@ impl ProgramStore {
             is_builtin: config.is_builtin,
             builtin_compile_memory: config.builtin_compile_memory,
             compile_bytes_min: config.compile_bytes_min,
+            precompiled: config.precompiled.clone(),
             compiling: Mutex::default(),
             open_files: MemoryCache::new(PROGRAMS_MAX, PROGRAM_BYTES_MAX),
             disk,
@@ -188,17 +195,83 @@ impl ProgramStore {
         self.probe(wait).map_err(no_compiler)?;
         self.open_files.get_or(id, || match self.open_file(id) {
             Some(stored) => Ok(stored),
-            None if (self.compile_bytes_min)(id) > self.builtin_compile_memory => {
-                Err(self.lack_of_memory("its compiler needs more memory"))
+            None => {
+                let obtained = self.obtain(id, load, wait);
+                *self.lock_compiling() = None;
+                obtained.map(Arc::new)
             }
-            None => self
-                .ask_compiler(id, load(id)?, wait, |link, wasm, wait| {
-                    let compiled = self.compile(link, wasm, wait);
-                    *self.lock_compiling() = None;
-                    compiled
-                })
-                .map(Arc::new),
         })
+    }
+
+    /// Finds the code of a program elsewhere, or has it compiled.
+    fn obtain(&self, id: BlobId, load: &Load, wait: &Wait<'_>) -> Result<CompiledFile, LoadError> {
+        let can_compile = (self.compile_bytes_min)(id) <= self.builtin_compile_memory;
+        let compile = |kind| {
+            if !can_compile {
+                return Err(self.lack_of_memory("its compiler needs more memory"));
+            }
+            self.ask_compiler(id, load(id)?, wait, |link, wasm, wait| {
+                self.compile(kind, link, wasm, wait)
+            })
+        };
+        let source = self.precompiled.as_deref();
+        let Some((source, expected)) = source.and_then(|it| Some((it, it.expected(id)?))) else {
+            return compile(request::kind::COMPILE);
+        };
+        let import = |copy| {
+            let imported = self.import(id, expected, copy).inspect_err(|error| {
+                tracing::warn!(program = %id.short(), %error, "machine code refused");
+            });
+            imported.ok()
+        };
+        let on_progress = |percent| {
+            self.set_progress(id, percent);
+            wait.check_interruption().is_ok()
+        };
+        let download = || import(source.download(id, can_compile, &on_progress)?);
+        if let Some(found) = source.local_copy(id).and_then(import).or_else(download) {
+            return Ok(found);
+        }
+        let compiled = compile(request::kind::PRECOMPILE)?;
+        let needs = compiled.needs().to_bits().to_le_bytes();
+        source.on_compiled(id, &mut needs.as_slice().chain(compiled.code()));
+        Ok(compiled)
+    }
+
+    /// Stores code from elsewhere, if it has the expected hash.
+    ///
+    /// That hash and the file's checksum are computed from the same buffer, and the checksum is
+    /// verified on the way to each runner. So no byte can change between the check and the loading.
+    fn import(
+        &self,
+        id: BlobId,
+        expected: Output,
+        copy: Box<dyn Read>,
+    ) -> io::Result<CompiledFile> {
+        let hash = *expected.id.as_bytes();
+        let mut copy = blob::Checked::new(expected.len, copy, blake3::Hasher::new(), hash);
+        let mut needs = [0; 8];
+        copy.read_exact(&mut needs)?;
+        let mut incoming = self.incoming(id, Needs::from_bits(u64::from_le_bytes(needs)))?;
+        let mut piece = vec![0; PIECE_BYTES];
+        loop {
+            match copy.read(&mut piece)? {
+                0 => return incoming.finish(),
+                len => incoming.write(&piece[..len])?,
+            }
+        }
+    }
+
+    fn incoming(&self, id: BlobId, needs: Needs) -> io::Result<CompiledFileWriter> {
+        let key = self.key(id).expect("a child has reported it");
+        match &self.disk {
+            Some(disk) => disk.incoming(key, needs),
+            None => CompiledFileWriter::unnamed(key, needs),
+        }
+    }
+
+    fn set_progress(&self, program: BlobId, percent: u8) {
+        *self.lock_compiling() = Some(Compiling { program, percent });
     }
 
     /// Checks a program. If it is not compiled yet, a compiler checks its bytes, but does not
@@ -306,19 +379,22 @@ impl ProgramStore {
     }
 
     /// Has a program compiled, and writes its code to a file.
-    fn compile(&self, link: &mut Link, wasm: Wasm, wait: &Wait<'_>) -> Exchange<CompiledFile> {
+    fn compile(
+        &self,
+        kind: u8,
+        link: &mut Link,
+        wasm: Wasm,
+        wait: &Wait<'_>,
+    ) -> Exchange<CompiledFile> {
         let id = wasm.id;
         let code_max = CODE_BYTES_PER_BYTE
             .saturating_mul(wasm.len)
             .saturating_add(CODE_BYTES_LEAST)
             .min(CODE_BYTES_MAX);
-        wasm.send(request::kind::COMPILE, link, wait)?;
+        wasm.send(kind, link, wait)?;
         let mut percent = 0;
         let (needs, code_len) = loop {
-            *self.lock_compiling() = Some(Compiling {
-                program: id,
-                percent,
-            });
+            self.set_progress(id, percent);
             let (frame, bulk_len) = link.receive_head(code_max as usize, wait)?;
             match (frame.kind, bulk_len) {
                 (answer::kind::PROGRESS, 0) => {
@@ -331,11 +407,7 @@ impl ProgramStore {
                 _ => return Err(LinkError::Died("it sent an unexpected answer".into())),
             }
         };
-        let key = self.key(id).expect("the child has reported it");
-        let mut incoming = match &self.disk {
-            Some(disk) => disk.incoming(key, needs),
-            None => CompiledFileWriter::unnamed(key, needs),
-        };
+        let mut incoming = self.incoming(id, needs);
         let mut left = code_len;
         while left > 0 {
             let piece = link.receive_piece(left, wait)?;

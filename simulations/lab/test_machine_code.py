@@ -5,7 +5,6 @@ import shutil
 import time
 
 import pytest
-from jobs import start_relay
 from lab import BINARY, CABLE, IS_LONG, PLAIN, until, write
 
 SCRIPTS = {
@@ -39,6 +38,12 @@ class Device:
         task = f"builtin:{runtime}", "--", "-c", SCRIPTS[runtime]
         assert self.peer.cli("run", "--fleet-only", *task).stdout == "45\n"
         print(f"{runtime}, {source}: {time.monotonic() - began:.1f} s")
+
+
+def start_relay(lab):
+    """It has no code to give."""
+    empty = ["env", f"XDG_CACHE_HOME={lab.folder}/empty"]
+    lab.peer(settings={"provide.enabled": False}, wrapper=empty)
 
 
 def package(folder, runtime, code):

@@ -232,7 +232,8 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
         (true, _) => "error",
         (_, 0) => {
             "error,pocketmesh=warn,pocketmesh_node::views::owner_log=info,\
-             pocketmesh_node::disk::retention=info"
+             pocketmesh_node::disk::retention=info,pocketmesh_node::compute::ahead=info,\
+             pocketmesh_node::compute::machine_code=info"
         }
         (_, 1) => "warn,pocketmesh=info,pocketmesh_node=info",
         (_, 2) => {

@@ -13,24 +13,24 @@ pub enum Direction {
     Outbound,
 }
 
-/// How we first heard of a peer.
+/// How this node first discovered a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", tag = "how")]
 pub enum Via {
-    /// It answered at a bootstrap address, from the command line or the configuration.
+    /// The peer answered at a bootstrap address from the command line or the configuration.
     Bootstrap,
-    /// An answer of the distributed hash table named it.
+    /// A response from the distributed hash table listed the peer.
     Kademlia {
-        /// The peer that gave this answer, if it is known.
+        /// The peer that sent the response, if known.
         from: Option<PeerId>,
     },
-    /// It announced itself on the local network.
+    /// The peer announced itself on the local network.
     Mdns,
-    /// It connected to us.
+    /// The peer connected to this node.
     Inbound,
-    /// It was saved in an earlier run.
+    /// The peer was saved in an earlier run.
     Saved,
-    /// The user gave its address, with `peers connect`.
+    /// The user gave the peer's address with `peers connect`.
     Manual,
 }
 
@@ -55,37 +55,37 @@ impl Prefix {
     }
 }
 
-/// What stands between a peer and the internet.
+/// The type of NAT or firewall between a peer and the internet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Nat {
-    /// No neighbour is on the internet, so nobody can tell.
+    /// No connected peer is on the internet, so the type cannot be detected.
     #[default]
     Unknown,
-    /// Nothing, or a router that forwards its port: others can dial it.
+    /// No NAT, or a router with port forwarding: the peer can be dialled directly.
     Open,
-    /// It has a public address, but dials to it do not arrive.
+    /// The peer has a public address, but inbound connections are blocked.
     Firewall,
-    /// A router that keeps its outer port for all destinations. Holes can be punched through it.
+    /// A NAT that uses the same external port for all destinations. Hole punching is possible.
     Cone,
-    /// A router that picks a new outer port for each destination.
+    /// A NAT that picks a new external port for each destination.
     Symmetric,
 }
 
-/// Bytes of circuits that passed between this peer and others, in both directions together.
+/// Relay traffic between this peer and others, in bytes, summed over both directions.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 pub struct Relayed {
-    /// This peer was the relay.
+    /// Bytes that this peer relayed for others.
     pub by_us: u64,
-    /// This peer was the client of a relay.
+    /// Bytes that a relay carried for this peer.
     pub for_us: u64,
-    /// The part of `for_us` that belongs to connections which this peer has accepted. It pays for
-    /// no other.
+    /// The part of `for_us` on connections that this peer accepted. This peer pays only for that
+    /// part.
     #[serde(default)]
     pub accepted: u64,
-    /// The number of streams in which it was the client.
+    /// The number of streams in which this peer was a relay's client.
     pub streams: u64,
 }
 

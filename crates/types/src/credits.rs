@@ -33,7 +33,7 @@ impl Price {
     }
 }
 
-/// A price for moved data: nano-credits per GiB.
+/// A price for data transfer: nano-credits per GiB.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]

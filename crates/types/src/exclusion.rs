@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The answer of a member to a device that it does not admit. The number is the one on the wire.
+/// Why a member refuses to admit a device. The numeric value is the code used on the wire.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, thiserror::Error,
 )]

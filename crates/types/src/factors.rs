@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// Enough for the European Economic Area.
 const COUNTRIES_MAX: usize = 32;
 
-/// Two capitals of ISO 3166.
+/// A two-letter ISO 3166 country code, in upper case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct Country([u8; 2]);
@@ -27,7 +27,7 @@ pub enum NetworkKind {
     Hosting,
 }
 
-/// Estimates, from the address at which we see a peer.
+/// A peer's country and network type, estimated from the peer's observed address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Place {
     pub country: Option<Country>,
@@ -40,20 +40,21 @@ pub struct Measure {
     pub observations: u64,
 }
 
-/// Nothing in it comes from the peer's own word. What is absent is unknown.
+/// A peer's measured properties. No value is self-reported. An absent value is unknown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Factors {
-    /// Megafuel a second, of all its cores. An observation is an accepted task.
+    /// Megafuel per second, over all of the peer's cores. Each accepted task is one observation.
     pub speed: Option<Measure>,
-    /// Bytes a second, from it to us. An observation is a transfer.
+    /// Bytes per second, from the peer to this node. Each transfer is one observation.
     pub bandwidth: Option<Measure>,
-    /// In thousandths. An observation is a minute.
+    /// The peer's uptime, in thousandths. Each minute is one observation.
     pub uptime: Option<Measure>,
     pub place: Place,
 }
 
-/// Such as `country=DE|AT,network=home,uptime>=0.95,speed>=2,bandwidth>=1MiB`. Speed is in gigafuel
-/// a second. An unknown factor meets no requirement.
+/// Conditions that a peer must meet, such as
+/// `country=DE|AT,network=home,uptime>=0.95,speed>=2,bandwidth>=1MiB`. Speed is in gigafuel per
+/// second. An unknown value meets no requirement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct Requirements {

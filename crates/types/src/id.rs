@@ -5,8 +5,7 @@ use core::{fmt, str::FromStr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// A 32-byte BLAKE3 hash. It is written as bytes in CBOR, and as lower-case hexadecimal in JSON and
-/// for people.
+/// A 32-byte BLAKE3 hash, encoded as bytes in CBOR and as lower-case hexadecimal in JSON and text.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "str", extend("pattern" = "^[0-9a-fA-F]{64}$"))]
 pub struct Hash(pub [u8; 32]);
@@ -135,15 +134,15 @@ macro_rules! ids {
 ids! {
     /// The agreement under which one peer sells a service to another. Their service chooses it.
     AgreementId
-    /// A blob, by the hash of its bytes. Programs and inputs are blobs.
+    /// A blob's id: the hash of its bytes. Programs and inputs are blobs.
     BlobId
     /// The data of a holder, which has one privacy budget. It never leaves the device.
     DataId
-    /// A study, by the hash of its terms.
+    /// A study's id: the hash of its terms.
     StudyId
-    /// A job, by the hash of its signed bytes.
+    /// A job's id: the hash of its signed bytes.
     JobId
-    /// An offer, by the hash of its signed bytes.
+    /// An offer's id: the hash of its signed bytes.
     OfferId
     /// A lease, by the hash of its signed bytes.
     LeaseId
@@ -156,7 +155,7 @@ ids! {
     /// An execution profile: the engine's version and configuration. Outcomes are compared only
     /// within one profile.
     ProfileId
-    /// The files under one set of words, by the public key that signs for them.
+    /// The id of the files stored under one recovery phrase: their public signing key.
     LockerId
     /// A network, by the hash of its name.
     NetworkId

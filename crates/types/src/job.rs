@@ -20,22 +20,23 @@ pub type TaskIndex = u32;
 pub struct JobSpec {
     /// A WASI preview 1 command. All zeros in a native job.
     pub program: BlobId,
-    /// In bytes.
+    /// The program's size in bytes.
     pub program_len: u64,
-    /// If set, `args` is a whole command, which runs outside the sandbox. specs/protocol/native.md.
+    /// If set, `args` is a full command line, which runs outside the sandbox. See
+    /// specs/protocol/native.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub native: Option<Box<Native>>,
     /// The checking program, which auditors run instead of the program.
     /// specs/protocol/verification.md §11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Output>,
-    /// For people; it has no other effect.
+    /// A display name, with no other effect.
     pub name: String,
     /// The arguments after the program's name, with [placeholders](crate::placeholder). `{index}`
     /// becomes `first_index` + the task's position, and `{input}` the path of the task's input, if
     /// it has one.
     pub args: Vec<String>,
-    /// In the order that the program sees.
+    /// Environment variables, in the order that the program sees them.
     pub env: Vec<(String, String)>,
     /// The [`Tree`](crate::Tree) of files that every task finds under `/in`. Empty if there are
     /// none.
@@ -48,25 +49,25 @@ pub struct JobSpec {
     pub tasks: TaskIndex,
     /// The value of `{index}` in task 0.
     pub first_index: u64,
-    /// Whether the job's only task passes its standard output on while it runs.
+    /// Whether the job's only task streams its standard output while running.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub stream: bool,
-    /// The exit codes that count as success. Empty for 0 alone.
+    /// The exit codes that count as success. If empty, only 0 does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ok_codes: Vec<i32>,
     pub limits: TaskLimits,
     pub policy: Policy,
     /// The highest price for fuel that a worker can get.
     pub max_price: Price,
-    /// The price for each GiB that a task moves.
+    /// The price for each GiB that a task transfers.
     #[serde(default, skip_serializing_if = "PerGib::is_zero")]
     pub per_gib: PerGib,
-    /// The highest cost of the whole job.
+    /// The maximum total cost of the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<Credits>,
     /// Only outcomes of this execution profile are compared.
     pub profile: ProfileId,
-    /// The time when the job was created. The program's clock starts with it in each task.
+    /// The job's creation time. In each task, the program's clock starts at this time.
     pub epoch: UnixTime,
     /// Distinguishes jobs that are equal in everything else.
     pub nonce: [u8; 16],
@@ -75,13 +76,14 @@ pub struct JobSpec {
 /// The limits of one task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskLimits {
-    /// A task that runs out of fuel still has an outcome.
+    /// The fuel limit. A task that runs out of fuel still has an outcome.
     pub fuel: Fuel,
     /// In bytes: linear memory, tables, the files under `/in` and all files that the task writes.
     pub memory: u64,
     /// In bytes: standard output, standard error and the files under `/out` together.
     pub output: u64,
-    /// Processor time in milliseconds. It only protects the device, and never decides an outcome.
+    /// Processor time in milliseconds. This limit only protects the device, and never decides an
+    /// outcome.
     pub wall_ms: u64,
 }
 
@@ -181,14 +183,14 @@ impl<'de> Deserialize<'de> for Auditors {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Regime {
-    /// Not known before the first auction has brought workers.
+    /// Not known until the first auction has selected workers.
     #[default]
     Unknown,
-    /// The requester can run all of it. Its own run confirms every result.
+    /// The requester can run the whole job, and confirms every result with a local run.
     Small,
-    /// One seat for each task. Workers check each other, with one tolerance for the job.
+    /// One worker per task. Workers check each other, with one error tolerance for the whole job.
     Middle,
-    /// One seat for each task, and as many audits as the target needs.
+    /// One worker per task, and as many audits as the target needs.
     Big,
 }
 

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// Unless it is too hot, or has used up its data for the day.
+    /// The device works unless it is too hot or has reached its daily data limit.
     Always,
-    /// When the owner's rules allow it.
+    /// The device works when the owner's rules allow.
     #[default]
     Auto,
-    /// It returns its tasks at once, and accepts no others.
+    /// The device returns its tasks immediately, and accepts no new ones.
     Never,
-    /// It completes the tasks that it has begun, and accepts no others.
+    /// The device completes its running tasks, and accepts no new ones.
     Finish,
 }
 

@@ -20,16 +20,17 @@ pub const NAME_BYTES_MAX: usize = 64;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Native {
-    /// An environment that each device makes with `uv`. Its programs come first on `PATH`.
+    /// A Python environment that each device creates with `uv`. The environment's executables come
+    /// first on `PATH`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub python: Option<PythonEnvironment>,
-    /// Whether one process serves many tasks. It reads each input from standard input, and writes
-    /// each output to standard output, both after their length as 8 bytes, little-endian.
+    /// Whether one process serves many tasks. The process reads each input from standard input and
+    /// writes each output to standard output, both with an 8-byte little-endian length prefix.
     pub resident: bool,
-    /// Tasks run only on devices that have all of this.
+    /// Tasks run only on devices that meet all of these requirements.
     #[serde(skip_serializing_if = "NativeNeeds::is_empty")]
     pub needs: NativeNeeds,
-    /// Whether the files that a task saves in `checkpoint/` reach its next run.
+    /// Whether the files that a task saves in `checkpoint/` are restored for the task's next run.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub checkpoints: bool,
 }
@@ -38,11 +39,12 @@ pub struct Native {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NativeNeeds {
-    /// One by default.
+    /// The number of cores per task. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cores: Option<u16>,
-    /// In bytes. A task that takes more is ended. By default, a task on a lent device gets the
-    /// share of its cores, and any other has no limit.
+    /// The memory limit in bytes. A task that exceeds the limit is terminated. By default, a task
+    /// on a lent device gets memory in proportion to the task's cores, and other tasks have no
+    /// limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<u64>,
     /// Labels that the device's owner has set, such as `gpu`.
@@ -124,7 +126,7 @@ impl Checkpoint {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PythonEnvironment {
-    /// Such as `3.12`.
+    /// The Python version, such as `3.12`.
     pub version: String,
     /// The lines of a `requirements.txt`.
     #[serde(default)]

@@ -79,13 +79,13 @@ impl Output {
 )]
 pub struct Outcome {
     pub exit: Exit,
-    /// The fuel used. It is part of the outcome, so whoever checks the result also checks the bill.
+    /// The fuel used. Fuel is part of the outcome, so verifying a result also verifies its cost.
     pub fuel: Fuel,
     pub stdout: Output,
     pub stderr: Output,
     /// The [`Tree`](crate::Tree) of files under `/out`. Empty if there are none.
     pub files: Output,
-    /// The total length of these files.
+    /// The total size of the files under `/out`, in bytes.
     #[serde(default, skip_serializing_if = "bytes::is_zero")]
     pub files_bytes: u64,
 }

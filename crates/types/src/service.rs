@@ -36,17 +36,17 @@ macro_rules! services {
 }
 
 services! {
-    /// Carrying connections between peers that cannot dial each other.
+    /// Relaying connections between peers that cannot dial each other.
     Relay, "relay", Bytes;
-    /// Keeping the shards of encrypted files.
+    /// Storing the shards of encrypted files.
     Storage, "storage", ByteHours;
     /// Serving a site to browsers, for a flat fee.
     Edge, "edge", Milliseconds;
-    /// Keeping the files of that site.
+    /// Storing the files of a hosted site.
     SiteRent, "site-rent", ByteHours;
-    /// Carrying connections to the internet.
+    /// Proxying connections to the internet.
     Exit, "exit", Bytes;
-    /// Answering the rounds of a study.
+    /// Contributing to the rounds of a study.
     Study, "study", Rounds;
     /// Answering prompts with a shared model.
     Model, "model", Tokens;
@@ -81,7 +81,7 @@ impl FromIterator<Service> for ServiceSet {
     }
 }
 
-/// What the meters of a service count.
+/// The unit in which a service is metered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Unit {

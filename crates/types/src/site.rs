@@ -14,7 +14,7 @@ use data_encoding::BASE32_NOPAD;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The public key that signs for a site. Its 52 characters of base32 fit a label of DNS.
+/// A site's public signing key. The key's 52 base32 characters fit in a DNS label.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -40,7 +40,7 @@ impl fmt::Display for SiteName {
     }
 }
 
-/// A host name in lower case. It needs no escapes in a link, a header or a page.
+/// A lower-case host name that needs no escaping in a link, a header or a page.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct Domain(String);
@@ -144,12 +144,12 @@ pub struct Edge {
     pub address: Address,
 }
 
-/// What an edge costs, in nano-credits. Both are 0 within a fleet.
+/// An edge server's prices, in nano-credits. Both are 0 within a fleet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EdgePrices {
-    /// For a GiB and an hour.
+    /// The storage price per GiB-hour.
     pub rent: u64,
-    /// For an hour, whatever is read in it.
+    /// The flat fee per hour, regardless of traffic.
     pub fee: u64,
 }
 

@@ -52,28 +52,30 @@ pub enum Denial {
     Spent,
 }
 
-/// What a study has found so far.
+/// A study's results so far.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StudyReport {
     pub rounds: Vec<StudyRound>,
-    /// What the scores are: `accuracy` or `mean error` on the test data, or else `length of the update`.
+    /// The metric of the scores: `accuracy` or `mean error` on the test data, or else
+    /// `length of the update`.
     pub score: String,
     /// The best score that a constant prediction gets on the test data.
     pub baseline: Option<f64>,
-    /// Statistics, or the coefficients of a regression. Empty for a model by gradient descent.
+    /// Statistics, or regression coefficients. Empty for a model trained by gradient descent.
     pub table: Vec<Figure>,
-    /// Absent unless it is a regression by Newton's method.
+    /// Whether the fit converged. Present only for a regression by Newton's method.
     pub converged: Option<bool>,
     /// The counts of empty and clamped cells.
     #[serde(default)]
     pub cells: Vec<Figure>,
-    /// The median, least and greatest values over the runs of a trial.
+    /// The median, minimum and maximum over the runs of a trial.
     #[serde(default)]
     pub spread: Vec<Figure>,
-    /// The reasons to doubt the result, for people.
+    /// Human-readable reasons to doubt the result.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// What a holder has spent that answered every round so far. Absent without noise.
+    /// The privacy budget spent by a data holder that answered every round so far. Absent if the
+    /// study adds no noise.
     pub epsilon: Option<f64>,
     pub delta: f64,
     /// The price of all delivered rounds, in nano-credits.
@@ -89,12 +91,12 @@ impl StudyReport {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StudyRound {
-    /// The holders that have delivered.
+    /// The number of data holders that contributed to the round.
     pub holders: u32,
-    /// Their rows or persons, with the noise.
+    /// The number of rows or persons at the contributing data holders, including noise.
     pub units: f64,
     pub score: Option<f64>,
-    /// Why it gave no sum.
+    /// Why the round produced no aggregate.
     pub failure: Option<String>,
 }
 
@@ -104,8 +106,8 @@ pub struct Figure {
     pub statistic: String,
     pub of: String,
     pub value: f64,
-    /// The value without noise is between these, about 95 times in 100. A coefficient's range also
-    /// has the error of the sample. ±10³⁰⁰ stands for no bound.
+    /// `low` and `high` bound an approximate 95% confidence interval for the value without noise. A
+    /// coefficient's interval also includes sampling error. ±10³⁰⁰ means unbounded.
     pub low: f64,
     pub high: f64,
 }

@@ -37,8 +37,8 @@ impl Sub<Duration> for Instant {
     }
 }
 
-/// Wall-clock time in milliseconds since 1970. Signed statements carry it, and stale ones are
-/// filtered by it. A job's deadline is read from it once. Nothing else is decided by it.
+/// Wall-clock time in milliseconds since 1970. Used only to timestamp signed statements, to filter
+/// out stale ones, and once per job to derive the deadline.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]

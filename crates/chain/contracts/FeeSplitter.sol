@@ -7,7 +7,7 @@ import {SafeCast} from "@openzeppelin/contracts/utils/math/SafeCast.sol";
 import {ReferralRegistry} from "./ReferralRegistry.sol";
 import {BPS, UNIT} from "./Units.sol";
 
-/// Divides each fee between investors, positions and the commons. specs/chain.md §3.
+/// Divides each fee between investors, positions and the commons. specs/protocol/chain.md §3.
 ///
 /// Only the vault can add to a pool. So nothing but a cashed voucher ever pays anybody.
 contract FeeSplitter {

@@ -8,7 +8,7 @@ import {SafeCast} from "@openzeppelin/contracts/utils/math/SafeCast.sol";
 import {FeeSplitter} from "./FeeSplitter.sol";
 import {UNIT} from "./Units.sol";
 
-/// Locks a principal for a term, in return for a share of fees. specs/chain.md §4.
+/// Locks a principal for a term, in return for a share of fees. specs/protocol/chain.md §4.
 ///
 /// There is no rate. A principal is never paid to anybody but its owner.
 contract InvestorPackages is ReentrancyGuardTransient {

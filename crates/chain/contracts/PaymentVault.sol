@@ -10,7 +10,8 @@ import {SafeCast} from "@openzeppelin/contracts/utils/math/SafeCast.sol";
 import {FeeSplitter} from "./FeeSplitter.sol";
 import {BPS, UNIT} from "./Units.sol";
 
-/// Holds the deposits of clients, and pays them out against cumulative vouchers. specs/chain.md §2.
+/// Holds the deposits of clients, and pays them out against cumulative vouchers.
+/// specs/protocol/chain.md §2.
 ///
 /// Cashing a voucher is the only way in which a fee arises. The vault has no owner.
 contract PaymentVault is EIP712 {

@@ -7,7 +7,7 @@ import {IERC721} from "@openzeppelin/contracts/token/ERC721/IERC721.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {SafeCast} from "@openzeppelin/contracts/utils/math/SafeCast.sol";
 
-/// Sells positions to the highest bidder. specs/chain.md §6.
+/// Sells positions to the highest bidder. specs/protocol/chain.md §6.
 ///
 /// The whole price goes to the seller: neither the protocol nor any position gains from a sale.
 contract PositionAuction {

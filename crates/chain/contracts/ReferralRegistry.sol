@@ -7,7 +7,7 @@ import {SafeCast} from "@openzeppelin/contracts/utils/math/SafeCast.sol";
 import {FeeSplitter} from "./FeeSplitter.sol";
 
 /// The invitation tree. A position may receive shares of the fees on work below it.
-/// specs/chain.md §5.
+/// specs/protocol/chain.md §5.
 ///
 /// Registering is free and pays nobody. A position never receives more than its own work has
 /// earned, and nothing after 90 days without work.

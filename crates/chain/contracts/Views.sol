@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-/// Calls many views of one contract in a single `eth_call`. specs/chain.md §8.
+/// Calls many views of one contract in a single `eth_call`. specs/protocol/chain.md §8.
 ///
 /// It is never deployed. An endpoint only simulates its creation, and answers with what would be
 /// its code: the encoded results. So it works with every vault, on every chain.

@@ -262,7 +262,7 @@ def test_only_a_person_at_the_device_turns_an_exit_on(lab, browser):
         run(BINARY, "--data-dir", home, "init", "--network", "test", "--profile", profile)
         peer = lab.peer(lab.middle, {"rules.network_wifi_only": "false"})
         peer.cli("exit", "allow", client.id)
-        assert "no exit" in client.cli("proxy", "--via", peer.id, code=1).stderr
+        assert "not an exit" in client.cli("proxy", "--via", peer.id, code=1).stderr
     peer.cli("exit", "enable", input="y\n", code=2)
     assert "FROM YOUR ADDRESS" in enable(peer, b"\n", code=1)
     assert not peer.json("status")["exit"]["is_on"]

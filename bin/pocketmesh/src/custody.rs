@@ -21,7 +21,7 @@ pub async fn at(context: &Context, name: &str) -> Result<Context, Error> {
     let is_meant = |it: &FleetMember| it.name == name || it.peer.to_string() == name;
     let member = members.into_iter().find(is_meant).ok_or_else(|| {
         Error::usage(format!(
-            "`{name}` is no member of your fleet: `{} fleet list` shows them",
+            "`{name}` is not a member of your fleet: `{} fleet list` shows them",
             context.program
         ))
     })?;

@@ -148,12 +148,12 @@ fn what_else_it_names(path: &Path) -> Option<String> {
     let folders = std::env::var_os("PATH").unwrap_or_default();
     let is_command = std::env::split_paths(&folders).any(|folder| folder.join(name).is_file());
     if matches!(name, "python" | "python3") {
-        Some("is no file: name the script itself, as in `pocketmesh run task.py`".into())
+        Some("is not a file: name the script itself, as in `pocketmesh run task.py`".into())
     } else if is_command {
         Some(NATIVE.into())
     } else {
         let is_builtin = Builtin::all().any(|builtin| builtin.name() == name);
-        is_builtin.then(|| format!("is no file: write {BUILTIN}{name} for the built-in one"))
+        is_builtin.then(|| format!("is not a file: write {BUILTIN}{name} for the built-in one"))
     }
 }
 

@@ -55,7 +55,7 @@ pub enum ClientError {
     #[error("the daemon closed the connection: {0}; see its log")]
     BrokeOff(String),
     /// This version does not understand the answer.
-    #[error("the daemon's answer cannot be understood: {0}; is it of the same version?")]
+    #[error("the daemon's answer cannot be understood: {0}; is it the same version?")]
     Foreign(String),
 }
 

@@ -192,7 +192,7 @@ impl Model {
             return Ok(());
         }
         let message = format!(
-            "`{}` is no name for a model: use up to {NAME_BYTES_MAX} lower-case letters, digits, \
+            "`{}` is not a model name: use up to {NAME_BYTES_MAX} lower-case letters, digits, \
              `.`, `_` and `-`",
             shown(name)
         );

@@ -42,7 +42,7 @@ static FORBIDDEN: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 pub struct IpRange(IpNet);
 
 #[derive(Debug, thiserror::Error)]
-#[error("`{0:.60}` is no range of addresses: write it as in 198.51.100.0/22 or 2001:db8::/32")]
+#[error("`{0:.60}` is not an address range: write it as in 198.51.100.0/22 or 2001:db8::/32")]
 pub struct ParseRangeError(String);
 
 impl IpRange {

@@ -74,17 +74,17 @@ pub struct Terms {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
-    #[error("it is no exit for this client")]
+    #[error("that peer is not an exit for this client")]
     Off,
-    #[error("the rules of the exit's owner pause it")]
+    #[error("the exit is paused by its owner's rules")]
     Paused,
     #[error("an exit reaches only public addresses outside its own network")]
     Forbidden,
-    #[error("an exit carries no mail")]
+    #[error("exits block the ports for sending mail")]
     Mail,
     #[error("strangers reach only the listed domains, by name and on port 443")]
     NotListed,
-    #[error("TLS did not begin, or with another name")]
+    #[error("the TLS handshake is missing, or names another host")]
     OtherName,
     #[error("no such port is exposed to this client")]
     NotExposed,

@@ -89,7 +89,7 @@ fn read_original(path: &Path) -> io::Result<String> {
     let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
     let metadata = fs::symlink_metadata(path)?;
     if !metadata.is_file() || metadata.len() >= FILE_BYTES_MAX {
-        return Err(invalid("it is no small, regular file"));
+        return Err(invalid("it is not a small, regular file"));
     }
     let file = File::open(path)?;
     match io::read_to_string(&file)?.split_once('\n') {

@@ -39,13 +39,13 @@ impl Words {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WordsError {
     /// The text has this many words.
-    #[error("these are {0} words instead of {WORDS}: compare them with your note")]
+    #[error("the phrase has {0} words instead of {WORDS}: compare it with your note")]
     Count(usize),
     /// The word at this place, counted from 1, is not in the list.
-    #[error("word {0} is misspelt: compare them with your note")]
+    #[error("word {0} is misspelt: compare the phrase with your note")]
     Misspelt(usize),
     /// All words are in the list, but their checksum fails.
-    #[error("a word is wrong, or two are swapped: compare them with your note")]
+    #[error("a word is wrong, or two are swapped: compare the phrase with your note")]
     Checksum,
 }
 

@@ -104,7 +104,7 @@ pub fn outline(listing: &Listing) -> io::Result<Tree> {
     for (path, entry) in listing.iter().filter(|(_, entry)| !entry.kind.is_dir()) {
         // The daemon could follow a link to where the task cannot.
         let Some(path) = path.to_str().filter(|_| entry.kind.is_file()) else {
-            let why = format!("{path:?} must be a plain file with a name in UTF-8");
+            let why = format!("{path:?} must be a regular file with a name in UTF-8");
             return Err(io::Error::other(why));
         };
         let content = Output {

@@ -56,9 +56,9 @@ pub struct Members {
 enum Shut {
     #[error("it refuses this device, because {0}")]
     ByPeer(Exclusion),
-    #[error("it is no member of this mesh")]
+    #[error("the peer is not a member of this mesh")]
     ByUs,
-    #[error("it has shown no pass, so it may belong to an open mesh")]
+    #[error("the peer has not proved its membership, so it may belong to an open mesh")]
     NoPass,
 }
 

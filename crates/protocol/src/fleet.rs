@@ -38,7 +38,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Why a command was refused, and what the owner can do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("this device belongs to no fleet: `pocketmesh fleet invite` begins one")]
+    #[error("this device belongs to no fleet: `pocketmesh fleet invite` creates one")]
     NoFleet,
     #[error("this device does not own its fleet: run the command on `{0}`")]
     NotOwner(String),

@@ -172,7 +172,7 @@ pub fn objects_v2(
     } = input;
     let token = hex::decode(continuation_token.as_deref().unwrap_or_default()).ok();
     let token = token.and_then(|bytes| String::from_utf8(bytes).ok());
-    let token = token.ok_or(s3_error!(InvalidArgument, "this is no token of a listing"))?;
+    let token = token.ok_or(s3_error!(InvalidArgument, "invalid continuation token"))?;
     let marker = start_after.clone().max(Some(token));
     let (page, last) = page(
         index,

@@ -72,7 +72,7 @@ pub trait Catalogue: Send + Sync + 'static {
 /// Why a request gets no file. The text is the response's body, and never repeats the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HttpError {
-    #[error("This is no plain path.")]
+    #[error("The path is invalid.")]
     Path,
     #[error("The path is too long.")]
     LongPath,

@@ -28,7 +28,7 @@ const IDLE_STREAMS_MAX: usize = 16;
 /// Why a peer has given no usable answer.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    #[error("it shows a forged head")]
+    #[error("it serves a forged version of the site")]
     Forged,
     #[error("it is switched off, or no longer accepts the site")]
     NotAccepted,

@@ -36,7 +36,7 @@ pub enum CertificateError {
     NoCertificate(PathBuf),
     #[error("{} has no unencrypted private key in PEM", .0.display())]
     NoKey(PathBuf),
-    #[error("the key does not fit the certificate ({0})")]
+    #[error("the key does not match the certificate ({0})")]
     Mismatch(rustls::Error),
 }
 
@@ -44,7 +44,7 @@ fn read(path: &Path) -> Result<String, CertificateError> {
     let bytes = fs::metadata(path).and_then(|about| {
         match about.is_file() && about.len() <= PEM_BYTES_MAX {
             true => fs::read(path),
-            false => Err(io::Error::other("it is no file of at most 1 MiB")),
+            false => Err(io::Error::other("it is not a file of at most 1 MiB")),
         }
     });
     let bytes = bytes.map_err(|cause| CertificateError::Unreadable {

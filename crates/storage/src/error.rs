@@ -11,7 +11,7 @@ pub enum Error {
         "this device has no storage: begin with `pocketmesh storage init`, or bring yours back with `pocketmesh storage restore`"
     )]
     NoLocker,
-    #[error("nothing is stored as {0}: `pocketmesh storage ls` shows what is")]
+    #[error("nothing is stored as {0}: `pocketmesh storage ls` lists the stored files")]
     NotFound(String),
     /// The request can never succeed as it is.
     #[error("{0}")]

@@ -531,7 +531,7 @@ mod tests {
             ("model.target = 'age'", "add `age` to [columns]"),
             ("model = { target = 'ill', epochs = 2 }", "remove epochs"),
             ("model.target = 'ill'\nrate = 0", "rate: use"),
-            ("statistics = ['sum']", "`sum` is no statistic"),
+            ("statistics = ['sum']", "`sum` is not a statistic"),
             ("statistics = ['count']\nclip = 1", "remove clip"),
             ("statistics = [{ mean = 'ill' }]", "number 1 needs a column"),
             ("statistics = [{ mean = 'x1', sum = 'x1' }]", "has one of"),

@@ -97,7 +97,7 @@ enum AnswerError {
     Denied,
     #[error("the researcher cannot be reached")]
     Unreached,
-    #[error("the researcher has ended it meanwhile")]
+    #[error("the researcher has ended the study")]
     Ended,
     #[error("the researcher has sent an unexpected message")]
     Unexpected,

@@ -28,7 +28,7 @@ pub type ByHolder = BTreeMap<usize, Bytes>;
 pub enum Breach {
     #[error("too few holders are left")]
     TooFew,
-    #[error("the holders were not told the same")]
+    #[error("the data holders received conflicting messages")]
     Disagreement,
     #[error("a key or a share is wrong")]
     Wrong,

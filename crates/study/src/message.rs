@@ -39,7 +39,7 @@ pub struct Invitation {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("that is no invitation, or not all of it: copy what `study new` has printed")]
+#[error("the invitation is invalid or incomplete: copy what `study new` has printed")]
 pub struct ParseInvitationError;
 
 impl From<Invitation> for String {

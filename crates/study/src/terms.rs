@@ -300,7 +300,7 @@ impl Terms {
                 );
                 require(
                     has_bins(model.target) && self.columns.len() > 1,
-                    "a model needs a target that is no text, and another column",
+                    "a model needs a target that is not text, and another column",
                 )?;
                 require(
                     has_text == model.embedding.is_some(),

@@ -142,7 +142,7 @@ pub enum InvalidNative {
     Sandboxed,
     #[error("the command or a variable has a NUL, or a variable's name has `=`: remove it")]
     Text,
-    #[error("that is no version of Python: write one such as 3.12")]
+    #[error("that is not a Python version: write one such as 3.12")]
     Version,
     #[error(
         "the requirements take {0} bytes; at most {max} are allowed: leave out their hashes",

@@ -70,7 +70,7 @@ pub struct Ticket {
 /// The text is not a string that `invite` has printed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is no invitation, or a part of it is missing or changed: copy the whole word that \
+    "this is not an invitation, or part of it is missing or changed: copy the whole word that \
      `pocketmesh invite` shows"
 )]
 pub struct ParseError;

@@ -66,7 +66,7 @@ pub enum OpenError {
     #[error("its signature is wrong")]
     Signature,
     /// A peer signed a statement that only another peer may make.
-    #[error("it is signed by a peer that cannot make it")]
+    #[error("its signer is not allowed to issue it")]
     Signer,
     #[error(transparent)]
     Invalid(#[from] Invalid),

@@ -33,7 +33,7 @@ pub async fn dispatch(context: &Context, command: Fleet) -> Outcome {
     } else if fleet.members.is_empty() {
         let program = &context.program;
         context.note(format!(
-            "this device belongs to no fleet: `{program} fleet invite` begins one"
+            "this device belongs to no fleet: `{program} fleet invite` creates one"
         ));
     } else {
         output::text(table(&fleet).to_string())?;

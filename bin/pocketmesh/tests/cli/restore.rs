@@ -118,8 +118,8 @@ fn folders_that_do_not_go_together_are_left_alone() {
             "a part of that backup",
         ),
         ("restore home", "a part of that backup"),
-        ("restore thesis", "no complete backup"),
-        ("restore none", "no complete backup"),
+        ("restore thesis", "not a complete backup"),
+        ("restore none", "not a complete backup"),
     ] {
         place.refuses(&format!("--quiet {line}"), &[error]);
     }

@@ -262,7 +262,7 @@ fn each_failure_says_what_to_do() {
             "--output-limit 1MiB -- truncate -s 2M out/large",
             "--output-limit",
         ),
-        ("-- ln -s /etc/passwd out/link", "plain file"),
+        ("-- ln -s /etc/passwd out/link", "regular file"),
         ("--python latest -- python", "such as 3.12"),
         ("--replicas 2 -- true", "--replicas"),
     ] {

@@ -9,7 +9,7 @@ declare! {
          restore`";
     NOT_FOUND = "not_found":
         "nothing is stored under that path",
-        "`pocketmesh storage ls` shows what is";
+        "`pocketmesh storage ls` lists the stored files";
     INVALID = "invalid": "the request cannot succeed as it is", "change it as the message says";
     NOT_KEPT = "not_kept":
         "no peer in reach keeps anything for these words",
@@ -108,7 +108,7 @@ declare! {
          `pocketmesh storage snapshots accept`";
     SNAPSHOT_DAMAGED = "snapshot_damaged":
         "the keepers have lost files of a snapshot",
-        "see `pocketmesh storage snapshots`; if the next run does not mend it, fetch what is \
+        "see `pocketmesh storage snapshots`; if the next run does not fix it, fetch what is \
          left, and delete it with `pocketmesh storage snapshots forget`";
     ALERT_FAILED = "alert_failed":
         "the command of `--on-alert` has failed",

@@ -64,7 +64,7 @@ impl Options {
         let path = self.path.as_deref().map_or(&*name, paths::typed);
         if paths::local(path).is_none() {
             return Err(Error::Usage(format!(
-                "{path} is no plain path: leave out `.`, `..` and doubled slashes"
+                "{path} is not a valid path: leave out `.`, `..` and doubled slashes"
             )));
         }
         if place.ancestors().any(|it| folders.is_of_peer(it))

@@ -163,8 +163,8 @@ pub fn the_daemon_survives_hostile_folders() {
     let device = Device::new();
     fs::write(device.path("private"), "kept").unwrap();
     for (line, reason) in [
-        ("ln -s $ROOT/private out/link", "plain file"),
-        ("mkfifo out/fifo", "plain file"),
+        ("ln -s $ROOT/private out/link", "regular file"),
+        ("mkfifo out/fifo", "regular file"),
         ("mkdir -p a/b; chmod 000 a/b a .", "cannot measure"),
         (
             &python("for _ in range(3000): os.mkdir('aa'); os.chdir('aa')"),

@@ -45,7 +45,7 @@ pub enum KeyError {
     Exists(PathBuf),
     #[error("{} is not an intact key: name a file from `pocketmesh key export`", .0.display())]
     NotExported(PathBuf),
-    #[error("the operating system gives no randomness: {0}")]
+    #[error("failed to get random numbers from the system: {0}")]
     NoRandomness(getrandom::Error),
     #[error("failed to use the key {path}: {error}", path = .0.display(), error = .1)]
     Io(PathBuf, #[source] io::Error),

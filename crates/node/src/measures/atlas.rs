@@ -63,13 +63,13 @@ fn open(path: &Path) -> Result<Reader<Vec<u8>>, String> {
     let bytes = fs::metadata(path).and_then(|about| {
         match about.is_file() && about.len() <= FILE_BYTES_MAX {
             true => fs::read(path),
-            false => Err(io::Error::other("it is no file of at most 256 MiB")),
+            false => Err(io::Error::other("it is not a file of at most 256 MiB")),
         }
     });
     let bytes = bytes.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     Reader::from_source(bytes).map_err(|_| {
         format!(
-            "{} is no MMDB file: unpack it, or download it again",
+            "{} is not an MMDB file: unpack it, or download it again",
             path.display()
         )
     })

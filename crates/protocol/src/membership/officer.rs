@@ -34,7 +34,7 @@ pub enum Refusal {
          `pocketmesh mesh recover` with the twelve words"
     )]
     NotFounder,
-    #[error("`{0}` names no single member: `pocketmesh mesh members` shows the names")]
+    #[error("`{0}` matches no member, or several: `pocketmesh mesh members` shows the names")]
     NoMember(String),
     #[error(
         "no member is connected, so what the deputy has decided lately would be undone: wait for \
@@ -50,7 +50,7 @@ pub enum Refusal {
     NoRecord,
     #[error("that would remove this device: run the command on another one")]
     OwnDevice,
-    #[error("the mesh has no room for further statements: its founder has to start another")]
+    #[error("the mesh's membership log is full: its founder has to create a new mesh")]
     Full,
 }
 

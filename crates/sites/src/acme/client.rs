@@ -80,7 +80,7 @@ async fn send(
     let authority = link
         .authority()
         .filter(|_| link.scheme_str() == Some("https"));
-    let authority = authority.ok_or_else(|| io::Error::other("it is no link of HTTPS"))?;
+    let authority = authority.ok_or_else(|| io::Error::other("it is not an HTTPS link"))?;
     if let Some(path) = link.path_and_query() {
         *request.uri_mut() = path.clone().into();
     }

@@ -16,11 +16,11 @@ const POLLS: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(ORDER_TIMEOUT
 /// Why an order has given no certificate. The messages shorten what the authority has sent.
 #[derive(Debug, thiserror::Error)]
 pub enum OrderError {
-    #[error("the authority says: {detail:.300}")]
+    #[error("the certificate authority says: {detail:.300}")]
     Refused { detail: String },
-    #[error("{directory} does not answer in ACME")]
+    #[error("{directory} is not an ACME server")]
     NotAcme { directory: String },
-    #[error("the authority has sent a certificate that does not fit")]
+    #[error("the certificate authority has sent an unusable certificate")]
     Unfit,
     #[error("{:.300}", .0.to_string())]
     Other(Box<Error>),

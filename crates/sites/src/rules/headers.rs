@@ -121,7 +121,7 @@ impl Headers {
         let name: HeaderName = name
             .trim()
             .parse()
-            .map_err(|_| "that is no header's name")?;
+            .map_err(|_| "that is not a header name")?;
         if !is_allowed(name.as_str()) {
             return Err("a site cannot set this header");
         }

@@ -18,7 +18,7 @@ pub enum FileError {
     TooManyColumns,
     #[error("add `{0}` to [columns]")]
     NoColumn(String),
-    #[error("`{0}` is no statistic: write \"count\", or as in {{ mean = \"age\" }}")]
+    #[error("`{0}` is not a statistic: write \"count\", or as in {{ mean = \"age\" }}")]
     Statistic(String),
     #[error(
         "each statistic has one of mean, variance, sum, quantiles and histogram, or cross without by"

@@ -57,7 +57,7 @@ pub struct Addition {
 /// Why data cannot have a name.
 #[derive(Debug, thiserror::Error)]
 pub enum AddError {
-    #[error("that is the data `{0}`: use that name")]
+    #[error("this file is already registered as `{0}`: use that name")]
     HasName(String),
     /// Both data sets have budgets of their own.
     #[error("other data is called `{0}`: choose another name")]

@@ -32,7 +32,7 @@ pub enum ReadError {
     #[error("a quote is never closed")]
     OpenQuote,
     #[error(
-        "`{column}` has `{cell:.40}`, which is no number: correct that cell, or name it with --missing"
+        "`{column}` has `{cell:.40}`, which is not a number: correct it, or name it with --missing"
     )]
     NoNumber { column: String, cell: String },
     #[error("`{column}` has `{cell}`, which may mean thousands: say --decimal point or comma")]
@@ -69,7 +69,7 @@ pub enum ReadError {
     MappedTwice(String),
     #[error("the data is being changed, and will be read again")]
     Changing,
-    #[error("it names no person")]
+    #[error("the person's id is missing")]
     NoPerson,
     #[error(transparent)]
     Csv(#[from] csv::Error),

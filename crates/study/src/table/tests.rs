@@ -65,7 +65,7 @@ fn a_mark_that_may_separate_thousands_is_refused_until_the_owner_says_which() {
         assert!(
             weights(cell, Some(Decimal::Comma))
                 .unwrap_err()
-                .contains("no number"),
+                .contains("not a number"),
             "{cell}"
         );
     }

@@ -204,7 +204,7 @@ fn only_officers_change_the_mesh_and_only_the_founder_its_deputies() {
     assert!(
         world
             .refusal(ana, remove("nobody"))
-            .contains("no single member")
+            .contains("matches no member")
     );
     world.appoint("ana", false);
     assert!(

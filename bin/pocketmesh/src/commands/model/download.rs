@@ -86,7 +86,7 @@ impl Download {
         let revision = revision.unwrap_or_else(|| "main".into());
         if !revision.split('/').all(is_plain) {
             return Err(Error::usage(format!(
-                "`{revision}` is no revision: name a branch, a tag or a commit"
+                "`{revision}` is not a revision: name a branch, a tag or a commit"
             )));
         }
         Ok(Self::Hub {

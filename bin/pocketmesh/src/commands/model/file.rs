@@ -28,7 +28,7 @@ const HUB_FILE: Limit = Limit {
 /// It has to fit the memory of its program twice.
 const ONNX: Limit = Limit {
     bytes: BLOB_BYTES_MAX,
-    of: "a model that is no GGUF file",
+    of: "a model that is not a GGUF file",
     ..MODEL
 };
 

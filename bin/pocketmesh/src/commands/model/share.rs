@@ -265,7 +265,7 @@ fn read_key(path: &Path) -> Result<String, Error> {
     let text = pocketmesh_text::clean(&bytes).unwrap_or_default();
     let key = text.trim();
     if key.is_empty() || !key.chars().all(|c| c.is_ascii_graphic()) {
-        return Err(Error::usage(format!("{} is no key", path.display())).advise(KEY.remedy));
+        return Err(Error::usage(format!("{} is not a key", path.display())).advise(KEY.remedy));
     }
     Ok(key.into())
 }

@@ -69,7 +69,7 @@ pub async fn choose(context: &Context, name: &str, only: &[String]) -> Result<()
         for name in only {
             let found = grants::matching(&all, name);
             if found.is_empty() {
-                let error = Error::usage(format!("`{}` is no holder of it", one_line(name)));
+                let error = Error::usage(format!("`{}` does not share this model", one_line(name)));
                 return Err(error.advise(format!("name one of {}", grants::names_of(&all))));
             }
             wanted.extend(found);

@@ -36,8 +36,11 @@ pub fn output<'a>(context: &Context, value: &'a Path) -> Option<&'a str> {
 /// A temporary folder, and the place of a stored path in it.
 fn stage(path: &str) -> Result<(TempDir, PathBuf), Error> {
     let inside = paths::local(paths::typed(path));
-    let inside = inside
-        .ok_or_else(|| Error::usage(format!("{path} is no plain path: leave out `.` and `..`")))?;
+    let inside = inside.ok_or_else(|| {
+        Error::usage(format!(
+            "{path} is not a valid path: leave out `.` and `..`"
+        ))
+    })?;
     let made = tempfile::Builder::new()
         .prefix(STAGE)
         .permissions(Permissions::from_mode(0o700))

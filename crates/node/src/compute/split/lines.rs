@@ -89,7 +89,7 @@ pub fn divide(
             Item::Line,
             format!(
                 "the quote in line {line} is not closed, so every line counts as a record: if \
-                 cells have line breaks, mend it"
+                 cells have line breaks, close it"
             ),
         ),
         divided => return divided,

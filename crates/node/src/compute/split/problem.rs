@@ -11,7 +11,7 @@ const RAW: &str = "`--split raw-lines=N` cuts at every LF, and changes no byte";
 pub enum Problem {
     #[error("{0}; {otherwise}", otherwise = otherwise(.0))]
     NotText(Fault),
-    #[error("the quote that opens a cell in line {line} is not closed: mend it; {RAW}")]
+    #[error("the quote that opens a cell in line {line} is not closed: close it; {RAW}")]
     OpenQuote { line: u64, is_csv: bool },
     #[error(
         "its header is larger than {} MiB, the limit for one: shorten it, or leave out --header",

@@ -243,7 +243,7 @@ fn a_refusal_names_the_file_the_cause_and_a_remedy() {
         (
             b"h;i\n\"a\nsay \"b\" c\n",
             "in line 2 is not closed",
-            "mend",
+            "close it",
         ),
         (b"h\r\n\r\n", "only a header", "leave out --header"),
         (&endless, "larger than 1 MiB", "leave out --header"),

@@ -52,7 +52,7 @@ pub enum Refused {
     Form(#[from] cbor::DecodeError),
     #[error("it has version {0}, and this release reads version 1: use the release that wrote it")]
     Version(u16),
-    #[error("it was changed after it was written: its checksum does not fit")]
+    #[error("it was changed after it was written: its checksum does not match")]
     Checksum,
     #[error("its payment {at} is bad: {fault}")]
     Payment {

@@ -141,7 +141,7 @@ class Folders:
             elif os.path.isfile(path):
                 yield path
             elif os.path.lexists(path):
-                say_once(f"`{path}` stays here: it is no plain file")
+                say_once(f"`{path}` stays here: it is not a regular file")
 
     def _pack(self, versions: Versions) -> dict[str, bytes]:
         contents = {path: Path(path).read_bytes() for path in versions if versions[path]}

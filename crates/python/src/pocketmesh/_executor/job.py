@@ -324,7 +324,7 @@ def _settle(call: Call, answer: object, road: Road, is_lent: bool) -> None:
             BaseException.__setattr__(error, "__cause__", RemoteTraceback(f"\n{printable(trace)}"))
             call.settle(error=error)
         case _:
-            call.settle(error=BadResult("a result was refused: it is no answer to a call"))
+            call.settle(error=BadResult("a result was refused: it answers no call"))
 
 
 def _digest(data: bytes) -> bytes:

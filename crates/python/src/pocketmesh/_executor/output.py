@@ -46,7 +46,7 @@ def check(entries: list[object]) -> list[Written]:
                 if data is None:
                     folders.add(path)
             case _:
-                raise BadResult("a result was refused: it lists something that is no file")
+                raise BadResult("a result was refused: it lists something that is not a file")
     return list(checked.values())
 
 
@@ -86,7 +86,7 @@ def _append(folder: int, name: str, data: bytes) -> None:
     with _opened(name, flags, folder) as file:
         before = os.fstat(file)
         if not stat.S_ISREG(before.st_mode) or before.st_nlink > 1:
-            raise OSError("it is no plain file, or has a second name")
+            raise OSError("it is not a regular file, or has a second name")
         try:
             _write(file, data)
         except OSError:

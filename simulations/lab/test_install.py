@@ -165,8 +165,10 @@ def test_one_line_makes_a_member_of_a_phone_that_uses_the_services(lab, founder,
     # A phone has too little memory to compile this runtime, so it needs the package's code.
     if IS_LONG:
         script = "import pandas; print((pandas.Series(range(1000)) ** 0.3).std().hex())"
-        task = "run", "--fleet-only", "builtin:python-science", "--", "-c", script
-        assert phone.cli(*task).stdout == founder.cli(*task).stdout != ""
+        task = "builtin:python-science", "--", "-c", script
+        expected = founder.cli("exec", *task).stdout
+        assert phone.cli("run", "--fleet-only", *task).stdout == expected != ""
+        assert phone.json("exec", *task)["digest"] == founder.json("exec", *task)["digest"]
 
 
 def test_a_changed_byte_stops_it_unless_another_edge_is_honest(lab, founder, packages):

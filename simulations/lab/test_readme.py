@@ -1,9 +1,9 @@
-"""README's three paths, block by block, in a mesh without a public peer."""
+"""README's three paths, block by block, among four homes without a public peer."""
 
 import re
 
 from accounts import Account
-from lab import REPOSITORY, Lab, write
+from lab import CABLE, DSL, REPOSITORY, Lab, write
 from models import SMOLLM2, start_hub
 from shared_models import QUESTION
 from test_club import Friend
@@ -14,9 +14,9 @@ _, PATHS = (REPOSITORY / "README.md").read_text().split("## Start a mesh")
 def test_friends_pool_computers_back_up_and_share_a_model(lab: Lab) -> None:
     blocks = re.findall(r"```sh\n(.*?)```", PATHS, re.DOTALL)
     found, join, lend, run, give, back_up, share, chat = blocks
-    room = lab.router()
-    ana, cleo, dan = (Friend(lab, room.plug()) for _ in range(3))
-    ben = Account(lab, room.plug())
+    ana, cleo, dan = (Friend(lab, lab.home(it)) for it in (CABLE, CABLE, DSL))
+    ben = Account(lab, lab.home(DSL))
+    ana.host.router.map_ports("upnp")
     *_, for_ben, for_cleo, for_dan = ana.types(found)
     # Unless dedicated, her model would yield to all other tests on this machine.
     ana.restart()

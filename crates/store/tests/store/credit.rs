@@ -171,8 +171,8 @@ fn the_audit_names_the_first_bad_record_and_its_fault() {
     is_bad(0, fault, &|records| records.swap(0, 1));
     let fault = "it has version 2, and this release reads version 1";
     is_bad(2, fault, &|records| records[2].v = 2);
-    let fault = "its acknowledgement 0 cannot be relied upon: it is signed by a peer that cannot \
-                 make it";
+    let fault =
+        "its acknowledgement 0 cannot be relied upon: its signer is not allowed to issue it";
     is_bad(3, fault, &|records| {
         records[3].content = Content::Acknowledged(ack(15_000, &client()))
     });

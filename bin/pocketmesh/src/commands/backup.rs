@@ -39,8 +39,8 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
     // Other backup tools take the source here, so `dir` may be what the person wants to save.
     let folder = FreshFolder::begin(dir).map_err(|error| {
         error.advise(format!(
-            "DIR is the destination for a copy of the data folder, and `{} storage put` backs up \
-             your own files",
+            "DIR is the destination for a copy of the data folder, and `{} storage backup` \
+             backs up your own files",
             context.program
         ))
     })?;

@@ -71,12 +71,12 @@ fn a_backup_goes_neither_into_a_used_folder_nor_into_the_data_folder() {
 }
 
 #[test]
-fn a_source_in_place_of_the_destination_leads_to_storage_put() {
+fn a_source_in_place_of_the_destination_leads_to_storage_backup() {
     let place = Place::new();
     place.ok(&["init"]);
     fs::create_dir(place.path("docs")).expect("made");
     place.file("docs/thesis", "mine");
-    let advice = ["DIR is the destination", "storage put`"];
+    let advice = ["DIR is the destination", "storage backup`"];
     place.refuses("backup docs", &advice);
     place.refuses("backup docs/thesis", &advice);
     assert_eq!(fs::read(place.path("docs/thesis")).expect("kept"), b"mine");

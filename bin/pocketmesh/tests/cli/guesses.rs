@@ -21,7 +21,7 @@ const GUESSES: [(&str, Option<&str>); 30] = [
     ("remote add", Some("bootstrap")),
     ("config list", None),
     ("log", Some("job logs")),
-    ("backup .", Some("storage put")),
+    ("backup .", Some("storage backup")),
     ("snapshots", None),
     ("restore latest", Some("storage get")),
     ("check", Some("storage check")),

@@ -74,15 +74,8 @@ fn line(error: &clap::Error, command: &str) -> String {
             )
         }
         ErrorKind::UnknownArgument => {
-            let advice = match part(ContextKind::SuggestedArg).rsplit(", ").next() {
-                Some(best) if !best.is_empty() && hints::is_safe(&arg, best) => {
-                    format!("try `{best}`, or {help}")
-                }
-                _ if matches!(command, "pocketmesh run" | "pocketmesh exec") => {
-                    format!("put the program's arguments after `--`, or {help}")
-                }
-                _ => help,
-            };
+            let similar = part(ContextKind::SuggestedArg);
+            let advice = instead_of_argument(command, &arg, &similar, &help);
             format!("unexpected argument `{arg}`: {advice}")
         }
         ErrorKind::MissingRequiredArgument if lacks_native(command, &arg) => {
@@ -128,7 +121,7 @@ fn instead_of(command: &str, word: &str, help: &str) -> String {
         ours = hints::by_purpose(&root, &typed);
     }
     if !ours.is_empty() {
-        return format!("use `pocketmesh {}`", ours.join("` or `pocketmesh "));
+        return use_one_of(&ours);
     }
     let group = path.fold(&root, |group, name| {
         group.find_subcommand(name).unwrap_or(group)
@@ -137,6 +130,32 @@ fn instead_of(command: &str, word: &str, help: &str) -> String {
         Some(best) => format!("try `{best}`, or {help}"),
         None => help.into(),
     }
+}
+
+/// Says what to type in place of an `arg` that `command` has refused. `similar` lists the flags
+/// that look like it, the closest one last.
+fn instead_of_argument(command: &str, arg: &str, similar: &str, help: &str) -> String {
+    let name = command.trim_start_matches("pocketmesh ");
+    let best = similar.rsplit(", ").next().unwrap_or_default();
+    let advice = if !best.is_empty() && hints::is_safe(arg, best) {
+        format!("try `{best}`")
+    } else if let Some(ours) = hints::by_namesake(name, arg) {
+        use_one_of(&ours)
+    } else if name == "run" && arg.contains(' ') {
+        // A sentence may be a prompt, as in `ollama run MODEL PROMPT`.
+        "put the program's arguments after `--`, or ask a language model with `pocketmesh chat \
+         --model NAME MESSAGE`"
+            .into()
+    } else if matches!(name, "run" | "exec") {
+        "put the program's arguments after `--`".into()
+    } else {
+        return help.into();
+    };
+    format!("{advice}, or {help}")
+}
+
+fn use_one_of(commands: &[String]) -> String {
+    format!("use `pocketmesh {}`", commands.join("` or `pocketmesh "))
 }
 
 fn is_on_chain(command: &str, word: &str) -> bool {

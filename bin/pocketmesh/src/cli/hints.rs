@@ -8,12 +8,20 @@ use clap::Command;
 /// Commands that people know from other programs, and ours for the same purpose.
 const HABITS: &[(&[&str], &[&str])] = &[
     (&["start", "serve", "up"], &["daemon"]),
+    (&["compose", "stack"], &["job submit"]),
     (&["down", "shutdown"], &["stop"]),
     (&["dashboard", "ui"], &["open"]),
-    (&["stats", "top", "system"], &["status"]),
+    (&["top", "system"], &["status"]),
+    (&["stats"], &["status", "storage status"]),
     (&["whoami", "key list", "key show"], &["id"]),
-    (&["login", "clone"], &["join"]),
+    (&["login"], &["join"]),
+    (&["clone"], &["join", "storage get"]),
+    (&["swarm"], &["mesh create", "invite", "join"]),
     (&["remote"], &["bootstrap", "peers"]),
+    (&["remote add"], &["invite", "peers connect", "bootstrap"]),
+    (&["node", "nodes"], &["mesh members", "peers list"]),
+    (&["node update"], &["provide", "mesh rename"]),
+    (&["create"], &["mesh create", "model add"]),
     (&["permissions", "access", "revoke"], &["grants"]),
     (&["ls", "list"], &["job list", "model list", "storage ls"]),
     (&["show", "inspect"], &["job describe", "model show"]),
@@ -34,13 +42,30 @@ const HABITS: &[(&[&str], &[&str])] = &[
     (&["provide resume", "provide start"], &["provide auto"]),
     (&["images"], &["programs", "model list"]),
     (&["pull"], &["model add --from-hub", "storage get"]),
-    (&["push", "cp"], &["storage put", "site publish"]),
+    (&["push"], &["storage put", "model share", "site publish"]),
+    (&["cp"], &["job get", "storage get", "storage put"]),
+    (&["backups"], &["storage snapshots"]),
+    (&["diff", "storage diff"], &["storage snapshots diff"]),
+    (&["find", "storage find"], &["storage ls --recursive"]),
+    (&["mount", "storage mount"], &["storage ls", "storage get"]),
     (&["check", "fsck"], &["storage check", "doctor"]),
     (&["forget", "storage forget"], &["storage snapshots forget"]),
     (
         &["prune", "gc", "system prune", "image prune"],
         &["blob gc"],
     ),
+];
+
+/// Our commands whose names mean something else in other programs, and ours for that purpose. An
+/// argument that the command refuses shows the mistake: the one given here, or else any.
+const NAMESAKES: &[(&[&str], &[&str])] = &[
+    (&["backup"], &["storage backup"]),
+    (&["restore"], &["storage get --snapshot latest"]),
+    (&["stop"], &["job stop", "model stop"]),
+    (&["init"], &["mesh create", "storage init"]),
+    (&["config --global"], &["config set", "mesh rename"]),
+    (&["run --rm"], &["run SCRIPT.py --input FOLDER"]),
+    (&["exec bash", "exec sh"], &["job logs", "job describe"]),
 ];
 
 /// Commands and flags that delete data, end work, give a right or spend tokens, or skip the
@@ -55,14 +80,24 @@ const NEGATIONS: [&str; 3] = ["no", "un", "dis"];
 
 /// The commands for the purpose of `typed`, such as `job wait`. Empty if that is not known.
 pub fn by_purpose(root: &Command, typed: &str) -> Vec<String> {
-    if let Some((_, ours)) = HABITS.iter().find(|(theirs, _)| theirs.contains(&typed)) {
-        return ours.iter().map(|&it| it.into()).collect();
+    if let Some(ours) = look_up(HABITS, typed) {
+        return ours;
     }
     // The person may have left the group out, as in `publish`.
     root.get_subcommands()
         .filter(|group| group.find_subcommand(typed).is_some())
         .map(|group| format!("{} {typed}", group.get_name()))
         .collect()
+}
+
+/// The commands that a person may have meant, if our `command` has refused this argument.
+pub fn by_namesake(command: &str, refused: &str) -> Option<Vec<String>> {
+    look_up(NAMESAKES, &format!("{command} {refused}")).or_else(|| look_up(NAMESAKES, command))
+}
+
+fn look_up(table: &[(&[&str], &[&str])], typed: &str) -> Option<Vec<String>> {
+    let (_, ours) = table.iter().find(|(theirs, _)| theirs.contains(&typed))?;
+    Some(ours.iter().map(|&it| it.into()).collect())
 }
 
 /// The command of `group` that `word` misspells or abbreviates.
@@ -104,7 +139,7 @@ mod tests {
     #[test]
     fn a_habit_names_real_commands_and_risky_ones_only_on_request() {
         let mut root = Cli::command();
-        for (theirs, ours) in HABITS {
+        for (theirs, ours) in HABITS.iter().chain(NAMESAKES) {
             for line in *ours {
                 assert_exists(&mut root, line);
             }

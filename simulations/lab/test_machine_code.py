@@ -67,10 +67,16 @@ def test_one_device_compiles_and_the_others_get_its_code(lab, runtime):
     packaged.peer.stop()
 
     code[len(code) // 2] ^= 1
-    damaged = Device(lab, package(lab.folder / "damaged", runtime, code))
-    damaged.meets(first)
-    damaged.computes(runtime, "from a peer")
-    assert "refused the machine code" in damaged.log()
+    binary = package(lab.folder / "damaged", runtime, code)
+    # On a busy machine, the download can be so slow that a device rightly gives it up.
+    for _ in range(3):
+        damaged = Device(lab, binary)
+        damaged.meets(first)
+        damaged.computes(runtime, "from a peer")
+        assert "refused the machine code" in damaged.log()
+        if "is_slow=true" not in damaged.log():
+            break
+        damaged.peer.stop()
     assert not damaged.compiled() and "from peers" in damaged.log()
 
 

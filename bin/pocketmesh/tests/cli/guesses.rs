@@ -6,13 +6,16 @@ use crate::program::{Place, typed};
 /// Habits from docker, git, restic and ollama. Each works, or its error names the command here.
 const GUESSES: &[(&str, Option<&str>)] = &[
     ("ps", None),
+    ("ls", Some("job list")),
     ("ps -a", Some("job list --help")),
     ("info", None),
     ("version", None),
     ("logs -f 3f2a9c", Some("job logs")),
     ("login", Some("join")),
+    ("stats", Some("status")),
     ("inspect", Some("job describe")),
     ("kill", Some("job stop")),
+    ("exec", Some("exec --help")),
     ("stop 3f2a9c", Some("job stop")),
     (
         "run --rm -v ./data:/data python:3.12",
@@ -30,8 +33,10 @@ const GUESSES: &[(&str, Option<&str>)] = &[
     ("init family", Some("mesh create")),
     ("status", None),
     ("status -s", Some("status --help")),
+    ("clone", Some("join")),
     ("clone bob:photos", Some("storage get")),
     ("remote -v", Some("peers")),
+    ("remote add", Some("bootstrap")),
     ("remote add bob 192.168.1.42", Some("invite")),
     ("config list", None),
     ("config --global user.name Anna", Some("mesh rename")),

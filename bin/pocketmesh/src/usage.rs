@@ -67,6 +67,12 @@ fn line(error: &clap::Error, command: &str) -> String {
             let advice = instead_of(command, &name, &help);
             format!("there is no command `{name}`: {advice}")
         }
+        // All commands would fill ten lines, and in other programs `-v` alone shows the version.
+        ErrorKind::MissingSubcommand if command == "pocketmesh" => {
+            "a command is missing: `pocketmesh -h` lists the common ones, and `pocketmesh version` \
+             shows the version"
+                .into()
+        }
         ErrorKind::MissingSubcommand => {
             format!(
                 "`{command}` needs a command: add one of {}",

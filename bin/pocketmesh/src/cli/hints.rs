@@ -8,19 +8,32 @@ use clap::Command;
 /// Commands that people know from other programs, and ours for the same purpose.
 const HABITS: &[(&[&str], &[&str])] = &[
     (&["start", "serve", "up"], &["daemon"]),
-    (&["compose", "stack"], &["job submit"]),
+    (&["compose", "stack", "service create"], &["job submit"]),
+    (&["compose down"], &["job stop"]),
+    (&["container", "compose ps"], &["job list"]),
+    (&["build"], &["run SCRIPT.py"]),
+    (&["restart"], &["job rerun", "daemon"]),
+    (&["update"], &["config set", "job resume"]),
+    (&["events"], &["job history", "status"]),
     (&["down", "shutdown"], &["stop"]),
     (&["dashboard", "ui"], &["open"]),
     (&["top", "system"], &["status"]),
     (&["stats"], &["status", "storage status"]),
+    (&["df", "system df"], &["storage status", "keep list"]),
     (&["whoami", "key list", "key show"], &["id"]),
-    (&["login"], &["join"]),
+    (&["login", "signin"], &["join"]),
     (&["clone"], &["join", "storage get"]),
     (&["swarm"], &["mesh create", "invite", "join"]),
+    (&["swarm leave"], &["mesh leave"]),
     (&["remote"], &["bootstrap", "peers"]),
     (&["remote add"], &["invite", "peers connect", "bootstrap"]),
-    (&["node", "nodes"], &["mesh members", "peers list"]),
+    (&["remote rm", "remote remove", "node rm"], &["mesh remove"]),
+    (
+        &["node", "nodes", "network"],
+        &["mesh members", "peers list"],
+    ),
     (&["node update"], &["provide", "mesh rename"]),
+    (&["network create"], &["mesh create"]),
     (&["create"], &["mesh create", "model add"]),
     (&["permissions", "access", "revoke"], &["grants"]),
     (&["ls", "list"], &["job list", "model list", "storage ls"]),
@@ -29,7 +42,10 @@ const HABITS: &[(&[&str], &[&str])] = &[
         &["rm", "remove", "delete"],
         &["job rm", "model rm", "storage rm"],
     ),
-    (&["log", "logs"], &["job logs"]),
+    (&["rmi", "image rm"], &["model rm"]),
+    (&["container rm", "container prune"], &["job rm"]),
+    (&["logs", "compose logs"], &["job logs"]),
+    (&["log"], &["job logs", "job list", "storage snapshots"]),
     (
         &["job run", "job create", "job start"],
         &["run", "job submit"],
@@ -37,23 +53,31 @@ const HABITS: &[(&[&str], &[&str])] = &[
     (&["wait", "attach", "job wait"], &["job watch"]),
     (&["cancel", "kill", "job cancel", "job kill"], &["job stop"]),
     (&["pause"], &["job pause", "provide never"]),
-    (&["resume"], &["job resume", "provide auto"]),
+    (&["resume", "unpause"], &["job resume", "provide auto"]),
     (&["provide pause", "provide stop"], &["provide never"]),
     (&["provide resume", "provide start"], &["provide auto"]),
-    (&["images"], &["programs", "model list"]),
-    (&["pull"], &["model add --from-hub", "storage get"]),
+    (&["image", "images"], &["programs", "model list"]),
+    (&["pull", "fetch"], &["model add --from-hub", "storage get"]),
     (&["push"], &["storage put", "model share", "site publish"]),
-    (&["cp"], &["job get", "storage get", "storage put"]),
+    (&["cp", "copy"], &["job get", "storage get", "storage put"]),
+    (&["add"], &["storage backup", "model add", "invite"]),
+    (&["commit"], &["storage backup"]),
+    (&["cat", "dump", "checkout"], &["storage get"]),
+    (&["volume"], &["storage ls"]),
     (&["backups"], &["storage snapshots"]),
     (&["diff", "storage diff"], &["storage snapshots diff"]),
     (&["find", "storage find"], &["storage ls --recursive"]),
     (&["mount", "storage mount"], &["storage ls", "storage get"]),
-    (&["check", "fsck"], &["storage check", "doctor"]),
-    (&["forget", "storage forget"], &["storage snapshots forget"]),
     (
-        &["prune", "gc", "system prune", "image prune"],
-        &["blob gc"],
+        &["check", "fsck", "repair", "unlock"],
+        &["storage check", "doctor"],
     ),
+    (
+        &["forget", "storage forget"],
+        &["storage snapshots forget", "storage backup --keep COUNTS"],
+    ),
+    (&["gc", "system prune", "image prune"], &["blob gc"]),
+    (&["prune"], &["storage snapshots forget", "blob gc"]),
 ];
 
 /// Our commands whose names mean something else in other programs, and ours for that purpose. An
@@ -64,7 +88,15 @@ const NAMESAKES: &[(&[&str], &[&str])] = &[
     (&["stop"], &["job stop", "model stop"]),
     (&["init"], &["mesh create", "storage init"]),
     (&["config --global"], &["config set", "mesh rename"]),
-    (&["run --rm"], &["run SCRIPT.py --input FOLDER"]),
+    (&["config --list", "config -l"], &["config list"]),
+    (
+        &["run --rm", "run --volume"],
+        &["run SCRIPT.py --input FOLDER"],
+    ),
+    (&["run -d"], &["run SCRIPT.py --detach"]),
+    (&["run -e"], &["run SCRIPT.py --env NAME=VALUE"]),
+    (&["run --cpus"], &["run --native --needs cores=N"]),
+    (&["run --gpus"], &["run --native --needs label=gpu"]),
     (&["exec bash", "exec sh"], &["job logs", "job describe"]),
 ];
 
@@ -72,7 +104,7 @@ const NAMESAKES: &[(&[&str], &[&str])] = &[
 /// question before that. No guess leads to one.
 const RISKY: &str = "allow appoint bid buy cancel close delete deny disable dismiss down drop \
     finish force forget fresh gc kill leave never now off pause prune recover release remove replace \
-    restore rm rollback sell send shutdown stolen stop switch unpin unschedule unset unshare \
+    restore rm rmi rollback sell send shutdown stolen stop switch unpin unschedule unset unshare \
     withdraw yes";
 
 /// Prefixes that turn a word into its opposite.

@@ -41,6 +41,9 @@ pub enum Job {
         /// Also show the disk space that each job uses
         #[arg(long)]
         wide: bool,
+        /// Has no effect: people type it out of habit, as in `docker ps -a`
+        #[arg(short, long, hide = true)]
+        all: bool,
     },
     /// Show everything about a job
     Describe {

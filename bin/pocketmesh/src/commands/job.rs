@@ -58,7 +58,7 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
         }
         Job::Logs(args) => logs::logs(context, &args).await,
         Job::History { job } => history(context, &job).await,
-        Job::List { wide } => list(context, wide).await,
+        Job::List { wide, .. } => list(context, wide).await,
         Job::Describe { job } => describe(context, &job).await,
         Job::Get {
             job,

@@ -1,7 +1,7 @@
 //! Jobs are paid, and the accounts of both sides agree, even if peers are killed and journals are
 //! damaged or replaced.
 
-use crate::program::{assert_contains, list, typed};
+use crate::program::{assert_contains, list, text_of, typed};
 use crate::rig::{Killed, Testnet, command, guest, report_in};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::Path};
@@ -420,4 +420,28 @@ fn a_job_and_its_reduction_stay_within_the_budget() {
         (budget, budget - tasks),
         "the level has what the tasks have left"
     );
+}
+
+#[test]
+fn the_expected_cost_includes_the_fee_for_the_program() {
+    const BYTES: usize = 8 << 20;
+    // 1,000 units of fuel for each byte, at the default price. All tasks together cost less.
+    const FEE: u128 = BYTES as u128 * 1000 * 100;
+    let mesh = Testnet::start(2);
+    let padding = "x".repeat(BYTES);
+    let text = format!(
+        r#"(module (memory (export "memory") 1) (func (export "_start"))
+            (@custom "x" "{padding}"))"#
+    );
+    let program = mesh.dir().join("padded.wasm").display().to_string();
+    fs::write(&program, wat::parse_str(text).expect("a module")).expect("written");
+    let run = typed(
+        "run {} --range 0..100000 --yes --detach -- {index}",
+        &[&program],
+    );
+    let job = text_of(&mesh.json(0, &run)["id"]);
+    let expected = || mesh.json(0, &["job", "describe", &job])["spending"]["expected"].take();
+    mesh.wait_until("the job has a forecast", || !expected().is_null());
+    let forecast = amount(&expected());
+    assert!((FEE..2 * FEE).contains(&forecast), "{forecast}");
 }

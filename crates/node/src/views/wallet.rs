@@ -107,7 +107,21 @@ fn expected(view: JobView<'_>, estimate: &Estimate) -> Option<Credits> {
     let each = per_execution(view)?;
     let micros = u128::from(estimate.strangers_ms) * 1000;
     let executions = micros / u128::from(estimate.task_us.max(1));
-    Some(Credits(each.0.saturating_mul(executions)))
+    let work = Credits(each.0.saturating_mul(executions));
+    Some(sum(expected_fees(view).chain([work])))
+}
+
+/// The fees for fetching and compiling the program. In a short job they exceed the work.
+fn expected_fees(view: JobView<'_>) -> impl Iterator<Item = Credits> {
+    // A lease that has ended without results costs nothing.
+    let used = view
+        .leases()
+        .values()
+        .filter(|it| it.service().accepted > 0);
+    let starting = view.live().filter(|(_, it)| it.service().accepted == 0);
+    used.filter_map(|it| it.price())
+        .chain(starting.filter_map(|(_, it)| it.price()))
+        .map(move |price| price.fee(view.spec().programs_len()))
 }
 
 /// What strangers get for an execution: the average of those that were accepted. Before there is

@@ -87,6 +87,9 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
         output::text(requesters.chain(programs).collect::<String>())?;
         context.note(meaning(section, list));
     }
+    if section == Section::Allow && named_peer.is_some() {
+        super::keep::warn_if_restricted(context, &home);
+    }
     if let (Section::Deny, Admission::Add { .. }, Some(peer)) = (section, command, named_peer) {
         consequences::warn(context, peer).await;
     }

@@ -72,6 +72,9 @@ async fn change(context: &Context, key: String, value: Option<String>) -> Result
         }
         Err(error) => return Err(error.into()),
     }
+    if ["provide.private", "allow.requesters", "keep.space"].contains(&key.as_str()) {
+        super::keep::warn_if_restricted(context, &context.home()?);
+    }
     let setting = find(context, key)?;
     if context.json {
         output::json(&setting)

@@ -130,6 +130,7 @@ fn note_if_private(context: &Context, home: &Home) {
              provide.private false`",
             context.program
         ));
+        super::keep::warn_if_restricted(context, home);
     }
 }
 

@@ -12,6 +12,7 @@ use crate::{
     which_peer,
 };
 use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
+use pocketmesh_node::Home;
 use pocketmesh_types::size::Size;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -71,7 +72,7 @@ pub async fn dispatch(context: &Context, command: Keep) -> Outcome {
         Keep::Leave => {
             set(context, json!({ "leaving": true })).await?;
             context.note(format!(
-                "Custodians learn of it within an hour, and copy their data elsewhere.\n\
+                "Clients learn of it within an hour, and copy their data elsewhere.\n\
                  Keep the daemon running until `{program} keep list` is empty, or for 14 days."
             ));
         }
@@ -119,7 +120,15 @@ async fn give_space(context: &Context, size: Size) -> Result<(), Error> {
             Size(disk)
         ));
     }
+    warn_if_restricted(context, &context.home()?);
     Ok(())
+}
+
+/// An owner who only wants to limit computing would otherwise end friends' backups unawares.
+pub fn warn_if_restricted(context: &Context, home: &Home) {
+    if let Some(finding) = home.config().keeping_restriction() {
+        context.note(format!("warning: {}: {}", finding.text, finding.remedy));
+    }
 }
 
 async fn move_to(context: &Context, folder: &Path) -> Outcome {

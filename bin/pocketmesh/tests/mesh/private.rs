@@ -1,6 +1,6 @@
 //! A device with `provide.private`: it serves its fleet, and nobody else.
 
-use crate::program::{text_of, typed};
+use crate::program::{Place, text_of, typed};
 use crate::rig::Testnet;
 
 /// Its outputs are so long that they travel as blobs.
@@ -52,4 +52,28 @@ fn private_devices_work_for_each_other_in_a_fleet() {
     assert!(has_worked(&net));
     let sent = &net.json(0, &["blob", "ls"])["sent"];
     assert_eq!(sent[0]["bytes"], 0, "the worker has the program built in");
+}
+
+#[test]
+fn a_keeper_is_warned_of_each_setting_that_ends_the_backups_of_others() {
+    let place = Place::new();
+    place.ok(&["init"]);
+    let friend = pocketmesh_types::PeerId([1; 32]).to_string();
+    for (line, warns) in [
+        ("config set provide.private true", false),
+        ("keep space 1GiB", true),
+        ("config set provide.private false", false),
+        ("config set provide.private true", true),
+        ("config unset provide.private", false),
+        ("allow add {}", true),
+        ("allow rm {}", false),
+    ] {
+        let ended = place.run(&typed(line, &[&friend]));
+        assert_eq!(ended.code, 0, "{ended:?}");
+        assert_eq!(
+            ended.stderr.contains("must move"),
+            warns,
+            "{line}: {ended:?}"
+        );
+    }
 }

@@ -76,7 +76,8 @@ declare! {
         "name keepers that you know with `pocketmesh storage with`";
     NO_CUSTODIAN = "no_custodian":
         "keepers are paid and replaced only while the writing device is online",
-        "if it is often off, run `pocketmesh storage custodian MEMBER`";
+        "if it is often off, name another device of your own fleet with `pocketmesh storage \
+         custodian MEMBER`";
     CUSTODIAN_SILENT = "custodian_silent":
         "the custodian has not taken the storage",
         "check `pocketmesh fleet list` on both devices";
@@ -120,6 +121,10 @@ declare! {
     KEEPING_OFF = "keeping_off":
         "this device takes no data of others",
         "give space with `pocketmesh keep space SIZE`";
+    KEEPING_RESTRICTED = "keeping_restricted":
+        "peers that `provide.private` or the allow list excludes get no space here, and must move \
+         their stored files elsewhere",
+        "to make an exception, run `pocketmesh keep allow PEER`";
     LEAVING = "leaving":
         "this device is leaving: each locker goes when another keeper has it, or after 14 days",
         "keep the daemon running until then";

@@ -11,7 +11,7 @@ use crate::services::{
     sites::settings::{Edge, Site},
     storage::settings::{Keep, Rent},
 };
-use pocketmesh_api::builtin::versions_of;
+use pocketmesh_api::{Finding, builtin::versions_of, reason::storage::KEEPING_RESTRICTED};
 use pocketmesh_device::Rules;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_network::check_network_name;
@@ -409,6 +409,21 @@ impl Config {
             support,
             welcomes_members: self.provide.members,
         }
+    }
+
+    /// Says so if the device gives disk space, while a setting for all services excludes clients.
+    pub fn keeping_restriction(&self) -> Option<Finding> {
+        let excluded = if self.provide.private {
+            "this device is private (`provide.private`), so peers outside your fleet"
+        } else if !self.allow.requesters.is_empty() {
+            "peers outside your fleet and your allow list"
+        } else {
+            return None;
+        };
+        self.keep.offered_space()?;
+        Some(KEEPING_RESTRICTED.saying(format!(
+            "{excluded} get no space here, and must move their stored files elsewhere"
+        )))
     }
 
     /// How many of the owner's native tasks with these needs fit into this device.

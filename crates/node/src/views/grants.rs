@@ -48,14 +48,14 @@ pub fn of_settings(peer: &Peer, config: &Config) -> Vec<Grant> {
         grants.push(Grant::new(&who, may, "config set provide.enabled false"));
     }
     if !provide.private {
-        let may = "use this device from outside your fleet, and fetch blobs by their hash";
+        let may = "use any cores and disk space that you share, and fetch job data by its hash";
         grants.push(Grant::new(&who, may, "config set provide.private true"));
     }
     if provide.members && peer.membership().is_some() {
         let may = if provide.private {
             "connect to each other through this device"
         } else {
-            "send long tasks, and use all the space that you give"
+            "send tasks that exceed `provide.max_task_time`, and use all the space that you give"
         };
         grants.push(Grant::new(
             "all members",

@@ -80,8 +80,8 @@ pub async fn vet(context: &Context, args: &Put, mode: Mode) -> Result<Run, Error
     {
         return Err(sync::partial(format!(
             "nothing was stored, because {lack}: ask their owners for more `keep space` or for \
-             `keep allow`, leave files out with --exclude, or try with --ignore-room if the files \
-             compress well"
+             `keep allow` (their `keep list` says if a setting excludes you), leave files out with \
+             --exclude, or try with --ignore-room if the files compress well"
         )));
     }
     tally::warn(&forecast.warnings);

@@ -152,3 +152,24 @@ fn a_keeper_without_room_for_commits_is_still_paid_and_a_former_custodian_lets_g
         scene.run(1, "storage status").status.code() == Some(2)
     });
 }
+
+#[test]
+fn both_sides_are_told_when_a_keeper_turns_private() {
+    let scene = Scene::new(3);
+    scene.write("old/file", &noise(1, 100_000));
+    scene.ok(OWNER, "storage put old");
+    for keeper in 1..=3 {
+        scene.ok(keeper, "config set provide.private true");
+        let findings = &scene.json(keeper, "keep list")["findings"];
+        assert_eq!(findings[0]["code"], "keeping_restricted");
+    }
+    scene.write("new/file", &noise(2, 100_000));
+    scene.fails(OWNER, "storage put new", 3, "their `keep list`");
+    scene.assert_has(OWNER, "old");
+
+    let owner = &scene.ids[OWNER];
+    for keeper in 1..=3 {
+        scene.ok(keeper, &format!("keep allow {owner}"));
+    }
+    scene.ok(OWNER, "storage put new");
+}

@@ -8,7 +8,7 @@ use pocketmesh_protocol::Peer;
 pub(super) fn all(host: &Host, peer: &Peer, config: &Config) -> Vec<Grant> {
     let mut grants = Vec::new();
     let keep = &config.keep;
-    if let Some(space) = keep.space.filter(|space| space.0 > 0 && !keep.leaving) {
+    if let Some(space) = keep.offered_space() {
         let may = format!("store encrypted files here, up to {space} in total");
         grants.push(Grant::new(audience(peer, config), may, "keep leave"));
     }

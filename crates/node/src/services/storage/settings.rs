@@ -53,6 +53,11 @@ impl Default for Rent {
 }
 
 impl Keep {
+    /// `None` if the device takes no data of others.
+    pub(crate) fn offered_space(&self) -> Option<Size> {
+        self.space.filter(|space| space.0 > 0 && !self.leaving)
+    }
+
     pub(crate) fn terms(&self, welcomes_members: bool, is_paused: bool) -> KeepTerms {
         KeepTerms {
             space: self.space.map_or(0, |space| space.0),

@@ -29,8 +29,9 @@ const DOUBT_AFTER: Duration = Duration::from_secs(3);
 const AWAY_AFTER: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 
 /// Advice, and the owner's own choices. They do not count against the service's health.
-const HARMLESS: [Reason; 8] = [
+const HARMLESS: [Reason; 9] = [
     reason::storage::KEEPING_OFF,
+    reason::storage::KEEPING_RESTRICTED,
     reason::storage::LEAVING,
     reason::storage::PAUSED,
     reason::storage::NO_CUSTODIAN,
@@ -441,6 +442,6 @@ pub fn keeping(view: View<'_>) -> Keeping {
         folder: String::new(),
         friends: terms.friends.iter().copied().collect(),
         rentals,
-        findings: Vec::from_iter(finding),
+        findings: Vec::from_iter(finding.into_iter().chain(view.config.keeping_restriction())),
     }
 }

@@ -30,6 +30,10 @@ pub async fn load(context: &Context) {
     }
 }
 
+pub fn are_known() -> bool {
+    NAMES.get().is_some()
+}
+
 pub fn of(peer: &PeerId) -> Option<&'static str> {
     let (member, name) = NAMES.get()?.0.get(&peer.short())?;
     (member == peer).then_some(name.as_str())

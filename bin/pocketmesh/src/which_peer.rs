@@ -8,8 +8,14 @@ use pocketmesh_types::PeerId;
 pub fn among(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
     let found = by_id(name, known).or_else(|| crate::names::find(name));
     found.ok_or_else(|| {
+        let by_name = if crate::names::are_known() {
+            "its name in `pocketmesh mesh members`, or "
+        } else {
+            ""
+        };
         Error::usage(format!(
-            "cannot tell which peer `{}` is: give its whole id, as `pocketmesh id` prints it there",
+            "cannot tell which peer `{}` is: give {by_name}its whole id, as `pocketmesh id` \
+             prints it there",
             one_line(name)
         ))
     })
@@ -32,8 +38,9 @@ pub async fn named(context: &Context, names: &[String]) -> Result<Vec<PeerId>, E
     let find = |name: &String| match members.iter().find(|member| member.name == *name) {
         _ if name == "self" => Ok(context.home()?.seed().map_err(Error::failed)?.peer()),
         Some(member) => Ok(member.peer),
-        None => among(name, connected.iter().map(|it| it.peer))
-            .map_err(|error| error.advise("`pocketmesh fleet list` shows the names of members")),
+        None => among(name, connected.iter().map(|it| it.peer)).map_err(|error| {
+            error.advise("`pocketmesh fleet list` shows the names of your own devices")
+        }),
     };
     names.iter().map(find).collect()
 }

@@ -96,12 +96,15 @@ fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> 
 /// What a device with these settings does for others.
 pub fn gives(config: &Config) -> String {
     if config.provide.enabled && config.provide.private {
-        "this device works only for you and your fleet (`provide.private`)".into()
+        "this device works only for you and your fleet, until `pocketmesh config set \
+         provide.private false`"
+            .into()
     } else if config.provide.enabled {
         format!(
             "while the daemon runs, this device shares {} of its cores and up to {} of memory \
              with others.\n  their tasks run sandboxed, at low priority, for {} nano-credits per \
-             gigafuel.\n  it also stores up to {} of data",
+             gigafuel (about a billion instructions).\n  it also stores up to {} of programs and \
+             job data",
             config.provide.cores(),
             Size(config.provide.memory()),
             config.provide.price.0,

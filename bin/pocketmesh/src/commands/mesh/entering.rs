@@ -41,9 +41,9 @@ pub async fn open(context: &Context, network: &str, device: &Device) -> Result<F
 }
 
 /// What a device gives in a closed mesh that it has just entered, beyond the usual.
-pub const TO_MEMBERS: &str = "members may send long tasks, and share any space that you give with \
-    `keep space`.\n  this device connects them with each other, even while it is private or paused \
-    (`provide.members`).";
+pub const TO_MEMBERS: &str = "unless this device is private, members may send long tasks (by \
+    default, over ten minutes), and share any space that you give with `keep space`.\n  this \
+    device connects them with each other, even while it is private or paused (`provide.members`).";
 
 /// Call it once the person has read [`TO_MEMBERS`].
 pub fn welcome_members(folder: &mut Folder) -> Result<(), Error> {

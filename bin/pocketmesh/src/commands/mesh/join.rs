@@ -174,7 +174,7 @@ fn offer(
     let network = &invitation.network;
     let mesh = match &invitation.ticket {
         _ if is_back => {
-            format!("this device was in the closed mesh `{network}` before, and asks to return.")
+            format!("this device has accepted an invitation to `{network}` before, and reconnects.")
         }
         Some(ticket) => format!(
             "this device joins the closed mesh `{network}` as {}/{name}. Only members can use it.",
@@ -199,7 +199,8 @@ fn offer(
     }
     format!(
         "{mesh}\n\n  {gives}\n\n\
-         joining turns nothing else on: no keeping of files, edge, exit, native task or study."
+         joining turns nothing else on: no backups of others, web hosting, proxy, programs outside \
+         the sandbox or studies of your data."
     )
 }
 

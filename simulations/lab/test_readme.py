@@ -17,6 +17,10 @@ def test_friends_pool_computers_back_up_and_share_a_model(lab: Lab) -> None:
     ana, cleo, dan = (Friend(lab, lab.home(it)) for it in (CABLE, CABLE, DSL))
     ben = Account(lab, lab.home(DSL))
     ana.host.router.map_ports("upnp")
+    # She has tried the examples for one device.
+    ana.cli("daemon", "--detach", "--private")
+    introduction, _ = PATHS.split("```", maxsplit=1)
+    ana.types("\n".join(re.findall(r"`(pocketmesh .*?)`", introduction)))
     *_, for_ben, for_cleo, for_dan = ana.types(found)
     # Unless dedicated, her model would yield to all other tests on this machine.
     ana.restart()

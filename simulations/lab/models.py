@@ -11,6 +11,9 @@ from lab.hosts import Host
 # `cargo test` builds it, and so do the lab's recipes of `just`.
 MADE = Path(BINARY).parent / "examples/made"
 SMOLLM2 = "HuggingFaceTB/SmolLM2-135M-Instruct"
+# Tests run side by side with one cache, and a download locks the folder of its name there.
+MADE_REPOSITORY = f"made/models-{os.getpid()}"
+MADE_LLAMA = f"{MADE_REPOSITORY}/llama.gguf"
 
 
 def made_models(folder: Path) -> Path:
@@ -25,9 +28,9 @@ def smollm2() -> Path:
 
 
 def start_hub(lab: Lab, has_smollm2: bool = False) -> Host:
-    """Returns the host of a hub with the repository `made/models`."""
+    """Returns the host of a hub with `MADE_REPOSITORY`."""
     host, folder = lab.server(), lab.folder / "hub"
-    made_models(folder / "made/models/resolve/main")
+    made_models(folder / MADE_REPOSITORY / "resolve/main")
     if has_smollm2:
         (folder / SMOLLM2 / "resolve").mkdir(parents=True)
         (folder / SMOLLM2 / "resolve/main").symlink_to(smollm2())

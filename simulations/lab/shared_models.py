@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from lab import CABLE, IS_LONG, MOBILE, PATIENCE_S, REPOSITORY, Lab, Link, sized, until
-from models import SMOLLM2, start_hub
+from models import MADE_LLAMA, SMOLLM2, start_hub
 from openai import OpenAI
 from openai.types.chat import ChatCompletionChunk
 from test_club import Friend
@@ -103,7 +103,7 @@ def ana_and_ben(lab: Lab) -> tuple[Device, Device]:
     ana = mesh.home("ana")
     # Unless dedicated, it would yield to all other tests on this machine.
     ana.restart()
-    block = SHARE.replace(SMOLLM2, sized("made/models/llama.gguf", SMOLLM2))
+    block = SHARE.replace(SMOLLM2, sized(MADE_LLAMA, SMOLLM2))
     ana.types(f"export HF_ENDPOINT=http://{hub.ip}\n{block}")
     ana.address_with("p2p-circuit")
     return ana, mesh.phone("ben")

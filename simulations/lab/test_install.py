@@ -20,7 +20,7 @@ from exits import Names, Web, enable, proxy
 from jail import Phone
 from jobs import Job, primes
 from lab import BINARY, CABLE, IS_LONG, MIB, REPOSITORY, run, until, write
-from models import start_hub
+from models import MADE_LLAMA, start_hub
 from sites import Site
 
 # What the line and the installer may expect of any Linux.
@@ -141,7 +141,7 @@ def test_one_line_makes_a_member_of_a_phone_that_uses_the_services(lab, founder,
 
     hub = start_hub(lab)
     lab.serve(phone.host, lambda: Names({"hub.example.org": [hub.ip]}))
-    add = "pocketmesh model add --from-hub made/models/llama.gguf --name chat"
+    add = f"pocketmesh model add --from-hub {MADE_LLAMA} --name chat"
     phone.types(f"HF_ENDPOINT=http://hub.example.org {add}")
     assert "chat" in phone.cli("model", "list").stdout
 

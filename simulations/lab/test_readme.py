@@ -4,7 +4,7 @@ import re
 
 from accounts import Account
 from lab import CABLE, DSL, REPOSITORY, Lab, write
-from models import SMOLLM2, start_hub
+from models import MADE_LLAMA, SMOLLM2, start_hub
 from shared_models import QUESTION
 from test_club import Friend
 
@@ -37,6 +37,6 @@ def test_friends_pool_computers_back_up_and_share_a_model(lab: Lab) -> None:
     assert (lab.folder / "restored/first").read_text() == "hello"
 
     hub = f"export HF_ENDPOINT=http://{start_hub(lab).ip}\n"
-    ana.types(hub + share.replace(SMOLLM2, "made/models/llama.gguf"))
+    ana.types(hub + share.replace(SMOLLM2, MADE_LLAMA))
     expected = ana.json("chat", "--fleet-only", QUESTION)["text"].strip()
     assert expected and expected in ben.types(chat)

@@ -93,8 +93,14 @@ const NAMESAKES: &[(&[&str], &[&str])] = &[
         &["run --rm", "run --volume"],
         &["run SCRIPT.py --input FOLDER"],
     ),
-    (&["run -d"], &["run SCRIPT.py --detach"]),
-    (&["run -e"], &["run SCRIPT.py --env NAME=VALUE"]),
+    (
+        &["run -d"],
+        &["run SCRIPT.py --detach", "run SCRIPT.py -- ARGS"],
+    ),
+    (
+        &["run -e"],
+        &["run SCRIPT.py --env NAME=VALUE", "run SCRIPT.py -- ARGS"],
+    ),
     (&["run --cpus"], &["run --native --needs cores=N"]),
     (&["run --gpus"], &["run --native --needs label=gpu"]),
     (&["exec bash", "exec sh"], &["job logs", "job describe"]),

@@ -96,8 +96,7 @@ fn welcome(context: &Context, home: &Home, peer: &str, settings: &[Setting]) -> 
 /// What a device with these settings does for others.
 pub fn gives(config: &Config) -> String {
     if config.provide.enabled && config.provide.private {
-        "this device works only for you and your fleet, until `pocketmesh config set \
-         provide.private false`"
+        "this device works only for you and your fleet, until `config set provide.private false`"
             .into()
     } else if config.provide.enabled {
         format!(

@@ -20,6 +20,8 @@ const GUESSES: &[(&str, Option<&str>)] = &[
     ("exec", Some("exec --help")),
     ("stop 3f2a9c", Some("job stop")),
     ("run -d alpine", Some("run SCRIPT.py --detach")),
+    ("run task.py -d", Some("-- ARGS")),
+    ("run task.py -e", Some("-- ARGS")),
     ("run --cpus 4 alpine", Some("run --native --needs")),
     (
         "run --rm -v ./data:/data python:3.12",

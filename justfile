@@ -2,37 +2,28 @@
 
 set positional-arguments
 
-binary := env_var_or_default("CARGO_TARGET_DIR", "target") / "debug/pocketmesh"
-
 _list:
     @just --list --unsorted
-
-_build:
-    cargo build --locked --bin pocketmesh --example made
 
 # Starts local peers, renders an image, and catches a worker that cheats.
 demo *args:
     cargo run --locked -- demo "$@"
 
-# Tests in one process, and a short story for each service. `just test --test protocol` runs one program.
+# The tests of each crate, and a short story for each service. `just test --test protocol` runs one program.
 test *args:
     cargo test --locked "$@"
 
-# Tests with real daemons. PART is processes, python, s3 or dashboard, and gets the further arguments.
-e2e part="processes python s3 dashboard" *args: _build
-    #!/usr/bin/env bash
-    set -euo pipefail
-    for part in $1; do
-        case $part in
-            processes) .ci/time-tests cargo test --locked --test processes -- "${@:2}" ;;
-            python | s3 | dashboard) "crates/$part/check" "{{binary}}" "${@:2}" ;;
-            *) echo "no part is called $part: name processes, python, s3 or dashboard" >&2 && exit 2 ;;
-        esac
-    done
+# The large suites of the simulator, the sandbox and the daemon. Each one named gets the further arguments.
+suites names="sim zoo sealed mesh" *args:
+    .ci/suite "$@"
+
+# Tests that need more than Rust; it says what is missing. Each one named gets the further arguments.
+e2e names="processes native tools python s3 dashboard" *args:
+    .ci/suite "$@"
 
 # Tests behind routers and on slow lines; the arguments go to pytest. Needs root and nftables.
-lab *args: _build
-    simulations/lab/check "{{binary}}" "$@"
+lab *args:
+    .ci/suite lab "$@"
 
 # A long test, a measurement or a rare build. `just long` alone lists them.
 long *args:
@@ -42,7 +33,7 @@ long *args:
 mixed *binary:
     simulations/lab/mixed-mesh "$@"
 
-# `just test`, with the time of each test, and the twenty slowest.
+# `just test`, with the time of each test and the processor seconds of each program.
 times *args:
     .ci/time-tests cargo test --locked "$@"
 
@@ -50,10 +41,10 @@ times *args:
 tidy:
     cargo test --locked --test tidy
 
-# Formatting and lints, as CI asks for them.
-lint:
+# Formatting and lints, as CI asks for them. `just lint --workspace --features chain` adds the chain.
+lint *args:
     cargo fmt --all --check
-    cargo clippy --locked --workspace --all-targets --features chain,measure,parts -- -D warnings
+    cargo clippy --locked --all-targets --features measure,parts "$@" -- -D warnings
     .ci/lint
 
 # What CI runs, in its order. `just ci --all` adds the unchanged steps, the chain and the release build.

@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # Decides which heavy steps of `run` are due.
 #
-# A subject is a set of files. The folder `$records` has a file for each step that has passed on
-# this machine, with the hashes that its subjects had then. Hashes need no history, so a shallow
-# clone will do.
+# A subject is a set of files. When a step passes, a line records the hashes of its subjects. The
+# file `$passed` has each step's last line, and is committed, so that a new machine knows it too.
+# `$passed_here` has all lines of this machine. Hashes need no history, so a shallow clone will do.
 
 declare -A hashes=()
 
@@ -21,23 +21,58 @@ subject() {
     [[ ! -f $file ]] || plain+=("$file")
   done <<<"$files"
   hashes[$1]=$(
-    { rustc --version && echo "${special[*]}" && sha256sum -- /dev/null "${plain[@]}"; } | sha256sum
+    { rustc --version && echo "${special[*]}" && sha256sum -- /dev/null "${plain[@]}"; } | short_hash
   )
 }
 
-# changed STEP SUBJECT…: prints the subjects that differ from when the step last passed.
-changed() {
-  local subject
-  for subject in "${@:2}"; do
-    grep -qsFx "$subject ${hashes[$subject]}" "${records:?}/$1" || printf ' %s' "$subject"
+# crate_subject NAME PACKAGE PATHSPEC…: the folders of a package and of all our crates that it or its
+# tests import, the versions of their libraries, and these further files. Tests of the imported
+# crates do not count.
+crate_subject() {
+  local packages folders folder paths=()
+  packages=$(cargo tree --locked --package "$2" --prefix none --format '{p}')
+  mapfile -t folders < <(sed -n "s,.* ($PWD/\([^)]*\)).*,\1,p" <<<"$packages")
+  for folder in "${folders[@]}"; do
+    paths+=("$folder"/{Cargo.toml,src})
   done
+  subject "$1" "${paths[@]}" "${folders[0]}/tests" "${@:3}"
+  hashes[$1]=$({ echo "${hashes[$1]}" && cut -d' ' -f1,2 <<<"$packages" | sort -u; } | short_hash)
 }
 
-# record STEP SUBJECT…: call it only when the step has run and passed.
-record() {
-  local subject
-  mkdir -p "$records"
+short_hash() {
+  sha256sum | cut -c1-16
+}
+
+# changed STEP SUBJECT…: prints nothing if the step has passed with these subjects. Otherwise prints
+# those that differ from `$passed`.
+changed() {
+  local subject line
+  [[ -z ${every_step:-} ]] || { echo ' --all' && return; }
+  line=$(line_of "$@")
+  ! grep -qsFx -- "$line" "${passed:?}" "${passed_here:?}" || return 0
+  line=$(grep -s "^$1:" "$passed") || true
   for subject in "${@:2}"; do
-    echo "$subject ${hashes[$subject]}"
-  done >"$records/$1"
+    [[ "$line " == *" $subject=${hashes[$subject]} "* ]] || printf ' %s' "$subject"
+  done | grep . || echo ' its list of subjects'
+}
+
+# record STEP SUBJECT…: call it only if the step has passed with these subjects.
+record() {
+  local line lines
+  line=$(line_of "$@")
+  # Steps end side by side.
+  {
+    flock 9
+    grep -qsFx -- "$line" "$passed_here" || echo "$line" >>"$passed_here"
+    lines=$(grep -sv "^$1:" "$passed") || true
+    printf '%s\n' "$lines" "$line" | grep . | LC_ALL=C sort >"$passed"
+  } 9>"$passed_here.lock"
+}
+
+line_of() {
+  local subject
+  printf '%s:' "$1"
+  for subject in "${@:2}"; do
+    printf ' %s=%s' "$subject" "${hashes[$subject]}"
+  done
 }

@@ -1,7 +1,8 @@
 //! A crate has one program in its folder `tests`. Cargo makes a program of each file there, and each
 //! one generates shared code again and is linked by itself.
 //!
-//! A program that must stay apart has a `[[test]]` in the manifest, with the reason above it.
+//! A program that must stay apart has a `[[test]]` in the manifest, with the reason above it. If
+//! that keeps it out of a plain `cargo test`, CI must still run and lint it.
 
 use toml::Value;
 
@@ -18,18 +19,47 @@ pub fn check(manifests: &[Manifest], paths: &[&str]) -> Vec<Finding> {
     manifests.iter().filter_map(finding).collect()
 }
 
+/// Finds programs that a plain `cargo test` leaves out, and that CI would not run or lint either.
+/// `ci` is the text of `.ci/run`.
+pub fn check_left_out(manifests: &[Manifest], ci: &str) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for manifest in manifests {
+        for program in declared(manifest) {
+            let setting = |key| program.get(key).and_then(Value::as_bool);
+            if setting("test") != Some(false) {
+                continue;
+            }
+            let name = name_of(program).unwrap_or_default();
+            if !ci.contains(&format!("  suite {name} ")) {
+                let message = format!("no step runs `{name}`: call `suite` for it in .ci/run");
+                findings.push(Finding::of_file(&manifest.path, message));
+            }
+            if setting("bench") != Some(true) {
+                let message = format!("`clippy --all-targets` skips `{name}`: set `bench = true`");
+                findings.push(Finding::of_file(&manifest.path, message));
+            }
+        }
+    }
+    findings
+}
+
+/// The `[[test]]` tables of a manifest.
+fn declared(manifest: &Manifest) -> &[Value] {
+    let tests = manifest.table.get("test").and_then(Value::as_array);
+    tests.map_or(&[], Vec::as_slice)
+}
+
+fn name_of(program: &Value) -> Option<&str> {
+    program.get("name")?.as_str()
+}
+
 /// The programs that cargo finds by their paths alone.
 fn discovered<'a>(manifest: &Manifest, paths: &[&'a str]) -> Vec<&'a str> {
     let package = manifest.table.get("package");
     if package.and_then(|package| package.get("autotests")) == Some(&Value::Boolean(false)) {
         return Vec::new();
     }
-    let tests = manifest.table.get("test").and_then(Value::as_array);
-    let named: Vec<_> = tests
-        .into_iter()
-        .flatten()
-        .filter_map(|test| test.get("name")?.as_str())
-        .collect();
+    let named: Vec<_> = declared(manifest).iter().filter_map(name_of).collect();
     let folder = manifest.path.replace("Cargo.toml", "tests/");
     paths
         .iter()
@@ -55,5 +85,20 @@ mod tests {
         };
         assert!(findings("")[0].message.starts_with(r#"["a", "b"]"#));
         assert!(findings("[[test]]\nname = 'b'").is_empty());
+    }
+
+    #[test]
+    fn a_program_that_is_left_out_needs_a_step_and_the_lint() {
+        let findings = |settings: &str, ci: &str| {
+            let manifest = Manifest {
+                path: "x/Cargo.toml".into(),
+                table: format!("[[test]]\nname = 'b'\n{settings}").parse().unwrap(),
+            };
+            check_left_out(&[manifest], ci).len()
+        };
+        assert_eq!(findings("", ""), 0);
+        assert_eq!(findings("test = false", "  suite bee 60"), 2);
+        assert_eq!(findings("test = false", "  suite b 60"), 1);
+        assert_eq!(findings("test = false\nbench = true", "  suite b 60"), 0);
     }
 }

@@ -1,8 +1,5 @@
 //! Applies all rules to this repository.
 
-#[path = "../../../.ci/skip.rs"]
-mod skip;
-
 use pocketmesh_tidy::{
     Finding, Workspace,
     arrows::{self, Dependency, Use},
@@ -13,7 +10,6 @@ use pocketmesh_tidy::{
     workspace::cargo,
 };
 use std::io::Write;
-use std::process::Command;
 use std::sync::LazyLock;
 
 /// A target without an operating system.
@@ -101,41 +97,10 @@ fn pure_crates_use_only_pure_libraries() {
     assert_tidy(&purity::check_libraries(&WORKSPACE.packages));
 }
 
-/// Shows that neither our code nor its libraries need an operating system. Libraries that use
-/// sockets or system randomness, or contain C code, do not compile for this target.
 #[test]
-fn pure_crates_build_without_an_operating_system() {
-    if !bare_target_is_installed() {
-        return skip::because(&format!("needs `rustup target add {BARE_TARGET}`"));
-    }
-    let mut command = cargo();
-    command
-        .args(["check", "--locked", "--target", BARE_TARGET])
-        .current_dir(&WORKSPACE.root);
-    command.args([
-        "--target-dir",
-        concat!(env!("CARGO_TARGET_TMPDIR"), "/without-a-system"),
-    ]);
-    command.args(purity::PURE.map(|name| format!("--package=pocketmesh-{name}")));
-    let output = command
-        .output()
-        .expect("cargo is running this test, so it can be started");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-}
-
-fn bare_target_is_installed() -> bool {
-    let mut command = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-    command
-        .args(["--print", "target-libdir", "--target", BARE_TARGET])
-        .current_dir(&WORKSPACE.root);
-    let Ok(output) = command.output() else {
-        return false;
-    };
-    std::path::Path::new(String::from_utf8_lossy(&output.stdout).trim()).is_dir()
+fn ci_runs_the_programs_that_cargo_test_leaves_out() {
+    let ci = include_str!("../../../.ci/run");
+    assert_tidy(&programs::check_left_out(&WORKSPACE.manifests, ci));
 }
 
 #[test]
@@ -231,4 +196,32 @@ fn plain_commands_compile_nothing_of_the_chain() {
     let of_chain = ["pocketmesh-chain", "alloy", "revm"];
     let is_of_chain = |package: &&String| of_chain.iter().any(|name| package.starts_with(name));
     assert_eq!(with_tests.keys().find(is_of_chain), None);
+}
+
+mod with_tools {
+    use super::*;
+
+    /// Shows that neither our code nor its libraries need an operating system. Libraries that use
+    /// sockets or system randomness, or contain C code, do not compile for this target.
+    #[test]
+    #[ignore = "needs a target of rustup: `just e2e tools` runs it"]
+    fn pure_crates_build_without_an_operating_system() {
+        let mut command = cargo();
+        command
+            .args(["check", "--locked", "--target", BARE_TARGET])
+            .current_dir(&WORKSPACE.root);
+        command.args([
+            "--target-dir",
+            concat!(env!("CARGO_TARGET_TMPDIR"), "/without-a-system"),
+        ]);
+        command.args(purity::PURE.map(|name| format!("--package=pocketmesh-{name}")));
+        let output = command
+            .output()
+            .expect("cargo is running this test, so it can be started");
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+    }
 }

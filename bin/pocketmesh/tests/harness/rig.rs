@@ -2,7 +2,7 @@
 
 use crate::process::{DAEMON_READY, TESTNET_READY};
 use crate::program::{list, shared_cache, typed};
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::{
@@ -273,12 +273,9 @@ impl Testnet {
 
     /// Kills a peer with SIGKILL.
     pub fn kill(&self, peer: usize) {
-        let pid = self.pid(peer).to_string();
-        let status = Command::new("kill")
-            .args(["-9", &pid])
-            .status()
-            .expect("kill runs");
-        assert!(status.success(), "peer {peer} was not there to be killed");
+        let pid = self.pid(peer);
+        let process = Pid::from_raw(i32::try_from(pid).expect("a pid")).expect("not zero");
+        kill_process(process, Signal::KILL).expect("the peer is there to be killed");
         // The lock is free only when the daemon's last thread has ended, which may be waiting for
         // the disk. Until then, the process is a zombie or already gone.
         let lives = || {

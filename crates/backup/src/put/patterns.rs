@@ -169,7 +169,7 @@ fn for_library(pattern: &str) -> Result<String, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{fs, process::Command};
+    use std::fs;
 
     fn patterns(lines: &str, root: &Path) -> Patterns {
         Patterns::new(&[], &Vec::from_iter(lines.lines().map(String::from)), root).unwrap()
@@ -178,45 +178,6 @@ mod tests {
     fn keeps(patterns: &Patterns, file: &str) -> bool {
         let mut paths = Path::new(file).ancestors().filter(|it| *it != "");
         !paths.any(|it| patterns.excludes(it, it != file))
-    }
-
-    #[test]
-    fn patterns_leave_the_files_that_git_leaves() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path();
-        let files = [
-            "!x",
-            "#x",
-            "7",
-            "a",
-            "b/a",
-            "b/c/d.tmp",
-            "c",
-            "k.tmp",
-            "{",
-            "{a,b}",
-        ];
-        for file in files.map(|it| root.join(it)) {
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::write(file, "").unwrap();
-        }
-        let git = |arguments: &[&str]| {
-            let done = Command::new("git")
-                .args(arguments)
-                .current_dir(root)
-                .output();
-            String::from_utf8(done.unwrap().stdout).unwrap()
-        };
-        git(&["init"]);
-        let cases = "a|/a|c/|a  |{a,b}|{|[{]|[[:digit:]a]|[!a]|[^a]|\\!x|\\#x|b/*|b/**|**/c|\
-            b/**/a|*.tmp\n!k.tmp|b\n!b/a|b/*\n!b/a|*\n!*/\n!*.tmp|/*\n!/b";
-        for lines in cases.split('|') {
-            fs::write(root.join(".git/patterns"), lines).unwrap();
-            let theirs = git(&["ls-files", "--others", "--exclude-from=.git/patterns"]);
-            let patterns = patterns(lines, root);
-            let ours = Vec::from_iter(files.into_iter().filter(|it| keeps(&patterns, it)));
-            assert_eq!(ours, Vec::from_iter(theirs.lines()), "{lines}");
-        }
     }
 
     #[test]
@@ -242,6 +203,51 @@ mod tests {
             ("/typo\n~/*\n*.{a,b}", 3),
         ] {
             assert_eq!(patterns(lines, folder.path()).notes.len(), notes, "{lines}");
+        }
+    }
+
+    mod with_tools {
+        use super::*;
+        use std::process::Command;
+
+        #[test]
+        #[ignore = "needs git: `just e2e tools` runs it"]
+        fn patterns_leave_the_files_that_git_leaves() {
+            let folder = tempfile::tempdir().unwrap();
+            let root = folder.path();
+            let files = [
+                "!x",
+                "#x",
+                "7",
+                "a",
+                "b/a",
+                "b/c/d.tmp",
+                "c",
+                "k.tmp",
+                "{",
+                "{a,b}",
+            ];
+            for file in files.map(|it| root.join(it)) {
+                fs::create_dir_all(file.parent().unwrap()).unwrap();
+                fs::write(file, "").unwrap();
+            }
+            let git = |arguments: &[&str]| {
+                let done = Command::new("git")
+                    .args(arguments)
+                    .current_dir(root)
+                    .output();
+                String::from_utf8(done.unwrap().stdout).unwrap()
+            };
+            git(&["init"]);
+            let cases = "a|/a|c/|a  |{a,b}|{|[{]|[[:digit:]a]|[!a]|[^a]|\\!x|\\#x|b/*|b/**|**/c|\
+                b/**/a|*.tmp\n!k.tmp|b\n!b/a|b/*\n!b/a|*\n!*/\n!*.tmp|/*\n!/b";
+            for lines in cases.split('|') {
+                fs::write(root.join(".git/patterns"), lines).unwrap();
+                let theirs = git(&["ls-files", "--others", "--exclude-from=.git/patterns"]);
+                let patterns = patterns(lines, root);
+                let ours = Vec::from_iter(files.into_iter().filter(|it| keeps(&patterns, it)));
+                assert_eq!(ours, Vec::from_iter(theirs.lines()), "{lines}");
+            }
         }
     }
 }

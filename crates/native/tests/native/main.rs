@@ -64,13 +64,10 @@ fn run_isolated() -> ExitCode {
     fs::copy(env::current_exe().unwrap(), home.join("tests")).unwrap();
     fs::write(home.join("isolate.sh"), include_str!("isolate.sh")).unwrap();
     let path = env::var_os("PATH").unwrap();
-    let of_ci = env::home_dir().map(|home| home.join(".cache/pocketmesh/uv/bin"));
-    let mut paths = env::split_paths(&path)
-        .chain(of_ci)
-        .map(|folder| folder.join("uv"));
+    let mut paths = env::split_paths(&path).map(|folder| folder.join("uv"));
     let uv = paths
         .find(|path| path.exists())
-        .expect("these tests need `uv` on the PATH");
+        .expect("these tests need `uv` on the PATH: run them with `just e2e native`");
     fs::copy(uv, home.join("uv")).unwrap();
 
     let mut command = Command::new("unshare");

@@ -30,6 +30,7 @@ mod names;
 mod origins;
 mod output;
 mod private_data;
+mod program;
 mod progress;
 mod progress_log;
 mod qr;

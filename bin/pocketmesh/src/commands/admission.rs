@@ -6,7 +6,7 @@ use crate::cli::Admission;
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use crate::sources::Program;
+use crate::program::Program;
 use crate::which_peer;
 use pocketmesh_api::{
     ClientError, builtin::versions_of, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET,

@@ -4,7 +4,7 @@ use crate::activity::{Activity, Preparing};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
 use crate::output;
-use crate::sources::{BUILTIN, builtin_named};
+use crate::program::{BUILTIN, builtin_named};
 use crate::table::Table;
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_io::spawn_blocking;

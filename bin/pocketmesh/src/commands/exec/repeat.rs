@@ -3,8 +3,8 @@
 use crate::cli::Exec;
 use crate::context::Context;
 use crate::exit::Error;
+use crate::program::Program;
 use crate::script::Script;
-use crate::sources::Program;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB, builtin::Runtime};

@@ -7,8 +7,9 @@ use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
 use crate::origins;
+use crate::program::Program;
 use crate::script::Script;
-use crate::sources::{self, Program, Source, checks};
+use crate::sources::{self, Source, checks};
 use crate::terminal::one_line;
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, LIST_COMPILING};
 use pocketmesh_api::{

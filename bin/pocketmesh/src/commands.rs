@@ -56,7 +56,7 @@ mod wallet;
 use crate::cli::{Cli, Command, Key, Upgrade};
 use crate::context::Context;
 use crate::exit::{Error, Exit, Outcome};
-use crate::output;
+use crate::{output, which_peer};
 use admission::Section;
 use clap::CommandFactory;
 use pocketmesh_api::ModelKind;
@@ -69,7 +69,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
     }
     let context = Context::new(cli.global)?;
     if !matches!(cli.command, Command::Daemon(_)) {
-        crate::names::load(&context).await;
+        which_peer::load_names(&context).await;
     }
     match cli.command {
         Command::Init { network, profile } => identity::init(&context, network, profile).await,

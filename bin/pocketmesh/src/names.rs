@@ -3,14 +3,9 @@
 //! Sentences about peers are made in many places, most of them in the daemon, and all have short
 //! ids. So the names are put in where text is printed. JSON keeps the ids.
 
-use crate::context::Context;
-use pocketmesh_api::mesh::GET_NAMES;
 use pocketmesh_node::home::in_ascii;
 use pocketmesh_types::PeerId;
-use std::{borrow::Cow, collections::BTreeMap, sync::OnceLock, time::Duration};
-
-/// A daemon that hangs must not hold up `stop` or `doctor` any longer.
-const LOAD_WITHIN: Duration = Duration::from_secs(2);
+use std::{borrow::Cow, collections::BTreeMap, sync::OnceLock};
 
 /// Empty in an open mesh, and if no daemon runs.
 static NAMES: OnceLock<Names> = OnceLock::new();
@@ -19,15 +14,9 @@ static NAMES: OnceLock<Names> = OnceLock::new();
 #[derive(Debug)]
 struct Names(BTreeMap<String, (PeerId, String)>);
 
-/// Asks the daemon. In an open mesh that would cost each command a request for nothing.
-pub async fn load(context: &Context) {
-    if !context.is_in_closed_mesh() {
-        return;
-    }
-    let client = context.client();
-    if let Ok(Ok(found)) = tokio::time::timeout(LOAD_WITHIN, client.call(GET_NAMES, ())).await {
-        NAMES.get_or_init(|| Names::new(found.names));
-    }
+/// Sets the names for the rest of this process.
+pub fn set(names: BTreeMap<PeerId, String>) {
+    NAMES.get_or_init(|| Names::new(names));
 }
 
 pub fn are_known() -> bool {

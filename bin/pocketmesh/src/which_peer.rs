@@ -1,14 +1,30 @@
 //! Finds the peer that a person means by an argument.
 
-use crate::{context::Context, exit::Error, terminal::one_line};
-use pocketmesh_api::{fleet::GET_FLEET, peer::LIST_PEERS};
+use crate::{context::Context, exit::Error, names, terminal::one_line};
+use pocketmesh_api::{fleet::GET_FLEET, mesh::GET_NAMES, peer::LIST_PEERS};
 use pocketmesh_types::PeerId;
+use std::time::Duration;
+
+/// A daemon that hangs must not hold up `stop` or `doctor` any longer.
+const LOAD_WITHIN: Duration = Duration::from_secs(2);
+
+/// Asks the daemon for the names of members. In an open mesh that would cost each command a request
+/// for nothing.
+pub async fn load_names(context: &Context) {
+    if !context.is_in_closed_mesh() {
+        return;
+    }
+    let client = context.client();
+    if let Ok(Ok(found)) = tokio::time::timeout(LOAD_WITHIN, client.call(GET_NAMES, ())).await {
+        names::set(found.names);
+    }
+}
 
 /// The peer with this id, the only known one with this short name, or a member of a closed mesh.
 pub fn among(name: &str, known: impl IntoIterator<Item = PeerId>) -> Result<PeerId, Error> {
-    let found = by_id(name, known).or_else(|| crate::names::find(name));
+    let found = by_id(name, known).or_else(|| names::find(name));
     found.ok_or_else(|| {
-        let by_name = if crate::names::are_known() {
+        let by_name = if names::are_known() {
             "its name in `pocketmesh mesh members`, or "
         } else {
             ""

@@ -55,7 +55,7 @@ mod wallet;
 
 use crate::cli::{Cli, Command, Key, Upgrade};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, which_peer};
 use admission::Section;
 use clap::CommandFactory;

@@ -1,7 +1,7 @@
 //! The global flags, resolved: which data folder a command is for, and how it prints.
 
 use crate::cli::Global;
-use crate::exit::{Error, Outcome};
+use crate::outcome::{Error, Outcome};
 use pocketmesh_api::{Client, FleetMember};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::{Home, home::layout::MESH_PASS};

@@ -3,7 +3,7 @@
 //! The data folder has a folder for each custodian, with a *ticket* for each handover whose end
 //! this device has not seen.
 
-use crate::{context::Context, exit::Error, output, terminal::one_line, wait};
+use crate::{context::Context, outcome::Error, output, terminal::one_line, wait};
 use futures::future::join_all;
 use pocketmesh_api::{FleetMember, JobSummary, RunJob, fleet::GET_FLEET, job::LIST_JOBS};
 use pocketmesh_types::{Hash, UnixTime};

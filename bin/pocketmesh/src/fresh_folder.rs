@@ -7,7 +7,7 @@
 //! Strangers choose the paths in it. Therefore no path may lead out of the folder, no file is
 //! written twice, and symbolic links are never followed.
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use pocketmesh_node::WriteBack;
 use pocketmesh_types::tree;
 use std::cell::RefCell;
@@ -330,7 +330,7 @@ mod tests {
             &too_long,
         ] {
             let error = FreshFolder::begin(&at(bad)).expect_err(bad);
-            assert_eq!(error.exit, crate::exit::Exit::Usage, "{bad}");
+            assert_eq!(error.exit, crate::outcome::Exit::Usage, "{bad}");
         }
         assert_eq!(fs::read_dir(root.path()).expect("listed").count(), 4);
     }

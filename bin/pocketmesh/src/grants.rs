@@ -1,7 +1,9 @@
 //! What the commands share that grant something to other devices. They write the grant into the
 //! data folder themselves, because the daemon has no request for that.
 
-use crate::{cli::Grantees, context::Context, exit::Error, names, terminal::one_line, which_peer};
+use crate::{
+    cli::Grantees, context::Context, names, outcome::Error, terminal::one_line, which_peer,
+};
 use pocketmesh_api::{
     fleet::GET_FLEET,
     mesh::GET_NAMES,

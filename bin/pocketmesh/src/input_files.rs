@@ -4,7 +4,7 @@
 mod upload;
 mod walk;
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::{sources, whole_file};
 use pocketmesh_node::home::Size;
 use pocketmesh_text::Limit;

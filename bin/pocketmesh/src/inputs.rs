@@ -1,8 +1,8 @@
 //! The inputs given with `-i`: standard input for the tasks, and files that all of them find under
 //! `/in`.
 
-use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
+use crate::outcome::Error;
 use crate::sources::{self, Source, pattern};
 use pocketmesh_node::Home;
 use pocketmesh_types::{Placeholder, placeholder, tree};

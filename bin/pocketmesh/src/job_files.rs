@@ -9,7 +9,7 @@ mod keys;
 pub use keys::{parser, schema, to_toml};
 
 use crate::cli::Run;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::usage;
 use clap::FromArgMatches;
 use clap::error::{ContextKind, ErrorKind};

@@ -4,7 +4,7 @@
 mod joiner;
 
 use crate::cli::Layout;
-use crate::exit::Error;
+use crate::outcome::Error;
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt, stream, stream::IntoAsyncRead};
 pub use joiner::Joiner;
 use pocketmesh_api::result::{GET_OUTPUTS, OutputHead};

@@ -14,7 +14,6 @@ mod cli;
 mod commands;
 mod context;
 mod custody;
-mod exit;
 mod failed;
 mod fold;
 mod fresh_folder;
@@ -28,6 +27,7 @@ mod local_time;
 mod mesh;
 mod names;
 mod origins;
+mod outcome;
 mod output;
 mod private_data;
 mod program;
@@ -77,7 +77,7 @@ fn main() -> ExitCode {
     match std::env::args_os().nth(1) {
         Some(command) if command == EXECUTOR_COMMAND => return pocketmesh_node::executor_main(),
         Some(command) if command == INIT_COMMAND => {
-            return init_main().unwrap_or_else(|error| exit::Error::failed(error).report());
+            return init_main().unwrap_or_else(|error| outcome::Error::failed(error).report());
         }
         _ => {}
     }
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
     };
     let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return exit::Error::failed(format!("cannot start: {error}")).report(),
+        Err(error) => return outcome::Error::failed(format!("cannot start: {error}")).report(),
     };
     let ended = runtime.block_on(commands::dispatch(cli));
     // A thread may still be blocked on standard input. It must not keep the process alive.

@@ -13,7 +13,7 @@ pub use books::Books;
 pub use child::Child;
 
 use crate::cli::Cheats;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::quantity;
 use child::{Role, Setup};
 use futures::future::{join_all, try_join_all};

@@ -2,7 +2,7 @@
 //!
 //! Everything is escaped here, so no caller can send a control character to a terminal by mistake.
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::terminal::{self, Sanitiser};
 use crate::{fold, names};
 use console::Style;

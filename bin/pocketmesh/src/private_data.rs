@@ -1,6 +1,6 @@
 //! The steps and the wording that `data` and `study` share.
 
-use crate::{activity::Activity, context::Context, exit::Error, terminal::one_line};
+use crate::{activity::Activity, context::Context, outcome::Error, terminal::one_line};
 use pocketmesh_api::rules::CHECK_RULES;
 use pocketmesh_node::Home;
 use std::{fmt::Display, io};

@@ -1,7 +1,7 @@
 //! The program that a person names: built in, a file of WebAssembly, or a Python script.
 
-use crate::exit::Error;
 use crate::inputs::InputArgs;
+use crate::outcome::Error;
 use crate::script::Script;
 use crate::sources::require_local;
 use crate::whole_file;

@@ -1,6 +1,6 @@
 //! QR codes for terminals.
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
 
 /// The text as a QR code of half blocks, bright on dark as terminals are. If the terminal would

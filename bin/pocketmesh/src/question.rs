@@ -1,7 +1,7 @@
 //! Asks the person at the terminal.
 
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 

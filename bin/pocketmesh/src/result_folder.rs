@@ -5,9 +5,9 @@ mod arranged;
 mod stdout;
 
 use crate::cli::Layout;
-use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
 use crate::layout::Outputs;
+use crate::outcome::Error;
 use arranged::Names;
 use futures::{Stream, StreamExt, stream};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES};

@@ -6,8 +6,8 @@
 mod imports;
 mod modules;
 
-use crate::exit::Error;
 use crate::input_files::{InputFile, InputFiles};
+use crate::outcome::Error;
 use crate::terminal::one_line;
 use modules::{Modules, Need};
 use pocketmesh_api::builtin::Runtime;

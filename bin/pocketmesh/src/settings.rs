@@ -1,6 +1,6 @@
 //! Changes settings for a command such as `edge enable`, whether or not a daemon runs.
 
-use crate::{context::Context, exit::Error};
+use crate::{context::Context, outcome::Error};
 use pocketmesh_api::{ClientError, rules::CHECK_RULES};
 use serde_json::Value;
 

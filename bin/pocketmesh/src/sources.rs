@@ -5,7 +5,7 @@ pub mod pattern;
 pub mod remote;
 mod segments;
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::staged::unstaged;
 use crate::{transfer, whole_file};
 use futures::{StreamExt, TryStreamExt, stream};

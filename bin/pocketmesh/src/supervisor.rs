@@ -5,7 +5,7 @@
 mod systemd;
 mod termux;
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_node::Home;
 use pocketmesh_types::Hash;

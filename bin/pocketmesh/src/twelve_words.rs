@@ -1,6 +1,6 @@
 //! Shows and reads the recovery phrase of a storage, of sites, or of a closed mesh.
 
-use crate::{context::Context, exit::Error, output};
+use crate::{context::Context, outcome::Error, output};
 use pocketmesh_text::Limit;
 use serde_json::json;
 use std::io::{self, IsTerminal, Read};

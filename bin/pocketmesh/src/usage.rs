@@ -1,7 +1,7 @@
 //! Reports errors in the command line itself: one line, like every other error.
 
 use crate::cli::{Cli, aliases, hints};
-use crate::exit::{Error, Exit};
+use crate::outcome::{Error, Exit};
 use clap::CommandFactory;
 use clap::error::{ContextKind, ErrorKind};
 use std::error::Error as _;

@@ -1,6 +1,6 @@
 //! Finds the peer that a person means by an argument.
 
-use crate::{context::Context, exit::Error, names, terminal::one_line};
+use crate::{context::Context, names, outcome::Error, terminal::one_line};
 use pocketmesh_api::{fleet::GET_FLEET, mesh::GET_NAMES, peer::LIST_PEERS};
 use pocketmesh_types::PeerId;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Reads a binary file into memory, up to a stated limit. A larger one is refused, never cut.
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use pocketmesh_text::{Limit, Problem};
 use std::fmt::Display;
 use std::fs::File;

@@ -4,7 +4,7 @@ mod consequences;
 
 use crate::cli::Admission;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::program::Program;
 use crate::which_peer;

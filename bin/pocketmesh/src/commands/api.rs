@@ -1,7 +1,7 @@
 //! `api`: tells OpenAI's clients how to reach the daemon.
 
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_api::peer::LIST_PEERS;
 use pocketmesh_node::loopback::{API_TOKEN, MODELS_TOKEN, TOLD_PORT, URL};

@@ -2,8 +2,8 @@
 
 use crate::activity::Activity;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::fresh_folder::FreshFolder;
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, quantity, terminal, wait};
 use futures::FutureExt;
 use pocketmesh_io::spawn_blocking;

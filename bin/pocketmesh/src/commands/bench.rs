@@ -3,8 +3,8 @@
 use super::testnet::{MEET_WITHIN, NEIGHBOURS_ENOUGH};
 use crate::cli::{self, BenchCommand, Cheats, Compare, Load};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::mesh::{Child, Mesh, Plan};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::{output, wait};
 use pocketmesh_bench::compare::{Row, Series, policies, run_script};

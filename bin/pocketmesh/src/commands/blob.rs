@@ -6,7 +6,7 @@ mod target;
 
 use crate::cli::Blob;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::sources::{Source, checks};
 use crate::table::Table;
 use crate::terminal::one_line;

@@ -5,7 +5,7 @@
 
 use crate::cli::Bootstrap;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, LIST_BOOTSTRAP, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{self as api, ClientError, Connect};

@@ -9,7 +9,7 @@ pub mod wallet;
 use crate::activity::Activity;
 use crate::cli::chain::{Chain, Command, Economy, Price};
 use crate::context::{Context, on_disk};
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, quantity};
 use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::Folder;

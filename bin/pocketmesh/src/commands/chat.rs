@@ -6,7 +6,7 @@ use super::{infer, model::shared, run::row};
 use crate::activity::Activity;
 use crate::cli::{Chat, Privacy, RunOptions};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::sources::Source;
 use crate::terminal::one_line;
 use crate::{output, quantity};

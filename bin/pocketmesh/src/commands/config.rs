@@ -5,7 +5,7 @@
 
 use crate::cli::Config;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::terminal::one_line;
 use pocketmesh_api::{ChangeSetting, ClientError, Setting, config::CHANGE_SETTING};

@@ -9,7 +9,7 @@ pub use folder::Folder;
 
 use crate::cli::Daemon;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::reach::OFFLINE;
 use crate::terminal::EscapedFields;
 use crate::{output, reach, wait};

@@ -3,7 +3,7 @@
 use crate::{
     cli::study::{AddData, Data},
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
     private_data::{enforce, epsilon, unwritable, work},
     quantity::{self, count},

@@ -13,8 +13,8 @@ use super::run::progress::Progress;
 use super::{receipts, run::state_text};
 use crate::cli::Demo;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::mesh::{Child, Mesh, Plan};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::wait;
 use futures::TryStreamExt;
 use pocketmesh_api::{

@@ -14,7 +14,7 @@ use super::{
     status::{DOUBLE, services, wrong_clock},
 };
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::outcome::{Exit, Outcome};
 use crate::{output, quantity};
 use finding::{Finding, Verdict};
 use pocketmesh_api::{

@@ -4,7 +4,7 @@ use super::support::gift_tables;
 use crate::{
     activity::Activity,
     context::Context,
-    exit::{Exit, Outcome},
+    outcome::{Exit, Outcome},
     output,
     quantity::{self, day, nano},
     table::Table,

@@ -4,7 +4,7 @@ use super::site;
 use crate::{
     cli::site::{Edge, Enable, name_in},
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, quantity,
     question::confirm,
     report::{findings, report},

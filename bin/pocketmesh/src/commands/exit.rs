@@ -5,7 +5,7 @@
 use crate::{
     cli::exit::ExitCommand,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, quantity,
     question::{confirm, terminal},
     table::{self, Table},

@@ -2,7 +2,7 @@
 
 use crate::activity::Activity;
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::outcome::{Exit, Outcome};
 use crate::output;
 use crate::terminal::one_line;
 use pocketmesh_api::{Explanation, Neighbours, why::EXPLAIN_JOB};

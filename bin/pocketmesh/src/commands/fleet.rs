@@ -3,7 +3,7 @@
 use crate::activity::Activity;
 use crate::cli::Fleet;
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::outcome::{Exit, Outcome};
 use crate::table::{self, Table};
 use crate::{output, qr};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    exit::{Exit, Outcome},
+    outcome::{Exit, Outcome},
     output,
     terminal::one_line,
 };

@@ -1,7 +1,7 @@
 //! `init`, `key`, `id` and `version`, which need no daemon.
 
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, unsealed};
 use pocketmesh_node::home::{Config, InitOptions, KeyError, OpenError, Profile, Setting, Size};
 use pocketmesh_node::{Home, lock_folder, open_in_network};

@@ -17,7 +17,7 @@ use super::storage::jobs as stored;
 use crate::activity::Activity;
 use crate::cli::{Infer, Run, RunOptions};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::program::BUILTIN;
 use crate::sources::{self, Source, remote};
 use crate::terminal::one_line;

@@ -11,7 +11,7 @@ use crate::cli::{Job, Layout};
 use crate::commands::storage::jobs::with_output;
 use crate::context::Context;
 use crate::custody;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{failed, gain, job_files, output, quantity, spending, trust, wait};

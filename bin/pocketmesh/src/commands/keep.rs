@@ -3,7 +3,7 @@
 use crate::{
     cli::storage::Keep,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
     quantity::{self, day},
     report::{findings, report},

@@ -2,7 +2,7 @@
 
 use crate::cli::Ledger;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, quantity};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;

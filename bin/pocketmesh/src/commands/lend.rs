@@ -2,8 +2,8 @@
 
 use crate::cli::{Extras, Grantees};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::grants::{self, names_of, unusable};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::report::report;
 use crate::table::Table;
 use crate::terminal::one_line;

@@ -14,7 +14,7 @@ pub use join::join;
 
 use crate::cli::Mesh;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, question};
 use pocketmesh_api::mesh::{self as api, CHANGE_MESH, GET_MESH, GET_NAMES, MeshChange};
 use pocketmesh_node::home::device_name;

@@ -11,7 +11,7 @@ pub mod shared;
 use crate::activity::Activity;
 use crate::cli::{self, AddModel};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{output, quantity, sources, wait};

@@ -4,8 +4,8 @@
 
 use crate::cli::Native;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::grants::{self, unusable};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::question::confirm;
 use crate::table::{self, Table};
 use crate::terminal::one_line;

@@ -1,7 +1,7 @@
 //! `open`: logs a browser in to the dashboard.
 
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::outcome::{Exit, Outcome};
 use crate::output;
 use pocketmesh_api::login::CREATE_LOGIN_LINK;
 use std::env;

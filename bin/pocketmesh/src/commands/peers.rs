@@ -2,7 +2,7 @@
 
 use crate::cli::Peers;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::quantity;
 use crate::report::report;
 use crate::table::{self, Table};

@@ -2,7 +2,7 @@
 
 use crate::activity::{Activity, Preparing};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::program::{BUILTIN, builtin_named};
 use crate::table::Table;

@@ -2,7 +2,7 @@
 
 use crate::cli::Provide;
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::outcome::{Exit, Outcome};
 use crate::reach::OFFLINE;
 use crate::terminal::one_line;
 use crate::{output, quantity};

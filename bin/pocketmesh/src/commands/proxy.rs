@@ -5,7 +5,7 @@ use crate::{
     activity::Activity,
     cli::exit::{Proxy, ProxyCommand},
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, progress, quantity,
     terminal::one_line,
     wait, which_peer,

@@ -5,7 +5,7 @@ mod task;
 
 use crate::cli::{Receipts, Replay};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::table::{self, Table};
 use crate::whole_file;

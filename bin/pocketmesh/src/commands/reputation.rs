@@ -2,7 +2,7 @@
 
 use crate::cli;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::quantity;
 use crate::table::{self, Table};

@@ -2,7 +2,7 @@
 
 use super::backup::{amount, copy_with_progress, describe, note_faults, sync_all_of};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity, wait};
 use pocketmesh_node::LockError;

@@ -4,7 +4,7 @@ use super::daemon;
 use crate::activity::Activity;
 use crate::cli::{Daemon, Service};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::question;
 use crate::supervisor::{self, Launch, Supervisor};

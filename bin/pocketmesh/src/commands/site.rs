@@ -10,7 +10,7 @@ use crate::{
     activity::Activity,
     cli::site::{self as cli, name_in},
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, progress, quantity, question,
     report::{findings, report},
     spending,

@@ -5,7 +5,7 @@ pub mod services;
 
 use super::provide::ignored_settings;
 use crate::context::Context;
-use crate::exit::{Exit, Outcome};
+use crate::outcome::{Exit, Outcome};
 use crate::terminal::one_line;
 use crate::{output, quantity, reach};
 use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};

@@ -19,7 +19,7 @@ pub mod words;
 use crate::{
     cli::storage::{Patience, Storage},
     context::Context,
-    exit::{Error, Outcome},
+    outcome::{Error, Outcome},
     quantity,
     report::report,
     terminal::one_line,

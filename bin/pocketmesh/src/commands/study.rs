@@ -9,7 +9,7 @@ mod trial;
 use crate::{
     cli::study::Study,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, progress,
     table::Table,
     terminal::one_line,

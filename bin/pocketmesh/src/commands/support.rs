@@ -4,7 +4,7 @@ use super::admission::requester;
 use crate::{
     cli,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
     quantity::{self, nano},
     table::{self, Table},

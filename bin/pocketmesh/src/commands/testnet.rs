@@ -2,8 +2,8 @@
 
 use crate::cli::Testnet;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::mesh::{Mesh, Plan};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::table::{self, Table};
 use crate::{output, quantity, wait};
 use pocketmesh_types::text::quoted;

@@ -2,8 +2,8 @@
 
 use crate::cli::Grantees;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
 use crate::grants::{self, Devices, names_of, unusable};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::report::report;
 use crate::table::Table;
 use crate::{output, question};

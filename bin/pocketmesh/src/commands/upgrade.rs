@@ -3,7 +3,7 @@
 
 use super::run::command;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, quantity, terminal};
 use pocketmesh_node::{credit::audit::audit, folder, home::LAYOUT, upgrade};
 use serde_json::json;

@@ -2,7 +2,7 @@
 
 use crate::cli::Wallet;
 use crate::context::{Context, on_disk};
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
 use crate::terminal::one_line;

@@ -2,7 +2,7 @@
 
 use super::{FILE, InputFiles, blob_of, cannot_read, changed};
 use crate::activity::Activity;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::sources::Source;
 use pocketmesh_api::{self as api, Client, held::DESCRIBE_BLOB};
 use pocketmesh_io::spawn_blocking;

@@ -1,7 +1,7 @@
 //! Finds all files in a folder, each with its place under `/in`.
 
 use super::{FILE, InputFile, Placement, blob_of, cannot_read};
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::sources::{known_len, pattern};
 use crate::whole_file;
 use pocketmesh_types::limits::TREE_FILES_MAX;

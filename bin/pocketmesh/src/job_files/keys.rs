@@ -1,7 +1,7 @@
 //! The keys of a job file. All that is known about them comes from the arguments of [`Run`].
 
 use crate::cli::{Run, Submitting};
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::terminal;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command};

@@ -1,7 +1,7 @@
 //! One peer of a local mesh: a child process that runs a daemon.
 
 use super::NETWORK;
-use crate::exit::Error;
+use crate::outcome::Error;
 use pocketmesh_api::Client;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::InitOptions;

@@ -2,9 +2,9 @@
 
 use super::{STDOUT, TASKS, ended_early};
 use crate::cli::Layout;
-use crate::exit::Error;
 use crate::fresh_folder::{FreshFolder, NewFile};
 use crate::layout::{Joiner, Outputs, Piece};
+use crate::outcome::Error;
 use pocketmesh_api::result::OutputHead;
 use pocketmesh_types::{BlobId, Hash, Output, tree};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,8 @@
 //! The file with the joined standard output of a job.
 
 use super::copy;
-use crate::exit::Error;
 use crate::fresh_folder::NewFile;
+use crate::outcome::Error;
 use crate::transfer;
 use futures::TryStreamExt;
 use pocketmesh_api::{Chunks, Client, ClientError, result::FOLLOW_STDOUT};

@@ -2,8 +2,8 @@
 
 use super::imports::{self, Import};
 use super::is_built_in;
-use crate::exit::Error;
 use crate::input_files::{InputFile, InputFiles};
+use crate::outcome::Error;
 use crate::whole_file;
 use pocketmesh_text::Limit;
 use pocketmesh_types::limits::TREE_FILES_MAX;

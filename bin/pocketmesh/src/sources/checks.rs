@@ -2,7 +2,7 @@
 //! daemon finds the rest while it splits.
 
 use super::Source;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::whole_file;
 use pocketmesh_api::{Client, Refusal, Split, status::GET_STATUS};
 use pocketmesh_text::{Fault, Kind, Limit};

@@ -6,7 +6,7 @@
 //! backslash takes the next character as it is.
 
 use super::cannot_read;
-use crate::exit::Error;
+use crate::outcome::Error;
 use glob::Pattern;
 use pocketmesh_types::limits::SOURCES_PER_JOB_MAX;
 use std::collections::BTreeSet;

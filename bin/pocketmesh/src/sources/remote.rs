@@ -1,6 +1,6 @@
 //! Has the daemon fetch a blob from other peers, and shows how far that is.
 
-use crate::{activity::Activity, exit::Error, progress};
+use crate::{activity::Activity, outcome::Error, progress};
 use futures::StreamExt;
 use pocketmesh_api::held::{DESCRIBE_BLOB, FETCH_BLOB};
 use pocketmesh_api::{

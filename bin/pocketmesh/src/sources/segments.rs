@@ -4,7 +4,7 @@
 
 use super::{Source, checks, remote};
 use crate::activity::Activity;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::transfer;
 use futures::{SinkExt, StreamExt, channel::mpsc};
 use pocketmesh_api::{self as api, Chunk, Chunks, Client, Split, blob::PUT_BLOB};

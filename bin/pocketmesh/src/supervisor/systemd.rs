@@ -1,7 +1,7 @@
 //! A user's unit of systemd. Source: systemd.service(5), systemd.syntax(7), loginctl(1).
 
 use super::{Launch, Supervisor, remove, run, write};
-use crate::exit::Error;
+use crate::outcome::Error;
 use pocketmesh_node::home::base_folder;
 use std::path::PathBuf;
 use std::process::Command;

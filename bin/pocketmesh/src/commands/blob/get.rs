@@ -3,7 +3,7 @@
 use super::bar::Bar;
 use super::target::Target;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::sources::remote::{self, Got};
 use crate::{activity::Activity, output, wait};
 use pocketmesh_api::blob::GET_BLOB;

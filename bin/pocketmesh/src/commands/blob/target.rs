@@ -1,8 +1,8 @@
 //! The file of `blob get -o`. It is opened before anything is fetched, and holds the whole blob or
 //! what it held before.
 
-use crate::exit::Error;
 use crate::fresh_folder::parent;
+use crate::outcome::Error;
 use crate::transfer;
 use futures::StreamExt;
 use indicatif::ProgressBar;

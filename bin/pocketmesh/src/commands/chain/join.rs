@@ -4,7 +4,7 @@ use super::show;
 use crate::activity::Activity;
 use crate::cli::chain::{self as cli, DevnetLimits, Terms};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::wait;
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET};
 use pocketmesh_chain::contracts::Contracts;

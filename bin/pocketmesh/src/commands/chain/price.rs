@@ -2,7 +2,7 @@
 
 use super::show;
 use crate::context::Context;
-use crate::exit::{Error, Outcome};
+use crate::outcome::{Error, Outcome};
 use crate::table::Table;
 use crate::{quantity, wait};
 use pocketmesh_chain::prices::{Index, Usage};

@@ -5,7 +5,7 @@
 use super::{EVENTS_WITHIN, act, events, open, show, utc};
 use crate::cli::chain::{Invest, Positions, Refer};
 use crate::context::Context;
-use crate::exit::{Error, Outcome};
+use crate::outcome::{Error, Outcome};
 use crate::output;
 use crate::question;
 use crate::table::Table;

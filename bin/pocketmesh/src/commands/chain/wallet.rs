@@ -3,7 +3,7 @@
 use super::{act, events, open, show, utc};
 use crate::cli::chain::Wallet;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, table, which_peer};
 use pocketmesh_chain::driver::book::Book;
 use pocketmesh_chain::folder::{Folder, FolderError};

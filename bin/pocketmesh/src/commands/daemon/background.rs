@@ -6,7 +6,7 @@
 use crate::activity::Activity;
 use crate::cli::Daemon;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::question;
 use crate::unsealed;
 use pocketmesh_api::{ClientError, status::GET_STATUS};

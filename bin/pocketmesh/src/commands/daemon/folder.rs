@@ -4,7 +4,7 @@
 //! once cannot get in each other's way, and one that fails to start removes only what it has made.
 
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::unsealed;
 use pocketmesh_node::home::{InitError, InitOptions};
 use pocketmesh_node::{FolderLock, Home, lock_folder, open_in_network};

@@ -2,8 +2,8 @@
 
 use super::{ANIMATION, PICTURE, REQUESTER, Replay, Round};
 use crate::context::Context;
-use crate::exit::Error;
 use crate::mesh::{Books, Child, Mesh};
+use crate::outcome::Error;
 use crate::output;
 use crate::quantity;
 use crate::table::Table;

@@ -2,7 +2,7 @@
 
 use crate::cli::Exec;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::program::Program;
 use crate::script::Script;
 use futures::StreamExt;

@@ -3,8 +3,8 @@
 
 use super::lines::{is_clean_file, lines_of, name, open};
 use super::tally::Tally;
-use crate::exit::Error;
 use crate::inputs::InputArgs;
+use crate::outcome::Error;
 use crate::sources::{self, Source};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};

@@ -1,6 +1,6 @@
 //! Reads the lines of a file, of standard input or of a blob, however they were saved.
 
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::sources::Source;
 use futures::StreamExt;
 use pocketmesh_api::{Chunks, Client, blob::GET_BLOB};

@@ -1,6 +1,6 @@
 //! Writes rows of floats in numpy's format, version 1.0.
 
-use crate::{commands::run::row, context::Context, exit::Error};
+use crate::{commands::run::row, context::Context, outcome::Error};
 use pocketmesh_io::atomic_file::{Access, PendingFile};
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -1,7 +1,7 @@
 //! Lets the daemon count the tokens of long prompts, so that their job gets the context it needs.
 
 use crate::cli::Sizing;
-use crate::exit::Error;
+use crate::outcome::Error;
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::model::{Plan, Prompts};
 use pocketmesh_api::result::{GET_STDOUT, MARK_FETCHED};

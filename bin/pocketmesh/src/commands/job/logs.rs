@@ -6,7 +6,7 @@
 use crate::cli::Logs;
 use crate::commands::run::follow::snapshot;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, quantity};
 use futures::TryStreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};

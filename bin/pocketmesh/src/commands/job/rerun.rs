@@ -6,7 +6,7 @@ use crate::activity::Activity;
 use crate::cli::Rerun;
 use crate::commands::run::{self, Begun, Then, Wanted, forecast::Forecast};
 use crate::context::Context;
-use crate::exit::{Error, Outcome};
+use crate::outcome::{Error, Outcome};
 use crate::script::Script;
 use crate::{output, terminal::one_line};
 use pocketmesh_api::Origin;

@@ -1,7 +1,7 @@
 //! Jobs that the daemon's journal does not know, and whose results it has set aside.
 
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::result_folder::ResultFolder;
 use pocketmesh_api::{Client, ClientError, Code, JobDetail, ResultScope, reason};

@@ -2,7 +2,7 @@
 
 use crate::commands::run::{command, follow::snapshot, progress::Progress, state_name};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, quantity, wait};
 use pocketmesh_api::job::{PAUSE_JOB, RESUME_JOB, STOP_JOB};
 use pocketmesh_api::{JobState, JobSummary, ResumeJob, StopJob, status::GET_STATUS};

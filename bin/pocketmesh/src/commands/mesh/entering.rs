@@ -6,7 +6,7 @@ use crate::activity::Activity;
 use crate::cli::{Daemon, Device};
 use crate::commands::daemon::{self, Folder};
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use futures::{FutureExt, future::select_ok};
 use pocketmesh_api::mesh::{GET_MESH, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT};

@@ -5,7 +5,7 @@ use super::{leave, members::is_alone};
 use crate::cli::Founder;
 use crate::commands::{identity, trust};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::twelve_words::{self, Phrase};
 use pocketmesh_api::mesh::GET_MESH;

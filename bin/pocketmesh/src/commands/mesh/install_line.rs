@@ -5,7 +5,7 @@
 
 use crate::commands::site::await_edge;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use pocketmesh_api::mesh::Scope;
 use pocketmesh_api::site::{EdgeState, GET_SITES, LIST_SITE_FILES, Site};
 use pocketmesh_node::home::address;

@@ -3,7 +3,7 @@
 use super::{install_line::Installer, reply};
 use crate::cli::Invite;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::quantity::utc;
 use crate::{names, output, qr};
 use pocketmesh_api::mesh::{self as api, INVITE, MeshInvitation, Scope};

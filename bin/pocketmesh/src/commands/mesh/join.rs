@@ -5,7 +5,7 @@ use super::{leave, members::is_alone, reply};
 use crate::cli::Join;
 use crate::commands::{daemon, identity, service, trust};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::question;
 use pocketmesh_api::{

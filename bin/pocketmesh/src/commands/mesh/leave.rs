@@ -3,7 +3,7 @@
 use crate::cli::Daemon;
 use crate::commands::{daemon, service};
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::supervisor::Supervisor;
 use crate::{output, question};
 use pocketmesh_io::atomic_file;

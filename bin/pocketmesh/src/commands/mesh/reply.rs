@@ -3,7 +3,7 @@
 use super::entering;
 use crate::cli::Router;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use pocketmesh_api::mesh::{EXCHANGE_REPLIES, Meeting, MeshReply};
 use pocketmesh_api::peer::LIST_PEERS;

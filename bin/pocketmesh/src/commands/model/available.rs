@@ -1,7 +1,7 @@
 //! `model list --available`: the models that `crates/models/peers` compares with transformers.
 
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::output;
 use crate::table::Table;
 use pocketmesh_api::ModelKind::{self, Classify, Embed, Generate, Rerank};

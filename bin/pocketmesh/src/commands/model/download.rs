@@ -3,7 +3,7 @@
 use super::file::{self, is_model_file};
 use super::{hub::Repository, quantisation};
 use crate::activity::Activity;
-use crate::exit::{Error, Exit};
+use crate::outcome::{Error, Exit};
 use crate::sources::{self, Source};
 use crate::terminal::one_line;
 use pocketmesh_models::{hub, parts};

@@ -1,7 +1,7 @@
 //! Finds the model in a file or folder, and loads it as a task would.
 
 use super::quantisation;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::sources::{self, Source};
 use crate::whole_file;
 use pocketmesh_api::{ModelDescription, ModelKind, model::Generation};

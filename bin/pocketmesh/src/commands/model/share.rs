@@ -5,7 +5,7 @@ use crate::activity::Activity;
 use crate::cli::{Grantees, ShareModel};
 use crate::commands::run::row;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{grants, output, quantity, whole_file};

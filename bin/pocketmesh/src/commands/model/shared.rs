@@ -3,7 +3,7 @@
 use crate::activity::Activity;
 use crate::commands::run::row;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::table::Table;
 use crate::terminal::one_line;
 use crate::{grants, output, quantity, question};

@@ -1,7 +1,7 @@
 //! `receipts list`, `verify` and `export`: what was paid for jobs.
 
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::spending::REDEEMABLE;
 use crate::table::{self, Table};
 use crate::whole_file;

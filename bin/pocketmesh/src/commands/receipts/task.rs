@@ -3,7 +3,7 @@
 use crate::cli::Replay;
 use crate::commands::exec::repeat;
 use crate::context::Context;
-use crate::exit::{Error, Exit, Outcome};
+use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, terminal};
 use futures::TryStreamExt;
 use pocketmesh_api::sharing::{AnswerOf, GET_ANSWER_RECEIPT};

@@ -4,7 +4,7 @@
 use super::row;
 use crate::activity::Activity;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::quantity::{count, grouped, millis, nano_roughly};
 use crate::question::{ask, terminal};
 use crate::{output, trust};

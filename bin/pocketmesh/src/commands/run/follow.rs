@@ -3,7 +3,7 @@
 use super::forecast::Forecast;
 use super::progress::Progress;
 use crate::context::Context;
-use crate::exit::Error;
+use crate::outcome::Error;
 use futures::StreamExt;
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
 use pocketmesh_api::{Client, ClientError, JobSummary, ResultScope, Running, Update};

@@ -2,8 +2,8 @@
 
 use crate::cli::{Need, Run};
 use crate::context::Context;
-use crate::exit::Error;
 use crate::input_files::{InputFiles, Placement};
+use crate::outcome::Error;
 use pocketmesh_api::SubmitJob;
 use pocketmesh_node::trust;
 use pocketmesh_text::{Limit, Problem};

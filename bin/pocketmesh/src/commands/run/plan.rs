@@ -3,10 +3,10 @@
 use super::native;
 use crate::activity::{Activity, Preparing};
 use crate::cli::{Layout, Run, Task, TrustedWorkers};
-use crate::exit::Error;
 use crate::input_files::InputFiles;
 use crate::inputs::{InputArgs, Inputs};
 use crate::origins;
+use crate::outcome::Error;
 use crate::program::Program;
 use crate::script::Script;
 use crate::sources::{self, Source, checks};

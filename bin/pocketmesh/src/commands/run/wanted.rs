@@ -1,7 +1,7 @@
 //! Which results of a job a person wants, where, and in which form.
 
 use crate::cli::Layout;
-use crate::exit::Error;
+use crate::outcome::Error;
 use crate::result_folder::ResultFolder;
 use pocketmesh_api::ResultScope;
 use std::path::Path;

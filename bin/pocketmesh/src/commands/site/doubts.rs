@@ -3,7 +3,7 @@
 use super::folder::{Folder, INDEX, LISTING_START, Source};
 use crate::{
     context::Context,
-    exit::Error,
+    outcome::Error,
     output,
     question::{confirm, terminal},
     terminal::one_line,

@@ -1,6 +1,6 @@
 //! Which files of a folder become public, and the pages for a folder that has none.
 
-use crate::{exit::Error, terminal::one_line};
+use crate::{outcome::Error, terminal::one_line};
 use glob::Pattern;
 use pocketmesh_node::{
     Home,

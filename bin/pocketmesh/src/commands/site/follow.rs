@@ -4,7 +4,7 @@ use super::{finds, has, is_served, show};
 use crate::{
     activity::Activity,
     context::Context,
-    exit::{Error, Outcome},
+    outcome::{Error, Outcome},
     progress,
     terminal::one_line,
 };

@@ -9,7 +9,7 @@ use crate::{
     activity::Activity,
     cli::site::Publish,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, quantity,
     question::confirm,
     sources,

@@ -5,7 +5,7 @@ use crate::{
     activity::Activity,
     cli::storage::Backup,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
 };
 use pocketmesh_backup::{Ending, put::Mode};

@@ -4,7 +4,7 @@ use super::sync;
 use crate::{
     activity::Activity,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, progress,
     report::report,
 };

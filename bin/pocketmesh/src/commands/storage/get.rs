@@ -9,7 +9,7 @@ use crate::{
     activity::Activity,
     cli::storage::{Get, Retrieval},
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, progress,
 };
 use pocketmesh_api::{storage::StorageTransfers, transfer::Wait};

@@ -5,7 +5,7 @@ use super::{get, put};
 use crate::{
     cli::storage::{Put, Retrieval},
     context::Context,
-    exit::{Error, Outcome},
+    outcome::{Error, Outcome},
     staged::{SCHEME, STAGE},
     wait,
 };

@@ -8,8 +8,9 @@ use super::{
 use crate::{
     cli::storage::Ls,
     context::Context,
-    exit::{Exit, Outcome},
-    local_time, output, quantity,
+    local_time,
+    outcome::{Exit, Outcome},
+    output, quantity,
     table::Table,
 };
 use pocketmesh_api::storage::StoredFile;

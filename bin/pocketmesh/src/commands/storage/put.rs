@@ -5,7 +5,7 @@ use crate::{
     activity::Activity,
     cli::storage::Put,
     context::Context,
-    exit::{Error, Outcome},
+    outcome::{Error, Outcome},
     output, progress,
     quantity::count,
     question,

@@ -5,7 +5,7 @@ use super::{backup, put};
 use crate::{
     cli::storage::{self as cli, Put, ScheduleArgs, Selection},
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
     quantity::{count, span},
     report::{findings, report},

@@ -4,8 +4,9 @@ use super::{shown, state, sync, tally};
 use crate::{
     cli::storage::{Patience, SnapshotAction, Snapshots},
     context::Context,
-    exit::{Error, Exit, Outcome},
-    local_time, output,
+    local_time,
+    outcome::{Error, Exit, Outcome},
+    output,
     quantity::{count, grouped},
     question,
     report::report,

@@ -2,7 +2,7 @@
 
 use super::{snapshots, status};
 use crate::{
-    cli::storage::When, context::Context, exit::Error, local_time, quantity, terminal::one_line,
+    cli::storage::When, context::Context, local_time, outcome::Error, quantity, terminal::one_line,
 };
 use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
 use pocketmesh_backup::{

@@ -3,7 +3,7 @@
 use crate::{
     activity::Activity,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output, progress,
     quantity::{self, day},
     report::findings,

@@ -4,7 +4,7 @@ use crate::{
     activity::Activity,
     cli::storage::Patience,
     context::Context,
-    exit::{Error, Exit},
+    outcome::{Error, Exit},
     progress,
     terminal::one_line,
 };

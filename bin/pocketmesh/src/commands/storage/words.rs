@@ -4,7 +4,7 @@ use super::status;
 use crate::{
     activity::Activity,
     context::Context,
-    exit::{Error, Exit, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
     question::terminal,
     settings,

@@ -5,7 +5,7 @@ use crate::{
     activity::Activity,
     commands::data,
     context::Context,
-    exit::Error,
+    outcome::Error,
     output,
     private_data::{enforce, epsilon, unwritable, work},
     quantity::{self, count},

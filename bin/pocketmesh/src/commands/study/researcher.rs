@@ -4,7 +4,7 @@ use super::{file, missing, result, with_transfer};
 use crate::{
     activity::Activity,
     context::Context,
-    exit::{Error, Outcome},
+    outcome::{Error, Outcome},
     output,
     private_data::{unwritable, work},
     quantity,

@@ -2,8 +2,8 @@
 
 use crate::{
     context::Context,
-    exit::{Error, Exit, Outcome},
     fresh_folder::FreshFolder,
+    outcome::{Error, Exit, Outcome},
     output,
     private_data::epsilon,
     quantity,

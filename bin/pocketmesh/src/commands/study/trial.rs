@@ -4,7 +4,7 @@ use super::{file, holder::misfits, result};
 use crate::{
     cli::study::TryStudy,
     context::Context,
-    exit::{Error, Outcome},
+    outcome::{Error, Outcome},
     private_data::work,
     quantity,
     terminal::one_line,

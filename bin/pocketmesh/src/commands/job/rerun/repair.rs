@@ -3,10 +3,10 @@
 use crate::activity::Activity;
 use crate::cli::Rerun;
 use crate::commands::run::follow::snapshot;
-use crate::exit::Error;
 use crate::input_files::{InputFile, InputFiles};
 use crate::inputs::{InputArgs, Inputs};
 use crate::origins;
+use crate::outcome::Error;
 use crate::program::Program;
 use crate::script::Script;
 use pocketmesh_api::task::{DESCRIBE_TASK, LIST_ORIGINS};

@@ -25,6 +25,7 @@ pub mod storage;
 pub mod study;
 mod support;
 mod testnet;
+pub mod usage;
 
 pub use admission::Admission;
 pub use bench::{Bench, BenchCommand, Compare, Load};

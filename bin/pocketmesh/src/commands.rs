@@ -56,7 +56,7 @@ mod wallet;
 use crate::cli::{Cli, Command, Key, Upgrade};
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, which_peer};
+use crate::{output, peers::which_peer};
 use admission::Section;
 use clap::CommandFactory;
 use pocketmesh_api::ModelKind;

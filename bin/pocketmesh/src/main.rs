@@ -7,56 +7,19 @@
 // Everything is printed through `output`, which escapes it.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
-mod activity;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod allocator;
 mod cli;
 mod commands;
 mod context;
-mod custody;
-mod failed;
-mod fold;
-mod fresh_folder;
-mod gain;
-mod grants;
-mod input_files;
-mod inputs;
-mod job_files;
-mod layout;
-mod local_time;
-mod mesh;
-mod names;
-mod origins;
+mod device;
+mod format;
+mod job;
 mod outcome;
 mod output;
-mod private_data;
-mod program;
-mod progress;
-mod progress_log;
-mod qr;
-mod quantity;
-mod question;
-mod reach;
-mod report;
-mod result_folder;
-mod script;
-mod settings;
-mod sources;
-mod spending;
-mod staged;
-mod supervisor;
-mod table;
-mod terminal;
-mod transfer;
-mod trust;
-mod twelve_words;
-mod unsealed;
-mod usage;
-mod wait;
-mod which_peer;
-mod whole_file;
+mod peers;
+mod system;
+mod ui;
 
-use cli::{Cli, Command};
+use cli::{Cli, Command, usage};
 use pocketmesh_node::native::{INIT_COMMAND, init_main};
 use pocketmesh_node::sandbox::{EXECUTOR_COMMAND, survive_forbidden_calls};
 use std::process::ExitCode;
@@ -93,7 +56,7 @@ fn main() -> ExitCode {
             // Even on one core, a busy event loop must leave a thread to the network.
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             #[cfg(all(target_os = "linux", target_env = "gnu"))]
-            allocator::limit_arenas(cores);
+            system::allocator::limit_arenas(cores);
             let mut builder = Builder::new_multi_thread();
             builder.worker_threads(cores.max(2));
             builder

@@ -149,9 +149,10 @@ impl Error {
                 Exit::Interrupted => style("interrupted:").yellow(),
                 _ => style("error:").red(),
             };
-            let message = crate::terminal::one_line(&crate::names::put_in(&message));
+            let message =
+                crate::format::terminal::one_line(&crate::format::names::put_in(&message));
             let line = format!("{} {message}", label.bold().for_stderr());
-            let folded = crate::fold::for_stream(io::stderr(), &line);
+            let folded = crate::format::fold::for_stream(io::stderr(), &line);
             // Standard error may be closed too.
             let _ = writeln!(io::stderr(), "{folded}");
         }

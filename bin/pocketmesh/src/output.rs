@@ -2,9 +2,9 @@
 //!
 //! Everything is escaped here, so no caller can send a control character to a terminal by mistake.
 
+use crate::format::terminal::{self, Sanitiser};
+use crate::format::{fold, names};
 use crate::outcome::Error;
-use crate::terminal::{self, Sanitiser};
-use crate::{fold, names};
 use console::Style;
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunk, Chunks};

@@ -1,6 +1,6 @@
 //! The commands that only a binary with the feature `chain` has. specs/guides/tokens.md.
 
-use crate::quantity;
+use crate::format::quantity;
 use clap::{Args, Subcommand};
 use pocketmesh_chain::{Address, Tokens};
 use pocketmesh_types::PeerId;

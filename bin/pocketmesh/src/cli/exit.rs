@@ -1,6 +1,6 @@
 //! The arguments of `proxy` and `exit`.
 
-use crate::quantity;
+use crate::format::quantity;
 use clap::{ArgGroup, Args, Subcommand, value_parser};
 use pocketmesh_types::{factors::Requirements, site::Domain};
 use std::time::Duration;

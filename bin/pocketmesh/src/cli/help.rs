@@ -1,6 +1,6 @@
 //! The parts of the help that clap cannot write: the groups of commands, and the examples.
 
-use crate::fold;
+use crate::format::fold;
 use clap::Command;
 use std::{ffi::OsString, io};
 

@@ -2,7 +2,7 @@
 
 use super::path;
 use super::{Layout, Privacy, Submitting, Task};
-use crate::quantity;
+use crate::format::quantity;
 use clap::{Args, Subcommand};
 use pocketmesh_types::Credits;
 use std::path::PathBuf;

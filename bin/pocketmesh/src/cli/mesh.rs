@@ -1,6 +1,6 @@
 //! The arguments of `invite`, `join` and `mesh`.
 
-use crate::quantity;
+use crate::format::quantity;
 use clap::{Args, Subcommand};
 use pocketmesh_node::home::{Profile, address::outer_ip};
 use std::{net::Ipv4Addr, time::Duration};

@@ -1,6 +1,6 @@
 //! The arguments of `provide`: when this device works for others.
 
-use crate::quantity;
+use crate::format::quantity;
 use clap::{Args, Subcommand};
 use std::time::Duration;
 

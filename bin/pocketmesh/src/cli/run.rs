@@ -2,7 +2,7 @@
 //! the names of these fields.
 
 use super::path;
-use crate::quantity;
+use crate::format::quantity;
 use clap::Args;
 use pocketmesh_api::Split;
 use pocketmesh_node::home::Size;

@@ -4,10 +4,10 @@ mod consequences;
 
 use crate::cli::Admission;
 use crate::context::Context;
+use crate::job::program::Program;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::program::Program;
-use crate::which_peer;
+use crate::peers::which_peer;
 use pocketmesh_api::{
     ClientError, builtin::versions_of, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET,
 };
@@ -79,10 +79,13 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
     if context.json {
         output::json(list)?;
     } else {
-        let requesters = list.requesters.iter().map(|id| match crate::names::of(id) {
-            Some(name) => format!("requester  {id}  {name}\n"),
-            None => format!("requester  {id}\n"),
-        });
+        let requesters = list
+            .requesters
+            .iter()
+            .map(|id| match crate::format::names::of(id) {
+                Some(name) => format!("requester  {id}  {name}\n"),
+                None => format!("requester  {id}\n"),
+            });
         let programs = list.programs.iter().map(|id| format!("program    {id}\n"));
         output::text(requesters.chain(programs).collect::<String>())?;
         context.note(meaning(section, list));

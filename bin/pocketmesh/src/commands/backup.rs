@@ -1,10 +1,14 @@
 //! `backup DIR`: a copy of the data folder, with or without a running daemon.
 
-use crate::activity::Activity;
 use crate::context::Context;
-use crate::fresh_folder::FreshFolder;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, quantity, terminal, wait};
+use crate::system::fresh_folder::FreshFolder;
+use crate::ui::activity::Activity;
+use crate::{
+    format::{quantity, terminal},
+    output,
+    system::wait,
+};
 use futures::FutureExt;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};

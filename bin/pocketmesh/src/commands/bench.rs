@@ -3,10 +3,10 @@
 use super::testnet::{MEET_WITHIN, NEIGHBOURS_ENOUGH};
 use crate::cli::{self, BenchCommand, Cheats, Compare, Load};
 use crate::context::Context;
-use crate::mesh::{Child, Mesh, Plan};
+use crate::format::table::Table;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::table::Table;
-use crate::{output, wait};
+use crate::peers::mesh::{Child, Mesh, Plan};
+use crate::{output, system::wait};
 use pocketmesh_bench::compare::{Row, Series, policies, run_script};
 use pocketmesh_bench::{Bench, LOG_FILTER, Policy, Work};
 use serde_json::{Value, json};

@@ -6,11 +6,11 @@ mod target;
 
 use crate::cli::Blob;
 use crate::context::Context;
+use crate::format::table::Table;
+use crate::format::terminal::one_line;
+use crate::job::sources::{Source, checks};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::sources::{Source, checks};
-use crate::table::Table;
-use crate::terminal::one_line;
-use crate::{output, quantity};
+use crate::{format::quantity, output};
 use bar::Bar;
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
 use pocketmesh_api::status::GET_STATUS;

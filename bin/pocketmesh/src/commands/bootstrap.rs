@@ -33,7 +33,7 @@ pub async fn dispatch(context: &Context, command: Bootstrap) -> Outcome {
         let shown: Vec<_> = list
             .addresses
             .iter()
-            .map(|address| crate::terminal::one_line(address))
+            .map(|address| crate::format::terminal::one_line(address))
             .collect();
         output::text(shown.join("\n"))?;
     }

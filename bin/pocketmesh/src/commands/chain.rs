@@ -6,11 +6,11 @@ mod price;
 mod roles;
 pub mod wallet;
 
-use crate::activity::Activity;
 use crate::cli::chain::{Chain, Command, Economy, Price};
 use crate::context::{Context, on_disk};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, quantity};
+use crate::ui::activity::Activity;
+use crate::{format::quantity, output};
 use pocketmesh_chain::events::Events;
 use pocketmesh_chain::folder::Folder;
 use pocketmesh_chain::wallet::{Action, Wallet, WalletError};

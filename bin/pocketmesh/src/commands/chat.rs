@@ -3,13 +3,13 @@
 mod waiting;
 
 use super::{infer, model::shared, run::row};
-use crate::activity::Activity;
 use crate::cli::{Chat, Privacy, RunOptions};
 use crate::context::Context;
+use crate::format::terminal::one_line;
+use crate::job::sources::Source;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::sources::Source;
-use crate::terminal::one_line;
-use crate::{output, quantity};
+use crate::ui::activity::Activity;
+use crate::{format::quantity, output};
 use futures::TryStreamExt;
 use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts, sharing::Target};
 use pocketmesh_io::spawn_blocking;

@@ -5,9 +5,9 @@
 
 use crate::cli::Config;
 use crate::context::Context;
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::terminal::one_line;
 use pocketmesh_api::{ChangeSetting, ClientError, Setting, config::CHANGE_SETTING};
 use pocketmesh_node::home::{EditError, Home};
 use std::process::Command;

@@ -9,10 +9,10 @@ pub use folder::Folder;
 
 use crate::cli::Daemon;
 use crate::context::Context;
+use crate::device::reach::OFFLINE;
+use crate::format::terminal::EscapedFields;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::reach::OFFLINE;
-use crate::terminal::EscapedFields;
-use crate::{output, reach, wait};
+use crate::{device::reach, output, system::wait};
 use pocketmesh_api::status::STOP_DAEMON;
 use pocketmesh_io::spawn;
 use pocketmesh_node::home::address;
@@ -95,7 +95,7 @@ pub async fn run(context: &Context, args: Daemon) -> Outcome {
     let (tell_ready, ready) = tokio::sync::oneshot::channel();
     let on_ready = Box::new(|ready: &Ready| drop(tell_ready.send(ready.clone())));
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    spawn(crate::allocator::return_free_memory());
+    spawn(crate::system::allocator::return_free_memory());
     // As a task, the event loop runs on the thread that has woken it. That saves a small job some
     // ten changes of threads, or a tenth of its time.
     let daemon = spawn(pocketmesh_node::run(options, on_ready, Box::pin(stop)));
@@ -309,7 +309,7 @@ pub async fn stop(context: &Context) -> Outcome {
 /// Stops the daemon and waits until it has stopped.
 pub async fn end(context: &Context) -> Result<(), Error> {
     context.client().call(STOP_DAEMON, ()).await?;
-    crate::supervisor::keep_stopped(&context.dir);
+    crate::system::supervisor::keep_stopped(&context.dir);
     // The daemon removes its socket first, and needs the data folder for longer.
     let stopped = async {
         while Home::is_in_use(&context.dir) {

@@ -3,12 +3,14 @@
 use crate::{
     cli::study::{AddData, Data},
     context::Context,
+    device::private_data::{enforce, epsilon, unwritable, work},
+    format::{
+        quantity::{self, count},
+        table::{self, Table},
+        terminal::one_line,
+    },
     outcome::{Error, Exit, Outcome},
     output,
-    private_data::{enforce, epsilon, unwritable, work},
-    quantity::{self, count},
-    table::{self, Table},
-    terminal::one_line,
 };
 use pocketmesh_api::study::{DataSet, GET_STUDIES};
 use pocketmesh_node::study::{

@@ -13,9 +13,9 @@ use super::run::progress::Progress;
 use super::{receipts, run::state_text};
 use crate::cli::Demo;
 use crate::context::Context;
-use crate::mesh::{Child, Mesh, Plan};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::wait;
+use crate::peers::mesh::{Child, Mesh, Plan};
+use crate::system::wait;
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Builtin, Client, Input, JobDetail, Limits, ResultScope, SubmitJob, Submitted,

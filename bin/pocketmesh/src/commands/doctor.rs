@@ -15,7 +15,7 @@ use super::{
 };
 use crate::context::Context;
 use crate::outcome::{Exit, Outcome};
-use crate::{output, quantity};
+use crate::{format::quantity, output};
 use finding::{Finding, Verdict};
 use pocketmesh_api::{
     ClientError, Status,

@@ -2,13 +2,15 @@
 
 use super::support::gift_tables;
 use crate::{
-    activity::Activity,
     context::Context,
+    format::{
+        quantity::{self, day, nano},
+        table::Table,
+        terminal::one_line,
+    },
     outcome::{Exit, Outcome},
     output,
-    quantity::{self, day, nano},
-    table::Table,
-    terminal::one_line,
+    ui::activity::Activity,
 };
 use pocketmesh_api::earnings::{Earnings, GET_EARNINGS};
 use pocketmesh_types::Service;

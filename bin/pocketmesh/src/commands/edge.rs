@@ -4,12 +4,14 @@ use super::site;
 use crate::{
     cli::site::{Edge, Enable, name_in},
     context::Context,
+    device::settings,
+    format::{quantity, spending, terminal::one_line},
     outcome::{Error, Exit, Outcome},
-    output, quantity,
-    question::confirm,
-    report::{findings, report},
-    settings, spending,
-    terminal::one_line,
+    output,
+    ui::{
+        question::confirm,
+        report::{findings, report},
+    },
 };
 use pocketmesh_api::{
     reason,

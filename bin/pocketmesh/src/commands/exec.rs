@@ -4,15 +4,15 @@
 mod account;
 pub mod repeat;
 
-use crate::activity::{Activity, Preparing};
 use crate::cli::Exec;
 use crate::context::Context;
-use crate::fresh_folder::FreshFolder;
-use crate::inputs::{InputArgs, Inputs};
+use crate::job::inputs::{InputArgs, Inputs};
+use crate::job::program::Program;
+use crate::job::sources::{Source, checks::TASK_INPUT};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::program::Program;
-use crate::sources::{Source, checks::TASK_INPUT};
-use crate::{output, whole_file};
+use crate::system::fresh_folder::FreshFolder;
+use crate::ui::activity::{Activity, Preparing};
+use crate::{output, system::whole_file};
 use account::Account;
 use futures::StreamExt;
 use pocketmesh_io::spawn_blocking;
@@ -154,7 +154,7 @@ async fn task(args: &Exec) -> Result<LocalTask, Error> {
         files.add(&script.files)?;
         script.invoke(&mut words, &mut env);
     }
-    let read = |file: &crate::input_files::InputFile| {
+    let read = |file: &crate::job::input_files::InputFile| {
         let bytes = file.read()?;
         Ok(LocalFile {
             path: file.place.clone(),

@@ -5,12 +5,16 @@
 use crate::{
     cli::exit::ExitCommand,
     context::Context,
+    format::{
+        quantity,
+        table::{self, Table},
+        terminal::one_line,
+    },
     outcome::{Error, Exit, Outcome},
-    output, quantity,
-    question::{confirm, terminal},
-    table::{self, Table},
-    terminal::one_line,
-    wait, which_peer,
+    output,
+    peers::which_peer,
+    system::wait,
+    ui::question::{confirm, terminal},
 };
 use pocketmesh_api::{exit::ExitStatus, rules::CHECK_RULES};
 use pocketmesh_node::{

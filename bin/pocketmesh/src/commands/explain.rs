@@ -1,10 +1,10 @@
 //! `job explain`: why each neighbour works for a job, or does not.
 
-use crate::activity::Activity;
 use crate::context::Context;
+use crate::format::terminal::one_line;
 use crate::outcome::{Exit, Outcome};
 use crate::output;
-use crate::terminal::one_line;
+use crate::ui::activity::Activity;
 use pocketmesh_api::{Explanation, Neighbours, why::EXPLAIN_JOB};
 use pocketmesh_node::reasons::EXPLAIN;
 use pocketmesh_types::PeerId;

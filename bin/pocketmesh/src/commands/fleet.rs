@@ -1,11 +1,11 @@
 //! `fleet`: the devices of one owner, which trust each other.
 
-use crate::activity::Activity;
 use crate::cli::Fleet;
 use crate::context::Context;
+use crate::format::table::{self, Table};
 use crate::outcome::{Exit, Outcome};
-use crate::table::{self, Table};
-use crate::{output, qr};
+use crate::ui::activity::Activity;
+use crate::{output, ui::qr};
 use pocketmesh_api::fleet::{CHANGE_FLEET, GET_FLEET, INVITE_DEVICE};
 use pocketmesh_api::{self as api, FleetChange, InviteDevice};
 use pocketmesh_types::limits::FLEET_INVITATION_LIFE;

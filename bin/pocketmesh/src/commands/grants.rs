@@ -2,9 +2,9 @@
 
 use crate::{
     context::Context,
+    format::terminal::one_line,
     outcome::{Exit, Outcome},
     output,
-    terminal::one_line,
 };
 use pocketmesh_api::{Grant, NativeDevice, grant::LIST_GRANTS, native::GET_NATIVE};
 

@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, unsealed};
+use crate::{device::unsealed, output};
 use pocketmesh_node::home::{Config, InitOptions, KeyError, OpenError, Profile, Setting, Size};
 use pocketmesh_node::{Home, lock_folder, open_in_network};
 use serde_json::json;

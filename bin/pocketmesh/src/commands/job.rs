@@ -10,11 +10,16 @@ use super::run::{self, Wanted, forecast, state_name, state_text};
 use crate::cli::{Job, Layout};
 use crate::commands::storage::jobs::with_output;
 use crate::context::Context;
-use crate::custody;
+use crate::format::table::Table;
+use crate::format::terminal::one_line;
+use crate::job::custody;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::table::Table;
-use crate::terminal::one_line;
-use crate::{failed, gain, job_files, output, quantity, spending, trust, wait};
+use crate::{
+    format::{quantity, spending},
+    job::{failed, gain, job_files, trust},
+    output,
+    system::wait,
+};
 use pocketmesh_api::job::{DESCRIBE_JOB, LIST_JOBS, REMOVE_JOB};
 use pocketmesh_api::{
     JobDetail, JobEvent, JobState, JobSummary, OfferRow, ResultScope, WorkerRow, status::GET_STATUS,

@@ -3,13 +3,15 @@
 use crate::{
     cli::storage::Keep,
     context::Context,
+    device::settings,
+    format::{
+        quantity::{self, day},
+        table::{self, Table},
+    },
     outcome::{Error, Exit, Outcome},
     output,
-    quantity::{self, day},
-    report::{findings, report},
-    settings,
-    table::{self, Table},
-    which_peer,
+    peers::which_peer,
+    ui::report::{findings, report},
 };
 use pocketmesh_api::keeping::{DROP_KEPT, GET_KEEPING, KeepDisk, Keeping, MOVE_KEPT};
 use pocketmesh_node::Home;
@@ -187,7 +189,9 @@ async fn list(context: &Context) -> Outcome {
     for rental in &keeping.rentals {
         let kind = match rental.price {
             0 => "fleet",
-            _ if rental.is_welcome && crate::names::of(&rental.client).is_some() => "member",
+            _ if rental.is_welcome && crate::format::names::of(&rental.client).is_some() => {
+                "member"
+            }
             _ if rental.is_welcome => "friend",
             _ => "stranger",
         };

@@ -3,7 +3,7 @@
 use crate::cli::Ledger;
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, quantity};
+use crate::{format::quantity, output};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::credit;

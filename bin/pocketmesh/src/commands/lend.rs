@@ -2,12 +2,12 @@
 
 use crate::cli::{Extras, Grantees};
 use crate::context::Context;
-use crate::grants::{self, names_of, unusable};
+use crate::format::table::Table;
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::report::report;
-use crate::table::Table;
-use crate::terminal::one_line;
-use crate::{output, quantity, question};
+use crate::peers::grants::{self, names_of, unusable};
+use crate::ui::report::report;
+use crate::{format::quantity, output, ui::question};
 use pocketmesh_api::reason::trust::CANNOT_LEND;
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::trust::{GET_TRUST, Lender, LoanTerms, TrustStatus};
@@ -98,7 +98,8 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
         let why = one_line(&status.provide.reason);
         output::note(format!("warning: no borrower's task runs now: {why}"));
     }
-    let me = crate::names::of(&status.peer).map_or_else(|| status.peer.to_string(), Into::into);
+    let me =
+        crate::format::names::of(&status.peer).map_or_else(|| status.peer.to_string(), Into::into);
     let note = format!(
         "lent, until `{} lend --remove NAME`\nnext, on their side, if not done yet: `pocketmesh trust {me}`",
         context.program

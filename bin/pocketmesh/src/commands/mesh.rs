@@ -15,7 +15,7 @@ pub use join::join;
 use crate::cli::Mesh;
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, question};
+use crate::{output, ui::question};
 use pocketmesh_api::mesh::{self as api, CHANGE_MESH, GET_MESH, GET_NAMES, MeshChange};
 use pocketmesh_node::home::device_name;
 use serde_json::json;

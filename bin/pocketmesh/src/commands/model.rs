@@ -8,13 +8,13 @@ mod quantisation;
 mod share;
 pub mod shared;
 
-use crate::activity::Activity;
 use crate::cli::{self, AddModel};
 use crate::context::Context;
+use crate::format::table::Table;
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::table::Table;
-use crate::terminal::one_line;
-use crate::{output, quantity, sources, wait};
+use crate::ui::activity::Activity;
+use crate::{format::quantity, job::sources, output, system::wait};
 use download::{Download, Fetched};
 use pocketmesh_api::model::{
     ADD_MODEL, LIST_MODELS, PREFER_MODEL, Plan, PreferModel, REMOVE_MODEL, STOP_MODEL, StopModel,

@@ -4,12 +4,12 @@
 
 use crate::cli::Native;
 use crate::context::Context;
-use crate::grants::{self, unusable};
+use crate::format::table::{self, Table};
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::question::confirm;
-use crate::table::{self, Table};
-use crate::terminal::one_line;
-use crate::{output, quantity};
+use crate::peers::grants::{self, unusable};
+use crate::ui::question::confirm;
+use crate::{format::quantity, output};
 use pocketmesh_api::{NativeStatus, native::GET_NATIVE, status::GET_STATUS};
 use pocketmesh_node::native::{self, consent, log};
 use pocketmesh_types::{PeerId, text::quoted};

@@ -2,12 +2,12 @@
 
 use crate::cli::Peers;
 use crate::context::Context;
+use crate::format::quantity;
+use crate::format::table::{self, Table};
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::quantity;
-use crate::report::report;
-use crate::table::{self, Table};
-use crate::terminal::one_line;
-use crate::{output, settings, wait, which_peer};
+use crate::ui::report::report;
+use crate::{device::settings, output, peers::which_peer, system::wait};
 use pocketmesh_api::peer::{CONNECT, LIST_PEERS};
 use pocketmesh_api::{Connect, Peer, Ping, why::PING};
 use pocketmesh_node::home::address;

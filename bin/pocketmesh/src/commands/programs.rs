@@ -1,11 +1,11 @@
 //! `programs`: lists or compiles the programs in this binary. It needs no daemon.
 
-use crate::activity::{Activity, Preparing};
 use crate::context::Context;
+use crate::format::table::Table;
+use crate::job::program::{BUILTIN, builtin_named};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::program::{BUILTIN, builtin_named};
-use crate::table::Table;
+use crate::ui::activity::{Activity, Preparing};
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;

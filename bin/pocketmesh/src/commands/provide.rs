@@ -2,10 +2,10 @@
 
 use crate::cli::Provide;
 use crate::context::Context;
+use crate::device::reach::OFFLINE;
+use crate::format::terminal::one_line;
 use crate::outcome::{Exit, Outcome};
-use crate::reach::OFFLINE;
-use crate::terminal::one_line;
-use crate::{output, quantity};
+use crate::{format::quantity, output};
 use pocketmesh_api::rules::{CHECK_RULES, SET_MODE};
 use pocketmesh_api::{Cause, RuleCheck, Rules, SetMode, Status, status::GET_STATUS};
 use pocketmesh_types::mode::Mode;

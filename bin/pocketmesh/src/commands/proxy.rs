@@ -2,13 +2,14 @@
 
 use super::peers;
 use crate::{
-    activity::Activity,
     cli::exit::{Proxy, ProxyCommand},
     context::Context,
+    format::{progress, quantity, terminal::one_line},
     outcome::{Error, Exit, Outcome},
-    output, progress, quantity,
-    terminal::one_line,
-    wait, which_peer,
+    output,
+    peers::which_peer,
+    system::wait,
+    ui::activity::Activity,
 };
 use futures::TryStreamExt;
 use pocketmesh_api::exit::{

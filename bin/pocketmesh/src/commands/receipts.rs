@@ -5,10 +5,10 @@ mod task;
 
 use crate::cli::{Receipts, Replay};
 use crate::context::Context;
+use crate::format::table::{self, Table};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::table::{self, Table};
-use crate::whole_file;
+use crate::system::whole_file;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Sandbox, SandboxExecutor};
@@ -142,7 +142,7 @@ fn verify_fraud(context: &Context, args: &Replay) -> Outcome {
          requester  {}\n\
          its result {}{}",
         account.job,
-        crate::terminal::one_line(&account.name),
+        crate::format::terminal::one_line(&account.name),
         account.task,
         account.worker,
         account.claimed.digest(),

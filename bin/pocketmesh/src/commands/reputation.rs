@@ -2,10 +2,10 @@
 
 use crate::cli;
 use crate::context::Context;
+use crate::format::quantity;
+use crate::format::table::{self, Table};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::quantity;
-use crate::table::{self, Table};
 use pocketmesh_api::{Reputation, reputation::LIST_REPUTATIONS};
 use pocketmesh_node::home::Size;
 
@@ -40,13 +40,13 @@ pub async fn dispatch(context: &Context, command: cli::Reputation) -> Outcome {
 fn find<'a>(known: &'a [Reputation], text: &str) -> Result<&'a Reputation, Error> {
     let matches = |reputation: &&Reputation| {
         let name = reputation.peer.to_string();
-        match crate::names::find(text) {
+        match crate::format::names::find(text) {
             Some(member) => member == reputation.peer,
             None => !text.is_empty() && (name.starts_with(text) || name.ends_with(text)),
         }
     };
     let mut matching = known.iter().filter(matches);
-    let shown = crate::terminal::one_line(text);
+    let shown = crate::format::terminal::one_line(text);
     match (matching.next(), matching.next()) {
         (Some(reputation), None) => Ok(reputation),
         (None, _) => Err(Error::usage(format!(

@@ -2,9 +2,9 @@
 
 use super::backup::{amount, copy_with_progress, describe, note_faults, sync_all_of};
 use crate::context::Context;
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::terminal::one_line;
-use crate::{output, quantity, wait};
+use crate::{format::quantity, output, system::wait};
 use pocketmesh_node::LockError;
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
 use pocketmesh_node::folder::restore::{self, Mismatch, Prepared, Report, RestoreError, Restored};

@@ -11,16 +11,21 @@ pub mod progress;
 mod tests;
 mod wanted;
 
-use crate::activity::Activity;
 use crate::cli::{Cli, Layout, Run, Submitting};
 use crate::commands::storage::jobs as stored;
 use crate::context::Context;
-use crate::custody::{self, Ticket};
-use crate::layout::Outputs;
+use crate::format::terminal::one_line;
+use crate::job::custody::{self, Ticket};
+use crate::job::layout::Outputs;
+use crate::job::result_folder::ResultFolder;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::result_folder::ResultFolder;
-use crate::terminal::one_line;
-use crate::{failed, job_files, output, quantity, staged, wait};
+use crate::ui::activity::Activity;
+use crate::{
+    format::quantity,
+    job::{failed, job_files, staged},
+    output,
+    system::wait,
+};
 use clap::{ArgMatches, CommandFactory};
 pub use ending::{state_name, state_text, upload};
 use forecast::Forecast;

@@ -1,13 +1,13 @@
 //! `service`: hands the daemon to the system's supervisor, and takes it back.
 
 use super::daemon;
-use crate::activity::Activity;
 use crate::cli::{Daemon, Service};
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::question;
-use crate::supervisor::{self, Launch, Supervisor};
+use crate::system::supervisor::{self, Launch, Supervisor};
+use crate::ui::activity::Activity;
+use crate::ui::question;
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_node::Home;
 use serde::Serialize;

@@ -7,16 +7,21 @@ mod publish;
 
 use super::open;
 use crate::{
-    activity::Activity,
     cli::site::{self as cli, name_in},
     context::Context,
+    format::{
+        progress, quantity, spending,
+        table::{self, Table},
+        terminal::one_line,
+    },
     outcome::{Error, Exit, Outcome},
-    output, progress, quantity, question,
-    report::{findings, report},
-    spending,
-    table::{self, Table},
-    terminal::one_line,
-    twelve_words::{self, Phrase},
+    output,
+    ui::{
+        activity::Activity,
+        question,
+        report::{findings, report},
+        twelve_words::{self, Phrase},
+    },
 };
 use follow::{POLL_LAST, is_settled};
 use pocketmesh_api::{

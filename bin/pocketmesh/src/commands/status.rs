@@ -5,9 +5,9 @@ pub mod services;
 
 use super::provide::ignored_settings;
 use crate::context::Context;
+use crate::format::terminal::one_line;
 use crate::outcome::{Exit, Outcome};
-use crate::terminal::one_line;
-use crate::{output, quantity, reach};
+use crate::{device::reach, format::quantity, output};
 use pocketmesh_api::{JobSpace, Offers, Status, status::GET_STATUS};
 use pocketmesh_node::{home::Size, reasons};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub async fn show(context: &Context) -> Outcome {
         output::page(
             text(context, &status) + &services::lines(context).await + &warnings(&status) + "\n",
         )?;
-        if let Some(warning) = crate::unsealed::warning(context) {
+        if let Some(warning) = crate::device::unsealed::warning(context) {
             output::note(format!("warning: {warning}"));
         }
     }
@@ -90,7 +90,7 @@ fn text(context: &Context, status: &Status) -> String {
 /// For whom this device works just now, one line for each.
 fn engagements(status: &Status) -> String {
     let lines = status.working.iter().map(|it| {
-        let since = quantity::span(crate::wait::since(it.since));
+        let since = quantity::span(crate::system::wait::since(it.since));
         format!(
             "           for {}, since {since} ago: {}\n",
             it.client.short(),

@@ -19,11 +19,10 @@ pub mod words;
 use crate::{
     cli::storage::{Patience, Storage},
     context::Context,
+    format::{quantity, terminal::one_line},
     outcome::{Error, Outcome},
-    quantity,
-    report::report,
-    terminal::one_line,
-    which_peer,
+    peers::which_peer,
+    ui::report::report,
 };
 use pocketmesh_api::{
     reason,

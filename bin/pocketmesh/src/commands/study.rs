@@ -9,10 +9,9 @@ mod trial;
 use crate::{
     cli::study::Study,
     context::Context,
+    format::{progress, table::Table, terminal::one_line},
     outcome::{Error, Exit, Outcome},
-    output, progress,
-    table::Table,
-    terminal::one_line,
+    output,
 };
 use pocketmesh_api::{study::GET_STUDIES, transfer::Transfer};
 

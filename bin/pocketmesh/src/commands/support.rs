@@ -4,10 +4,12 @@ use super::admission::requester;
 use crate::{
     cli,
     context::Context,
+    format::{
+        quantity::{self, nano},
+        table::{self, Table},
+    },
     outcome::{Error, Exit, Outcome},
     output,
-    quantity::{self, nano},
-    table::{self, Table},
 };
 use pocketmesh_api::{
     ClientError,

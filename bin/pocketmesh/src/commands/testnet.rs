@@ -2,10 +2,10 @@
 
 use crate::cli::Testnet;
 use crate::context::Context;
-use crate::mesh::{Mesh, Plan};
+use crate::format::table::{self, Table};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::table::{self, Table};
-use crate::{output, quantity, wait};
+use crate::peers::mesh::{Mesh, Plan};
+use crate::{format::quantity, output, system::wait};
 use pocketmesh_types::text::quoted;
 use serde_json::json;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use crate::cli::Grantees;
 use crate::context::Context;
-use crate::grants::{self, Devices, names_of, unusable};
+use crate::format::table::Table;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::report::report;
-use crate::table::Table;
-use crate::{output, question};
+use crate::peers::grants::{self, Devices, names_of, unusable};
+use crate::ui::report::report;
+use crate::{output, ui::question};
 use pocketmesh_api::{TrustStatus, trust::GET_TRUST};
 use pocketmesh_node::{reasons, trust};
 use serde_json::json;

@@ -4,7 +4,10 @@
 use super::run::command;
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, quantity, terminal};
+use crate::{
+    format::{quantity, terminal},
+    output,
+};
 use pocketmesh_node::{credit::audit::audit, folder, home::LAYOUT, upgrade};
 use serde_json::json;
 

@@ -2,11 +2,11 @@
 
 use crate::cli::Wallet;
 use crate::context::{Context, on_disk};
+use crate::format::spending::REDEEMABLE;
+use crate::format::table::{self, Table};
+use crate::format::terminal::one_line;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::spending::REDEEMABLE;
-use crate::table::{self, Table};
-use crate::terminal::one_line;
-use crate::{output, quantity, wait};
+use crate::{format::quantity, output, system::wait};
 use pocketmesh_api::{ClientError, ServiceTurnover, Wallet as Accounts, wallet::GET_WALLET};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::credit::{self, audit, history};

@@ -2,7 +2,7 @@
 //! specs/protocol/admission.md.
 
 use crate::context::Context;
-use crate::{output, quantity};
+use crate::{format::quantity, output};
 use pocketmesh_api::ClientError;
 use pocketmesh_api::fleet::GET_FLEET;
 use pocketmesh_api::keeping::{GET_KEEPING, Rental};

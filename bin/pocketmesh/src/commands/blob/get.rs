@@ -3,9 +3,9 @@
 use super::bar::Bar;
 use super::target::Target;
 use crate::context::Context;
+use crate::job::sources::remote::{self, Got};
 use crate::outcome::Error;
-use crate::sources::remote::{self, Got};
-use crate::{activity::Activity, output, wait};
+use crate::{output, system::wait, ui::activity::Activity};
 use pocketmesh_api::blob::GET_BLOB;
 use pocketmesh_node::home::Size;
 use pocketmesh_types::{BlobId, PeerId};

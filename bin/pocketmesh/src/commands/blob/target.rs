@@ -1,9 +1,9 @@
 //! The file of `blob get -o`. It is opened before anything is fetched, and holds the whole blob or
 //! what it held before.
 
-use crate::fresh_folder::parent;
 use crate::outcome::Error;
-use crate::transfer;
+use crate::system::fresh_folder::parent;
+use crate::ui::transfer;
 use futures::StreamExt;
 use indicatif::ProgressBar;
 use pocketmesh_api::{Client, blob::GET_BLOB};

@@ -1,11 +1,11 @@
 //! `chain`: starts a devnet, deploys contracts, and joins a vault.
 
 use super::show;
-use crate::activity::Activity;
 use crate::cli::chain::{self as cli, DevnetLimits, Terms};
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::wait;
+use crate::system::wait;
+use crate::ui::activity::Activity;
 use pocketmesh_chain::chain::{Chain, ChainError, DEVNET, MAINNET};
 use pocketmesh_chain::contracts::Contracts;
 use pocketmesh_chain::devnet::{Devnet, Limits};

@@ -2,9 +2,9 @@
 
 use super::show;
 use crate::context::Context;
+use crate::format::table::Table;
 use crate::outcome::{Error, Outcome};
-use crate::table::Table;
-use crate::{quantity, wait};
+use crate::{format::quantity, system::wait};
 use pocketmesh_chain::prices::{Index, Usage};
 use pocketmesh_node::credit::history::{self, Row};
 use pocketmesh_types::Service;

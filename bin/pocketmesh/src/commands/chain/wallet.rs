@@ -4,7 +4,7 @@ use super::{act, events, open, show, utc};
 use crate::cli::chain::Wallet;
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, table, which_peer};
+use crate::{format::table, output, peers::which_peer};
 use pocketmesh_chain::driver::book::Book;
 use pocketmesh_chain::folder::{Folder, FolderError};
 use pocketmesh_chain::wallet::Action;

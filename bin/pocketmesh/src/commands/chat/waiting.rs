@@ -1,7 +1,7 @@
 //! Tells a person what an answer waits for, and what was uploaded for it.
 
 use crate::commands::run::{progress::transfer_line, upload};
-use crate::{activity::Activity, context::Context, terminal::one_line};
+use crate::{context::Context, format::terminal::one_line, ui::activity::Activity};
 use pocketmesh_api::{JobSummary, job::DESCRIBE_JOB};
 use pocketmesh_types::JobId;
 use std::time::Duration;

@@ -3,12 +3,12 @@
 //! The daemon is a child in a session of its own. It prints one line when it is ready, or ends with
 //! an error. After that nobody reads its output, and its log is the only record.
 
-use crate::activity::Activity;
 use crate::cli::Daemon;
 use crate::context::Context;
+use crate::device::unsealed;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::question;
-use crate::unsealed;
+use crate::ui::activity::Activity;
+use crate::ui::question;
 use pocketmesh_api::{ClientError, status::GET_STATUS};
 use pocketmesh_node::{Home, Ready};
 use std::io;

@@ -4,8 +4,8 @@
 //! once cannot get in each other's way, and one that fails to start removes only what it has made.
 
 use crate::context::Context;
+use crate::device::unsealed;
 use crate::outcome::Error;
-use crate::unsealed;
 use pocketmesh_node::home::{InitError, InitOptions};
 use pocketmesh_node::{FolderLock, Home, lock_folder, open_in_network};
 use std::ffi::OsString;

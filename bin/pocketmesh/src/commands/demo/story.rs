@@ -2,11 +2,11 @@
 
 use super::{ANIMATION, PICTURE, REQUESTER, Replay, Round};
 use crate::context::Context;
-use crate::mesh::{Books, Child, Mesh};
+use crate::format::quantity;
+use crate::format::table::Table;
 use crate::outcome::Error;
 use crate::output;
-use crate::quantity;
-use crate::table::Table;
+use crate::peers::mesh::{Books, Child, Mesh};
 use pocketmesh_api::{CheckedBy, WorkerRow};
 use pocketmesh_bench::mandelbrot::TILES;
 use pocketmesh_node::sabotage::Sabotage;

@@ -1,6 +1,6 @@
 //! One thing that `doctor` checked.
 
-use crate::terminal::one_line;
+use crate::format::terminal::one_line;
 use console::Style;
 use serde::Serialize;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Checks the data folder's permissions, the disk, and the shared cores and memory.
 
 use super::finding::Finding;
-use crate::quantity;
+use crate::format::quantity;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{Provide, Size, Storage};
 use pocketmesh_node::space::DiskSpace;

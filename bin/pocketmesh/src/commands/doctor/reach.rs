@@ -1,7 +1,7 @@
 //! Checks whether other devices can connect to this one.
 
 use super::finding::Finding;
-use crate::reach;
+use crate::device::reach;
 use pocketmesh_api::{Status, mesh::Scope};
 use pocketmesh_node::home::{Config, address::scope};
 use pocketmesh_types::Nat;

@@ -3,7 +3,7 @@
 use super::finding::Finding;
 use crate::commands::provide::{ignored_settings, rule};
 use crate::context::Context;
-use crate::reach::OFFLINE;
+use crate::device::reach::OFFLINE;
 use pocketmesh_api::{RuleCheck, rules::CHECK_RULES};
 use pocketmesh_node::{Home, inspect_rules};
 use pocketmesh_types::mode::Mode;

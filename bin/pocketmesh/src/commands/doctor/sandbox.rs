@@ -2,8 +2,8 @@
 
 use super::finding::Finding;
 use super::{platform, seals};
-use crate::quantity::grouped;
-use crate::spending::TYPICAL_SECONDS;
+use crate::format::quantity::grouped;
+use crate::format::spending::TYPICAL_SECONDS;
 use pocketmesh_api::Builtin;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::DEFAULT_CEILING;

@@ -2,9 +2,9 @@
 
 use crate::cli::Exec;
 use crate::context::Context;
+use crate::job::program::Program;
+use crate::job::script::Script;
 use crate::outcome::Error;
-use crate::program::Program;
-use crate::script::Script;
 use futures::StreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunks, Client, JobTask, TaskStream, blob::GET_BLOB, builtin::Runtime};

@@ -3,9 +3,9 @@
 
 use super::lines::{is_clean_file, lines_of, name, open};
 use super::tally::Tally;
-use crate::inputs::InputArgs;
+use crate::job::inputs::InputArgs;
+use crate::job::sources::{self, Source};
 use crate::outcome::Error;
-use crate::sources::{self, Source};
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{GET_BLOB, PUT_BLOB};
 use pocketmesh_api::{Client, Model, ModelKind, Split, model::Prompts};

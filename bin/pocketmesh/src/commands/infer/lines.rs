@@ -1,7 +1,7 @@
 //! Reads the lines of a file, of standard input or of a blob, however they were saved.
 
+use crate::job::sources::Source;
 use crate::outcome::Error;
-use crate::sources::Source;
 use futures::StreamExt;
 use pocketmesh_api::{Chunks, Client, blob::GET_BLOB};
 use pocketmesh_text::{Items, Limit};

@@ -4,15 +4,15 @@
 use super::answers::Flaws;
 use super::lines::{lines_of, name, open};
 use super::{Form, npy, show_ending};
-use crate::activity::Activity;
 use crate::cli::Infer;
 use crate::commands::{model::shared, run::row, storage::jobs as stored};
 use crate::context::Context;
-use crate::fresh_folder::{FreshFolder, NewFile};
-use crate::inputs::InputArgs;
+use crate::job::inputs::InputArgs;
+use crate::job::sources::{self, Source};
 use crate::outcome::{Error, Outcome};
-use crate::sources::{self, Source};
-use crate::{output, quantity, wait};
+use crate::system::fresh_folder::{FreshFolder, NewFile};
+use crate::ui::activity::Activity;
+use crate::{format::quantity, output, system::wait};
 use futures::TryStreamExt;
 use pocketmesh_api::ClientError;
 use pocketmesh_api::sharing::{

@@ -7,7 +7,7 @@ use crate::cli::Logs;
 use crate::commands::run::follow::snapshot;
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, quantity};
+use crate::{format::quantity, output};
 use futures::TryStreamExt;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunk, Client, TaskStream};

@@ -2,13 +2,13 @@
 
 mod repair;
 
-use crate::activity::Activity;
 use crate::cli::Rerun;
 use crate::commands::run::{self, Begun, Then, Wanted, forecast::Forecast};
 use crate::context::Context;
+use crate::job::script::Script;
 use crate::outcome::{Error, Outcome};
-use crate::script::Script;
-use crate::{output, terminal::one_line};
+use crate::ui::activity::Activity;
+use crate::{format::terminal::one_line, output};
 use pocketmesh_api::Origin;
 use pocketmesh_api::task::RERUN_JOB;
 use repair::{Earlier, Repair};

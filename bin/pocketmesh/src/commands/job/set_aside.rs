@@ -1,9 +1,9 @@
 //! Jobs that the daemon's journal does not know, and whose results it has set aside.
 
 use crate::context::Context;
+use crate::job::result_folder::ResultFolder;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::result_folder::ResultFolder;
 use pocketmesh_api::{Client, ClientError, Code, JobDetail, ResultScope, reason};
 use pocketmesh_api::{job::DESCRIBE_JOB, result::GET_STDOUT, status::GET_STATUS};
 use pocketmesh_node::reasons;

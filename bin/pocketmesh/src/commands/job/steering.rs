@@ -3,7 +3,7 @@
 use crate::commands::run::{command, follow::snapshot, progress::Progress, state_name};
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{output, quantity, wait};
+use crate::{format::quantity, output, system::wait};
 use pocketmesh_api::job::{PAUSE_JOB, RESUME_JOB, STOP_JOB};
 use pocketmesh_api::{JobState, JobSummary, ResumeJob, StopJob, status::GET_STATUS};
 use pocketmesh_types::Credits;

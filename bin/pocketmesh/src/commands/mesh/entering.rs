@@ -2,11 +2,11 @@
 //! exist to a daemon that is connected.
 
 use super::members::is_alone;
-use crate::activity::Activity;
 use crate::cli::{Daemon, Device};
 use crate::commands::daemon::{self, Folder};
 use crate::context::Context;
 use crate::outcome::Error;
+use crate::ui::activity::Activity;
 use futures::{FutureExt, future::select_ok};
 use pocketmesh_api::mesh::{GET_MESH, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT};

@@ -7,7 +7,7 @@ use crate::commands::{identity, trust};
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::twelve_words::{self, Phrase};
+use crate::ui::twelve_words::{self, Phrase};
 use pocketmesh_api::mesh::GET_MESH;
 use pocketmesh_io::Words;
 use pocketmesh_node::Home;

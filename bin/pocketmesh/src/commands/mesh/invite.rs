@@ -3,9 +3,9 @@
 use super::{install_line::Installer, reply};
 use crate::cli::Invite;
 use crate::context::Context;
+use crate::format::quantity::utc;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::quantity::utc;
-use crate::{names, output, qr};
+use crate::{format::names, output, ui::qr};
 use pocketmesh_api::mesh::{self as api, INVITE, MeshInvitation, Scope};
 use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_node::home::owner_name;

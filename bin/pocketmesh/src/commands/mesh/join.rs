@@ -7,7 +7,7 @@ use crate::commands::{daemon, identity, service, trust};
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::question;
+use crate::ui::question;
 use pocketmesh_api::{
     Connect,
     mesh::{GET_MESH, Mesh},

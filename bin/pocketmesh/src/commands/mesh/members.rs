@@ -1,7 +1,7 @@
 //! The list of a mesh's members, for people.
 
-use crate::quantity::about;
-use crate::table::{self, Table};
+use crate::format::quantity::about;
+use crate::format::table::{self, Table};
 use pocketmesh_api::mesh::{Gives, Mesh, MeshMember};
 use pocketmesh_io::now;
 use pocketmesh_types::{UnixTime, text::count};

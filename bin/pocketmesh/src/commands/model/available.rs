@@ -1,9 +1,9 @@
 //! `model list --available`: the models that `crates/models/peers` compares with transformers.
 
 use crate::context::Context;
+use crate::format::table::Table;
 use crate::outcome::Error;
 use crate::output;
-use crate::table::Table;
 use pocketmesh_api::ModelKind::{self, Classify, Embed, Generate, Rerank};
 use pocketmesh_node::home::Size;
 use serde_json::json;

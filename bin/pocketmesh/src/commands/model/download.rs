@@ -2,10 +2,10 @@
 
 use super::file::{self, is_model_file};
 use super::{hub::Repository, quantisation};
-use crate::activity::Activity;
+use crate::format::terminal::one_line;
+use crate::job::sources::{self, Source};
 use crate::outcome::{Error, Exit};
-use crate::sources::{self, Source};
-use crate::terminal::one_line;
+use crate::ui::activity::Activity;
 use pocketmesh_models::{hub, parts};
 use pocketmesh_node::{Home, home::Size};
 use pocketmesh_types::limits::SHARED_FILE_BYTES_MAX;

@@ -1,9 +1,9 @@
 //! Finds the model in a file or folder, and loads it as a task would.
 
 use super::quantisation;
+use crate::job::sources::{self, Source};
 use crate::outcome::Error;
-use crate::sources::{self, Source};
-use crate::whole_file;
+use crate::system::whole_file;
 use pocketmesh_api::{ModelDescription, ModelKind, model::Generation};
 use pocketmesh_models::{Kind, describe, describe_file, hub, parts};
 use pocketmesh_node::Home;

@@ -1,6 +1,6 @@
 //! Downloads files of a model hub. A download continues after a break, also in a later run.
 
-use crate::{outcome::Error, progress};
+use crate::{format::progress, outcome::Error};
 use pocketmesh_api::transfer::Transfer;
 use pocketmesh_io::{Activity, dns};
 use pocketmesh_node::home::Size;

@@ -1,14 +1,14 @@
 //! `model share` and `model unshare`: lets other devices ask a model here.
 //! specs/protocol/sharing.md.
 
-use crate::activity::Activity;
 use crate::cli::{Grantees, ShareModel};
 use crate::commands::run::row;
 use crate::context::Context;
+use crate::format::table::Table;
+use crate::format::terminal::one_line;
 use crate::outcome::Error;
-use crate::table::Table;
-use crate::terminal::one_line;
-use crate::{grants, output, quantity, whole_file};
+use crate::ui::activity::Activity;
+use crate::{format::quantity, output, peers::grants, system::whole_file};
 use pocketmesh_api::sharing::LIST_SHARES;
 use pocketmesh_api::submit::COMPILE_PROGRAMS;
 use pocketmesh_api::{JobPrograms, Limits, Model, ModelKind, model::Plan, rules::CHECK_RULES};

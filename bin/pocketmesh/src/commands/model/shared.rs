@@ -1,12 +1,12 @@
 //! The models that other devices share: lists them, and lets the owner choose one.
 
-use crate::activity::Activity;
 use crate::commands::run::row;
 use crate::context::Context;
+use crate::format::table::Table;
+use crate::format::terminal::one_line;
 use crate::outcome::Error;
-use crate::table::Table;
-use crate::terminal::one_line;
-use crate::{grants, output, quantity, question};
+use crate::ui::activity::Activity;
+use crate::{format::quantity, output, peers::grants, ui::question};
 use pocketmesh_api::sharing::{
     Basis, CHOOSE_SHARED, ChooseShared, FORGET_SHARED, ForgetShared, HolderState, LIST_SHARED,
     ListShared, ModelHolder, SharedModel, Target,

@@ -1,11 +1,11 @@
 //! `receipts list`, `verify` and `export`: what was paid for jobs.
 
 use crate::context::Context;
+use crate::format::spending::REDEEMABLE;
+use crate::format::table::{self, Table};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::spending::REDEEMABLE;
-use crate::table::{self, Table};
-use crate::whole_file;
-use crate::{output, quantity};
+use crate::system::whole_file;
+use crate::{format::quantity, output};
 use pocketmesh_node::credit;
 use pocketmesh_node::credit::history::{self, RowKind};
 use pocketmesh_node::credit::receipts::{self, FILE_BYTES_MAX, PaymentSummary};

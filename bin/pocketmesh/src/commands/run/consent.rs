@@ -2,12 +2,12 @@
 //! limit.
 
 use super::row;
-use crate::activity::Activity;
 use crate::context::Context;
+use crate::format::quantity::{count, grouped, millis, nano_roughly};
 use crate::outcome::Error;
-use crate::quantity::{count, grouped, millis, nano_roughly};
-use crate::question::{ask, terminal};
-use crate::{output, trust};
+use crate::ui::activity::Activity;
+use crate::ui::question::{ask, terminal};
+use crate::{job::trust, output};
 use pocketmesh_api::{CheckedBy, Quote, SubmitJob, quote::TRY_JOB};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::Auditors;

@@ -3,7 +3,10 @@
 
 use super::{command, row};
 use crate::{
-    cli::Layout, context::Context, gain, quantity, spending, staged, terminal::one_line, trust,
+    cli::Layout,
+    context::Context,
+    format::{quantity, spending, terminal::one_line},
+    job::{gain, staged, trust},
 };
 use pocketmesh_api::{JobSummary, Promise, Report, Spending, Unchecked, task::LIST_ORIGINS};
 use pocketmesh_node::home::Size;

@@ -1,8 +1,8 @@
 //! Says what a job will take, as soon as its first tasks show that, and later what has changed.
 
 use super::{ID_DIGITS, row};
-use crate::quantity::{about, count, nano_roughly};
-use crate::trust;
+use crate::format::quantity::{about, count, nano_roughly};
+use crate::job::trust;
 use pocketmesh_api::{CheckedBy, Estimate, JobSummary, Promise, Spending};
 use pocketmesh_types::Regime;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::cli::{Need, Run};
 use crate::context::Context;
-use crate::input_files::{InputFiles, Placement};
+use crate::job::input_files::{InputFiles, Placement};
 use crate::outcome::Error;
 use pocketmesh_api::SubmitJob;
 use pocketmesh_node::trust;

@@ -1,16 +1,16 @@
 //! Turns the arguments of `run` into a job. Everything that needs no daemon is checked here.
 
 use super::native;
-use crate::activity::{Activity, Preparing};
 use crate::cli::{Layout, Run, Task, TrustedWorkers};
-use crate::input_files::InputFiles;
-use crate::inputs::{InputArgs, Inputs};
-use crate::origins;
+use crate::format::terminal::one_line;
+use crate::job::input_files::InputFiles;
+use crate::job::inputs::{InputArgs, Inputs};
+use crate::job::origins;
+use crate::job::program::Program;
+use crate::job::script::Script;
+use crate::job::sources::{self, Source, checks};
 use crate::outcome::Error;
-use crate::program::Program;
-use crate::script::Script;
-use crate::sources::{self, Source, checks};
-use crate::terminal::one_line;
+use crate::ui::activity::{Activity, Preparing};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, LIST_COMPILING};
 use pocketmesh_api::{
     self as api, Attached, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce, RunJob,

@@ -2,9 +2,9 @@
 //! elsewhere, and nothing with `--quiet`.
 
 use crate::context::Context;
-use crate::progress_log::ProgressLog;
-use crate::quantity;
-use crate::terminal::one_line;
+use crate::format::quantity;
+use crate::format::terminal::one_line;
+use crate::ui::progress_log::ProgressLog;
 use indicatif::{ProgressBar, ProgressStyle};
 use pocketmesh_api::{
     JobState, JobSummary,
@@ -191,7 +191,10 @@ pub fn transfer_line(transfer: &JobTransfer) -> String {
         JobData::Inputs => "sending inputs",
         JobData::Outputs => "fetching outputs",
     };
-    format!("{what}: {}", crate::progress::line(&transfer.progress))
+    format!(
+        "{what}: {}",
+        crate::format::progress::line(&transfer.progress)
+    )
 }
 
 /// The job's transfer, unless it merely keeps up with the tasks.

@@ -2,7 +2,7 @@
 
 use super::ending;
 use super::forecast::{Forecast, opening};
-use crate::spending::REDEEMABLE;
+use crate::format::spending::REDEEMABLE;
 use pocketmesh_api::{CheckedBy, Estimate, JobState, JobSummary, Promise, Spending};
 use pocketmesh_types::{Auditors, Credits, JobId, PerGib, Price, Regime, UnixTime};
 use std::path::Path;

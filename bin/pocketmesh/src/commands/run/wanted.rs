@@ -1,8 +1,8 @@
 //! Which results of a job a person wants, where, and in which form.
 
 use crate::cli::Layout;
+use crate::job::result_folder::ResultFolder;
 use crate::outcome::Error;
-use crate::result_folder::ResultFolder;
 use pocketmesh_api::ResultScope;
 use std::path::Path;
 

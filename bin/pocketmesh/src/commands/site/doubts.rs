@@ -3,10 +3,10 @@
 use super::folder::{Folder, INDEX, LISTING_START, Source};
 use crate::{
     context::Context,
+    format::terminal::one_line,
     outcome::Error,
     output,
-    question::{confirm, terminal},
-    terminal::one_line,
+    ui::question::{confirm, terminal},
 };
 use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
 use pocketmesh_node::{site_hashed, site_rules};

@@ -1,6 +1,6 @@
 //! Which files of a folder become public, and the pages for a folder that has none.
 
-use crate::{outcome::Error, terminal::one_line};
+use crate::{format::terminal::one_line, outcome::Error};
 use glob::Pattern;
 use pocketmesh_node::{
     Home,

@@ -2,11 +2,10 @@
 
 use super::{finds, has, is_served, show};
 use crate::{
-    activity::Activity,
     context::Context,
+    format::{progress, terminal::one_line},
     outcome::{Error, Outcome},
-    progress,
-    terminal::one_line,
+    ui::activity::Activity,
 };
 use pocketmesh_api::{
     reason,

@@ -6,15 +6,14 @@ use super::{
     follow::{self, is_settled},
 };
 use crate::{
-    activity::Activity,
     cli::site::Publish,
     context::Context,
+    format::{quantity, terminal::one_line},
+    job::sources,
     outcome::{Error, Exit, Outcome},
-    output, quantity,
-    question::confirm,
-    sources,
-    terminal::one_line,
-    transfer, twelve_words, which_peer,
+    output,
+    peers::which_peer,
+    ui::{activity::Activity, question::confirm, transfer, twelve_words},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;

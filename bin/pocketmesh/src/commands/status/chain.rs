@@ -1,6 +1,6 @@
 //! The lines of `status` about the chain.
 
-use crate::terminal::one_line;
+use crate::format::terminal::one_line;
 use pocketmesh_api::chain::ChainStatus;
 use pocketmesh_types::text::count;
 

@@ -1,7 +1,7 @@
 //! The services in `status` and `doctor`. The daemon says what is wrong with them.
 
 use crate::commands::{edge, keep, storage};
-use crate::{context::Context, outcome::Error, quantity::count};
+use crate::{context::Context, format::quantity::count, outcome::Error};
 use pocketmesh_api::{
     Status,
     backup::LIST_BACKUPS,

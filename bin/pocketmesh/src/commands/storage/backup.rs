@@ -2,11 +2,11 @@
 
 use super::{put, schedule};
 use crate::{
-    activity::Activity,
     cli::storage::Backup,
     context::Context,
     outcome::{Error, Exit, Outcome},
     output,
+    ui::activity::Activity,
 };
 use pocketmesh_backup::{Ending, put::Mode};
 use std::{

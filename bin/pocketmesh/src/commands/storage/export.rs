@@ -2,11 +2,11 @@
 
 use super::sync;
 use crate::{
-    activity::Activity,
     context::Context,
+    format::progress,
     outcome::{Error, Exit, Outcome},
-    output, progress,
-    report::report,
+    output,
+    ui::{activity::Activity, report::report},
 };
 use futures::TryStreamExt;
 use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};

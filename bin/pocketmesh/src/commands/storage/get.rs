@@ -6,11 +6,12 @@ use super::{
     sync, tally,
 };
 use crate::{
-    activity::Activity,
     cli::storage::{Get, Retrieval},
     context::Context,
+    format::progress,
     outcome::{Error, Exit, Outcome},
-    output, progress,
+    output,
+    ui::activity::Activity,
 };
 use pocketmesh_api::{storage::StorageTransfers, transfer::Wait};
 use pocketmesh_backup::{Report, download::Downloads, get::Fetcher, listing::Found, paths};

@@ -5,9 +5,9 @@ use super::{get, put};
 use crate::{
     cli::storage::{Put, Retrieval},
     context::Context,
+    job::staged::{SCHEME, STAGE},
     outcome::{Error, Outcome},
-    staged::{SCHEME, STAGE},
-    wait,
+    system::wait,
 };
 use pocketmesh_backup::{
     listing::{self, View},

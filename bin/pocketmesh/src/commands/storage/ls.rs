@@ -8,10 +8,9 @@ use super::{
 use crate::{
     cli::storage::Ls,
     context::Context,
-    local_time,
+    format::{local_time, quantity, table::Table},
     outcome::{Exit, Outcome},
-    output, quantity,
-    table::Table,
+    output,
 };
 use pocketmesh_api::storage::StoredFile;
 use pocketmesh_backup::{listing, paths::Kind};

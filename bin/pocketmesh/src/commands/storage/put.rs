@@ -2,14 +2,12 @@
 
 use super::{shown, status, sync, tally};
 use crate::{
-    activity::Activity,
     cli::storage::Put,
     context::Context,
+    format::{progress, quantity::count, terminal::one_line},
     outcome::{Error, Outcome},
-    output, progress,
-    quantity::count,
-    question,
-    terminal::one_line,
+    output,
+    ui::{activity::Activity, question},
 };
 use pocketmesh_api::storage::{SURVEY_STORAGE, StorageTransfers};
 use pocketmesh_backup::{

@@ -1,6 +1,6 @@
 //! `storage retention`: how long replaced and removed files stay readable.
 
-use crate::{context::Context, outcome::Outcome, report::report};
+use crate::{context::Context, outcome::Outcome, ui::report::report};
 use pocketmesh_api::storage::{GET_RETENTION, SET_RETENTION, StorageRetention};
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use crate::{
     context::Context,
     outcome::{Exit, Outcome},
     output,
-    report::report,
+    ui::report::report,
 };
 use pocketmesh_api::storage::{CLOSE_S3, OPEN_S3, OpenS3, S3Settings};
 use serde_json::json;

@@ -5,12 +5,14 @@ use super::{backup, put};
 use crate::{
     cli::storage::{self as cli, Put, ScheduleArgs, Selection},
     context::Context,
+    format::{
+        quantity::{count, span},
+        terminal::one_line,
+    },
     outcome::{Error, Exit, Outcome},
     output,
-    quantity::{count, span},
-    report::{findings, report},
-    terminal::one_line,
-    wait,
+    system::wait,
+    ui::report::{findings, report},
 };
 use pocketmesh_api::{
     ClientError,

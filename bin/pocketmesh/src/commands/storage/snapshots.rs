@@ -4,14 +4,15 @@ use super::{shown, state, sync, tally};
 use crate::{
     cli::storage::{Patience, SnapshotAction, Snapshots},
     context::Context,
-    local_time,
+    format::{
+        local_time,
+        quantity::{count, grouped},
+        table::Table,
+        terminal::one_line,
+    },
     outcome::{Error, Exit, Outcome},
     output,
-    quantity::{count, grouped},
-    question,
-    report::report,
-    table::Table,
-    terminal::one_line,
+    ui::{question, report::report},
 };
 use pocketmesh_api::{
     snapshot::{

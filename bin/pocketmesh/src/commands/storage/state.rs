@@ -2,7 +2,10 @@
 
 use super::{snapshots, status};
 use crate::{
-    cli::storage::When, context::Context, local_time, outcome::Error, quantity, terminal::one_line,
+    cli::storage::When,
+    context::Context,
+    format::{local_time, quantity, terminal::one_line},
+    outcome::Error,
 };
 use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
 use pocketmesh_backup::{

@@ -1,15 +1,17 @@
 //! `storage status` and `storage check`.
 
 use crate::{
-    activity::Activity,
     context::Context,
+    format::{
+        progress,
+        quantity::{self, day},
+        table::{self, Table},
+        terminal::one_line,
+    },
     outcome::{Error, Exit, Outcome},
-    output, progress,
-    quantity::{self, day},
-    report::findings,
-    table::{self, Table},
-    terminal::one_line,
-    wait,
+    output,
+    system::wait,
+    ui::{activity::Activity, report::findings},
 };
 use pocketmesh_api::storage::{
     CHECK_STORAGE, CheckStorage, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState, Locker,

@@ -1,12 +1,11 @@
 //! Waits for the keepers, and shows how far they are.
 
 use crate::{
-    activity::Activity,
     cli::storage::Patience,
     context::Context,
+    format::{progress, terminal::one_line},
     outcome::{Error, Exit},
-    progress,
-    terminal::one_line,
+    ui::activity::Activity,
 };
 use futures::TryStreamExt;
 use pocketmesh_api::{

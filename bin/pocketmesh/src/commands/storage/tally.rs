@@ -2,9 +2,9 @@
 
 use crate::{
     context::Context,
+    format::{quantity, terminal::one_line},
     outcome::{Exit, Outcome},
-    output, quantity,
-    terminal::one_line,
+    output,
 };
 use pocketmesh_backup::Report;
 use pocketmesh_types::size::Size;
@@ -51,7 +51,7 @@ pub fn conclude(context: &Context, tally: &Report, mut line: String) -> Outcome 
     if tally.problems.len() > PROBLEMS_SHOWN {
         line += ", of which -v names all";
     }
-    crate::report::report(context, json!(tally), line)?;
+    crate::ui::report::report(context, json!(tally), line)?;
     Ok(if tally.problems.is_empty() {
         Exit::Complete
     } else {

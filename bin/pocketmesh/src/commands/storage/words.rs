@@ -2,13 +2,15 @@
 
 use super::status;
 use crate::{
-    activity::Activity,
     context::Context,
+    device::settings,
     outcome::{Error, Exit, Outcome},
     output,
-    question::terminal,
-    settings,
-    twelve_words::{self, Phrase},
+    ui::{
+        activity::Activity,
+        question::terminal,
+        twelve_words::{self, Phrase},
+    },
 };
 use pocketmesh_api::{
     Connect, Finding,

@@ -1,8 +1,11 @@
 //! Loads a study file, and the program, model and test data that it names.
 
 use crate::{
-    context::Context, fresh_folder::parent, input_files::InputFiles, outcome::Error,
-    script::Script, terminal::one_line, wait, whole_file,
+    context::Context,
+    format::terminal::one_line,
+    job::{input_files::InputFiles, script::Script},
+    outcome::Error,
+    system::{fresh_folder::parent, wait, whole_file},
 };
 use pocketmesh_api::model::ModelKind;
 use pocketmesh_node::study::{

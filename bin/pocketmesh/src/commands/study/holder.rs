@@ -2,15 +2,16 @@
 
 use super::missing;
 use crate::{
-    activity::Activity,
     commands::data,
     context::Context,
+    device::private_data::{enforce, epsilon, unwritable, work},
+    format::{
+        quantity::{self, count},
+        terminal::one_line,
+    },
     outcome::Error,
     output,
-    private_data::{enforce, epsilon, unwritable, work},
-    quantity::{self, count},
-    question::confirm,
-    terminal::one_line,
+    ui::{activity::Activity, question::confirm},
 };
 use futures::TryStreamExt;
 use pocketmesh_api::study::{DataSet, FETCH_TERMS, FetchTerms, GET_STUDIES};

@@ -2,15 +2,13 @@
 
 use super::{file, missing, result, with_transfer};
 use crate::{
-    activity::Activity,
     context::Context,
+    device::private_data::{unwritable, work},
+    format::{quantity, terminal::one_line},
     outcome::{Error, Outcome},
     output,
-    private_data::{unwritable, work},
-    quantity,
-    question::confirm,
-    terminal::one_line,
-    wait,
+    system::wait,
+    ui::{activity::Activity, question::confirm},
 };
 use pocketmesh_api::{
     status::GET_STATUS,

@@ -2,13 +2,11 @@
 
 use crate::{
     context::Context,
-    fresh_folder::FreshFolder,
+    device::private_data::epsilon,
+    format::{quantity, table::Table, terminal::one_line},
     outcome::{Error, Exit, Outcome},
     output,
-    private_data::epsilon,
-    quantity,
-    table::Table,
-    terminal::one_line,
+    system::fresh_folder::FreshFolder,
 };
 use pocketmesh_node::study::{learner::Learner, report::UNBOUNDED, results, terms::Terms};
 use pocketmesh_types::study::{Figure, StudyReport, StudyRound};

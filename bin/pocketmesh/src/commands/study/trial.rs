@@ -4,10 +4,9 @@ use super::{file, holder::misfits, result};
 use crate::{
     cli::study::TryStudy,
     context::Context,
+    device::private_data::work,
+    format::{quantity, terminal::one_line},
     outcome::{Error, Outcome},
-    private_data::work,
-    quantity,
-    terminal::one_line,
 };
 use pocketmesh_node::{
     local::PrivateSandbox,

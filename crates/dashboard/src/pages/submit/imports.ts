@@ -1,5 +1,5 @@
-// Finds the imports in Python's source, by the rules of bin/pocketmesh/src/script/imports.rs. It
-// knows comments, strings and brackets, but no grammar, and leaves syntax errors to Python.
+// Finds the imports in Python's source, by the rules of bin/pocketmesh/src/job/script/imports.rs.
+// It knows comments, strings and brackets, but no grammar, and leaves syntax errors to Python.
 
 /** An absolute import. Relative ones need a package, and the page takes no folders. */
 export interface Import {

@@ -1,5 +1,6 @@
 // Python scripts as programs: a built-in runtime, and files under `/in`. It decides as
-// bin/pocketmesh/src/script.rs does, but sees only the dropped files instead of the script's folder.
+// bin/pocketmesh/src/job/script.rs does, but sees only the dropped files instead of the
+// script's folder.
 
 import { answer, api } from "../../api";
 import type { BuiltinProgram } from "../../schema";

@@ -1,14 +1,14 @@
 //! What a job that runs again has in place of the old one's program, script and files.
 
-use crate::activity::Activity;
 use crate::cli::Rerun;
 use crate::commands::run::follow::snapshot;
-use crate::input_files::{InputFile, InputFiles};
-use crate::inputs::{InputArgs, Inputs};
-use crate::origins;
+use crate::job::input_files::{InputFile, InputFiles};
+use crate::job::inputs::{InputArgs, Inputs};
+use crate::job::origins;
+use crate::job::program::Program;
+use crate::job::script::Script;
 use crate::outcome::Error;
-use crate::program::Program;
-use crate::script::Script;
+use crate::ui::activity::Activity;
 use pocketmesh_api::task::{DESCRIBE_TASK, LIST_ORIGINS};
 use pocketmesh_api::{Builtin, Client, Origin, RerunJob, builtin::Runtime};
 use pocketmesh_types::placeholder;

@@ -1,0 +1,233 @@
+//! Writes the folder of a job's result: the standard output, what each task left behind, the report
+//! and the receipts.
+
+mod arranged;
+mod stdout;
+
+use crate::cli::Layout;
+use crate::job::layout::Outputs;
+use crate::outcome::Error;
+use crate::system::fresh_folder::{FreshFolder, NewFile};
+use arranged::Names;
+use futures::{Stream, StreamExt, stream};
+use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES};
+use pocketmesh_api::{
+    Attached, Chunk, Chunks, Client, ClientError, Report, ResultScope, RunResult, TaskFiles,
+    TaskStream,
+};
+use pocketmesh_api::{blob::GET_BLOB, task::GET_TASK_STREAM};
+use pocketmesh_io::{Spawned, spawn};
+use std::io;
+use std::path::Path;
+use stdout::Stdout;
+
+/// The standard output of all tasks, joined in task order.
+const STDOUT: &str = "stdout";
+/// How the result was computed and verified.
+const REPORT: &str = "report.json";
+/// Proof of what was paid for it.
+const RECEIPTS: &str = "receipts.cbor";
+/// What single tasks left behind, each in a folder named after its `{index}`: the files from
+/// `/out`, and the outputs that the joined one does not show.
+const TASKS: &str = "tasks";
+
+/// A result folder that is being written. Dropping it removes everything.
+#[derive(Debug)]
+pub struct ResultFolder {
+    fresh: FreshFolder,
+    /// Receives the standard output while the job runs.
+    live: Option<Spawned<Stdout>>,
+}
+
+impl ResultFolder {
+    /// Begins a folder at `dir`, which must be empty or new.
+    pub fn begin(dir: &Path) -> Result<Self, Error> {
+        Ok(Self {
+            fresh: FreshFolder::begin(dir)?,
+            live: None,
+        })
+    }
+
+    /// Where the folder will be.
+    pub fn dir(&self) -> &Path {
+        self.fresh.dir()
+    }
+
+    /// Writes the standard output of a running job in the background. [`write`](Self::write) then
+    /// waits for the job's end, so call this only if the final result is wanted.
+    pub fn follow(&mut self, client: Client, id: String) -> Result<(), Error> {
+        let stdout = Stdout::new(self.fresh.create("", STDOUT)?);
+        self.live = Some(spawn(stdout.follow(client, id)));
+        Ok(())
+    }
+
+    /// Writes the standard output and the files of a job that is set aside, which has no report.
+    pub async fn write_unreported(self, client: &Client, id: &str) -> Result<(), Error> {
+        let Self { fresh, .. } = self;
+        let output = client.call(GET_STDOUT, (id, ResultScope::Final)).await?;
+        save(output, fresh.create("", STDOUT)?, &fresh).await?;
+        write_files(client, id, ResultScope::Final, &Names::default(), &fresh).await?;
+        fresh.finish()?;
+        Ok(())
+    }
+
+    /// Fetches what is missing of a job's result, and puts the folder into its place. `sent` is
+    /// what the daemon has sent with the job's end.
+    pub async fn write(
+        self,
+        client: &Client,
+        id: &str,
+        which: ResultScope,
+        layout: Layout,
+        sent: Option<RunResult>,
+    ) -> Result<Report, Error> {
+        let Self { fresh, live } = self;
+        let (report, output, receipts) = sent
+            .map(|sent| (Some(sent.report), sent.stdout, sent.receipts))
+            .unwrap_or_default();
+        // Requested first: the daemon answers when the last payments are made, so the report then
+        // includes them.
+        let receipts = unless_sent(receipts, client.call(GET_RECEIPTS, id)).await?;
+        let report = async {
+            match report {
+                Some(report) => Ok(report),
+                None => Ok(client.call(GET_REPORT, (id, which)).await?),
+            }
+        };
+        let receipts = save(receipts, fresh.create("", RECEIPTS)?, &fresh);
+        let (mut report, _) = tokio::try_join!(report, receipts)?;
+        let (written, names, stdout) = if layout.is_plain() {
+            let mut stdout = match live {
+                Some(live) => live.await.map_err(Error::failed)?,
+                None => Stdout::new(fresh.create("", STDOUT)?),
+            };
+            let output = unless_sent(output, client.call(GET_STDOUT, (id, which)));
+            let written = stdout.complete(report.stdout, output).await?;
+            (written, Names::default(), Some(stdout.into_file()))
+        } else {
+            let outputs = Outputs::open(client, id, which).await?;
+            let (written, names) = arranged::write(outputs, layout, &fresh).await?;
+            report.outputs_apart = false;
+            (written, names, None)
+        };
+        if which != ResultScope::SoFar && written != report.stdout {
+            return Err(Error::failed(
+                "the standard output does not have the hash in the report",
+            ));
+        }
+        if report.files > 0 || which == ResultScope::SoFar {
+            write_files(client, id, which, &names, &fresh).await?;
+        }
+        // The report says where to cut, unless a running job has got further results since.
+        let joined = stdout.as_ref().filter(|_| written == report.stdout);
+        write_outputs(client, id, &report, joined, &names, &fresh).await?;
+        if which == ResultScope::SoFar {
+            // More tasks may have become final since the report was requested.
+            report.stdout = written;
+        }
+        if let Some(stdout) = stdout {
+            fresh.close(stdout)?;
+        }
+        let text = serde_json::to_string_pretty(&report)
+            .map_err(|error| Error::failed(format!("{REPORT}: {error}")))?;
+        let mut file = fresh.create("", REPORT)?;
+        file.write((text + "\n").as_bytes())?;
+        fresh.close(file)?;
+        fresh.finish()?;
+        Ok(report)
+    }
+}
+
+/// The bytes that were sent, or else those of a download.
+async fn unless_sent(
+    sent: Option<Attached>,
+    download: impl Future<Output = Result<Chunks, ClientError>>,
+) -> Result<Chunks, ClientError> {
+    match sent {
+        Some(Attached(bytes)) => Ok(stream::iter([Ok(bytes.into())]).boxed()),
+        None => download.await,
+    }
+}
+
+/// Writes the files that the tasks left under `/out`.
+async fn write_files(
+    client: &Client,
+    id: &str,
+    which: ResultScope,
+    names: &Names,
+    fresh: &FreshFolder,
+) -> Result<(), Error> {
+    let mut lists = client.call(LIST_FILES, (id, which)).await?;
+    while let Some(TaskFiles { index, files }) = lists.next().await.transpose()? {
+        let folder = names.folder(index);
+        for file in files {
+            let new = fresh.create(&folder, &file.path)?;
+            let len = save(client.call(GET_BLOB, file.blob).await?, new, fresh).await?;
+            if len != file.len {
+                return Err(Error::failed(format!(
+                    "the file {:?} of the result has {len} bytes instead of {}",
+                    file.path, file.len
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Writes what failed tasks said, and each task's standard output if the joined one does not show
+/// which part of it is whose.
+async fn write_outputs(
+    client: &Client,
+    id: &str,
+    report: &Report,
+    joined: Option<&NewFile>,
+    names: &Names,
+    fresh: &FreshFolder,
+) -> Result<(), Error> {
+    let write = async |index: u64, stream: TaskStream, known: Option<&[u8]>| {
+        let mut file = fresh.create_beside_others(&names.folder(index), stream.name())?;
+        match known {
+            Some(bytes) => file.write(bytes)?,
+            None => {
+                let bytes = client.call(GET_TASK_STREAM, ((id, index), stream)).await?;
+                copy(bytes, &mut file).await?
+            }
+        }
+        fresh.close(file)
+    };
+    for task in report.failed.iter().filter(|task| !task.stderr.is_empty()) {
+        write(task.index, TaskStream::Stderr, task.whole_stderr()).await?;
+    }
+    if !report.outputs_apart {
+        return Ok(());
+    }
+    let mut offset = 0;
+    for task in report.results.iter().filter(|task| task.stdout > 0) {
+        let cut = joined.map(|joined| joined.read(offset, task.stdout));
+        write(task.index, TaskStream::Stdout, cut.transpose()?.as_deref()).await?;
+        offset += task.stdout;
+    }
+    Ok(())
+}
+
+/// Fills a file and closes it. Returns its length.
+async fn save(chunks: Chunks, mut file: NewFile, fresh: &FreshFolder) -> Result<u64, Error> {
+    copy(chunks, &mut file).await?;
+    let len = file.len();
+    fresh.close(file)?;
+    Ok(len)
+}
+
+async fn copy(
+    mut chunks: impl Stream<Item = io::Result<Chunk>> + Unpin,
+    file: &mut NewFile,
+) -> Result<(), Error> {
+    while let Some(chunk) = chunks.next().await {
+        file.write(&chunk.map_err(ended_early)?)?;
+    }
+    Ok(())
+}
+
+fn ended_early(error: impl std::fmt::Display) -> Error {
+    Error::failed(format!("the result ended early: {error}"))
+}

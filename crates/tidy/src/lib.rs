@@ -8,8 +8,8 @@
 
 pub mod arrows;
 pub mod bans;
+pub mod binary;
 pub mod budgets;
-pub mod commands;
 pub mod errors;
 pub mod features;
 pub mod finding;

@@ -1,9 +1,9 @@
 //! Applies all rules to this repository.
 
 use pocketmesh_tidy::{
-    Finding, Workspace,
+    Finding, Outline, Workspace,
     arrows::{self, Dependency, Use},
-    bans, budgets, commands, errors, features,
+    bans, binary, budgets, errors, features,
     finding::report,
     floors, layers, layout, machines, manifests, openings, programs, purity, reasons, services,
     wording,
@@ -68,8 +68,24 @@ fn modules_of_node_point_one_way() {
 }
 
 #[test]
-fn commands_import_each_other_in_no_circle() {
-    assert_tidy(&commands::check(&WORKSPACE.outlines));
+fn the_binary_has_no_circle_and_no_heap() {
+    assert_tidy(&binary::check(&WORKSPACE.outlines));
+}
+
+/// Shows that the rule sees the real files: an import that closes a circle is found.
+#[test]
+fn a_circle_in_the_real_binary_would_be_found() {
+    for (module, import) in [
+        ("job/sources/planted", "use crate::job::script::Script;"),
+        ("format/planted", "use crate::context::Context;"),
+    ] {
+        let path = format!("bin/pocketmesh/src/{module}.rs");
+        let all = WORKSPACE.outlines.iter();
+        let mut outlines = Vec::from_iter(all.filter(|it| it.path.starts_with("bin/")).cloned());
+        outlines.push(Outline::of(&path, import).expect("valid Rust"));
+        let findings = binary::check(&outlines);
+        assert!(findings.iter().any(|it| it.path == path), "{module}");
+    }
 }
 
 #[test]

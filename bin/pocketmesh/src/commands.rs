@@ -1,7 +1,8 @@
 //! The commands: one file for each group.
 //!
 //! A command may build on another, as `job` does on `run`, but never in a circle. What both need
-//! goes into a module beside `main.rs`, and such a module imports no command. `tidy` checks both.
+//! goes into a shared module. Those are listed in `main.rs`, and import no command.
+//! `tidy` checks both.
 
 mod admission;
 mod api;

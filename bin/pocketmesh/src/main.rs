@@ -1,8 +1,22 @@
-//! The one binary: the daemon, and the command line that talks to it.
+//! The one binary: the command line, the daemon, and the processes in which the daemon runs tasks.
 //!
-//! This crate makes no decisions about the mesh. A command checks its arguments, asks the daemon
-//! through `pocketmesh-api`, and prints the answer. Every failure is one line on standard error and
-//! one of six exit codes.
+//! The daemon's work is in `pocketmesh-node`, and commands ask it through `pocketmesh-api`. But
+//! commands do much themselves. They find and check a job's inputs, write its results, and start
+//! local meshes. They also use `node` to write keys, settings and grants into the data folder.
+//! Every failure is one line on standard error and one of six exit codes.
+//!
+//! A module imports only from the rows below its own. `tidy` refuses a circle.
+//!
+//! | module | contents |
+//! | --- | --- |
+//! | `commands` | what each command does |
+//! | `job`, `peers`, `device` | what commands share about jobs, other peers and this device |
+//! | `ui` | progress, questions and reports |
+//! | `context` | the global flags, resolved: the data folder and its daemon |
+//! | `cli` | the arguments, their help, and errors in them |
+//! | `output`, `system` | standard output and error; files, signals and the start at boot |
+//! | `outcome` | exit codes, and the error that ends a command |
+//! | `format` | values as people read and type them |
 
 // Everything is printed through `output`, which escapes it.
 #![warn(clippy::print_stdout, clippy::print_stderr)]

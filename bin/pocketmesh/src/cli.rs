@@ -46,6 +46,7 @@ use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
 pub use run::{Layout, Privacy, Run, Submitting, Task};
+use std::ffi::OsString;
 use std::path::PathBuf;
 pub use support::Support;
 pub use testnet::{Cheats, Demo, Testnet};
@@ -79,8 +80,23 @@ impl Cli {
             .or_else(|_| Self::with_all_commands())
     }
 
+    /// Parses the arguments of this process again, if the command has not found `name` and that
+    /// word is a verb too.
+    pub fn with_verb(name: &str) -> Option<Result<Self, clap::Error>> {
+        let verb = aliases::verb(&Self::command(), std::env::args_os())?;
+        (verb.word == name).then(|| Self::of_args(verb.meant))
+    }
+
     fn with_all_commands() -> Result<Self, clap::Error> {
-        let args = Vec::from_iter(std::env::args_os());
+        Self::of_args(std::env::args_os().collect()).or_else(|error| {
+            match aliases::verb(&Self::command(), std::env::args_os()) {
+                Some(verb) => Self::of_args(verb.meant),
+                None => Err(error),
+            }
+        })
+    }
+
+    fn of_args(args: Vec<OsString>) -> Result<Self, clap::Error> {
         let mut root = help::overview(Self::command(), &args);
         let mut matches = match root.try_get_matches_from_mut(&args) {
             Err(error) if error.kind() == ErrorKind::InvalidSubcommand => {

@@ -80,7 +80,16 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return outcome::Error::failed(format!("cannot start: {error}")).report(),
     };
-    let ended = runtime.block_on(commands::dispatch(cli));
+    let mut ended = runtime.block_on(commands::dispatch(cli));
+    // In `trust ls`, only the command can tell that no member is called `ls`.
+    if let Err(error) = &ended
+        && let Some(parsed) = error.unknown_name.as_deref().and_then(Cli::with_verb)
+    {
+        match parsed {
+            Ok(cli) => ended = runtime.block_on(commands::dispatch(cli)),
+            Err(error) => return usage::show(&error),
+        }
+    }
     // A thread may still be blocked on standard input. It must not keep the process alive.
     runtime.shutdown_background();
     match ended {

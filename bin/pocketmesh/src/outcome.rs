@@ -50,6 +50,8 @@ pub struct Error {
     message: Option<String>,
     /// Whether it is the answer of the daemon to a request.
     pub is_of_daemon: bool,
+    /// The argument that the command could not find as a name. It may be a verb instead.
+    pub unknown_name: Option<String>,
 }
 
 impl Error {
@@ -59,6 +61,7 @@ impl Error {
             exit: Exit::Failed,
             message: Some(message.to_string()),
             is_of_daemon: false,
+            unknown_name: None,
         }
     }
 
@@ -68,6 +71,7 @@ impl Error {
             exit: Exit::Usage,
             message: Some(message.to_string()),
             is_of_daemon: false,
+            unknown_name: None,
         }
     }
 
@@ -77,6 +81,7 @@ impl Error {
             exit: Exit::Interrupted,
             message: Some(message.to_string()),
             is_of_daemon: false,
+            unknown_name: None,
         }
     }
 
@@ -118,6 +123,14 @@ impl Error {
         }
     }
 
+    /// Records that the command has not found `name`. It must not have changed anything yet.
+    pub fn with_unknown_name(self, name: &str) -> Self {
+        Self {
+            unknown_name: Some(name.into()),
+            ..self
+        }
+    }
+
     /// Lets the advice to run `command` begin with `program`, which names the data folder. The
     /// daemon and the libraries do not know how the person has called us.
     pub fn aim_advice(self, program: &str, command: &str) -> Self {
@@ -136,6 +149,7 @@ impl Error {
                 exit: Exit::Complete,
                 message: None,
                 is_of_daemon: false,
+                unknown_name: None,
             },
             _ => Self::failed(format!("cannot write to standard output: {error}")),
         }
@@ -176,6 +190,7 @@ impl From<ClientError> for Error {
             exit,
             message: Some(error.to_string()),
             is_of_daemon: matches!(error, ClientError::Failed(_)),
+            unknown_name: None,
         }
     }
 }

@@ -1,23 +1,49 @@
 //! Other names for commands, so that one verb works in every group.
 //!
-//! An alias replaces only a word that the parser has refused. So it cannot change the meaning of a
-//! valid command line, and the help lists each command once.
+//! An alias replaces only a word that the parser has refused, or that the command has not found as
+//! a name. So it cannot change the meaning of a command line that works, and the help lists each
+//! command once.
 
-use clap::Command;
+use super::Global;
+use clap::{Args, Command};
 use std::ffi::OsString;
 
 const LIST: &[&str] = &["list", "ls", "members"];
 const SHOW: &[&str] = &["show", "status", "describe", "inspect", "info", "stat"];
+const REMOVE: &[&str] = &["rm", "remove", "delete", "drop"];
+const REVOKE: &[&str] = &["revoke", "deny"];
 
 /// Verbs for the same act. A group that has one verb of a row accepts all of that row.
 const VERBS: &[&[&str]] = &[
     LIST,
     SHOW,
-    &["rm", "remove", "delete", "drop"],
+    REMOVE,
     &["create", "init", "new"],
     &["restore", "recover"],
     &["log", "logs"],
-    &["revoke", "deny"],
+    REVOKE,
+];
+
+/// Commands that have no verb for their view, because they show it when they get no arguments.
+const VIEWS: &[&str] = &[
+    "grants",
+    "lend",
+    "model share",
+    "storage retention",
+    "storage schedule",
+    "storage snapshots",
+    "support",
+    "trust",
+];
+
+/// The verbs that remove an entry from one of these views, and the command line that they mean.
+const REMOVALS: &[(&str, &[&[&str]], &str)] = &[
+    ("lend", &[REMOVE, REVOKE], "lend --remove"),
+    ("model share", &[REMOVE, REVOKE], "model unshare"),
+    ("storage schedule", &[REMOVE], "storage unschedule"),
+    ("storage snapshots", &[REMOVE], "storage snapshots forget"),
+    ("support", &[REMOVE, REVOKE], "support --share 0"),
+    ("trust", &[REMOVE, REVOKE], "trust --remove"),
 ];
 
 /// Aliases that hold in one place only, each with the command line that it stands for.
@@ -114,11 +140,85 @@ fn meaning(group: &Command, path: &str, word: &str) -> Option<String> {
     Some(format!("{path}{}", command.get_name()))
 }
 
+/// A verb in the place where a command takes a name, as in `trust ls`.
+pub struct Verb {
+    pub word: String,
+    /// The whole command line, if the word is no name.
+    pub meant: Vec<OsString>,
+}
+
+/// Finds such a verb in a command line, which begins with the program's name.
+pub fn verb(root: &Command, args: impl IntoIterator<Item = OsString>) -> Option<Verb> {
+    let (mut meant, words) = split_global_flags(resolve(root, args));
+    let (command, rest) = VIEWS.iter().find_map(|&command| {
+        let names = Vec::from_iter(command.split(' ').map(OsString::from));
+        Some((command, words.strip_prefix(names.as_slice())?))
+    })?;
+    let (word, rest) = rest.split_first()?;
+    let word = word.to_str()?;
+    // With further arguments the command would act: `trust ls ben` must not trust ben.
+    let line = if rest.is_empty() && (LIST.contains(&word) || SHOW.contains(&word)) {
+        command
+    } else {
+        removal(command, word)?
+    };
+    meant.extend(line.split(' ').map(OsString::from));
+    meant.extend_from_slice(rest);
+    Some(Verb {
+        word: word.into(),
+        meant,
+    })
+}
+
+fn removal(command: &str, word: &str) -> Option<&'static str> {
+    let (_, verbs, line) = REMOVALS.iter().find(|(name, ..)| *name == command)?;
+    verbs.concat().contains(&word).then_some(*line)
+}
+
+/// The program's name with the flags that every command accepts, and all other words.
+fn split_global_flags(args: Vec<OsString>) -> (Vec<OsString>, Vec<OsString>) {
+    let mut global = Global::augment_args(Command::new("pocketmesh")).no_binary_name(true);
+    let mut args = args.into_iter();
+    let mut flags = Vec::from_iter(args.next());
+    let mut words = Vec::new();
+    while let Some(arg) = args.next() {
+        if arg == "--" {
+            words.push(arg);
+            words.extend(args.by_ref());
+        } else if arg == "--data-dir" {
+            flags.push(arg);
+            flags.extend(args.next());
+        } else if global.try_get_matches_from_mut([&arg]).is_ok() {
+            flags.push(arg);
+        } else {
+            words.push(arg);
+        }
+    }
+    (flags, words)
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
     use crate::cli::Cli;
-    use clap::{CommandFactory, error::ErrorKind};
+    use clap::{Arg, CommandFactory, error::ErrorKind};
+    use std::{any::TypeId, path::PathBuf};
+
+    /// Commands that can do without their argument, but then act instead of showing a view.
+    const ACTS: &[&str] = &[
+        "bench compare",
+        "chat",
+        "classify",
+        "embed",
+        "exec",
+        "generate",
+        "invite",
+        "ledger audit",
+        "model add",
+        "model stop",
+        "storage snapshots accept",
+        "storage with",
+    ];
 
     /// All commands below `group`, each with its whole name.
     pub fn walk(group: &Command) -> Vec<(String, &Command)> {
@@ -159,6 +259,64 @@ pub(super) mod tests {
             for verb in row.copied().unwrap_or_default() {
                 assert_eq!(resolved(&root, &format!("{group} {verb}")), path);
             }
+        }
+    }
+
+    /// What the line means if its verb is no name.
+    fn with_verb(root: &Command, line: &str) -> Option<String> {
+        let words = ["pocketmesh"].into_iter().chain(line.split(' '));
+        let words = verb(root, words.map(OsString::from))?.meant;
+        Some(Vec::from_iter(words[1..].iter().map(|it| it.to_string_lossy())).join(" "))
+    }
+
+    /// Whether the parser takes any word after the command for a name, and also accepts none.
+    fn may_take_name(command: &Command) -> bool {
+        let is_text = |arg: &Arg| {
+            let kind = arg.get_value_parser().type_id();
+            kind == TypeId::of::<String>() || kind == TypeId::of::<PathBuf>()
+        };
+        command.get_positionals().any(is_text)
+            && !command.get_positionals().any(Arg::is_required_set)
+    }
+
+    #[test]
+    fn every_command_that_lists_or_takes_a_name_answers_to_the_verbs() {
+        let root = Cli::command();
+        for (path, command) in walk(&root) {
+            let is_verb = VERBS.concat().contains(&command.get_name());
+            if !may_take_name(command) || is_verb || ACTS.contains(&path.as_str()) {
+                continue;
+            }
+            for word in [LIST, SHOW].concat() {
+                let meant = with_verb(&root, &format!("{path} {word}"));
+                assert_eq!(meant.as_ref(), Some(&path), "add it to VIEWS or ACTS");
+                assert_eq!(with_verb(&root, &format!("{path} {word} ben")), None);
+            }
+            for word in REMOVE {
+                let meant = with_verb(&root, &format!("{path} {word} ben"));
+                let meant = meant.unwrap_or_else(|| panic!("add `{path}` to REMOVALS"));
+                let words = ["pocketmesh"].into_iter().chain(meant.split(' '));
+                Cli::of_args(words.map(OsString::from).collect()).expect(&meant);
+            }
+        }
+    }
+
+    #[test]
+    fn a_verb_directly_follows_its_command_and_never_grants() {
+        let root = Cli::command();
+        for (typed, meant) in [
+            ("trust --json ls -vv", Some("--json -vv trust")),
+            ("lend --data-dir rm ls", Some("--data-dir rm lend")),
+            ("lend revoke --all -q", Some("-q lend --remove --all")),
+            ("snapshots ls", Some("storage snapshots")),
+            ("storage snapshots deny 4bba", None),
+            ("trust ls --all", None),
+            ("trust --all ls", None),
+            ("trust ben revoke", None),
+            ("trust -- ls", None),
+            ("lend --label rm ben", None),
+        ] {
+            assert_eq!(with_verb(&root, typed).as_deref(), meant, "{typed}");
         }
     }
 

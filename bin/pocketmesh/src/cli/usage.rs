@@ -42,7 +42,11 @@ fn command(error: &clap::Error) -> String {
     let root = Cli::command();
     let mut command = &root;
     let mut names = vec![root.get_name()];
-    for word in aliases::resolve(&root, std::env::args_os()).iter().skip(1) {
+    let args = match aliases::verb(&root, std::env::args_os()) {
+        Some(verb) => verb.meant,
+        None => aliases::resolve(&root, std::env::args_os()),
+    };
+    for word in args.iter().skip(1) {
         if let Some(inner) = command.find_subcommand(word) {
             names.push(inner.get_name());
             command = inner;

@@ -38,7 +38,11 @@ pub async fn chosen(context: &Context, args: &Grantees) -> Result<Devices, Error
         }
         return Ok(all);
     }
-    let known = known(context).await?;
+    // `trust revoke NAME` has to work without a daemon, as `trust --remove NAME` does.
+    let first = args.names.first().map_or("", String::as_str);
+    let known = known(context)
+        .await
+        .map_err(|error| error.with_unknown_name(first))?;
     let own = own(context).await?;
     let mut chosen = Devices::new();
     for name in &args.names {
@@ -46,12 +50,14 @@ pub async fn chosen(context: &Context, args: &Grantees) -> Result<Devices, Error
         if found.is_empty() && context.is_in_closed_mesh() {
             let advice = in_other_case(&known, name)
                 .unwrap_or_else(|| format!("`{} mesh members` shows them", context.program));
-            return Err(Error::usage(format!(
+            let message = format!(
                 "no member has the name or id `{}`: {advice}",
                 one_line(name)
-            )));
+            );
+            return Err(Error::usage(message).with_unknown_name(name));
         } else if found.is_empty() {
-            let peer = which_peer::among(name, [])?;
+            let peer =
+                which_peer::among(name, []).map_err(|error| error.with_unknown_name(name))?;
             found.insert(peer, peer.short());
         }
         found.retain(|peer, _| !own.contains(peer));

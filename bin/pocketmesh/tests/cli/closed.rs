@@ -104,6 +104,29 @@ fn a_deputy_invites_and_removes_while_the_founder_is_off() {
 }
 
 #[test]
+fn a_verb_after_trust_or_lend_is_a_name_only_if_a_member_has_it() {
+    let (founder, _) = founded();
+    let _member = Member::joined(&founder.ok("invite ls"));
+    founder.wait_for_neighbours(&["ls/pc"]);
+    assert_contains(&founder.ok("trust list"), "only your fleet");
+    founder.run("trust list ls").fails(2, &["id `list`"]);
+    founder.run("lend revoke ls").fails(2, &["`ls` is not on"]);
+    founder.run("trust revoke").fails(2, &["is missing"]);
+
+    founder.ok("trust ls");
+    assert_contains(&founder.ok("trust list"), "ls/pc");
+    founder.ok("trust revoke ls");
+    assert_contains(&founder.ok("trust list"), "only your fleet");
+
+    founder.ok("trust ls");
+    founder.ok("stop");
+    assert_eq!(
+        founder.run("--json trust rm ls").json()["is_trusted"],
+        false
+    );
+}
+
+#[test]
 fn void_invitations_and_outsiders_are_refused_with_their_reasons() {
     let (founder, _) = founded();
     let newcomer = Member::new();

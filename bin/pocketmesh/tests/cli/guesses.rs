@@ -86,6 +86,13 @@ const GUESSES: &[(&str, Option<&str>)] = &[
     ("stop llama3.2", Some("model stop")),
     ("rm llama3.2", Some("model rm")),
     ("model ls", None),
+    ("model share ls", None),
+    ("grants ls", None),
+    ("trust ls", None),
+    ("lend status", None),
+    ("support ls", None),
+    ("storage schedule ls", None),
+    ("storage snapshots ls", None),
     ("job rm", Some("job rm --help")),
 ];
 

@@ -44,7 +44,8 @@ pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
         }
         (None, Some(server)) => (plain, Engine::Server(server.clone())),
         (None, None) => {
-            let model = context.client().model(name, None).await?;
+            let found = context.client().model(name, None).await;
+            let model = found.map_err(|error| Error::from(error).with_unknown_name(name))?;
             let price = args.price.or(earlier.get(&model.name).map(Share::price));
             of_sandbox(context, model, price).await?
         }

@@ -110,9 +110,8 @@ pub fn choose<'a>(all: &'a [Snapshot], name: &str, path: &str) -> Result<&'a Sna
     let top = tops.first().unwrap_or(&path);
     let meant = Vec::from_iter(all.iter().filter(|it| covers(it, top)));
     let Some(oldest) = meant.iter().map(|it| it.time).min() else {
-        return Err(Error::usage(format!(
-            "no snapshot has /{path}: {LISTED_BY}"
-        )));
+        let message = format!("no snapshot has /{path}: {LISTED_BY}");
+        return Err(Error::usage(message).with_unknown_name(name));
     };
     // Within a series, the order of the runs counts, whatever the clock did.
     let series = meant.chunk_by(|one, next| one.has_source_of(next));
@@ -149,6 +148,10 @@ fn list(context: &Context, all: &[Snapshot], name: &str) -> Outcome {
     let program = &context.program;
     if context.json {
         output::json(&meant)?;
+        // Scripts rely on the empty list, so here even `ls` stays a path.
+        if meant.is_empty() && !all.is_empty() {
+            context.note(format!("no snapshot has /{path}: {LISTED_BY}"));
+        }
     } else if all.is_empty() {
         context.note(format!(
             "there are no snapshots: `{program} storage backup FOLDER` makes one, and so does each \

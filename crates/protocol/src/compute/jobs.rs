@@ -87,7 +87,7 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use decisions::Decisions;
-use job::{Job, resuming, spot_checking, steering};
+use job::Job;
 use lease::Relation;
 use pocketmesh_types::{
     BlobId, Bytes, ClaimId, Credits, Hash, JobId, LeaseId, OfferId, Output, PeerId, TaskIndex,
@@ -236,7 +236,7 @@ impl Jobs {
         self.table
             .with(&id, |job| self.decisions.store_finals(context, id, job));
         self.table
-            .change_open(context, |job, _| spot_checking::make_way(job));
+            .change_open(context, |job, _| job.spot_checking().make_way());
         self.reductions.insert(id, reduce);
         self.table.begin(context, id);
         self.after(context);
@@ -280,7 +280,7 @@ impl Jobs {
             }
             Some(_) => {
                 self.table.change(context, id, |job, context| {
-                    let record = steering::steer(job, context, course, budget);
+                    let record = job.steer(context, course, budget);
                     self.decisions.reply_after(record, command);
                 });
                 return self.after(context);
@@ -345,7 +345,8 @@ impl Jobs {
         if let Some(ended) = self.decisions.on_stored(context, &mut self.table, record) {
             let reduced = self.parent_of(&ended).unwrap_or(ended);
             if self.is_reducing(&reduced) {
-                self.table.with(&ended, spot_checking::make_way);
+                self.table
+                    .with(&ended, |job| job.spot_checking().make_way());
             }
             self.reductions.step(context, &self.table, reduced);
         }
@@ -463,10 +464,10 @@ impl Jobs {
             return;
         };
         self.table.change(context, report.job, |job, context| {
-            for task in resuming::on_report(job, context, from, relation, report) {
+            for task in job.on_report(context, from, relation, report) {
                 for (run, _) in self.runs.extract_if(.., |_, of| *of == (report.job, task)) {
                     context.emit(Effect::Cancel(run));
-                    resuming::on_cancelled(job, context.now);
+                    job.on_cancelled(context.now);
                 }
             }
         });
@@ -476,9 +477,8 @@ impl Jobs {
     /// A run has saved a checkpoint. One that is not for a job of ours is ignored.
     pub fn on_checkpoint(&mut self, context: &mut Context, run: RunId, files: Output, bytes: u64) {
         if let Some((id, task)) = self.task_of(&run) {
-            self.table.with(&id, |job| {
-                resuming::on_checkpoint(job, context, task, files, bytes)
-            });
+            self.table
+                .with(&id, |job| job.on_checkpoint(context, task, files, bytes));
         }
     }
 
@@ -590,7 +590,7 @@ impl Jobs {
 
     /// The deadline of a job has passed.
     pub fn on_deadline(&mut self, context: &mut Context, job: JobId) {
-        self.table.change(context, job, steering::expire);
+        self.table.change(context, job, Job::expire);
         self.after(context);
     }
 
@@ -627,8 +627,7 @@ impl Jobs {
     /// The driver has read the list of a job's files.
     pub fn on_large_file(&mut self, context: &mut Context, id: JobId, file: Option<BlobId>) {
         if self.table.find(|job| job.id() == id).is_some() {
-            self.table
-                .with(&id, |job| job.holders().on_large_file(file));
+            self.table.with(&id, |job| job.hiring().on_large_file(file));
             self.on_offer_again(context, id);
         }
     }
@@ -641,7 +640,10 @@ impl Jobs {
         is_member: bool,
         reply: FileReply,
     ) {
-        let take = |job: &mut Job| job.holders().on_reply(context.now, from, is_member, reply);
+        let take = |job: &mut Job| {
+            job.hiring()
+                .on_file_reply(context.now, from, is_member, reply)
+        };
         if let Some(id) = self.table.find(|job| job.id() == reply.job)
             && self.table.with(&id, take) == Some(true)
         {
@@ -742,7 +744,7 @@ impl Jobs {
     fn carry_out(&mut self, context: &mut Context, id: JobId) -> bool {
         let has_changed = self.table.with(&id, |job| {
             let has_released = job.release_idle(context);
-            spot_checking::fill_own_slots(job, context);
+            job.fill_own_slots(context);
             job.seating().read_ahead(context);
             while !context.capacity.is_disk_full()
                 && let Some((run, task)) = job.start_run(context, self.runs.len())

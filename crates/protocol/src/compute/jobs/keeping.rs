@@ -314,7 +314,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
                 job.restore_figures(counts, Some(summary));
             }
         }
-        Record::Steered { course, budget, .. } => job.set_course(course, budget),
+        Record::Steered { course, budget, .. } => job.restore_course(course, budget),
         Record::Expired { why, .. } => job.explain_expiry(why),
         Record::Submitted { .. }
         | Record::Reduced { .. }

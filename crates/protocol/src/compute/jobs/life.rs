@@ -25,6 +25,7 @@ pub struct Life {
     seen_at_end: Option<Windows>,
     is_restored: bool,
     was_paused: bool,
+    waits_until: Instant,
 }
 
 impl Life {
@@ -42,6 +43,7 @@ impl Life {
             seen_at_end: None,
             is_restored: false,
             was_paused: false,
+            waits_until: Instant::default(),
         }
     }
 
@@ -101,6 +103,16 @@ impl Life {
     /// Notes that it was.
     pub fn restore(&mut self) {
         self.is_restored = true;
+    }
+
+    /// Until when tasks wait for the workers that may have kept them through our restart.
+    pub fn waits_until(&self) -> Instant {
+        self.waits_until
+    }
+
+    /// Lets them wait.
+    pub fn wait_until(&mut self, until: Instant) {
+        self.waits_until = until;
     }
 
     /// The time until the deadline, if the job has one.

@@ -1,7 +1,7 @@
 //! How a job begins: it is checked, and written to the journal. specs/protocol/jobs.md §2.
 
 use super::{
-    job::{Job, steering, view::JobView},
+    job::{Job, view::JobView},
     table::Table,
 };
 use crate::{
@@ -90,7 +90,7 @@ impl Submissions {
         });
         let mut job = Job::new(id, job, inputs, options, at);
         if options.paused {
-            steering::steer(&mut job, context, Course::Paused, None);
+            job.steer(context, Course::Paused, None);
         }
         job.finals().adopt(results);
         let submitted = match origin {

@@ -7,7 +7,7 @@ use crate::{
         jobs::{
             audits::{Audits, Crew, Delivery, Draw},
             budget::{self, Budget},
-            job::cross_checking,
+            job::cross_checking::CrossChecking,
             own_runs::OwnRuns,
             parts::Parts,
             roster::Roster,
@@ -141,7 +141,7 @@ impl Auditing<'_> {
         }
         let mut draws = self.audits.draw_next_round(|bound| context.below(bound));
         if self.audits.plan().regime() == Regime::Middle {
-            draws.extend(cross_checking::draw(self, context, supply));
+            draws.extend(self.cross_checking().draw(context, supply));
         } else {
             draws.extend(self.draw_samples(context, supply));
         }
@@ -150,6 +150,17 @@ impl Auditing<'_> {
             self.delay_payment(context, draw);
         }
         draws
+    }
+
+    fn cross_checking(&mut self) -> CrossChecking<'_> {
+        CrossChecking {
+            job: self.job,
+            spec: self.spec,
+            audits: self.audits,
+            budget: self.budget,
+            roster: self.roster,
+            tasks: self.tasks,
+        }
     }
 
     fn draw_samples(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {

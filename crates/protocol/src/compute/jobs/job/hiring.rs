@@ -1,18 +1,24 @@
 //! Finding workers: who is wanted, who may bid, and who gets a lease. specs/protocol/jobs.md §3.
 
-use super::{direct_hiring::unpaid_workers, holder_hiring};
+mod direct;
+mod invitations;
+mod state;
+
+pub use direct::unpaid_workers;
+pub use state::State;
+
 use crate::{
     compute::{
-        Course, Event, LeaseEnded, Timer, TrustOptions,
+        Course, Event, LeaseEnded, Timer,
         jobs::{
             audits::Audits,
             budget,
+            estimate::Bottleneck,
             groups::Census,
             heartbeats::HEARTBEAT,
-            holders::Holders,
             inquiries::Inquiries,
             lease::{GRACE, GrantedLease, Holder, Relation},
-            market::{Demand, Eligibility, LeaseTerms, Market, Winner},
+            market::{Demand, Eligibility, LeaseTerms, Winner},
             own_runs::{Effort, OwnRuns},
             parts::Parts,
             roster::Roster,
@@ -26,10 +32,11 @@ use crate::{
 };
 use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_types::{
-    Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Regime, factors::Requirements,
+use invitations::Invitations;
+use pocketmesh_types::{BlobId, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Regime};
+use pocketmesh_wire::message::{
+    Bid, DeclineReason, EndReason, FileReply, LeaseReport, NoBid, Quote,
 };
-use pocketmesh_wire::message::{Bid, DeclineReason, EndReason, LeaseReport, NoBid, Quote};
 
 /// The part of a job that finds workers, borrowed for one step.
 ///
@@ -41,13 +48,8 @@ pub struct Hiring<'a> {
     pub(super) spec: &'a JobSpec,
     /// `None` if the job has ended.
     pub(super) course: Option<Course>,
+    pub(super) state: &'a mut State,
     pub(super) audits: &'a mut Audits,
-    pub(super) market: &'a mut Market,
-    pub(super) fleet_only: bool,
-    pub(super) trust: TrustOptions,
-    pub(super) holders: &'a mut Holders,
-    pub(super) inquiries: &'a mut Inquiries,
-    pub(super) require: &'a Requirements,
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a mut Roster,
@@ -57,7 +59,7 @@ pub struct Hiring<'a> {
 
 impl Hiring<'_> {
     /// The number of further leases that strangers could use.
-    pub(super) fn wanted(&self, context: &Context) -> usize {
+    fn wanted(&self, context: &Context) -> usize {
         let plan = self.audits.plan();
         let seats = if plan.regime() == Regime::Middle && self.course == Some(Course::Onward) {
             self.wanted_with_checkers(context)
@@ -80,7 +82,7 @@ impl Hiring<'_> {
         unseated.max(checkers) + self.tally.auditors().open().len()
     }
 
-    pub(super) fn seats_left(&self) -> usize {
+    fn seats_left(&self) -> usize {
         match self.course {
             Some(Course::Onward) => self.tally.seats_left(self.tasks.untouched()),
             Some(Course::Paused | Course::Ending(_)) => self.tally.auditors().open().len(),
@@ -90,12 +92,12 @@ impl Hiring<'_> {
 
     /// Whether any other device could work for the job.
     pub fn has_candidates(&self, context: &Context) -> bool {
-        if !(self.fleet_only || self.trust.only) {
+        if !(self.state.fleet_only || self.state.trust.only) {
             return context.mesh.size() > context.denied_neighbours();
         }
-        let unpaid = unpaid_workers(context, self.spec, self.fleet_only);
+        let unpaid = unpaid_workers(context, self.spec, self.state.fleet_only);
         let mut trusted = context.consent.trusted().iter();
-        let pays = !self.fleet_only && !self.spec.is_native();
+        let pays = !self.state.fleet_only && !self.spec.is_native();
         unpaid.iter().any(|holder| holder.slots > 0)
             || (pays && trusted.any(|peer| context.mesh.is_connected(peer)))
     }
@@ -103,7 +105,7 @@ impl Hiring<'_> {
     /// Asks for workers soon, if more would help.
     pub fn hurry(&self, context: &mut Context) {
         if self.wanted(context) > 0 {
-            self.market.hurry(context);
+            self.state.market.hurry(context);
         }
     }
 
@@ -116,7 +118,7 @@ impl Hiring<'_> {
         self.audits
             .plan_mut()
             .share_out(context.reputation.windows());
-        if self.market.is_open() || self.wanted(context) == 0 {
+        if self.state.market.is_open() || self.wanted(context) == 0 {
             return false;
         }
         // specs/protocol/verification.md §1: nobody is paid for what this device and its fleet
@@ -130,14 +132,24 @@ impl Hiring<'_> {
                 tasks: granted.begun(),
                 time: granted.age(now),
             });
-        let may_ask = !(self.fleet_only || self.trust.only)
-            && self.inquiries.awaited_until(now).is_none()
-            && !self.holders.are_awaited(now);
+        let may_ask = !(self.state.fleet_only || self.state.trust.only)
+            && self.state.inquiries.awaited_until(now).is_none()
+            && !self.state.holders.are_awaited(now);
         if !may_ask || self.own_runs.suffice(now, self.tasks.left(), efforts) {
-            self.market.wait(context);
+            self.state.market.wait(context);
             return false;
         }
         true
+    }
+
+    /// Notes why strangers would not end the job sooner, if there is a reason.
+    pub fn set_bottleneck(&mut self, bottleneck: Option<Bottleneck>) {
+        self.state.bottleneck = bottleneck;
+    }
+
+    /// Asks for no strangers now, and considers it again later.
+    pub fn wait(&self, context: &mut Context) {
+        self.state.market.wait(context);
     }
 
     /// Publishes an offer, if there are peers that can hear it. Returns whether it has granted
@@ -147,7 +159,7 @@ impl Hiring<'_> {
         if self.rehire(context, awards, seats) {
             return true;
         }
-        if holder_hiring::delays_offer(self, context, seats) {
+        if self.delays_offer(context, seats) {
             return false;
         }
         let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
@@ -155,18 +167,52 @@ impl Hiring<'_> {
         let round_trips: Vec<_> = bidders.map(|peer| context.mesh.round_trip(peer)).collect();
         let free = round_trips.len() + context.mesh.strangers();
         self.plan_next(context);
-        if free > 0 && self.market.has_turn(context, turns) {
+        if free > 0 && self.state.market.has_turn(context, turns) {
             let demand = Demand {
                 free,
                 ..self.demand(seats, &round_trips)
             };
-            self.market.offer(context, self.spec, &demand);
+            self.state.market.offer(context, self.spec, &demand);
         }
         false
     }
 
+    /// Seeks holders among all neighbours, and asks for their prices if the job needs no draw.
+    /// Returns whether its first offer waits for answers.
+    fn delays_offer(&mut self, context: &mut Context, seats: usize) -> bool {
+        if !self.state.holders.may_exist() || !self.state.market.history().is_empty() {
+            return false;
+        }
+        let may_invite = self.audits.plan().needs_no_draw() && !self.state.holders.were_invited();
+        let candidates = self.eligible(context);
+        // The winners of an auction have use for every source.
+        let enough = if may_invite { seats } else { usize::MAX };
+        self.state
+            .holders
+            .seek(context, self.spec, &candidates, enough);
+        if self
+            .state
+            .holders
+            .wait(context, Timer::OfferAgain(self.job))
+        {
+            return true;
+        }
+        let demand = self.demand(1, &[]);
+        may_invite && self.invitations().invite(context, candidates, &demand)
+    }
+
+    fn invitations(&mut self) -> Invitations<'_> {
+        Invitations {
+            job: self.job,
+            spec: self.spec,
+            holders: &mut self.state.holders,
+            inquiries: &mut self.state.inquiries,
+            market: &mut self.state.market,
+        }
+    }
+
     /// What the job asks of neighbours with these round trips.
-    pub(super) fn demand(&self, seats: usize, round_trips: &[Duration]) -> Demand {
+    fn demand(&self, seats: usize, round_trips: &[Duration]) -> Demand {
         Demand {
             seats,
             free: round_trips.len(),
@@ -184,9 +230,10 @@ impl Hiring<'_> {
         if self.own_runs.takes_part() || self.audits.plan().regime() == Regime::Middle {
             return false;
         }
-        let Some(mut award) = self
-            .market
-            .take_standing(context.now, awards, self.spec, seats)
+        let Some(mut award) =
+            self.state
+                .market
+                .take_standing(context.now, awards, self.spec, seats)
         else {
             return false;
         };
@@ -213,7 +260,7 @@ impl Hiring<'_> {
             }
         }
         // If the job turns out to be long, peers that have come since the auction may help.
-        self.market.hurry(context);
+        self.state.market.hurry(context);
         true
     }
 
@@ -271,33 +318,51 @@ impl Hiring<'_> {
         });
         // Only workers that have all stayed to the end serve the next job.
         if why != LeaseEnded::Ended(EndReason::JobDone) || has_only_begun {
-            self.market.on_lease_failed(context);
+            self.state.market.on_lease_failed(context);
         } else if self.roster.is_empty() {
-            self.market.pass_on();
+            self.state.market.pass_on();
         }
         true
     }
 
     /// A worker has answered an inquiry. Returns whether no other answer is awaited.
     pub fn on_answer(&mut self, now: Instant, worker: PeerId, quote: Option<Quote>) -> bool {
-        self.inquiries.on_answer(worker, quote);
-        self.inquiries.awaited_until(now).is_none()
+        self.state.inquiries.on_answer(worker, quote);
+        self.state.inquiries.awaited_until(now).is_none()
+    }
+
+    /// The driver has read the list of the job's files.
+    pub fn on_large_file(&mut self, file: Option<BlobId>) {
+        self.state.holders.on_large_file(file);
+    }
+
+    /// A neighbour says whether it has the largest file. Returns whether hiring can go on.
+    pub fn on_file_reply(
+        &mut self,
+        now: Instant,
+        from: PeerId,
+        is_member: bool,
+        reply: FileReply,
+    ) -> bool {
+        self.state.holders.on_reply(now, from, is_member, reply)
     }
 
     /// Takes a sealed bid. Returns whether the auction has enough of them now.
     pub fn on_bid(&mut self, context: &mut Context, bidder: PeerId, id: Hash, bid: &Bid) -> bool {
         let eligibility = self.eligibility(context, &bidder);
-        self.market.on_bid(context, bidder, id, bid, eligibility)
+        self.state
+            .market
+            .on_bid(context, bidder, id, bid, eligibility)
     }
 
     /// A peer says why it does not bid.
     pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
-        self.market.on_no_bid(peer, no_bid);
+        self.state.market.on_no_bid(peer, no_bid);
     }
 
     /// Closes the auction and grants the winners their leases. Returns whether an auction was open.
     pub fn close(&mut self, context: &mut Context) -> bool {
-        let Some(closed) = self.market.close(context) else {
+        let Some(closed) = self.state.market.close(context) else {
             return false;
         };
         let leases = closed.award.winners.len();
@@ -307,7 +372,7 @@ impl Hiring<'_> {
             .filter_map(|lease| self.roster.get(lease))
             .map(GrantedLease::worker)
             .collect();
-        self.market.announce(context, &hired);
+        self.state.market.announce(context, &hired);
         context.notify(Event::AuctionClosed {
             job: self.job,
             bids: closed.bids,
@@ -322,16 +387,12 @@ impl Hiring<'_> {
         let winners = award.winners.iter().take(seats);
         let winners = Vec::from_iter(winners.map(|winner| (award.offer, *winner)));
         let granted = self.grant_all(context, &winners);
-        self.market.on_hired(award);
+        self.state.market.on_hired(award);
         granted
     }
 
     /// Grants each winner a lease for the offer that it has answered, and returns these leases.
-    pub(super) fn grant_all(
-        &mut self,
-        context: &mut Context,
-        winners: &[(OfferId, Winner)],
-    ) -> Vec<LeaseId> {
+    fn grant_all(&mut self, context: &mut Context, winners: &[(OfferId, Winner)]) -> Vec<LeaseId> {
         let mut strangers = Vec::from_iter(winners.iter().map(|(_, winner)| winner.worker));
         strangers.retain(|worker| self.relation_to(context, worker) == Relation::Stranger);
         // Trusted workers alone are no reason to plan checks.
@@ -354,7 +415,10 @@ impl Hiring<'_> {
 
     /// A worker whose earlier results wait for their audits remains a stranger.
     fn relation_to(&self, context: &Context, worker: &PeerId) -> Relation {
-        if context.consent.trusts(worker) && !self.trust.checks && !self.audits.has_window(worker) {
+        if context.consent.trusts(worker)
+            && !self.state.trust.checks
+            && !self.audits.has_window(worker)
+        {
             Relation::Trusted
         } else {
             Relation::Stranger
@@ -382,9 +446,12 @@ impl Hiring<'_> {
             heartbeat: HEARTBEAT,
             commits_first: is_checked && self.audits.plan().rule().commits_first,
             payment: budget::terms(),
-            holders: self.holders.named_to(winner.worker, false),
+            holders: self.state.holders.named_to(winner.worker, false),
         };
-        let lease = self.market.grant(context, self.spec, offer, winner, terms);
+        let lease = self
+            .state
+            .market
+            .grant(context, self.spec, offer, winner, terms);
         let holder = Holder {
             worker: winner.worker,
             relation,
@@ -417,11 +484,11 @@ impl Hiring<'_> {
 
     /// A peer has connected. Returns its leases, if it is a worker that has come back.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) -> Vec<LeaseId> {
-        self.inquiries.on_connected(&peer);
+        self.state.inquiries.on_connected(&peer);
         let leases = self.roster.connect(context.now, &peer);
         let has_worked = self.roster.ended_of(&peer).next().is_some();
         if has_worked && self.roster.is_empty() && self.wanted(context) > 0 {
-            self.market.on_worker_returned(context);
+            self.state.market.on_worker_returned(context);
         }
         // In a large mesh most peers are strangers, and there are always some that could bid. So
         // one more connection changes nothing.
@@ -433,26 +500,63 @@ impl Hiring<'_> {
 
     /// A peer has disconnected, perhaps only for a moment.
     pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
-        self.market.on_disconnected(&peer);
+        self.state.market.on_disconnected(&peer);
         if self.roster.disconnect(context.now, &peer) {
             let at = context.now + GRACE;
             context.timers.set_sooner(Timer::Overdue(self.job), at);
         }
     }
 
+    /// The job's workers get no standing leases for the next job.
+    pub fn drop_award(&mut self) {
+        self.state.market.drop_award();
+    }
+
+    /// The award that the job no longer needs.
+    pub fn take_passed_on(&mut self) -> Option<Award> {
+        self.state.market.take_passed_on()
+    }
+
+    /// The job has ended, so its offer is withdrawn.
+    pub fn on_end(&mut self, context: &mut Context) {
+        self.state.market.withdraw(context);
+    }
+
+    /// The end is on disk.
+    pub fn on_end_stored(&mut self) {
+        self.state.market.forget_past();
+    }
+
+    /// The job expects no more messages.
+    pub fn on_finished(&mut self) {
+        self.state.inquiries = Inquiries::default();
+    }
+
     fn plan_next(&self, context: &mut Context) {
         let census = self.roster.census();
         let has_enough = census.groups >= usize::from(self.audits.plan().rule().seats);
         let is_one_group = census.has_crowd() && census.is_lopsided();
-        self.market.plan_next(context, has_enough, is_one_group);
+        self.state
+            .market
+            .plan_next(context, has_enough, is_one_group);
     }
 
-    pub(super) fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
+    /// The neighbours that the job could hire.
+    fn eligible(&self, context: &Context) -> Vec<PeerId> {
+        let neighbours = context.mesh.connected().copied();
+        neighbours
+            .filter(|peer| self.eligibility(context, peer) == Eligibility::Eligible)
+            .collect()
+    }
+
+    fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
         if !self.roster.accepts(context.now, peer) || !context.may_hire(peer) {
             Eligibility::Distrusted
         } else if self.roster.lease_of(peer).is_some() {
             Eligibility::Employed
-        } else if !context.meets(peer, self.require) && !context.mesh.members().contains_key(peer) {
+        } else if !context.meets(peer, &self.state.require)
+            && !context.mesh.members().contains_key(peer)
+        {
             Eligibility::Unfit
         } else {
             Eligibility::Eligible

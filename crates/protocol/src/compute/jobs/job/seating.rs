@@ -22,7 +22,7 @@ use crate::{
             trials::Trials,
         },
         standing,
-        verification::{Ballot, Stage, sizing::Ppm},
+        verification::{Ballot, Seat, Stage, sizing::Ppm},
     },
     context::Context,
 };
@@ -98,7 +98,7 @@ impl Seating<'_> {
             else {
                 break;
             };
-            self.sit(context.now, task, lease);
+            sit(self.roster, self.tally, context.now, task, lease);
             tasks.push(task);
         }
         self.give(context, lease, &tasks);
@@ -175,7 +175,7 @@ impl Seating<'_> {
                 !is_taken
             });
             for &task in &tasks {
-                self.sit(context.now, task, lease);
+                sit(self.roster, self.tally, context.now, task, lease);
             }
             self.give(context, lease, &tasks);
         }
@@ -451,13 +451,6 @@ impl Seating<'_> {
         if !message.is_empty() {
             let tasks = message;
             context.send(worker, Assign { lease, tasks });
-        }
-    }
-
-    pub(super) fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId) {
-        if let Some(granted) = self.roster.get_mut(&lease) {
-            granted.sit(task);
-            self.tally.sit(now, task, lease, granted.holder());
         }
     }
 
@@ -757,4 +750,23 @@ impl Seating<'_> {
         let share = groups::share_among(assumed, workers, involved, candidates);
         share <= self.audits.cross_checks().saboteurs(audit.window)
     }
+}
+
+/// Gives a worker a seat in a task. Its lease and the task's ballot must agree on that.
+pub fn sit(roster: &mut Roster, tally: &mut Tally, now: Instant, task: TaskIndex, lease: LeaseId) {
+    if let Some(granted) = roster.get_mut(&lease) {
+        granted.sit(task);
+        tally.sit(now, task, lease, granted.holder());
+    }
+}
+
+/// Removes that seat from both.
+pub fn unseat(
+    roster: &mut Roster,
+    tally: &mut Tally,
+    task: TaskIndex,
+    lease: &LeaseId,
+) -> Option<Seat> {
+    roster.leave(task, [*lease]);
+    tally.leave(task, lease)
 }

@@ -3,91 +3,125 @@
 //! Results are paid before they are final. So a job that stops closes its windows, and waits for
 //! their audits.
 
-use super::{Job, waiting};
 use crate::{
-    compute::{Course, End, Record, Timer},
+    compute::{
+        Course, End, Record, Timer,
+        jobs::{
+            audits::Audits, budget::Budget, life::Life, outputs::Outputs, roster::Roster,
+            tally::Tally, tasks::Tasks,
+        },
+        status::Counts,
+    },
     context::Context,
     record::RecordId,
 };
-use pocketmesh_types::Credits;
+use pocketmesh_types::{Credits, JobId};
 
-/// The owner stops a job.
-pub fn stop(job: &mut Job, context: &mut Context) {
-    wind_up(job, context, End::Stopped);
-}
-
-/// The deadline of a job has passed.
-pub fn expire(job: &mut Job, context: &mut Context) {
-    let wait = waiting::wait_of(job, context);
-    job.life.on_deadline(wait.map(|wait| wait.reason));
-    wind_up(job, context, End::Expired);
-}
-
-fn wind_up(job: &mut Job, context: &mut Context, end: End) {
-    match job.life.course() {
-        None | Some(Course::Ending(_)) => {}
-        Some(_) if has_unchecked(job) => {
-            steer(job, context, Course::Ending(end), None);
-        }
-        Some(_) => {
-            job.life.end(end);
-        }
-    }
-}
-
-/// Changes the course of a running job, and its budget if there is a new one. Returns the record.
+/// The part of a job that follows its course, borrowed for one step.
 ///
-/// The job need not wait for it: whatever it pays under a larger budget comes later in the journal.
-pub fn steer(
-    job: &mut Job,
-    context: &mut Context,
-    course: Course,
-    budget: Option<Credits>,
-) -> RecordId {
-    let budget = budget.or(job.budget.limit());
-    job.set_course(course, budget);
-    let record = context.store(Record::Steered {
-        job: job.id,
-        course,
-        budget,
-    });
-    if course == Course::Onward {
-        context.timers.set(Timer::OfferAgain(job.id), context.now);
-    } else {
-        let tasks = job.seating().put_back();
-        job.steps(context, &tasks);
+/// It changes neither tasks nor leases.
+#[derive(Debug)]
+pub struct Steering<'a> {
+    pub(super) job: JobId,
+    pub(super) audits: &'a Audits,
+    pub(super) budget: &'a mut Budget,
+    pub(super) counts: &'a Counts,
+    pub(super) life: &'a mut Life,
+    pub(super) outputs: &'a Outputs,
+    pub(super) roster: &'a Roster,
+    pub(super) tally: &'a Tally,
+    pub(super) tasks: &'a Tasks,
+}
+
+impl Steering<'_> {
+    /// Ends a running job before its last task. Returns whether it has to audit results first.
+    pub fn wind_up(&mut self, end: End) -> bool {
+        match self.life.course() {
+            None | Some(Course::Ending(_)) => false,
+            Some(_) if self.has_unchecked() => true,
+            Some(_) => {
+                self.life.end(end);
+                false
+            }
+        }
     }
-    record
-}
 
-/// Whether results were delivered that wait for an audit, or for our own run.
-pub(super) fn has_unchecked(job: &Job) -> bool {
-    let mut ballots = job.tally.ballots().values();
-    !job.audits.is_empty()
-        || ballots.any(|ballot| {
-            ballot.is_checking() && !ballot.is_spot_check() && ballot.claims().next().is_some()
-        })
-}
-
-/// Whether all windows close now, however few results they have.
-pub(super) fn closes_windows(job: &Job) -> bool {
-    match job.life.course() {
-        Some(Course::Paused) => is_quiet(job),
-        // Tasks under way are not waited for. Those that end during the audits share a window.
-        Some(Course::Ending(_)) => !job.audits.is_behind(),
-        Some(Course::Onward) | None => false,
+    /// Ends a job whose tasks are all final, or that has audited what it had.
+    pub fn end_if_done(&mut self) {
+        if self.tasks.is_complete() {
+            self.life.end(match self.counts.unresolved {
+                0 => End::Complete,
+                _ => End::Partial,
+            });
+        }
+        if let Some(Course::Ending(end)) = self.life.course()
+            && !self.has_unchecked()
+        {
+            self.life.end(end);
+        }
     }
-}
 
-/// Whether a job is paused, and has nothing left for its workers to do.
-pub(super) fn rests(job: &Job) -> bool {
-    job.life.course() == Some(Course::Paused)
-        && is_quiet(job)
-        && job.tasks.is_settled()
-        && !has_unchecked(job)
-}
+    /// Sets what the job is meant to do, and what it may cost.
+    pub fn set_course(&mut self, course: Course, budget: Option<Credits>) {
+        self.life.set_course(course);
+        self.budget.set_limit(budget);
+    }
 
-/// Whether no result is on its way.
-fn is_quiet(job: &Job) -> bool {
-    !job.roster.is_working() && !job.tally.is_any_asked() && job.outputs.awaited().next().is_none()
+    /// Changes the course of a running job, and its budget if there is a new one. Returns the
+    /// record.
+    ///
+    /// The job need not wait for it: whatever it pays under a larger budget comes later in the
+    /// journal.
+    pub fn steer(
+        &mut self,
+        context: &mut Context,
+        course: Course,
+        budget: Option<Credits>,
+    ) -> RecordId {
+        let budget = budget.or(self.budget.limit());
+        self.set_course(course, budget);
+        let record = context.store(Record::Steered {
+            job: self.job,
+            course,
+            budget,
+        });
+        if course == Course::Onward {
+            context.timers.set(Timer::OfferAgain(self.job), context.now);
+        }
+        record
+    }
+
+    /// Whether results were delivered that wait for an audit, or for our own run.
+    fn has_unchecked(&self) -> bool {
+        let mut ballots = self.tally.ballots().values();
+        !self.audits.is_empty()
+            || ballots.any(|ballot| {
+                ballot.is_checking() && !ballot.is_spot_check() && ballot.claims().next().is_some()
+            })
+    }
+
+    /// Whether all windows close now, however few results they have.
+    pub fn closes_windows(&self) -> bool {
+        match self.life.course() {
+            Some(Course::Paused) => self.is_quiet(),
+            // Tasks under way are not waited for. Those that end during the audits share a window.
+            Some(Course::Ending(_)) => !self.audits.is_behind(),
+            Some(Course::Onward) | None => false,
+        }
+    }
+
+    /// Whether a job is paused, and has nothing left for its workers to do.
+    pub fn rests(&self) -> bool {
+        self.life.course() == Some(Course::Paused)
+            && self.is_quiet()
+            && self.tasks.is_settled()
+            && !self.has_unchecked()
+    }
+
+    /// Whether no result is on its way.
+    fn is_quiet(&self) -> bool {
+        !self.roster.is_working()
+            && !self.tally.is_any_asked()
+            && self.outputs.awaited().next().is_none()
+    }
 }

@@ -1,86 +1,144 @@
 //! Sums up how a job was checked, and what that took. specs/protocol/jobs.md §2.
 
-use super::{Job, view::JobView};
 use crate::{
     compute::{
         jobs::{
+            audits::Audits,
             lease::GrantedLease,
+            life::Life,
+            own_runs::OwnRuns,
+            parts::Parts,
             plan::{Paired, aim},
+            roster::Roster,
+            tally::Tally,
+            tasks::Tasks,
         },
-        status::{Summary, WorkerView},
+        status::{Counts, Summary, WorkerView},
     },
     reputation::Reputation,
 };
-use alloc::vec::Vec;
+use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
-use pocketmesh_types::{Credits, Regime, Target};
+use pocketmesh_types::{Credits, JobSpec, PeerId, Regime, Target};
 
-/// The summary that the journal has, or else that of the leases since the last start.
-pub(super) fn summary_of(job: &Job, reputation: &Reputation) -> Summary {
-    if let Some(stored) = &job.summary {
-        return **stored;
-    }
-    let (workers, plan) = (JobView::of(job).workers(), job.audits.plan());
-    let seen = job.life.seen_at_end().unwrap_or(reputation.windows());
-    let saboteurs_ppm = match plan.target() {
-        Some(target) => aim(seen, target).saboteurs.0,
-        None => Target::default().saboteurs_ppm,
-    };
-    let delivered = workers.iter().filter(|worker| worker.done > 0);
-    let caught = workers
-        .iter()
-        .filter(|worker| reputation.is_distrusted(&worker.worker));
-    let accepted = workers.iter().map(|worker| (worker.accepted, worker.owed));
-    let (paid, owed) = accepted
-        .chain(about_to_be_accepted(job).map(|cost| (1, cost)))
-        .fold((0, 0), |(paid, owed), (seats, cost)| {
-            (paid + seats, cost.0.saturating_add(owed))
-        });
-    Summary {
-        regime: plan.regime(),
-        has_delegated: plan.has_delegated(),
-        crowd: Some(plan.census()).filter(|census| census.has_crowd()),
-        is_cross_checked: plan.regime() == Regime::Middle,
-        was_unpaired: false,
-        has_some_pairs: plan.paired() == Paired::Some,
-        seen,
-        fastest_ppm: share_of_the_fastest(&workers, saboteurs_ppm),
-        workers: delivered.count() as u64,
-        caught: caught.count() as u64,
-        paid,
-        owed: Credits(owed),
-        alone_ms: alone_ms(job),
-        since_restart: job.life.is_restored(),
-    }
+/// The part of a job that sums it up. It changes nothing.
+#[derive(Debug)]
+pub struct Summing<'a> {
+    pub(super) spec: &'a JobSpec,
+    /// From the journal, if the job has ended.
+    pub(super) stored: Option<&'a Summary>,
+    pub(super) audits: &'a Audits,
+    pub(super) counts: &'a Counts,
+    pub(super) life: &'a Life,
+    pub(super) own_runs: &'a OwnRuns,
+    pub(super) parts: &'a Parts,
+    pub(super) roster: &'a Roster,
+    pub(super) tally: &'a Tally,
+    pub(super) tasks: &'a Tasks,
 }
 
-/// How long this device would have taken alone, by its own runs. Known only for a job that it has
-/// shared with others from the first task to the last, without a break.
-pub(super) fn alone_ms(job: &Job) -> Option<u64> {
-    if let Some(stored) = &job.summary {
-        return stored.alone_ms;
+impl Summing<'_> {
+    /// The summary that the journal has, or else that of the leases since the last start.
+    pub fn summary(&self, reputation: &Reputation) -> Summary {
+        if let Some(stored) = self.stored {
+            return *stored;
+        }
+        let workers = self.workers();
+        let plan = self.audits.plan();
+        let seen = self.life.seen_at_end().unwrap_or(reputation.windows());
+        let saboteurs_ppm = match plan.target() {
+            Some(target) => aim(seen, target).saboteurs.0,
+            None => Target::default().saboteurs_ppm,
+        };
+        let delivered = workers.iter().filter(|worker| worker.done > 0);
+        let caught = workers
+            .iter()
+            .filter(|worker| reputation.is_distrusted(&worker.worker));
+        let accepted = workers.iter().map(|worker| (worker.accepted, worker.owed));
+        let (paid, owed) = accepted
+            .chain(self.about_to_be_accepted().map(|cost| (1, cost)))
+            .fold((0, 0), |(paid, owed), (seats, cost)| {
+                (paid + seats, cost.0.saturating_add(owed))
+            });
+        Summary {
+            regime: plan.regime(),
+            has_delegated: plan.has_delegated(),
+            crowd: Some(plan.census()).filter(|census| census.has_crowd()),
+            is_cross_checked: plan.regime() == Regime::Middle,
+            was_unpaired: false,
+            has_some_pairs: plan.paired() == Paired::Some,
+            seen,
+            fastest_ppm: share_of_the_fastest(&workers, saboteurs_ppm),
+            workers: delivered.count() as u64,
+            caught: caught.count() as u64,
+            paid,
+            owed: Credits(owed),
+            alone_ms: self.alone_ms(),
+            since_restart: self.life.is_restored(),
+        }
     }
-    let is_shared = job.own_runs.takes_part() && job.counts.executions > 0;
-    let is_whole = job.tasks.is_complete() && !job.life.is_restored() && !job.life.was_paused();
-    // The runs of a checking program would pass for short tasks.
-    if !is_shared || !is_whole || job.counts.checks > 0 {
-        return None;
-    }
-    let rounds = job.tasks.to_run().div_ceil(job.own_runs.slots().into());
-    u64::try_from((job.own_runs.each()? * rounds).as_millis()).ok()
-}
 
-/// The cost of each seat in the last results, which go to disk together with the job's end.
-fn about_to_be_accepted(job: &Job) -> impl Iterator<Item = Credits> {
-    let ballots = job.tally.ballots().iter();
-    let last = ballots.filter(|&(&task, _)| !job.life.is_running() && job.tasks.is_storing(task));
-    last.flat_map(move |(&task, ballot)| {
-        ballot.unpaid().into_iter().map(move |(lease, outcome)| {
-            let work = Row::of(task, &outcome, job.parts.len(task)).work();
-            let price = job.roster.get(&lease).and_then(GrantedLease::price);
-            price.map_or(Credits(0), |price| job.spec.tariff(price).cost(work))
+    /// How long this device would have taken alone, by its own runs. Known only for a job that it
+    /// has shared with others from the first task to the last, without a break.
+    pub fn alone_ms(&self) -> Option<u64> {
+        if let Some(stored) = self.stored {
+            return stored.alone_ms;
+        }
+        let is_shared = self.own_runs.takes_part() && self.counts.executions > 0;
+        let is_whole =
+            self.tasks.is_complete() && !self.life.is_restored() && !self.life.was_paused();
+        // The runs of a checking program would pass for short tasks.
+        if !is_shared || !is_whole || self.counts.checks > 0 {
+            return None;
+        }
+        let rounds = self.tasks.to_run().div_ceil(self.own_runs.slots().into());
+        u64::try_from((self.own_runs.each()? * rounds).as_millis()).ok()
+    }
+
+    /// What each worker did, under all of its leases together.
+    pub fn workers(&self) -> Vec<WorkerView> {
+        let mut rows: BTreeMap<PeerId, WorkerView> = BTreeMap::new();
+        for granted in self.roster.leases().values() {
+            let worker = granted.worker();
+            let price = granted.holder().price;
+            let row = rows.entry(worker).or_insert_with(|| WorkerView {
+                worker,
+                price,
+                done: 0,
+                running: 0,
+                accepted: 0,
+                late: 0,
+                voided: 0,
+                owed: Credits::default(),
+                leased: false,
+                excluded: self.roster.is_excluded(&worker),
+            });
+            let service = granted.service();
+            row.price = price;
+            row.done += service.done;
+            row.running += granted.running().len();
+            row.accepted += service.accepted;
+            row.late += service.late;
+            row.voided += service.voided;
+            row.owed = row.owed.checked_add(service.owed).unwrap_or(row.owed);
+            row.leased |= !granted.has_ended();
+        }
+        rows.into_values().collect()
+    }
+
+    /// The cost of each seat in the last results, which go to disk together with the job's end.
+    fn about_to_be_accepted(&self) -> impl Iterator<Item = Credits> {
+        let ballots = self.tally.ballots().iter();
+        let last =
+            ballots.filter(|&(&task, _)| !self.life.is_running() && self.tasks.is_storing(task));
+        last.flat_map(move |(&task, ballot)| {
+            ballot.unpaid().into_iter().map(move |(lease, outcome)| {
+                let work = Row::of(task, &outcome, self.parts.len(task)).work();
+                let price = self.roster.get(&lease).and_then(GrantedLease::price);
+                price.map_or(Credits(0), |price| self.spec.tariff(price).cost(work))
+            })
         })
-    })
+    }
 }
 
 /// The share of the executions that the fastest workers have done, where `saboteurs_ppm` is their

@@ -1,16 +1,19 @@
 //! What the daemon, the simulator and people can see of a job.
 
-use super::{
-    Job, estimating, late,
-    summary::{alone_ms, summary_of},
-    waiting,
-};
+use super::Job;
 use crate::{
     compute::{
         Course, TrustOptions,
         jobs::{
-            checkpoints::Checkpoints, estimate::Figures, inquiries::Inquiries, lease::GrantedLease,
-            outputs::Outputs, own_runs::OwnRuns, plan::AuditPlan, roster::Roster,
+            checkpoints::Checkpoints,
+            estimate::Figures,
+            inquiries::Inquiries,
+            job::{late::Late, summary::Summing, waiting::Waiting},
+            lease::GrantedLease,
+            outputs::Outputs,
+            own_runs::OwnRuns,
+            plan::AuditPlan,
+            roster::Roster,
         },
         status::{Auctioned, Counts, Phase, Progress, Summary, Wait, WaitReason, WorkerView},
         verification::{Ballot, cross_checks::Level},
@@ -33,7 +36,7 @@ use pocketmesh_wire::message::Needs;
 
 /// A read-only view of a job.
 ///
-/// Code outside this module can read a job only through it. It is as cheap to copy as a reference.
+/// Other code can read a job only through it. It is as cheap to copy as a reference.
 #[derive(Debug, Clone, Copy)]
 pub struct JobView<'a>(&'a Job);
 
@@ -100,18 +103,18 @@ impl<'a> JobView<'a> {
 
     /// What the job waits for. `None` if somebody works on it, or if it has ended.
     pub fn wait(self, context: &Context) -> Option<Wait> {
-        waiting::wait_of(self.0, context)
+        self.waiting().wait(context)
     }
 
     /// Why no peer helps, unless that will pass by itself. The owner's devices may be at work.
     pub fn refusal(self, context: &Context) -> Option<WaitReason> {
-        waiting::refusal_of(self.0, context)
+        self.waiting().refusal(context)
     }
 
     /// What the job's time follows from, once a task has ended. If this device takes no part, it
     /// counts with so many `cores`.
     pub fn figures(self, context: &Context, cores: u16) -> Option<Figures> {
-        estimating::figures_of(self.0, context, cores)
+        self.0.estimating().figures(context, cores)
     }
 
     /// The order in which this device would run the current block of tasks alone.
@@ -132,7 +135,15 @@ impl<'a> JobView<'a> {
     /// The most that late results can add to the job's cost, unless one of them contradicts a final
     /// result. `None` until the job has ended.
     pub fn may_follow(self, settlement: &settlement::State) -> Option<Credits> {
-        late::may_follow(self.0, settlement)
+        let late = Late {
+            spec: &self.0.spec,
+            budget: &self.0.budget,
+            parts: &self.0.parts,
+            roster: &self.0.roster,
+            tally: &self.0.tally,
+            trials: &self.0.trials,
+        };
+        self.is_over().then(|| late.may_follow(settlement))
     }
 
     /// What the job has counted.
@@ -142,12 +153,12 @@ impl<'a> JobView<'a> {
 
     /// How the job was checked, and what that took. After its end, this outlasts a restart.
     pub fn summary(self, reputation: &Reputation) -> Summary {
-        summary_of(self.0, reputation)
+        self.summing().summary(reputation)
     }
 
     /// The milliseconds that this device would have taken alone, once all tasks have a result.
     pub fn alone_ms(self) -> Option<u64> {
-        alone_ms(self.0)
+        self.summing().alone_ms()
     }
 
     /// Whether the job was submitted before the last start. Its earlier leases and auctions are
@@ -193,10 +204,7 @@ impl<'a> JobView<'a> {
     /// What its next cross-checks are sized for. Before the first and after the job's end, that is
     /// the whole job without voids.
     pub fn level(self) -> Level {
-        let level = self.0.audits.cross_checks().level();
-        level
-            .filter(|_| self.is_running())
-            .unwrap_or(Level::first(self.spec().tasks))
+        self.0.estimating().level()
     }
 
     /// The number of workers that must agree on each task.
@@ -212,11 +220,11 @@ impl<'a> JobView<'a> {
 
     /// Whether only this device and its fleet may run its tasks.
     pub fn is_fleet_only(self) -> bool {
-        self.0.fleet_only
+        self.0.hiring.is_fleet_only()
     }
 
     pub fn trust(self) -> TrustOptions {
-        self.0.trust
+        self.0.hiring.trust()
     }
 
     /// The number of final results that rest on the word of each trusted worker or lender.
@@ -225,7 +233,7 @@ impl<'a> JobView<'a> {
     }
 
     pub fn inquiries(self) -> &'a Inquiries {
-        &self.0.inquiries
+        self.0.hiring.inquiries()
     }
 
     pub fn checkpoints(self) -> &'a Checkpoints {
@@ -234,7 +242,7 @@ impl<'a> JobView<'a> {
 
     /// What a stranger must meet to work for it.
     pub fn requirements(self) -> Requirements {
-        self.0.require
+        *self.0.hiring.requirements()
     }
 
     /// Whether this device runs tasks of the job of its own accord.
@@ -264,12 +272,12 @@ impl<'a> JobView<'a> {
 
     /// Whether an auction is open.
     pub fn is_offered(self) -> bool {
-        self.0.market.is_open()
+        self.0.hiring.market().is_open()
     }
 
     /// Whether this is our open offer, or a recent one.
     pub fn is_offering(self, offer: &OfferId) -> bool {
-        self.0.market.is_offering(offer)
+        self.0.hiring.market().is_offering(offer)
     }
 
     /// The outputs that the job waits for.
@@ -284,7 +292,7 @@ impl<'a> JobView<'a> {
 
     /// The auctions so far, the oldest first.
     pub fn auctioned(self) -> &'a [Auctioned] {
-        self.0.market.history()
+        self.0.hiring.market().history()
     }
 
     /// What is known about the tasks under way.
@@ -385,32 +393,33 @@ impl<'a> JobView<'a> {
 
     /// What each worker did, under all of its leases together.
     pub fn workers(self) -> Vec<WorkerView> {
-        let mut rows: BTreeMap<PeerId, WorkerView> = BTreeMap::new();
-        for granted in self.leases().values() {
-            let worker = granted.worker();
-            let price = granted.holder().price;
-            let row = rows.entry(worker).or_insert_with(|| WorkerView {
-                worker,
-                price,
-                done: 0,
-                running: 0,
-                accepted: 0,
-                late: 0,
-                voided: 0,
-                owed: Credits::default(),
-                leased: false,
-                excluded: self.is_excluded(&worker),
-            });
-            let service = granted.service();
-            row.price = price;
-            row.done += service.done;
-            row.running += granted.running().len();
-            row.accepted += service.accepted;
-            row.late += service.late;
-            row.voided += service.voided;
-            row.owed = row.owed.checked_add(service.owed).unwrap_or(row.owed);
-            row.leased |= !granted.has_ended();
+        self.summing().workers()
+    }
+
+    fn summing(self) -> Summing<'a> {
+        Summing {
+            spec: &self.0.spec,
+            stored: self.0.summary.as_deref(),
+            audits: &self.0.audits,
+            counts: &self.0.counts,
+            life: &self.0.life,
+            own_runs: &self.0.own_runs,
+            parts: &self.0.parts,
+            roster: &self.0.roster,
+            tally: &self.0.tally,
+            tasks: &self.0.tasks,
         }
-        rows.into_values().collect()
+    }
+
+    fn waiting(self) -> Waiting<'a> {
+        Waiting {
+            spec: &self.0.spec,
+            audits: &self.0.audits,
+            hiring: &self.0.hiring,
+            life: &self.0.life,
+            own_runs: &self.0.own_runs,
+            roster: &self.0.roster,
+            tally: &self.0.tally,
+        }
     }
 }

@@ -1,13 +1,14 @@
 //! Acts on the messages of workers, and on the outcomes of our own runs.
 //! specs/protocol/verification.md §2-5.
 
-use super::{Job, hearing::Refutation};
+use super::Job;
 use crate::{
     compute::{
         self, Executed, NoOutcome, Record,
         jobs::{
             heartbeats::MISSED_AFTER,
-            lease::GrantedLease,
+            job::{hearing::Refutation, seating::unseat},
+            lease::{GrantedLease, Holder, Relation},
             tally::{OWN_FAILURES_MAX, RETURNED_MAX},
         },
         verification::{AskTerms, ClaimError, ClaimTerms, Committing, Stage, Step},
@@ -21,7 +22,9 @@ use alloc::{
     vec::Vec,
 };
 use pocketmesh_types::{BlobId, Bytes, ClaimId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};
-use pocketmesh_wire::message::{Claim, ClaimAck, Committed, EndReason, ReturnReason, ReturnTasks};
+use pocketmesh_wire::message::{
+    Claim, ClaimAck, Committed, EndReason, NativeReport, ReturnReason, ReturnTasks,
+};
 
 /// When this many of our own runs are waiting, we leave undisputed tasks to others.
 const UNDISPUTED_MAX: usize = 32;
@@ -190,6 +193,32 @@ impl Job {
             && granted.can_have_used(context.now, fuels, limits.memory)
     }
 
+    /// A member or a trusted lender says which native tasks it holds. Returns those that it takes
+    /// over from this device.
+    pub fn on_report(
+        &mut self,
+        context: &mut Context,
+        worker: PeerId,
+        relation: Relation,
+        report: &NativeReport,
+    ) -> Vec<TaskIndex> {
+        let lease = report.lease;
+        let holder = Holder::unpaid(worker, relation, report.slots);
+        if !self.resuming().may_go_on(context, &holder) {
+            return Vec::new();
+        }
+        if !self.roster.holds(&lease, &worker) {
+            if !self.resuming().resume_lease(context.now, lease, holder) {
+                return Vec::new();
+            }
+            self.watch(context);
+        }
+        let resumed = self.resuming().on_report(context, worker, relation, report);
+        // The worker goes on with a task that it has, and claims a finished one again.
+        self.seating().give(context, lease, &resumed.assigned);
+        resumed.taken_over
+    }
+
     /// A worker returns tasks that it has not finished.
     pub fn on_return_tasks(&mut self, context: &mut Context, back: &ReturnTasks) {
         let lease = back.lease;
@@ -206,7 +235,7 @@ impl Job {
             if seat.is_none_or(|seat| seat.stage != Stage::Running) {
                 continue;
             }
-            self.unseat(task, &lease);
+            unseat(&mut self.roster, &mut self.tally, task, &lease);
             returned.push(task);
             if has_failed {
                 if let Some(granted) = self.roster.get_mut(&lease) {
@@ -309,7 +338,7 @@ impl Job {
             .map(|(&lease, _)| lease)
             .collect();
         for lease in &gone {
-            self.unseat(task, lease);
+            unseat(&mut self.roster, &mut self.tally, task, lease);
         }
         self.steps(context, &[task]);
     }
@@ -374,7 +403,7 @@ impl Job {
         }
         ballot.withdraw_decision();
         for (lease, worker) in seats {
-            self.unseat(task, &lease);
+            unseat(&mut self.roster, &mut self.tally, task, &lease);
             if context.mesh.is_connected(&worker) {
                 let silence = self
                     .roster
@@ -522,7 +551,7 @@ impl Job {
         };
         // Workers with standing leases were not drawn, so they must not check each other.
         if self.audits.plan().stays_small() {
-            self.market.drop_award();
+            self.hiring().drop_award();
             return false;
         }
         if let Some(audit) = ballot.audit() {
@@ -567,7 +596,7 @@ impl Job {
         let workers = self.roster.strangers();
         self.audits.plan_mut().regroup(seen, self.roster.census());
         self.audits.plan_mut().outgrow(seen, workers);
-        self.market.drop_award();
+        self.hiring().drop_award();
         self.follow_plan(context);
     }
 
@@ -600,7 +629,7 @@ impl Job {
         };
         let dissenters = ballot.map(|ballot| ballot.dissenters(&outcome));
         for (lease, claim, claimed) in dissenters.into_iter().flatten() {
-            if let Some(seat) = self.unseat(task, &lease) {
+            if let Some(seat) = unseat(&mut self.roster, &mut self.tally, task, &lease) {
                 let refutation = Refutation {
                     worker: seat.worker,
                     lease,

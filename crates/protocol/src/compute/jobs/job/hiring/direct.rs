@@ -1,7 +1,7 @@
-//! Hires those that need no auction: members of our fleet, lenders, and trusted workers.
-//! specs/protocol/fleet.md §5, specs/protocol/trust.md §2.
+//! Hires those that need no auction: members of our fleet, lenders, trusted workers, and invited
+//! holders. specs/protocol/fleet.md §5, specs/protocol/trust.md §2, specs/protocol/holders.md §3.
 
-use super::{hiring::Hiring, holder_hiring};
+use super::Hiring;
 use crate::{
     compute::{
         Event, Timer,
@@ -65,16 +65,17 @@ impl Hiring<'_> {
         }
         let before = self.roster.len();
         // A checked job that anybody may work for treats trusted workers like all others.
-        let prefers_trusted = !self.fleet_only && (self.trust.only || !self.trust.checks);
+        let prefers_trusted =
+            !self.state.fleet_only && (self.state.trust.only || !self.state.trust.checks);
         let mut unpaid = self.free_unpaid(context);
-        if holder_hiring::delays_leases(self, context, &unpaid, prefers_trusted) {
+        if self.delays_leases(context, &unpaid, prefers_trusted) {
             return false;
         }
-        holder_hiring::spare_others(self, context, &mut unpaid);
+        self.spare_others(context, &mut unpaid);
         for holder in unpaid {
             self.hire_unpaid(context, holder);
         }
-        holder_hiring::hire_invited(self, context);
+        self.hire_invited(context);
         if prefers_trusted && !context.consent.trusted().is_empty() {
             self.hire_quoted(context);
             self.inquire(context);
@@ -87,7 +88,7 @@ impl Hiring<'_> {
         if self.seats_left() == 0 {
             return Vec::new();
         }
-        let mut unpaid = unpaid_workers(context, self.spec, self.fleet_only);
+        let mut unpaid = unpaid_workers(context, self.spec, self.state.fleet_only);
         unpaid.retain(|Holder { worker, slots, .. }| {
             // The last native tasks under a lease that it leaves may take days.
             let has_left = self.spec.is_native() || self.roster.leases_of(worker).is_empty();
@@ -100,6 +101,40 @@ impl Hiring<'_> {
         unpaid
     }
 
+    /// Seeks holders among those that need no auction. Returns whether their leases wait for that.
+    fn delays_leases(
+        &mut self,
+        context: &mut Context,
+        unpaid: &[Holder],
+        with_trusted: bool,
+    ) -> bool {
+        let seats = self.seats_left();
+        if !self.state.holders.may_exist() || seats == 0 {
+            return false;
+        }
+        let mut candidates = self.eligible(context);
+        candidates.retain(|peer| {
+            unpaid.iter().any(|it| it.worker == *peer)
+                || (with_trusted && context.consent.trusts(peer))
+        });
+        self.state
+            .holders
+            .seek(context, self.spec, &candidates, seats);
+        self.roster.is_empty() && self.state.holders.wait(context, Timer::Inquire(self.job))
+    }
+
+    /// Keeps only the holders among these workers, if they have a slot for each task. Any other
+    /// would fetch the files as soon as it had a lease.
+    fn spare_others(&self, context: &mut Context, unpaid: &mut Vec<Holder>) {
+        let mut holders = unpaid.clone();
+        holders.retain(|it| self.state.holders.contains(context, self.spec, &it.worker));
+        let slots: usize = holders.iter().map(|it| usize::from(it.slots)).sum();
+        // A native task may take days, so the speed of its device matters more than a transfer.
+        if slots >= self.seats_left() && !self.spec.is_native() {
+            *unpaid = holders;
+        }
+    }
+
     /// Nothing will be owed under this lease, so neither the journal nor the accounts know it.
     fn hire_unpaid(&mut self, context: &mut Context, holder: Holder) {
         let Holder { worker, price, .. } = holder;
@@ -108,6 +143,7 @@ impl Hiring<'_> {
             commits_first: false,
             payment: budget::terms(),
             holders: self
+                .state
                 .holders
                 .named_to(worker, holder.relation == Relation::Member),
         };
@@ -123,9 +159,20 @@ impl Hiring<'_> {
         self.roster.add(lease, granted);
     }
 
+    fn hire_invited(&mut self, context: &mut Context) {
+        let mut winners = self.invitations().take_winners(context);
+        if winners.is_empty() {
+            return;
+        }
+        winners.truncate(self.wanted(context));
+        if !winners.is_empty() {
+            self.grant_all(context, &winners);
+        }
+    }
+
     /// The number of further seats that trusted workers could fill.
     fn seats_for_trusted(&self, context: &Context) -> usize {
-        if self.trust.checks {
+        if self.state.trust.checks {
             self.wanted(context)
         } else {
             self.seats_left()
@@ -135,8 +182,10 @@ impl Hiring<'_> {
     fn hire_quoted(&mut self, context: &mut Context) {
         let mut seats = self.seats_for_trusted(context);
         let mut winners = Vec::new();
-        let mut quotes = self.inquiries.take_quotes(context.now);
-        quotes.sort_by_cached_key(|(worker, _)| !self.holders.contains(context, self.spec, worker));
+        let mut quotes = self.state.inquiries.take_quotes(context.now);
+        quotes.sort_by_cached_key(|(worker, _)| {
+            !self.state.holders.contains(context, self.spec, worker)
+        });
         for (worker, quote) in quotes {
             let may_work = context.consent.trusts(&worker)
                 && quote.price <= self.spec.max_price
@@ -145,7 +194,11 @@ impl Hiring<'_> {
                 continue;
             }
             // Checks need several workers, however many slots one has.
-            let filled = if self.trust.checks { 1 } else { quote.slots };
+            let filled = if self.state.trust.checks {
+                1
+            } else {
+                quote.slots
+            };
             seats = seats.saturating_sub(filled.into());
             winners.push((quote.inquiry, Winner::quoted(worker, &quote)));
         }
@@ -164,13 +217,13 @@ impl Hiring<'_> {
         let now = context.now;
         for peer in free {
             let is_connected = context.mesh.is_connected(&peer);
-            match self.inquiries.take_turn(now, peer) {
+            match self.state.inquiries.take_turn(now, peer) {
                 // A lender names its terms without being asked.
                 Some(_) if is_connected && !self.spec.is_native() => {
                     let demand = self.demand(1, &[]);
-                    let inquiry = self.market.inquire(context, self.spec, &demand, peer);
+                    let inquiry = self.state.market.inquire(context, self.spec, &demand, peer);
                     let by = now + QUOTES_WITHIN + context.mesh.round_trip(&peer);
-                    self.inquiries.on_sent(peer, inquiry, by);
+                    self.state.inquiries.on_sent(peer, inquiry, by);
                 }
                 // A short job has ended before its second turn, and spares the search.
                 Some(1..) if !is_connected => {
@@ -180,7 +233,11 @@ impl Hiring<'_> {
                 Some(_) | None => {}
             }
         }
-        let next = self.inquiries.awaited_until(now).unwrap_or(now + ASK_AGAIN);
+        let next = self
+            .state
+            .inquiries
+            .awaited_until(now)
+            .unwrap_or(now + ASK_AGAIN);
         context.timers.set_sooner(Timer::Inquire(self.job), next);
     }
 }

@@ -1,0 +1,69 @@
+//! Whom a job may hire, and whom it has asked. specs/protocol/jobs.md §3.
+
+use crate::compute::{
+    jobs::{estimate::Bottleneck, holders::Holders, inquiries::Inquiries, market::Market},
+    options::{JobOptions, TrustOptions},
+};
+use pocketmesh_types::{JobId, JobSpec, factors::Requirements};
+
+/// The state that only [`Hiring`](super::Hiring) can change. The job and its other parts read it.
+#[derive(Debug)]
+pub struct State {
+    pub(super) market: Market,
+    pub(super) holders: Holders,
+    pub(super) inquiries: Inquiries,
+    pub(super) fleet_only: bool,
+    pub(super) trust: TrustOptions,
+    pub(super) require: Requirements,
+    pub(super) bottleneck: Option<Bottleneck>,
+}
+
+impl State {
+    /// The state of a job that has asked nobody.
+    pub fn new(job: JobId, spec: &JobSpec, options: &JobOptions) -> Self {
+        Self {
+            market: Market::new(job),
+            holders: Holders::new(job, spec),
+            inquiries: Inquiries::default(),
+            fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
+            trust: options.trust,
+            require: options.require,
+            bottleneck: None,
+        }
+    }
+
+    /// The offers and their auctions.
+    pub fn market(&self) -> &Market {
+        &self.market
+    }
+
+    /// The neighbours that have the job's largest file.
+    pub fn holders(&self) -> &Holders {
+        &self.holders
+    }
+
+    /// The prices of trusted workers and of holders.
+    pub fn inquiries(&self) -> &Inquiries {
+        &self.inquiries
+    }
+
+    /// Whether nobody outside the fleet is hired.
+    pub fn is_fleet_only(&self) -> bool {
+        self.fleet_only
+    }
+
+    /// Whether only trusted workers are hired, and whether they are checked.
+    pub fn trust(&self) -> TrustOptions {
+        self.trust
+    }
+
+    /// What a stranger must meet to be hired.
+    pub fn requirements(&self) -> &Requirements {
+        &self.require
+    }
+
+    /// Why the market was not asked when the job last wanted help.
+    pub fn bottleneck(&self) -> Option<Bottleneck> {
+        self.bottleneck
+    }
+}

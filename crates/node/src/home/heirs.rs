@@ -8,7 +8,7 @@ use toml_edit::Value;
 
 /// Writes the file, so that the owner sees each grant, and can end it as usual.
 pub(crate) fn pass_on(home: &mut Home, heirs: &BTreeMap<PeerId, PeerId>) -> Result<(), EditError> {
-    let config = &home.config;
+    let config = home.config();
     let heir_of = |peer: &PeerId| *heirs.get(peer).unwrap_or(peer);
     let mut changes = Vec::new();
     for (key, old) in [
@@ -30,7 +30,7 @@ pub(crate) fn pass_on(home: &mut Home, heirs: &BTreeMap<PeerId, PeerId>) -> Resu
         .retain_mut(|gift| match heirs.get(&gift.project) {
             Some(&heir) => {
                 gift.project = heir;
-                served.insert(heir) && Home::peer_in(&home.dir) != Some(heir)
+                served.insert(heir) && Home::peer_in(home.dir()) != Some(heir)
             }
             None => true,
         });

@@ -36,10 +36,10 @@ pub enum LeaveError {
 
 /// Where [`leave`] would put this folder.
 pub fn place_after_leaving(home: &Home) -> PathBuf {
-    let name = home.dir.file_name().unwrap_or_default().to_string_lossy();
-    let network = &home.config.network;
+    let name = home.dir().file_name().unwrap_or_default().to_string_lossy();
+    let network = &home.config().network;
     let mut places =
-        (1..=u32::MAX).map(|nth| home.dir.with_file_name(format!("{name}.{network}-{nth}")));
+        (1..=u32::MAX).map(|nth| home.dir().with_file_name(format!("{name}.{network}-{nth}")));
     places
         .find(|it| it.symlink_metadata().is_err())
         .expect("no folder has that many names")
@@ -52,8 +52,8 @@ pub fn leave(home: Home) -> Result<(), LeaveError> {
         let table = it.key.split('.').next().unwrap_or_default();
         it.value.is_some() && OF_THE_DEVICE.contains(&table)
     });
-    atomic_file::rename(&home.dir, &place_after_leaving(&home))
-        .map_err(|error| LeaveError::Rename(home.dir.clone(), error))?;
-    let mut new = Home::init(home.dir, InitOptions::default())?;
+    atomic_file::rename(home.dir(), &place_after_leaving(&home))
+        .map_err(|error| LeaveError::Rename(home.dir().into(), error))?;
+    let mut new = Home::init(home.dir(), InitOptions::default())?;
     Ok(new.change_settings(settings.into_iter().map(|it| (it.key, it.value)))?)
 }

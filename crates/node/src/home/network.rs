@@ -17,26 +17,26 @@ pub(crate) fn change_network(
     config::check_network(wanted).map_err(|error| EditError::Value(error.to_string()))?;
     let folder = Folder(lock.path());
     let mut home = Home::read(lock.path().into())?;
-    let actual = folder.network(NETWORK, &home.config.network)?;
+    let actual = folder.network(NETWORK, &home.config().network)?;
     if actual != wanted {
         if has_met_peers(&home, lock).map_err(EditError::History)? {
             return Err(EditError::Settled {
-                dir: home.dir,
+                dir: home.dir().into(),
                 actual,
                 wanted: wanted.into(),
             });
         }
-        write_name(&home, FIRST_NETWORK, &home.first_network)?;
+        write_name(&home, FIRST_NETWORK, home.first_network())?;
         write_name(&home, NETWORK, wanted)?;
     }
-    if home.config.network != wanted {
+    if home.config().network != wanted {
         home.change_setting("network", Some(wanted))?;
     }
     Ok(home)
 }
 
 fn write_name(home: &Home, file: &str, network: &str) -> Result<(), EditError> {
-    let path = home.dir.join(file);
+    let path = home.dir().join(file);
     atomic_file::replace(&path, network.as_bytes(), Access::Owner)
         .map_err(|error| EditError::Io(path, error))
 }

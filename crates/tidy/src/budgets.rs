@@ -172,6 +172,7 @@ mod tests {
         };
         Ratchet {
             exceptions: vec![exception],
+            ..Ratchet::default()
         }
     }
 

@@ -44,6 +44,19 @@ pub struct Function {
     pub lines: usize,
     /// How many of them are in short arms of a `match`.
     pub dispatch_lines: usize,
+    /// Without `self`.
+    pub parameters: Vec<Parameter>,
+    /// The fields that its patterns name, as `Type::field`.
+    pub matched_fields: BTreeSet<String>,
+}
+
+/// A parameter of a function.
+#[derive(Clone, Debug)]
+pub struct Parameter {
+    /// `None` if a pattern takes the value apart.
+    pub name: Option<String>,
+    /// `T` for `T`, `&T` and `&mut T`, without its path and its arguments.
+    pub type_name: String,
 }
 
 /// A struct or enum at the top level of a file.
@@ -52,6 +65,8 @@ pub struct Type {
     pub name: String,
     /// The line of its name, counted from 1.
     pub line: usize,
+    /// The fields of a struct that are not plain `pub`. Those of a tuple go by their numbers.
+    pub private_fields: Vec<String>,
 }
 
 /// Everything that the rules need to know about one file.
@@ -124,6 +139,12 @@ impl Outline {
             .filter(matches)
             .map(|window| window[0].line)
             .collect()
+    }
+
+    /// The tokens in the lines of one of this file's functions.
+    pub fn tokens_of(&self, function: &Function) -> &[Token] {
+        let before = |line| self.tokens.partition_point(|token| token.line < line);
+        &self.tokens[before(function.line)..before(function.line + function.lines)]
     }
 
     /// Whether `line` is in a `#[cfg(test)]` module.
@@ -206,14 +227,40 @@ fn comment_in_gap(text: &str, gap: Range<usize>) -> Option<Comment> {
 }
 
 fn type_of(item: &syn::Item) -> Option<Type> {
-    let name = match item {
-        syn::Item::Struct(item) => &item.ident,
-        syn::Item::Enum(item) => &item.ident,
+    let (name, private_fields) = match item {
+        syn::Item::Struct(item) => (&item.ident, private_fields_of(item)),
+        syn::Item::Enum(item) => (&item.ident, Vec::new()),
         _ => return None,
     };
     Some(Type {
         name: name.to_string(),
         line: name.span().start().line,
+        private_fields,
+    })
+}
+
+fn private_fields_of(item: &syn::ItemStruct) -> Vec<String> {
+    let fields = item.fields.iter().enumerate();
+    fields
+        .filter(|(_, field)| !matches!(field.vis, syn::Visibility::Public(_)))
+        .map(|(number, field)| match &field.ident {
+            Some(name) => name.to_string(),
+            None => number.to_string(),
+        })
+        .collect()
+}
+
+fn parameter_of(input: &syn::FnArg) -> Option<Parameter> {
+    let syn::FnArg::Typed(input) = input else {
+        return None;
+    };
+    let name = match &*input.pat {
+        syn::Pat::Ident(pattern) => Some(pattern.ident.to_string()),
+        _ => None,
+    };
+    Some(Parameter {
+        name,
+        type_name: type_name(&input.ty),
     })
 }
 
@@ -254,11 +301,16 @@ impl FunctionVisitor {
         let name = format!("{owner}{}", signature.ident);
         let mut arms = ShortArms::default();
         arms.visit_block(body);
+        let mut patterns = StructPatterns::default();
+        patterns.visit_signature(signature);
+        patterns.visit_block(body);
         self.found.push(Function {
             name,
             line: first,
             lines: last - first + 1,
             dispatch_lines: arms.lines.len(),
+            parameters: signature.inputs.iter().filter_map(parameter_of).collect(),
+            matched_fields: patterns.fields,
         });
     }
 
@@ -313,6 +365,24 @@ impl<'ast> Visit<'ast> for ShortArms {
             self.lines.extend(lines);
         }
         visit::visit_arm(self, arm);
+    }
+}
+
+#[derive(Default)]
+struct StructPatterns {
+    fields: BTreeSet<String>,
+}
+
+impl<'ast> Visit<'ast> for StructPatterns {
+    fn visit_pat_struct(&mut self, pattern: &'ast syn::PatStruct) {
+        for field in &pattern.fields {
+            if let Some(last) = pattern.path.segments.last()
+                && let syn::Member::Named(name) = &field.member
+            {
+                self.fields.insert(format!("{}::{name}", last.ident));
+            }
+        }
+        visit::visit_pat_struct(self, pattern);
     }
 }
 

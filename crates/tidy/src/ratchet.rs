@@ -1,4 +1,5 @@
-//! Exceptions from the size budgets. They may shrink, but never grow.
+//! Exceptions from the budgets for lines and for the files of a type. They may shrink, but never
+//! grow.
 
 use serde::Deserialize;
 
@@ -11,6 +12,8 @@ pub const PATH: &str = "crates/tidy/ratchet.toml";
 pub struct Ratchet {
     #[serde(default, rename = "exception")]
     pub exceptions: Vec<Exception>,
+    #[serde(default, rename = "spread")]
+    pub spreads: Vec<Spread>,
 }
 
 /// One file or function that may exceed its budget.
@@ -27,9 +30,23 @@ pub struct Exception {
     pub reason: String,
 }
 
+/// One type that may have methods in more files than its crate allows.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Spread {
+    /// The file that declares the type, relative to the root of the repository.
+    pub path: String,
+    #[serde(rename = "type")]
+    pub name: String,
+    /// The most files that are tolerated: their number when this entry was last changed.
+    pub files: usize,
+    /// Why the type may be spread this far.
+    pub reason: String,
+}
+
 /// The file with the exceptions cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("{PATH} must be a list of `[[exception]]` with path, lines and reason: {0}")]
+#[error("{PATH} must list `[[exception]]` and `[[spread]]` as its first lines show: {0}")]
 pub struct RatchetError(#[from] toml::de::Error);
 
 impl Ratchet {

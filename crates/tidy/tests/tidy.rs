@@ -134,7 +134,18 @@ fn files_and_functions_fit_their_budgets() {
 
 #[test]
 fn no_struct_is_sliced_over_many_files() {
-    assert_tidy(&machines::check(&WORKSPACE.outlines));
+    assert_tidy(&machines::check(&WORKSPACE.outlines, &WORKSPACE.ratchet));
+}
+
+/// Shows that the rule sees the real job: one more file that reaches into it is found.
+#[test]
+fn a_function_that_reaches_into_the_real_job_would_be_found() {
+    let path = "crates/protocol/src/compute/jobs/job/whole/planted.rs";
+    let text = "fn clear(job: &mut Job) { job.tally.clear(); }";
+    let mut outlines = WORKSPACE.outlines.clone();
+    outlines.push(Outline::of(path, text).unwrap());
+    let found = report(&machines::check(&outlines, &WORKSPACE.ratchet));
+    assert!(found.contains("`Job`") && found.contains(path), "{found}");
 }
 
 #[test]

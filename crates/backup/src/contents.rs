@@ -3,11 +3,11 @@
 
 use crate::paths::Kind;
 use md5::{Digest, Md5};
-use pocketmesh_api::storage::RESUMABLE_BYTES;
+use pocketmesh_api::storage::{RESUMABLE_BYTES, StoredFile};
 use rustix::fs::FileType;
 use std::{
     fs::{self, File, Metadata},
-    io::{self, Read},
+    io::{self, BufRead, BufReader, Read},
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::Path,
 };
@@ -79,6 +79,12 @@ impl Stat {
     }
 }
 
+/// Whether [`has_etag`] recognises the bytes of this file. We do not know where a client of S3 has
+/// cut its parts, so their ETag tells nothing.
+pub fn is_checkable(file: &StoredFile) -> bool {
+    file.mode.is_some() || !file.etag.contains('-')
+}
+
 /// Whether a file, or the target of a link, has the bytes behind `etag`. It is false too if a
 /// client of S3 has stored the same bytes in parts of another size.
 pub fn has_etag(place: &Path, etag: &str) -> io::Result<bool> {
@@ -115,14 +121,18 @@ pub fn are_equal(one: &Path, other: &Path) -> io::Result<bool> {
     Ok(md5(File::open(one)?)? == md5(File::open(other)?)?)
 }
 
-fn md5(mut source: impl Read) -> io::Result<Vec<u8>> {
+fn md5(source: impl Read) -> io::Result<Vec<u8>> {
     let mut digest = Md5::new();
-    let mut buffer = vec![0; BUFFER_BYTES];
+    // Unlike a buffer of our own, this one is not filled with zeros for each small file.
+    let mut source = BufReader::with_capacity(BUFFER_BYTES, source);
     loop {
-        match source.read(&mut buffer)? {
-            0 => return Ok(digest.finalize().to_vec()),
-            len => digest.update(&buffer[..len]),
+        let bytes = source.fill_buf()?;
+        if bytes.is_empty() {
+            return Ok(digest.finalize().to_vec());
         }
+        digest.update(bytes);
+        let len = bytes.len();
+        source.consume(len);
     }
 }
 

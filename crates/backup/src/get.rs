@@ -1,4 +1,4 @@
-//! Writes stored files. Each appears whole under its name, or not at all.
+//! Writes stored files. Each gets its name only when its bytes are checked and on disk.
 //! specs/protocol/backups.md §6.
 //!
 //! Files are fetched in the order of their bytes, with one request for those that begin in one
@@ -156,14 +156,17 @@ impl<'a> Fetcher<'a> {
                 wanted.extend(part);
             }
         }
-        let mut whole = self.download_all(wanted).await?;
+        let downloaded = self.download_all(wanted).await?;
+        let mut whole = self.check_all(downloaded).await?;
+        let mut copies = Vec::new();
         for mut twin in twins {
             let filled = match whole.iter().find(|it| it.has_bytes_of(&twin)) {
                 Some(first) => twin.copy(first, &self.done).await,
                 None => self.download(slice::from_mut(&mut twin)).await,
             };
-            whole.extend(self.attempt(twin.file, filled)?.map(|()| twin));
+            copies.extend(self.attempt(twin.file, filled)?.map(|()| twin));
         }
+        whole.extend(self.check_all(copies).await?);
         part::sync(&whole).await?;
         let (last, files) = whole.into_iter().partition(|it| {
             Kind::of(it.file) == Kind::Link || paths::database_of(&it.file.path).is_some()
@@ -185,6 +188,37 @@ impl<'a> Fetcher<'a> {
             whole.extend(self.attempt(part.file, filled)?.map(|()| part));
         }
         Ok(whole)
+    }
+
+    /// Returns the parts that have the right bytes, if need be after a second download.
+    async fn check_all(&self, parts: Vec<Part<'a>>) -> Result<Vec<Part<'a>>> {
+        let verdicts = part::check(&parts).await;
+        let mut right = Vec::new();
+        for (mut part, is_right) in parts.into_iter().zip(verdicts) {
+            if is_right {
+                right.push(part);
+            } else {
+                let repaired = self.download_again(&mut part).await;
+                right.extend(self.attempt(part.file, repaired)?.map(|()| part));
+            }
+        }
+        Ok(right)
+    }
+
+    async fn download_again(&self, part: &mut Part<'_>) -> Result<()> {
+        tracing::debug!(
+            path = part.file.path,
+            "a partial file was damaged: fetching all of it"
+        );
+        part.empty(&self.done)?;
+        self.download(slice::from_mut(part)).await?;
+        if part::check(slice::from_ref(part)).await != [true] {
+            return part.refuse(
+                "it was written twice, and does not read back with its stored checksum; check \
+                 the target's disk, or name another target",
+            );
+        }
+        Ok(())
     }
 
     async fn download(&self, parts: &mut [Part<'_>]) -> Result<()> {
@@ -228,8 +262,7 @@ impl<'a> Fetcher<'a> {
             return Ok(false);
         }
         let place = place.to_owned();
-        // We do not know where a client of S3 has cut its parts, so their ETag tells nothing.
-        if file.mode.is_none() && file.etag.contains('-') && !self.force {
+        if !contents::is_checkable(file) && !self.force {
             let mut part = Part::find(file, place, true)?;
             self.download(slice::from_mut(&mut part)).await?;
             return Ok(part.compare().await?);

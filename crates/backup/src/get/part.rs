@@ -1,4 +1,7 @@
 //! A file under a temporary name, which a later command can continue.
+//!
+//! Nothing is synced while it grows, so a power cut can leave it with its length and other bytes.
+//! Only [`check`] says whether it is right.
 
 use super::{names::clash, target::stamp};
 use crate::{
@@ -7,7 +10,7 @@ use crate::{
     paths::{self, Kind},
 };
 use pocketmesh_api::storage::StoredFile;
-use pocketmesh_io::blocking;
+use pocketmesh_io::{blocking, files::unless_absent};
 use pocketmesh_types::Hash;
 use std::{
     cell::Cell,
@@ -41,8 +44,9 @@ impl<'a> Part<'a> {
             &[file.path.as_bytes(), file.etag.as_bytes()],
         );
         let temporary = place.with_file_name(format!(".{}.part", hex::encode(&version[..8])));
+        let may_continue = contents::is_checkable(file);
         let len = match temporary.symlink_metadata() {
-            Ok(there) if there.is_file() && there.len() < file.len => there.len(),
+            Ok(there) if may_continue && there.is_file() && there.len() < file.len => there.len(),
             Ok(_) => fs::remove_file(&temporary).map(|()| 0)?,
             Err(_) => 0,
         };
@@ -111,6 +115,15 @@ impl<'a> Part<'a> {
         Ok(())
     }
 
+    /// Drops all its bytes, and takes their number from `done`.
+    pub fn empty(&mut self, done: &Cell<u64>) -> io::Result<()> {
+        unless_absent(fs::remove_file(&self.temporary))?;
+        done.update(|done| done - self.len);
+        self.inherited = 0;
+        self.len = 0;
+        Ok(())
+    }
+
     /// Removes it, and returns whether the file in its place has the same bytes.
     pub async fn compare(self) -> io::Result<bool> {
         let Self {
@@ -150,6 +163,23 @@ impl<'a> Part<'a> {
         }
         Ok(self.len - self.inherited)
     }
+}
+
+/// Whether each of these whole parts has the bytes of its stored file.
+///
+/// Where the ETag cannot tell, the part has inherited nothing. All its bytes have then come from
+/// the daemon, which has checked each block.
+pub async fn check(parts: &[Part<'_>]) -> Vec<bool> {
+    let expected = Vec::from_iter(parts.iter().map(|part| {
+        let etag = contents::is_checkable(part.file).then(|| part.file.etag.clone());
+        (part.temporary.clone(), etag)
+    }));
+    blocking(move || {
+        Vec::from_iter(expected.into_iter().map(|(temporary, etag)| {
+            etag.is_none_or(|etag| contents::has_etag(&temporary, &etag).unwrap_or(false))
+        }))
+    })
+    .await
 }
 
 /// After a power cut, a file with the right name must have the right bytes.

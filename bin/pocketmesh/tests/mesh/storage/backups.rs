@@ -1,8 +1,9 @@
 //! What `put` notices and refuses, and how the daemon repeats it. specs/protocol/backups.md.
 
-use super::{OWNER, Scene, noise};
+use super::{OWNER, Scene, noise, tree};
 use crate::program::{assert_contains, list};
-use serde_json::json;
+use pocketmesh_types::Hash;
+use serde_json::{Value, json};
 use std::{
     fs::{self, File},
     thread,
@@ -29,6 +30,34 @@ fn contents_decide(scene: &Scene) {
     scene.fails(OWNER, "storage get safe", 3, "differs");
     scene.ok(OWNER, "storage get safe --force");
     assert_eq!(fs::read(scene.path("safe/pin")).expect("read"), b"2222");
+}
+
+/// Leaves the partial file of an interrupted `get cut TARGET`.
+fn leave_part(scene: &Scene, target: &str, file: &Value, bytes: &[u8]) {
+    let names = ["path", "etag"].map(|key| file[key].as_str().expect("text").as_bytes());
+    let version = Hash::of_parts("pocketmesh part 1", &names).to_string();
+    scene.write(&format!("{target}/.{}.part", &version[..16]), bytes);
+}
+
+fn a_part_continues_only_if_it_is_right(scene: &Scene) {
+    // Files of this length are copied from their twins.
+    let bytes = noise(2, 1 << 20);
+    scene.write("cut/image", &bytes);
+    scene.write("cut/twin", &bytes);
+    scene.ok(OWNER, "storage put cut");
+    let files = scene.json(OWNER, "storage ls -r cut");
+    let start = &bytes[..300_000];
+    let after_power_cut = [&start[..4096], &[0; 4096], &start[8192..]].concat();
+    for (target, part, kept) in [
+        ("killed", start, start.len()),
+        ("dark", &after_power_cut, 0),
+    ] {
+        let image = list(&files).iter().find(|it| it["path"] == "cut/image");
+        leave_part(scene, target, image.expect("listed"), part);
+        let got = scene.json(OWNER, &format!("storage get cut {target}"));
+        assert_eq!(got["bytes"], 2 * bytes.len() - kept, "{target}");
+        assert_eq!(tree(&scene.path(target)), tree(&scene.path("cut")));
+    }
 }
 
 fn slips_are_named(scene: &Scene) {
@@ -108,6 +137,7 @@ fn too_much_blocks_nothing(scene: &Scene) {
 fn put_and_get_see_files_as_they_are_and_warn_of_slips() {
     let scene = Scene::new(3);
     contents_decide(&scene);
+    a_part_continues_only_if_it_is_right(&scene);
     slips_are_named(&scene);
     a_held_removal_stays_held(&scene);
     too_much_blocks_nothing(&scene);

@@ -21,6 +21,6 @@ pub mod serve;
 mod store;
 
 pub use error::{Error, Result};
-pub use pocketmesh_storage::snapshots::Keep;
+pub use pocketmesh_storage::{is_block_file, snapshots::Keep};
 pub use report::{Ending, Report};
 pub use store::Store;

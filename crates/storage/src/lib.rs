@@ -34,7 +34,10 @@ pub use client::{
 };
 pub use contacts::Contacts;
 pub use error::{Error, Result};
-pub use format::commit::{Change, Entry, Extent};
+pub use format::{
+    block::is_block_file,
+    commit::{Change, Entry, Extent},
+};
 pub use locker::{
     Backlog, Locker,
     bulk::Bulk,

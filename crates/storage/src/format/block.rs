@@ -34,6 +34,12 @@ pub fn len_in(file_len: u64) -> u64 {
     file_len.saturating_sub(file_len.div_ceil(GROUP_BYTES + HASH_BYTES) * HASH_BYTES)
 }
 
+/// Whether these are all bytes of the file of the block `name`.
+pub fn is_block_file(name: Hash, file: &[u8]) -> bool {
+    let (bytes, stored_list) = file.split_at(len_in(file.len() as u64) as usize);
+    Hash::of(stored_list) == name && list(bytes) == stored_list
+}
+
 /// The space that a block counts for.
 pub fn cost(len: u64) -> u64 {
     file_len(len).max(1).next_multiple_of(PAGE_BYTES)

@@ -10,7 +10,7 @@ use crate::{
 };
 use futures::TryStreamExt;
 use pocketmesh_api::storage::{EXPORT_STORAGE, Exported, StorageTransfers};
-use pocketmesh_backup::download::Downloads;
+use pocketmesh_backup::{download::Downloads, is_block_file};
 use pocketmesh_types::{Hash, size::Size};
 use serde_json::json;
 use std::{
@@ -67,9 +67,7 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
         for file in &files {
             match file {
                 Exported::Papers(papers) => write(dir, "papers", papers).map_err(unwritable)?,
-                Exported::Block(block)
-                    if fs::metadata(dir.join(block.hash.to_string()))
-                        .is_ok_and(|it| it.len() == block.len) => {}
+                Exported::Block(block) if has_block(dir, block.hash) => {}
                 Exported::Block(block) => {
                     let bytes = downloads.block(&client, block).await?;
                     write(dir, &block.hash.to_string(), &bytes).map_err(unwritable)?;
@@ -103,6 +101,11 @@ pub async fn run(context: &Context, dir: &Path) -> Outcome {
         "left out: what the keepers do not have yet; run `storage sync`, and export again",
     );
     Ok(Exit::Partial)
+}
+
+/// Compares contents: a damaged file keeps its length.
+fn has_block(dir: &Path, name: Hash) -> bool {
+    fs::read(dir.join(name.to_string())).is_ok_and(|file| is_block_file(name, &file))
 }
 
 fn write(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {

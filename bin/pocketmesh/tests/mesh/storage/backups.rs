@@ -60,6 +60,20 @@ fn a_part_continues_only_if_it_is_right(scene: &Scene) {
     }
 }
 
+fn a_repeated_export_replaces_only_damaged_blocks(scene: &Scene) {
+    scene.ok(OWNER, "storage export copy");
+    let before = tree(&scene.path("copy"));
+    let mut blocks = before.keys().filter(|name| name.as_os_str().len() == 64);
+    let damaged = scene.path("copy").join(blocks.next().expect("a block"));
+    let bytes = fs::read(&damaged).expect("read");
+    fs::write(&damaged, vec![0; bytes.len()]).expect("written");
+    scene.ok(OWNER, "storage export copy");
+    assert!(fs::read(&damaged).expect("read") == bytes);
+    let after = tree(&scene.path("copy"));
+    let other = blocks.next().expect("a second block");
+    assert_eq!(after[other], before[other]);
+}
+
 fn slips_are_named(scene: &Scene) {
     for name in ["disk/1", "disk/2", "disk/3", "a.tmp"] {
         scene.write(&format!("anna/{name}"), b"first");
@@ -138,6 +152,7 @@ fn put_and_get_see_files_as_they_are_and_warn_of_slips() {
     let scene = Scene::new(3);
     contents_decide(&scene);
     a_part_continues_only_if_it_is_right(&scene);
+    a_repeated_export_replaces_only_damaged_blocks(&scene);
     slips_are_named(&scene);
     a_held_removal_stays_held(&scene);
     too_much_blocks_nothing(&scene);

@@ -44,6 +44,9 @@ pub struct Partial {
     outboard: File,
     have: File,
     state: Mutex<State>,
+    /// Whether all set bits were verified since the files were opened. That takes long, so it has
+    /// its own lock, and those who only ask for the progress do not wait.
+    is_checked: Mutex<bool>,
 }
 
 #[derive(Debug)]
@@ -52,8 +55,6 @@ struct State {
     bits: Vec<u8>,
     /// The number of set bits.
     count: u32,
-    /// Whether all set bits were verified since the files were opened.
-    checked: bool,
     /// Whether the blob has been removed.
     removed: bool,
     /// Offsets of the hashes written last. Neighbouring parts share most of them, and they are not
@@ -105,10 +106,10 @@ impl Partial {
             state: Mutex::new(State {
                 bits: empty_bits(len),
                 count: 0,
-                checked: true,
                 removed: false,
                 path: Vec::new(),
             }),
+            is_checked: Mutex::new(true),
         };
         partial.data.set_len(len)?;
         partial.outboard.set_len(tree::outboard_bytes(len))?;
@@ -148,7 +149,6 @@ impl Partial {
         let state = Mutex::new(State {
             bits,
             count,
-            checked: false,
             removed: false,
             path: Vec::new(),
         });
@@ -159,6 +159,7 @@ impl Partial {
             outboard,
             have,
             state,
+            is_checked: Mutex::new(false),
         }))
     }
 
@@ -288,18 +289,22 @@ impl Partial {
         self.state().removed = true;
     }
 
-    /// Verifies the groups of an earlier run, once.
-    fn recheck(&self) -> io::Result<()> {
-        let mut state = self.state();
-        if state.checked {
+    /// Verifies the groups of an earlier run, once. A fetch must call this before it asks what is
+    /// [`missing`](Self::missing).
+    pub fn recheck(&self) -> io::Result<()> {
+        let mut is_checked = self
+            .is_checked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if *is_checked {
             return Ok(());
         }
         let mut group = 0;
         while group < tree::groups_of(self.len) {
             let part_end = tree::groups_of_part(self.len, group / tree::PART_GROUPS).end;
-            let here = state.has(group);
+            let here = self.state().has(group);
             let end = (group..part_end)
-                .find(|&other| state.has(other) != here)
+                .find(|&other| self.state().has(other) != here)
                 .unwrap_or(part_end);
             let groups = group..end;
             let mut encoded = vec![0; tree::encoded_bytes(self.len, &groups)];
@@ -314,12 +319,12 @@ impl Partial {
                 )
                 .is_err()
             {
-                groups.for_each(|group| state.set(group, false));
+                self.mark(groups, false)?;
             }
             group = end;
         }
-        state.checked = true;
-        self.have.write_all_at(&state.bits, HEADER_BYTES)
+        *is_checked = true;
+        Ok(())
     }
 
     fn mark(&self, groups: Range<u32>, here: bool) -> io::Result<()> {

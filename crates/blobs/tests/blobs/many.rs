@@ -166,11 +166,8 @@ async fn a_killed_fetch_continues_where_it_stopped() {
     );
 }
 
-#[tokio::test]
-async fn damaged_groups_of_a_partial_blob_are_fetched_again() {
-    let (swarm, fetcher) = with_fetcher();
-    let bytes = noise(8 * MIB, 5);
-    let (_provider, id) = holder(&swarm, 1, &bytes);
+/// Fetches 7 of a blob's 8 MiB, and starts again with a wrong byte at 3 MiB.
+async fn after_power_cut(swarm: &Swarm, fetcher: Peer, id: BlobId) -> Peer {
     let most = Wanted {
         bytes: Some(0..7 * MIB),
         ..wanted(id, 8 * MIB)
@@ -183,7 +180,26 @@ async fn damaged_groups_of_a_partial_blob_are_fetched_again() {
     changed[3 * MIB as usize] ^= 1;
     fs::write(&data, changed).unwrap();
     let store = reopen(&home, 1 << 30);
-    let fetcher = swarm.join_with(9, Rates::default(), home, store);
+    swarm.join_with(9, Rates::default(), home, store)
+}
+
+#[tokio::test]
+async fn a_fetch_verifies_what_an_earlier_run_has_left() {
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(8 * MIB, 5);
+    let (_provider, id) = holder(&swarm, 1, &bytes);
+    let fetcher = after_power_cut(&swarm, fetcher, id).await;
+    let fetched = fetcher.fetch(wanted(id, 8 * MIB), &[1]).await.unwrap();
+    assert!(fs::read(path_of(&fetcher.home, id)).unwrap() == bytes);
+    assert!(fetched.from[&peer_id(1)] < MIB + MIB / 2);
+}
+
+#[tokio::test]
+async fn damaged_groups_of_a_partial_blob_are_fetched_again() {
+    let (swarm, fetcher) = with_fetcher();
+    let bytes = noise(8 * MIB, 5);
+    let (_provider, id) = holder(&swarm, 1, &bytes);
+    let fetcher = after_power_cut(&swarm, fetcher, id).await;
     assert!(fetcher.store.read_range(id, 3 * MIB..3 * MIB + 1).is_err());
     assert_eq!(
         fetcher.store.read_range(id, MIB..MIB + 1).unwrap(),

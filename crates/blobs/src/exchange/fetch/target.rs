@@ -26,7 +26,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// Reserves the space for a large blob. Blocks.
+    /// Reserves the space for a large blob, and verifies what an earlier run has left. Blocks.
     pub fn open(store: &Store, id: BlobId, len: u64) -> Result<Self, PutError> {
         if len <= PART_BYTES {
             return Ok(Self::Small {
@@ -35,7 +35,9 @@ impl Target {
                 bytes: Mutex::default(),
             });
         }
-        store.partial(id, len).map(Self::Large)
+        let partial = store.partial(id, len)?;
+        partial.recheck()?;
+        Ok(Self::Large(partial))
     }
 
     /// The groups of `part` that are still to be fetched, or `None` if it is complete.

@@ -82,9 +82,14 @@ impl Target {
 
 /// Puts a complete file into its place. One that is mounted by itself can only be overwritten.
 fn replace(path: &Path, partial: NamedTempFile) -> io::Result<()> {
+    // After a power cut, a file with the right name must have the right bytes.
+    partial.as_file().sync_all()?;
     match partial.persist(path) {
         Ok(_) => Ok(()),
-        Err(error) => fs::copy(error.file.path(), path).map(drop),
+        Err(error) => {
+            fs::copy(error.file.path(), path)?;
+            File::open(path)?.sync_all()
+        }
     }
 }
 

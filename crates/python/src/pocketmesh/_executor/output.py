@@ -99,6 +99,10 @@ def _replace(folder: int, name: str, data: bytes, backup: str | None) -> None:
     with _opened(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder) as file:
         try:
             _write(file, data)
+            # A power cut must not take both versions. New files come by the thousand, and are
+            # as durable as if the call had written them here.
+            if os.access(name, os.F_OK, dir_fd=folder):
+                os.fsync(file)
             if backup:
                 os.rename(name, backup, src_dir_fd=folder, dst_dir_fd=folder)
             os.replace(draft, name, src_dir_fd=folder, dst_dir_fd=folder)

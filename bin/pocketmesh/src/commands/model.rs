@@ -4,6 +4,7 @@ mod available;
 mod download;
 mod file;
 mod hub;
+mod partial;
 mod quantisation;
 mod share;
 pub mod shared;

@@ -110,6 +110,29 @@ fn a_download_waits_continues_and_never_joins_two_versions() {
 }
 
 #[test]
+fn a_download_continues_before_the_bytes_that_a_power_cut_has_damaged() {
+    let place = Place::cold();
+    let _daemon = LoneDaemon::start(&place);
+    let file = made::bert(1);
+    let stop = answer("429 Too Many\r\nRetry-After: 9999", 0, b"");
+    // Each answer begins a new piece.
+    let answers = vec![part(&file, 0, 501), part(&file, 500, 90_001), stop];
+    add(&place, "a/b/c.gguf", answers).0.fails(1, &["429"]);
+    let partial = place.path(".cache/pocketmesh/downloads/a+b+c.gguf/c.gguf");
+    assert!(std::fs::read(&partial).unwrap() == file[..90_001]);
+    let mut damaged = file[..501].to_vec();
+    damaged.resize(90_001, 0xff);
+    std::fs::write(partial, damaged).unwrap();
+
+    let (ended, requests) = add(&place, "a/b/c.gguf", vec![part(&file, 500, file.len())]);
+    assert_contains(&requests[0], "bytes=500-");
+    assert_eq!(
+        ended.json()["blob"],
+        pocketmesh_types::BlobId::of(&file).to_string()
+    );
+}
+
+#[test]
 fn a_model_is_refused_before_its_weights_are_downloaded() {
     let place = Place::cold();
     let _daemon = LoneDaemon::start(&place);

@@ -1,14 +1,15 @@
 //! Downloads files of a model hub. A download continues after a break, also in a later run.
 
+use super::partial::{PIECE_BYTES_MAX, Partial};
 use crate::{format::progress, outcome::Error};
 use pocketmesh_api::transfer::Transfer;
 use pocketmesh_io::{Activity, dns};
 use pocketmesh_node::home::Size;
 use serde::Deserialize;
 use std::cell::OnceCell;
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::io::{self, Read};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -65,10 +66,12 @@ enum Setback {
 
 impl From<io::Error> for Setback {
     fn from(error: io::Error) -> Self {
-        Self::Final(
-            Error::failed(error).advise("make room, or name another place with XDG_CACHE_HOME"),
-        )
+        Self::Final(unwritable(error))
     }
+}
+
+fn unwritable(error: io::Error) -> Error {
+    Error::failed(error).advise("make room, or name another place with XDG_CACHE_HOME")
 }
 
 fn passing(error: impl ToString) -> Setback {
@@ -141,11 +144,11 @@ impl Repository {
 
     /// Brings a file of at most `max` bytes up to date. Returns its length, if the hub has it.
     pub fn fetch(&self, name: &str, max: u64) -> Result<Option<u64>, Error> {
-        let path = self.folder.join(name);
+        let mut partial = Partial::find(self.folder.join(name)).map_err(unwritable)?;
         let mut best = 0;
         let mut pauses = PAUSES.into_iter();
         loop {
-            let (why, wish) = match self.attempt(name, &path, max) {
+            let (why, wish) = match self.attempt(name, &mut partial, max) {
                 Ok(len) => return Ok(len),
                 Err(Setback::Final(error)) => return Err(error),
                 Err(Setback::Passing(why, wish)) => (why, wish),
@@ -155,8 +158,8 @@ impl Repository {
                 }
                 Err(Setback::Unreachable(why)) => (why, None),
             };
-            if len_of(&path) > best {
-                best = len_of(&path);
+            if partial.len() > best {
+                best = partial.len();
                 pauses = PAUSES.into_iter();
             }
             let pause = pauses.next().map(|pause| wish.unwrap_or(pause));
@@ -194,27 +197,28 @@ impl Repository {
             .send_replace(format!("downloading {name}: {}", progress::line(&transfer)));
     }
 
-    fn attempt(&self, name: &str, path: &Path, max: u64) -> Result<Option<u64>, Setback> {
-        let tag_file = path.with_added_extension("etag");
-        let tag = fs::read_to_string(&tag_file).unwrap_or_default();
+    fn attempt(&self, name: &str, partial: &mut Partial, max: u64) -> Result<Option<u64>, Setback> {
         // With its last byte, the range exists even if the file is whole.
-        let start = if tag.is_empty() {
+        let start = if partial.tag().is_empty() {
             0
         } else {
-            len_of(path).saturating_sub(1)
+            partial.len().saturating_sub(1)
         };
         let response = self.get(name, start)?;
-        let continues = header(&response, "etag") == tag
+        let continues = start > 0
+            && header(&response, "etag") == partial.tag()
             && header(&response, "content-range").starts_with(&format!("bytes {start}-"));
-        let mut len = match response.status().as_u16() {
-            200 => 0,
-            206 if continues => start,
+        let repeated = match response.status().as_u16() {
+            200 => {
+                partial.restart(header(&response, "etag"));
+                0
+            }
+            206 if continues => 1,
             206 | 416 => {
-                fs::write(tag_file, "")?;
+                partial.restart("");
                 return Err(passing("it has changed"));
             }
-            404 if path.exists() => return Ok(fs::remove_file(path).map(|()| None)?),
-            404 => return Ok(None),
+            404 => return Ok(partial.remove().map(|()| None)?),
             _ => return Err(refusal(name, &response)),
         };
         let too_large = || {
@@ -224,26 +228,23 @@ impl Repository {
                 Size(max)
             )))
         };
-        let total = len.saturating_add(response.body().content_length().unwrap_or(0));
+        let promised = response.body().content_length().unwrap_or(0);
+        let total = (partial.len() - repeated).saturating_add(promised);
         if total > max {
             return Err(too_large());
         }
-        fs::create_dir_all(path.parent().unwrap_or(path))?;
-        let mut file = File::options().create(true).append(true).open(path)?;
-        // No tag may ever stand beside the bytes of another version.
-        file.set_len(len)?;
-        file.sync_all()?;
-        fs::write(tag_file, header(&response, "etag"))?;
+        let mut file = partial.writer()?;
         let mut body = response.into_body().into_reader();
-        let mut buffer = vec![0; 1 << 20];
-        while len <= max {
-            self.show(name, len, total);
+        let mut buffer = vec![0; PIECE_BYTES_MAX];
+        body.read_exact(&mut buffer[..repeated as usize])
+            .map_err(passing)?;
+        while file.len() <= max {
+            self.show(name, file.len(), total);
             let read = body.read(&mut buffer).map_err(passing)?;
             if read == 0 {
-                return Ok(Some(len));
+                return Ok(Some(file.len()));
             }
-            file.write_all(&buffer[..read])?;
-            len += read as u64;
+            file.append(&buffer[..read])?;
             self.activity.note(read as u64);
         }
         Err(too_large())
@@ -334,10 +335,6 @@ fn header<'a>(response: &'a Response<Body>, name: &str) -> &'a str {
     value
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default()
-}
-
-fn len_of(path: &Path) -> u64 {
-    fs::metadata(path).map_or(0, |about| about.len())
 }
 
 /// The token that the hub's own client would use.

@@ -196,6 +196,16 @@ pub fn write_all(disk: &mut impl Disk, mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
+/// Syncs the file system of `folder`, which is far quicker than syncing thousands of files.
+pub fn sync_all_of(folder: &Path) -> io::Result<()> {
+    let folder = File::open(folder)?;
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    rustix::fs::syncfs(&folder)?;
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    rustix::fs::sync();
+    folder.sync_all()
+}
+
 /// Turns the error "not found" into `None`.
 pub fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {

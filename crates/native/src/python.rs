@@ -10,6 +10,10 @@ use crate::{
     task::{FAILED, Fault, Flags, Task},
 };
 use parking_lot::Mutex;
+use pocketmesh_io::{
+    atomic_file::{self, Access},
+    files::sync_all_of,
+};
 use pocketmesh_types::{Exit, Hash, JobId, PeerId, PythonEnvironment, limits};
 use std::{
     collections::BTreeMap,
@@ -27,6 +31,10 @@ const UV_TIME_MAX: Duration = Duration::from_secs(2 * 3600);
 const COMPLAINT_BYTES_MAX: u64 = 2 << 10;
 /// Marks an environment that is complete.
 const READY: &str = "ready";
+/// Where `uv` keeps the unpacked packages for all unconfined environments.
+const CACHE: &str = "python/cache";
+/// Marks the cache while it may have files that are not on disk.
+const UNSYNCED: &str = "unsynced";
 
 /// Locked while an environment is made. It holds the last failure, so that no task repeats it.
 type Turn = Mutex<Option<(JobId, Fault)>>;
@@ -131,11 +139,28 @@ impl Request<'_> {
         make().inspect_err(|fault| *failure = fault.lasting().map(|fault| (self.task.job, fault)))
     }
 
+    /// `uv` syncs nothing and trusts its cache. After a power cut, it would install empty files.
     fn make(&self, name: &str, folder: &Path) -> Result<(), Fault> {
-        let python = self.python;
         if folder.exists() {
             fs::remove_dir_all(folder)?;
         }
+        let cache = self.dir.join(OPEN_FOLDER).join(CACHE);
+        let mark = cache.join(UNSYNCED);
+        if mark.exists() {
+            fs::remove_dir_all(&cache)?;
+        }
+        fs::create_dir_all(&cache)?;
+        atomic_file::replace(&mark, b"", Access::Owner)?;
+        let installed = self.install(name);
+        sync_all_of(&cache)?;
+        atomic_file::remove(&mark)?;
+        installed?;
+        let requirements = self.python.requirements.join("\n");
+        Ok(fs::write(folder.join(READY), requirements)?)
+    }
+
+    fn install(&self, name: &str) -> Result<(), Fault> {
+        let python = self.python;
         let steps = [
             (
                 format!("uv venv --no-project --python {} {name}", python.version),
@@ -151,10 +176,7 @@ impl Request<'_> {
             self.log.add(self.task, &[&command, lines].concat())?;
             self.uv(&command[1..], &lines.join("\n"))?;
         }
-        Ok(fs::write(
-            folder.join(READY),
-            python.requirements.join("\n"),
-        )?)
+        Ok(())
     }
 
     fn uv(&self, args: &[String], input: &str) -> Result<(), Fault> {
@@ -166,7 +188,7 @@ impl Request<'_> {
             .current_dir(&open)
             .env_clear()
             // Its usual folders may be next to the data folder, where it can create nothing.
-            .env("UV_CACHE_DIR", open.join("python/cache"))
+            .env("UV_CACHE_DIR", open.join(CACHE))
             .env("UV_PYTHON_INSTALL_DIR", open.join("python/versions"))
             .env("TMPDIR", open.join(crate::workplace::WORK))
             .envs(env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_for_uv)));

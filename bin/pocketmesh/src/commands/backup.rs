@@ -10,12 +10,12 @@ use crate::{
     system::wait,
 };
 use futures::FutureExt;
-use pocketmesh_io::spawn_blocking;
+use pocketmesh_io::{files::sync_all_of, spawn_blocking};
 use pocketmesh_node::folder::backup::{self, BackupError, Copied, Omission};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
 use std::ops::ControlFlow;
 use std::os::unix::fs::PermissionsExt;
@@ -161,14 +161,4 @@ pub(super) fn amount(copied: Copied) -> String {
 /// as the top of a mounted disk may be.
 fn make_private(folder: &Path) {
     let _ = fs::set_permissions(folder, Permissions::from_mode(0o700));
-}
-
-/// Syncs the file system of `folder`, which is far quicker than syncing thousands of files.
-pub(super) fn sync_all_of(folder: &Path) -> io::Result<()> {
-    let folder = File::open(folder)?;
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    rustix::fs::syncfs(&folder)?;
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    rustix::fs::sync();
-    folder.sync_all()
 }

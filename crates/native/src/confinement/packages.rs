@@ -15,6 +15,7 @@ use crate::{
     variables::{self, Variables},
     watchdog::{Disk, Quota},
 };
+use pocketmesh_io::files::sync_all_of;
 use std::{
     env,
     fs::{self, File},
@@ -68,6 +69,8 @@ impl Environment {
             files::remove(&installer.folder)?;
             return Err(fault);
         }
+        // `uv` syncs nothing, and the mark must not outlast a power cut without the files.
+        sync_all_of(&installer.folder)?;
         fs::write(installer.folder.with_extension(READY), "")?;
         let why = "a package has replaced the interpreter: check the requirements";
         Self::open(request).ok_or_else(|| Fault::Task(FAILED, why.into()))

@@ -51,6 +51,7 @@ fn main() -> ExitCode {
         limits::a_task_occupies_its_cores,
         limits::signals_reach_a_process_in_another_session,
         packages::a_package_is_read_only_and_never_has_the_network,
+        packages::a_cache_is_dropped_only_after_an_interrupted_installation,
         packages::a_requirement_names_only_a_package,
     ];
     libtest_mimic::run(&arguments, trials).exit_code()

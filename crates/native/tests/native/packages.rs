@@ -3,7 +3,7 @@
 use crate::device::Device;
 use pocketmesh_native::{Task, loans};
 use pocketmesh_types::{Hash, JobId, PeerId, PythonEnvironment};
-use std::process::Command;
+use std::{fs, process::Command};
 
 /// Publishes a wheel that records what it reaches whenever Python starts.
 const PUBLISH: &str = r#"
@@ -63,6 +63,19 @@ pub fn a_package_is_read_only_and_never_has_the_network() {
             .count(),
         0
     );
+}
+
+pub fn a_cache_is_dropped_only_after_an_interrupted_installation() {
+    let device = Device::new();
+    let cache = device.path("lent/data/native/tasks/python/cache");
+    let install = |comment| device.run(with("3", comment, device.task(":", None)));
+    install("# first").unwrap();
+    fs::write(cache.join("package"), "").unwrap();
+    install("# second").unwrap();
+    assert!(cache.join("package").exists());
+    fs::write(cache.join("unsynced"), "").unwrap();
+    install("# third").unwrap();
+    assert!(!cache.join("package").exists());
 }
 
 pub fn a_requirement_names_only_a_package() {

@@ -3,6 +3,7 @@
 //! | file | owns |
 //! | --- | --- |
 //! | `view` | the files that a cell shows |
+//! | `mounts` | what keeps the device's later mounts out |
 //! | `init`, `channel` | the first process of a cell, and its messages |
 //! | `restrictions` | what that process gives up before it starts the command |
 //! | `proxy` | the only way from a task to the network |
@@ -10,6 +11,7 @@
 
 mod channel;
 pub mod init;
+mod mounts;
 pub mod packages;
 mod proxy;
 #[cfg(target_os = "linux")]
@@ -37,6 +39,8 @@ use view::View;
 pub const WORK: &str = "native/confined";
 /// Usually a cell starts within milliseconds, but a named folder may be on a server that hangs.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
+/// How often a cell is made if the device's mounts change each time. *Guess*.
+const ATTEMPTS_MAX: usize = 10;
 /// Not `--disable-userns`, which bubblewrap lacks before 0.8: `restrictions` does that.
 const ISOLATION: [&str; 6] = [
     "--unshare-all",
@@ -77,6 +81,7 @@ impl Cell {
     /// The child has the command's streams and exit code. It ends after all processes of the cell,
     /// and the caller must wait for that before it drops the cell.
     pub fn start(plan: Plan) -> Result<(Child, Self), Fault> {
+        let (mut child, channel) = make(&plan)?;
         let order = Order {
             command: plan.command,
             variables: plan.variables,
@@ -84,20 +89,6 @@ impl Cell {
             has_proxy: plan.network == Network::Proxy,
             may_see_sockets: plan.view.may_show_sockets(),
         };
-        let (channel, theirs) = UnixStream::pair()?;
-        channel.set_read_timeout(Some(START_TIME_MAX))?;
-        channel.set_write_timeout(Some(START_TIME_MAX))?;
-        let mut child = Command::new(bubblewrap().map_err(Fault::unsupported)?)
-            .args(ISOLATION)
-            .args((plan.network == Network::Device).then_some("--share-net"))
-            .args(plan.view.arguments())
-            .args([view::INIT, init::INIT_COMMAND])
-            .env_clear()
-            .process_group(0)
-            .stdin(OwnedFd::from(theirs))
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
         let Ok((report, descriptors)) = order
             .send(&channel)
             .and_then(|()| Report::receive(&channel))
@@ -139,6 +130,63 @@ impl Cell {
     pub fn proc(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.proc.as_raw_fd()).into()
     }
+}
+
+/// Makes a cell that no later mount reaches. Its `init` waits for an order on the channel.
+fn make(plan: &Plan) -> Result<(Child, UnixStream), Fault> {
+    for _ in 0..ATTEMPTS_MAX {
+        let watch = mounts::Watch::begin()?;
+        let (mut child, channel) = start_bubblewrap(plan)?;
+        let Ok((Report::Made, descriptors)) = Report::receive(&channel) else {
+            drop(channel);
+            return Err(Fault::unsupported(diagnose(child)?));
+        };
+        let is_safe = shut_out_mounts(descriptors, watch);
+        if let Ok(true) = is_safe {
+            return Ok((child, channel));
+        }
+        drop(channel);
+        child.wait()?;
+        is_safe?;
+        tracing::debug!("the device's mounts have changed while a cell was made");
+    }
+    Err(io::Error::other("the device's mounts keep changing while a task starts").into())
+}
+
+fn start_bubblewrap(plan: &Plan) -> Result<(Child, UnixStream), Fault> {
+    let (channel, theirs) = UnixStream::pair()?;
+    channel.set_read_timeout(Some(START_TIME_MAX))?;
+    channel.set_write_timeout(Some(START_TIME_MAX))?;
+    let mut command = Command::new(bubblewrap().map_err(Fault::unsupported)?);
+    command.args(ISOLATION);
+    if plan.network == Network::Device {
+        command.arg("--share-net");
+    }
+    let child = command
+        .args(plan.view.arguments())
+        .args([view::INIT, init::INIT_COMMAND, channel::REPORT_MADE])
+        .env_clear()
+        .process_group(0)
+        .stdin(OwnedFd::from(theirs))
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    Ok((child, channel))
+}
+
+/// Returns `false` if a writable mount may have reached the cell before.
+fn shut_out_mounts(mut descriptors: Vec<OwnedFd>, watch: mounts::Watch) -> Result<bool, Fault> {
+    let namespace = descriptors.pop().ok_or_else(out_of_descriptors)?;
+    let mut child = mounts::start_making_private(namespace)?;
+    if !child.wait()?.success() {
+        return Err(Fault::unsupported(diagnose(child)?));
+    }
+    Ok(!watch.has_seen_change()?)
+}
+
+/// The kernel drops the descriptors of a message if the receiver has no room for them.
+fn out_of_descriptors() -> io::Error {
+    rustix::io::Errno::MFILE.into()
 }
 
 /// Tries to confine a process in the data folder `dir`. Fails with the reason and the next step.
@@ -188,6 +236,7 @@ fn adopt(
     let name = &order.command[0];
     match report {
         Report::Started => {}
+        Report::Made => return Err(io::Error::from(io::ErrorKind::InvalidData).into()),
         Report::Lacks(needed) => return Err(Fault::lacks(&needed)),
         // No other device would have such a command either.
         Report::NotFound if name.contains(['/', ' ']) => return Err(Fault::not_found(name)),
@@ -195,11 +244,7 @@ fn adopt(
         Report::NotStarted(why) => return Err(Fault::not_started(name, why)),
     }
     let mut descriptors = descriptors.into_iter();
-    let mut next = || {
-        descriptors
-            .next()
-            .ok_or(io::Error::from(rustix::io::Errno::MFILE))
-    };
+    let mut next = || descriptors.next().ok_or_else(out_of_descriptors);
     child.stdin = Some(next()?.into());
     let proc = next()?;
     let proxy = order.has_proxy.then(|| Proxy::start(next()?.into()));

@@ -1,7 +1,8 @@
 //! The messages between the daemon and a cell's `init`, on a socket that no task can reach.
 //!
-//! The daemon sends an [`Order`], and gets a [`Report`]. Then it sends single bytes. When its end
-//! closes, the cell ends. After an upgrade, `init` may be newer than the daemon.
+//! `init` begins with [`Report::Made`]. The daemon sends an [`Order`], and gets another report.
+//! Then it sends single bytes. When its end closes, the cell ends. After an upgrade, `init` may be
+//! newer than the daemon.
 
 use crate::variables::Variables;
 use rustix::net::{
@@ -17,6 +18,9 @@ use std::{
         unix::net::UnixStream,
     },
 };
+
+/// The argument with which the daemon asks `init` for [`Report::Made`]. Release 0.5.0 does not.
+pub const REPORT_MADE: &str = "report-made";
 
 pub const STOP: u8 = b's';
 pub const CONTINUE: u8 = b'c';
@@ -53,6 +57,8 @@ impl Order {
 
 #[derive(Serialize, Deserialize)]
 pub enum Report {
+    /// Bubblewrap has mounted everything. Comes with the cell's mount namespace.
+    Made,
     /// Comes with the command's standard input, the cell's `/proc`, and any listener for the proxy.
     Started,
     /// One of the order's `needs`.

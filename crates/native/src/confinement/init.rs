@@ -2,6 +2,7 @@
 //! all processes for the daemon. No task can stop it, and the kernel kills them all when it ends.
 
 use super::channel::{self, Order, Report};
+use super::mounts;
 #[cfg(target_os = "linux")]
 use super::restrictions::restrict;
 use crate::{launcher, process::TICK, variables};
@@ -22,13 +23,27 @@ use std::{
 /// With this first argument, a program that confines tasks must call [`init_main`] at once.
 pub const INIT_COMMAND: &str = "confined-init";
 
-/// The whole life of a cell's first process. Returns the command's exit code.
+/// The whole life of a process that the daemon has started for a cell.
 pub fn init_main() -> io::Result<ExitCode> {
+    let argument = env::args_os().nth(2).unwrap_or_default();
+    if argument == mounts::MAKE_PRIVATE {
+        mounts::make_private(io::stdin().as_fd())?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    run_cell(argument == channel::REPORT_MADE)
+}
+
+/// Returns the command's exit code.
+fn run_cell(reports_made: bool) -> io::Result<ExitCode> {
     // Anywhere else, its signals would reach all processes of the user.
     if !getpid().is_init() {
         return Err(io::Error::other("only the daemon starts this command"));
     }
     let channel = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    if reports_made {
+        let namespace = File::open("/proc/self/ns/mnt")?;
+        Report::Made.send(&channel, vec![namespace.into()])?;
+    }
     let mut order = Order::receive(&channel)?;
     let mut descriptors = vec![OwnedFd::from(File::open("/proc")?)];
     if order.has_proxy {

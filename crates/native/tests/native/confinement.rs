@@ -1,11 +1,11 @@
 //! What a confined task reaches. specs/protocol/confinement.md §1 and §2.
 
-use crate::device::{Device, python, wait_until};
+use crate::device::{Device, PATIENCE, python, wait_until};
 use pocketmesh_native::{
     Lane, can_confine,
     loans::{self, Loan},
 };
-use pocketmesh_types::PeerId;
+use pocketmesh_types::{Exit, PeerId};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 use std::{
     env,
@@ -16,6 +16,7 @@ use std::{
         linux::net::SocketAddrExt,
         unix::net::{SocketAddr, UnixDatagram, UnixListener},
     },
+    path::Path,
     thread,
 };
 
@@ -157,6 +158,34 @@ pub fn a_task_has_what_its_loan_names() {
     device
         .run(device.confined(&python("import multiprocessing as m; m.Manager().dict()")))
         .unwrap();
+}
+
+pub fn a_later_mount_is_never_writable() {
+    let device = Device::new();
+    let lent = device.path("lent/disk");
+    fs::create_dir(&lent).unwrap();
+    fs::write("disk/thesis", "").unwrap();
+    // Landlock leaves modes to the mounts.
+    let attempt = "! chmod 600 $ROOT/lent/disk/thesis && ! chmod 600 /usr/src/thesis";
+    let line =
+        format!("touch waits; until [ -e $ROOT/lent/mounted ]; do sleep 0.05; done; {attempt}");
+    let running = device.task(&line, Some(device.loan()));
+    device.runner.submit(1, Lane::Members, running);
+    let look = || device.run(device.task("ls $ROOT/lent/data/*/*/*/waits", None));
+    wait_until(|| look().is_ok());
+
+    for place in [&lent, Path::new("/usr/src")] {
+        fs::write("mounts", format!("{}\n", place.display())).unwrap();
+        wait_until(|| place.join("thesis").exists());
+    }
+    fs::write(device.path("lent/mounted"), "").unwrap();
+    let (_, ended) = device.done.recv_timeout(PATIENCE).unwrap();
+    assert_eq!(ended.unwrap().outcome.exit, Exit::Code(0));
+
+    let line = format!("cat $ROOT/lent/disk/thesis /usr/src/thesis && {attempt}");
+    device.run(device.task(&line, Some(device.loan()))).unwrap();
+    let unconfined = device.task("chmod 600 $ROOT/lent/disk/thesis /usr/src/thesis", None);
+    device.run(unconfined).unwrap();
 }
 
 pub fn the_daemon_survives_hostile_folders() {

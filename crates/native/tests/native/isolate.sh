@@ -12,5 +12,11 @@ ip address add 10.9.0.1/24 dev near
 ip link set near up
 nsenter --target "$NEIGHBOUR" --net sh -c 'ip address add 10.9.0.2/24 dev far; ip link set far up'
 curl -so /dev/null --retry 20 --retry-delay 1 --retry-connrefused http://10.9.0.2:8000
+# An automounter: it shows the folder `disk` at each path that a test writes to `mounts`.
+# As under systemd, mounts propagate, though only among the namespaces of the tests.
+mount --make-rshared /
+mkdir -m 777 disk
+mkfifo -m 666 mounts
+while read -r path; do mount --bind disk "$path"; done <>mounts &
 # A daemon may inherit a descriptor by accident.
 setpriv --inh-caps -all --ambient-caps -all "$@" 9<"$0"

@@ -22,7 +22,7 @@ const RESERVED: [&str; 4] = ["/dev", "/proc", "/sys", "/pocketmesh"];
 pub struct Loan {
     /// The name under which the owner has lent to this peer.
     pub name: String,
-    /// Tasks read these under the same paths. Each comes from [`check_folder`].
+    /// Tasks read these under the same paths. Each comes from [`paths_of`].
     pub folders: Vec<PathBuf>,
     /// Whether tasks reach other hosts, through a proxy.
     pub network: bool,
@@ -65,6 +65,21 @@ pub fn withdraw(dir: &Path, peer: &PeerId) -> io::Result<()> {
 /// Removes a former borrower's Python environments, after its tasks have ended. May take seconds.
 pub fn remove_environments(dir: &Path, peer: &PeerId) -> io::Result<()> {
     files::remove(&environments(dir, peer))
+}
+
+/// What a loan records of a folder: its real path, and the named one if that leads through a link.
+pub fn paths_of(dir: &Path, folder: &Path) -> Result<Vec<PathBuf>, String> {
+    let mut paths = vec![check_folder(dir, folder)?];
+    // After a link, `..` would mean another folder for a task.
+    if let Ok(named) = std::path::absolute(folder)
+        && named != paths[0]
+        && named.to_str().is_some()
+        && named.iter().all(|name| name != "..")
+    {
+        // Without a `/` at its end.
+        paths.push(named.components().collect());
+    }
+    Ok(paths)
 }
 
 /// The real path of a folder that the owner wants to name, or why no task may read it.

@@ -30,13 +30,13 @@ pub async fn run(context: &Context, args: &Grantees, extras: Extras) -> Outcome 
 }
 
 fn loan_of(context: &Context, extras: Extras) -> Result<Loan, Error> {
-    let folders = extras
-        .folder
-        .iter()
-        .map(|it| loans::check_folder(&context.dir, it));
+    let mut folders = Vec::new();
+    for folder in &extras.folder {
+        folders.extend(loans::paths_of(&context.dir, folder).map_err(Error::usage)?);
+    }
     let default = Loan::default();
     let loan = Loan {
-        folders: Result::from_iter(folders).map_err(Error::usage)?,
+        folders,
         network: extras.network,
         gpu: extras.gpu,
         labels: extras

@@ -8,6 +8,7 @@ use crate::{
 };
 use rustix::process::{getgid, getuid};
 use std::{
+    collections::BTreeMap,
     env,
     ffi::OsString,
     fs, io,
@@ -68,6 +69,10 @@ pub struct View {
     /// File systems in memory. They become read-only at the end, because nothing measures them.
     in_memory: Vec<PathBuf>,
     has_named_folders: bool,
+    /// The paths in the cell at which something is shown.
+    places: Vec<PathBuf>,
+    /// Other paths of the lent folders, each with its real one.
+    links: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl View {
@@ -82,6 +87,8 @@ impl View {
             dir: dir.canonicalize()?,
             in_memory: vec!["/dev".into(), "/".into()],
             has_named_folders: !loan.folders.is_empty(),
+            places: ["/proc", "/dev", "/pocketmesh"].map(Into::into).into(),
+            links: BTreeMap::new(),
         };
         view.add_scratch()?;
         view.add_system()?;
@@ -89,16 +96,7 @@ impl View {
             existing(GPU_DEVICES).for_each(|path| view.add("--dev-bind", &path, &path));
             existing(GPU_SETTINGS).for_each(|path| view.read(&path, &path));
         }
-        let mut folders = loan.folders.clone();
-        folders.sort();
-        folders.dedup_by(|inner, outer| inner.starts_with(outer));
-        for folder in folders {
-            // Since the loan, the folder may have vanished, or become a link to another.
-            match loans::check_folder(dir, &folder) {
-                Ok(real) if real == folder => view.add_named(&folder),
-                _ => tracing::warn!(?folder, "a lent folder is gone or has moved: lend it again"),
-            }
-        }
+        view.add_lent(dir, &loan.folders);
         Ok(view)
     }
 
@@ -117,11 +115,18 @@ impl View {
     }
 
     pub fn arguments(&self) -> Vec<OsString> {
-        let seals = self
-            .in_memory
-            .iter()
-            .flat_map(|path| ["--remount-ro".into(), path.into()]);
-        self.arguments.iter().cloned().chain(seals).collect()
+        let mut arguments = self.arguments.clone();
+        let mut taken = Vec::from_iter(&self.places);
+        for (link, real) in &self.links {
+            if !taken.iter().any(|place| is_in_the_way(place, link)) {
+                arguments.extend(["--symlink".into(), real.into(), link.into()]);
+                taken.push(link);
+            }
+        }
+        for path in &self.in_memory {
+            arguments.extend(["--remount-ro".into(), path.into()]);
+        }
+        arguments
     }
 
     /// A socket may appear in a named folder at any time. Among programs, sockets are rare.
@@ -190,6 +195,26 @@ impl View {
         Ok(())
     }
 
+    /// Since the loan, a folder may have vanished, or become a link to another. So only real paths
+    /// are mounted. Any other becomes a link, which opens nothing by itself.
+    fn add_lent(&mut self, dir: &Path, folders: &[PathBuf]) {
+        let mut shown = Vec::new();
+        for folder in folders {
+            match loans::check_folder(dir, folder) {
+                Ok(real) if real == *folder => shown.push(real),
+                Ok(real) if folders.iter().any(|lent| real.starts_with(lent)) => {
+                    self.links.insert(folder.clone(), real);
+                }
+                _ => tracing::warn!(?folder, "a lent folder is gone or has moved: lend it again"),
+            }
+        }
+        shown.sort();
+        shown.dedup_by(|inner, outer| inner.starts_with(outer));
+        for folder in shown {
+            self.add_named(&folder);
+        }
+    }
+
     fn add_named(&mut self, folder: &Path) {
         let Ok(below) = folder.strip_prefix("/tmp") else {
             return self.read(folder, folder);
@@ -210,7 +235,13 @@ impl View {
     fn add(&mut self, option: &str, source: &Path, at: &Path) {
         self.arguments
             .extend([option.into(), source.into(), at.into()]);
+        self.places.push(at.into());
     }
+}
+
+/// Bubblewrap cannot mount below a link, or put one into a shown folder other than the new `/tmp`.
+fn is_in_the_way(place: &Path, link: &Path) -> bool {
+    place.starts_with(link) || (link.starts_with(place) && place != Path::new("/tmp"))
 }
 
 /// The folders of the daemon's `PATH` that a cell shows, and the usual ones.

@@ -14,6 +14,7 @@ use std::{
     net::TcpListener,
     os::{
         linux::net::SocketAddrExt,
+        unix::fs::symlink,
         unix::net::{SocketAddr, UnixDatagram, UnixListener},
     },
     path::Path,
@@ -186,6 +187,29 @@ pub fn a_later_mount_is_never_writable() {
     device.run(device.task(&line, Some(device.loan()))).unwrap();
     let unconfined = device.task("chmod 600 $ROOT/lent/disk/thesis /usr/src/thesis", None);
     device.run(unconfined).unwrap();
+}
+
+pub fn a_link_leads_only_to_the_folder_that_was_lent() {
+    let device = Device::new();
+    for folder in ["disk", "private"] {
+        fs::create_dir(device.path(folder)).unwrap();
+        fs::write(device.path(folder).join("table"), folder).unwrap();
+    }
+    let mut loan = device.loan();
+    // The second link lies in a lent folder, so the task has it already.
+    for link in ["atlas", "lent/atlas"] {
+        symlink(device.path("disk"), device.path(link)).unwrap();
+        let paths = loans::paths_of(&device.path("lent/data"), &device.path(link).join(""));
+        loan.folders.extend(paths.unwrap());
+    }
+    let run = |line| device.run(device.task(line, Some(loan.clone())));
+    let both = run("cat $ROOT/atlas/table $ROOT/lent/atlas/table");
+    assert_eq!(both.unwrap(), "diskdisk");
+    run("touch $ROOT/atlas/table").unwrap_err();
+
+    fs::remove_file(device.path("atlas")).unwrap();
+    symlink(device.path("private"), device.path("atlas")).unwrap();
+    run("! cat $ROOT/atlas/table && ! cat $ROOT/private/table").unwrap();
 }
 
 pub fn the_daemon_survives_hostile_folders() {

@@ -45,6 +45,7 @@ fn main() -> ExitCode {
         confinement::each_forbidden_attempt_succeeds_only_unconfined,
         confinement::a_task_has_what_its_loan_names,
         confinement::a_later_mount_is_never_writable,
+        confinement::a_link_leads_only_to_the_folder_that_was_lent,
         confinement::the_daemon_survives_hostile_folders,
         confinement::a_copied_folder_lends_nothing,
         limits::a_task_that_takes_too_much_ends_with_the_reason,

@@ -2,6 +2,7 @@
 
 use crate::Refusal;
 use ipnet::IpNet;
+use pocketmesh_io::is_metadata_service;
 use pocketmesh_types::site::Domain;
 use serde::Deserialize;
 use std::{
@@ -25,10 +26,10 @@ const LOCAL_DOMAINS: [&str; 9] = [
     "onion",
 ];
 
-/// IANA's special-purpose registries, and Azure's host. Of IPv6 only 2000::/3 is left, without the
-/// ranges that carry an IPv4 address.
+/// IANA's special-purpose registries. Of IPv6 only 2000::/3 is left, without the ranges that carry
+/// an IPv4 address.
 static FORBIDDEN: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
-    "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 168.63.129.16/32 169.254.0.0/16 172.16.0.0/12 \
+    "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 \
      192.0.0.0/24 192.0.2.0/24 192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 \
      203.0.113.0/24 224.0.0.0/3 ::/3 4000::/2 8000::/1 2001::/23 2001:db8::/32 2002::/16 3fff::/20"
         .split(' ')
@@ -112,19 +113,16 @@ impl Destination {
     }
 }
 
-/// Refuses the special-purpose ranges, and the /24 or /48 around each `own` address. That covers
-/// what no mask here shows: the router's outer link, and a home's other IPv6 subnets.
+/// Refuses metadata services, the special-purpose ranges, and the /24 or /48 around each `own`
+/// address. That covers what no mask here shows: the router's outer link, and a home's other IPv6
+/// subnets.
 pub fn check(ip: IpAddr, own: &[IpAddr]) -> Result<(), Refusal> {
     let around = own
         .iter()
         .map(|own| own.to_canonical())
         .map(|own| IpNet::new_assert(own, if own.is_ipv4() { 24 } else { 48 }));
-    if FORBIDDEN
-        .iter()
-        .copied()
-        .chain(around)
-        .any(|net| net.contains(&ip))
-    {
+    let mut closed = FORBIDDEN.iter().copied().chain(around);
+    if is_metadata_service(ip) || closed.any(|net| net.contains(&ip)) {
         Err(Refusal::Forbidden)
     } else {
         Ok(())

@@ -6,7 +6,7 @@
 //! | `request`, `tunnel` | what passes between client and exit |
 //! | `server` | the exit, with its `quota` and its `log` |
 //! | `consent`, `policy` | who may use the exit |
-//! | `destination`, `on_link`, `nat64`, `hello` | where it never goes |
+//! | `destination`, `on_link`, `hello` | where it never goes |
 //!
 //! Only `server` dials, and only it looks up names. So nothing can fall back to a direct connection.
 
@@ -14,7 +14,6 @@ mod consent;
 mod destination;
 mod hello;
 pub mod log;
-mod nat64;
 mod on_link;
 mod policy;
 mod proxy;

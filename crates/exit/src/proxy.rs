@@ -191,8 +191,7 @@ impl Proxy {
         let Greeted { opened, request } = greeted?;
         let ending = match request {
             None => self.carry(&mut local.socket, opened).await,
-            Some(request) => request
-                .forward(&self, &mut local.socket, opened)
+            Some(request) => plain_http::forward(request, &self, &mut local.socket, opened)
                 .await
                 .ok()?,
         };

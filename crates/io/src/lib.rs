@@ -17,6 +17,8 @@
 //! | serve a bounded number of connections | [`Listener`] |
 //! | look up a name, also on Android | [`dns`] |
 //! | learn this device's address on a route | [`source_ip`] |
+//! | read what a program asks of an HTTP proxy | [`http_proxy`] |
+//! | learn where an address really leads | [`nat64`], [`is_metadata_service`] |
 
 #![warn(missing_docs)]
 
@@ -28,8 +30,11 @@ pub mod dns;
 pub mod files;
 mod folder;
 mod framed;
+pub mod http_proxy;
 mod in_flight;
 mod listener;
+mod metadata;
+pub mod nat64;
 mod offload;
 mod pool;
 pub mod source_ip;
@@ -44,6 +49,7 @@ pub use folder::Folder;
 pub use framed::{BoxStream, Framed, Framing, Stream, Width};
 pub use in_flight::{InFlight, Permit};
 pub use listener::{Accept, Listener};
+pub use metadata::is_metadata_service;
 pub use offload::{blocking, simulate_on_this_thread};
 pub use pool::Pool;
 pub use spawned::{Spawned, spawn, spawn_blocking};

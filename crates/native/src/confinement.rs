@@ -13,7 +13,7 @@ mod channel;
 pub mod init;
 mod mounts;
 pub mod packages;
-mod proxy;
+pub mod proxy;
 #[cfg(target_os = "linux")]
 mod restrictions;
 pub mod view;

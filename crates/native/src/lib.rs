@@ -37,6 +37,7 @@ mod workplace;
 pub use confinement::{
     can_confine,
     init::{INIT_COMMAND, init_main},
+    proxy::may_dial,
     view::has_gpu,
 };
 pub use launcher::{UNHIDDEN, can_hide_folder};

@@ -1,10 +1,6 @@
 //! SOCKS5 and HTTP on one port. Both only learn the target, and give the answer.
 
-use super::{
-    Proxy, Socket,
-    dialer::Opened,
-    plain_http::{self, HEADERS_MAX, read_head},
-};
+use super::{Proxy, Socket, dialer::Opened, plain_http::read_head};
 use crate::{
     Refusal,
     request::{STEP_TIMEOUT, Target},
@@ -13,6 +9,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use fast_socks5::{
     ReplyError, Socks5Command, server::Socks5ServerProtocol, util::target_addr::TargetAddr,
 };
+use pocketmesh_io::http_proxy::{Forwarded, HEADERS_MAX, Request};
 use pocketmesh_types::Hash;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt},
@@ -25,7 +22,7 @@ const SOCKS5: u8 = 5;
 pub struct Greeted {
     pub opened: Opened,
     /// The request for an `http://` link, which is still to be forwarded.
-    pub request: Option<plain_http::Request>,
+    pub request: Option<Forwarded>,
 }
 
 impl From<Opened> for Greeted {
@@ -111,25 +108,12 @@ fn password_in(request: &httparse::Request<'_, '_>) -> Option<String> {
     Some(str::from_utf8(&pair).ok()?.split_once(':')?.1.into())
 }
 
-fn target_of(request: &httparse::Request<'_, '_>) -> Option<(Target, Option<plain_http::Request>)> {
-    if request.method? != "CONNECT" {
-        let (target, request) = plain_http::Request::parse(request)?;
-        return Some((target, Some(request)));
-    }
-    let (host, port) = request.path?.rsplit_once(':')?;
-    let target = Target::Internet {
-        host: host.into(),
-        port: port.parse().ok()?,
-    };
-    Some((target, None))
-}
-
 async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Option<Greeted> {
     let head = timeout(STEP_TIMEOUT, read_head(socket)).await.ok()?.ok()?;
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     request.parse(&head).ok()?;
-    let (status, text) = match target_of(&request) {
+    let (status, text) = match Request::of(&request) {
         None if request.path?.starts_with('/') => (
             "405 Method Not Allowed\r\nAllow: CONNECT",
             "this port is a proxy, and no web server".into(),
@@ -147,7 +131,11 @@ async fn http(proxy: &Proxy, socket: &mut Socket, password: Option<&str>) -> Opt
                 "give the password that `pocketmesh proxy` has printed".into(),
             )
         }
-        Some((target, request)) => match proxy.connect(target).await {
+        Some(Request {
+            host,
+            port,
+            forwarded: request,
+        }) => match proxy.connect(Target::Internet { host, port }).await {
             Ok(opened) => {
                 if request.is_none() {
                     socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.ok()?;

@@ -1,13 +1,11 @@
 //! Turns a destination into the addresses that the exit may dial. specs/protocol/exit.md §2.
 
-use crate::{
-    Destination, Host, Refusal, destination,
-    nat64::{self, Prefixes},
-    on_link,
-    request::STEP_TIMEOUT,
-};
+use crate::{Destination, Host, Refusal, destination, on_link, request::STEP_TIMEOUT};
 use ipnet::IpNet;
-use pocketmesh_io::source_ip;
+use pocketmesh_io::{
+    nat64::{self, Prefixes},
+    source_ip,
+};
 use std::{collections::VecDeque, net::IpAddr, sync::Arc, time::Duration};
 use tokio::{
     sync::Mutex,

@@ -1,5 +1,11 @@
 //! An HTTP proxy that listens inside a cell, and dials outside. specs/protocol/confinement.md §2.
 
+use parking_lot::Mutex;
+use pocketmesh_io::{
+    http_proxy::{HEAD_BYTES_MAX, Request, has_ended},
+    is_metadata_service,
+    nat64::{self, Prefixes},
+};
 use std::{
     io::{self, BufRead, BufReader, ErrorKind, Read, Write},
     net::{IpAddr, Shutdown, TcpListener, TcpStream, ToSocketAddrs, UdpSocket},
@@ -10,17 +16,9 @@ use std::{
 
 /// For one cell. Each takes two threads and two descriptors of the daemon.
 const CONNECTIONS_MAX: usize = 32;
-const HEAD_BYTES_MAX: u64 = 32 << 10;
 const DIAL_TIME_MAX: Duration = Duration::from_secs(10);
 /// Frees the threads of a server that has stopped reading.
 const STALL_MAX: Duration = Duration::from_secs(60);
-/// Where some clouds hand out a machine's credentials, besides link-local addresses.
-const METADATA: [&str; 4] = [
-    "fd00:ec2::254",
-    "fd20:ce::254",
-    "100.100.100.200",
-    "168.63.129.16",
-];
 
 /// Accepts connections until it is dropped. They end with the cell's processes.
 pub struct Proxy(Arc<TcpListener>);
@@ -45,26 +43,22 @@ impl Drop for Proxy {
 
 fn accept(listener: &TcpListener) {
     let mut serving: Vec<JoinHandle<_>> = Vec::new();
+    let translators = Arc::new(Translators::default());
     while let Ok((client, _)) = listener.accept() {
         serving.retain(|thread| !thread.is_finished());
         if serving.len() < CONNECTIONS_MAX {
-            serving.extend(thread::Builder::new().spawn(move || serve(&client)));
+            let translators = Arc::clone(&translators);
+            serving.extend(thread::Builder::new().spawn(move || serve(&client, &translators)));
         }
     }
 }
 
-fn serve(mut client: &TcpStream) -> io::Result<()> {
+fn serve(mut client: &TcpStream, translators: &Translators) -> io::Result<()> {
     let mut upload = BufReader::new(client);
-    let lines = upload
-        .by_ref()
-        .take(HEAD_BYTES_MAX)
-        .lines()
-        .map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-    let Some(request) = Request::parse(&head) else {
+    let Some(request) = Request::parse(&read_head(&mut upload)?) else {
         return client.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
     };
-    let server = match dial(&request.authority) {
+    let server = match dial(&request, translators) {
         Ok(server) => server,
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             return client.write_all(b"HTTP/1.1 403 The lender's own addresses are closed\r\n\r\n");
@@ -73,13 +67,21 @@ fn serve(mut client: &TcpStream) -> io::Result<()> {
     };
     server.set_write_timeout(Some(STALL_MAX))?;
     match request.forwarded {
-        Some(head) => (&server).write_all(head.as_bytes())?,
+        Some(forwarded) => (&server).write_all(&forwarded.head)?,
         None => client.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?,
     }
     thread::scope(|scope| {
         thread::Builder::new().spawn_scoped(scope, || relay(&server, client))?;
         relay(upload, &server)
     })
+}
+
+/// Reads up to an empty line, the end, or the limit.
+fn read_head(from: impl BufRead) -> io::Result<Vec<u8>> {
+    let mut from = from.take(HEAD_BYTES_MAX as u64);
+    let mut head = Vec::new();
+    while !has_ended(&head) && from.read_until(b'\n', &mut head)? > 0 {}
+    Ok(head)
 }
 
 /// Copies one direction. However that ends, it ends the other one too.
@@ -90,61 +92,67 @@ fn relay(mut from: impl Read, mut to: &TcpStream) -> io::Result<()> {
     to.shutdown(Shutdown::Both)
 }
 
-struct Request {
-    /// `HOST:PORT`.
-    authority: String,
-    /// The head for the server. `None` for a tunnel.
-    forwarded: Option<String>,
-}
+/// What the last look-up has shown of NAT64 in this network.
+#[derive(Default)]
+struct Translators(Mutex<Prefixes>);
 
-impl Request {
-    fn parse(head: &[String]) -> Option<Self> {
-        let (first, headers) = head.split_first()?;
-        let (method, rest) = first.split_once(' ')?;
-        let (target, version) = rest.split_once(' ')?;
-        if method == "CONNECT" {
-            return Some(Self {
-                authority: target.into(),
-                forwarded: None,
-            });
+impl Translators {
+    /// Asks each time, because a task may outlast a change of networks.
+    fn prefixes(&self) -> Prefixes {
+        // One lost answer must not hide a translator.
+        if let Ok(answers) = (format!("{}.", nat64::PROBE_NAME), 0).to_socket_addrs() {
+            let answers = Vec::from_iter(answers.map(|answer| answer.ip()));
+            *self.0.lock() = Prefixes::from_probe(&answers);
         }
-        let target = target.strip_prefix("http://")?;
-        let (host, path) = target.split_once('/').unwrap_or((target, ""));
-        let has_port = host.contains(':') && !host.ends_with(']');
-        // The client's next request may be for another host.
-        let mut forwarded = format!("{method} /{path} {version}\r\nConnection: close\r\n");
-        for header in headers {
-            let lower = header.to_ascii_lowercase();
-            if !lower.starts_with("connection:") && !lower.starts_with("proxy-") {
-                forwarded.extend([header, "\r\n"]);
-            }
-        }
-        Some(Self {
-            authority: format!("{host}{}", if has_port { "" } else { ":80" }),
-            forwarded: Some(forwarded + "\r\n"),
-        })
+        self.0.lock().clone()
     }
 }
 
 /// Dials the very addresses that it has checked, so a name cannot change its meaning in between.
-fn dial(authority: &str) -> io::Result<TcpStream> {
+fn dial(request: &Request, translators: &Translators) -> io::Result<TcpStream> {
     let mut dialled = Err(ErrorKind::PermissionDenied.into());
-    for address in authority.to_socket_addrs()? {
-        if dialled.is_err() && is_another_host(address.ip().to_canonical()) {
+    for address in format!("{}:{}", request.host, request.port).to_socket_addrs()? {
+        let ip = address.ip().to_canonical();
+        // Only an IPv6 address can be a translator's, and only one that may be dialled matters.
+        let prefixes = if ip.is_ipv6() && is_open(ip, is_own) {
+            translators.prefixes()
+        } else {
+            Prefixes::default()
+        };
+        if may_dial(ip, &prefixes, is_own) {
             dialled = TcpStream::connect_timeout(&address, DIAL_TIME_MAX);
+        }
+        if dialled.is_ok() {
+            break;
         }
     }
     dialled
 }
 
-fn is_another_host(ip: IpAddr) -> bool {
+/// Whether a confined task may reach an address. Unlike an exit's client, it may reach the LAN.
+pub fn may_dial(ip: IpAddr, prefixes: &Prefixes, is_own: fn(IpAddr) -> bool) -> bool {
+    let ip = ip.to_canonical();
+    // A prefix comes from the DNS, so it must not open an address that is closed as it stands.
+    if !is_open(ip, is_own) {
+        return false;
+    }
+    match prefixes.embedded(ip) {
+        Some(translated) => is_open(translated, is_own),
+        // Without its prefix, nothing tells where a translator's address leads.
+        None => !nat64::is_reserved(ip),
+    }
+}
+
+fn is_open(ip: IpAddr, is_own: fn(IpAddr) -> bool) -> bool {
     let is_link_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
     };
-    if is_link_local || ip.is_loopback() || METADATA.contains(&&*ip.to_string()) {
-        return false;
-    }
-    // The kernel knows all present addresses of this device, and lets a socket bind only to those.
-    UdpSocket::bind((ip, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+    let is_this_host = ip.is_loopback() || ip.is_unspecified() || is_own(ip);
+    !(is_link_local || is_this_host || is_metadata_service(ip))
+}
+
+/// The kernel knows all present addresses of this device, and lets a socket bind only to those.
+fn is_own(ip: IpAddr) -> bool {
+    !UdpSocket::bind((ip, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
 }

@@ -5,6 +5,7 @@
     reason = "clippy does not know the tests of another harness"
 )]
 
+mod addresses;
 mod checkpoints;
 mod confinement;
 mod device;
@@ -39,6 +40,8 @@ fn main() -> ExitCode {
         return run_isolated();
     }
     let trials = trials![
+        addresses::the_lan_is_open_and_the_device_is_closed_in_every_form,
+        addresses::an_unknown_or_forged_prefix_opens_nothing,
         checkpoints::a_task_that_saves_often_gets_whole_copies_and_continues,
         checkpoints::a_lost_checkpoint_returns_the_task_or_warns_its_owner,
         checkpoints::an_open_file_gets_a_warning_and_a_large_one_fails,

@@ -4,7 +4,7 @@
 //!
 //! | file | owns |
 //! | --- | --- |
-//! | [`consent`], [`loans`], [`log`] | the files that say who is allowed, and what has run |
+//! | [`loans`], [`log`] | the files that say what is lent, and what has run |
 //! | `runner` | the queue, the threads, and the workplaces that wait for a task |
 //! | `workplace` | what consecutive tasks share: a `folder`, a `starter`, a resident process |
 //! | `group`, `launcher` | processes that end together, and cannot open the data folder |
@@ -17,7 +17,6 @@
 
 mod checkpoints;
 mod confinement;
-pub mod consent;
 mod family;
 mod files;
 mod folder;
@@ -44,10 +43,18 @@ pub use launcher::{UNHIDDEN, can_hide_folder};
 pub use runner::{Lane, Runner};
 pub use task::{Blobs, Ended, OnCheckpoint, Setup, Tap, Task};
 
+use pocketmesh_io::consent::ByPeer;
+use std::path::Path;
+
 /// The part of a data folder that belongs to this crate. No backup contains it.
 pub const FOLDER: &str = "native";
 /// The part of a data folder that tasks can open.
 const OPEN_FOLDER: &str = "native/tasks";
+
+/// The peers whose commands may run without confinement, by the data folder `dir`.
+pub fn allowed(dir: &Path) -> ByPeer<()> {
+    ByPeer::new(dir.join(FOLDER).join("allowed"))
+}
 
 /// Whether this process has the rights of root. Then it runs no native task.
 pub fn is_root() -> bool {

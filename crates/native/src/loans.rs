@@ -1,12 +1,11 @@
-//! The owner's loans on disk: one file for each borrower. Only the command line creates them, so
-//! no request to the daemon can. specs/protocol/confinement.md §1.
+//! The owner's loans: one consent for each borrower. specs/protocol/confinement.md §1.
 
 use crate::files;
-use pocketmesh_io::consent;
+use pocketmesh_io::consent::{ByPeer, Terms};
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     env, fs, io,
     path::{Path, PathBuf},
 };
@@ -45,21 +44,19 @@ impl Default for Loan {
     }
 }
 
-/// The loans in the data folder `dir`. A damaged or copied file lends nothing.
-pub fn read(dir: &Path) -> BTreeMap<PeerId, Loan> {
-    let files = consent::list(&folder(dir));
-    files.iter().filter_map(|path| loan_in(path)).collect()
+impl Terms for Loan {
+    fn encode(&self) -> io::Result<String> {
+        Ok(serde_json::to_string(self)?)
+    }
+
+    fn decode(text: String) -> Option<Self> {
+        serde_json::from_str(&text).ok()
+    }
 }
 
-/// Lends to a peer, or replaces its loan.
-pub fn give(dir: &Path, peer: &PeerId, loan: &Loan) -> io::Result<()> {
-    let text = serde_json::to_string(loan)?;
-    consent::write(&folder(dir).join(peer.to_string()), &text)
-}
-
-/// No longer lends to a peer, also after a power cut.
-pub fn withdraw(dir: &Path, peer: &PeerId) -> io::Result<()> {
-    consent::withdraw(&folder(dir).join(peer.to_string()))
+/// The loans in the data folder `dir`.
+pub fn of(dir: &Path) -> ByPeer<Loan> {
+    ByPeer::new(dir.join(crate::FOLDER).join("lent"))
 }
 
 /// Removes a former borrower's Python environments, after its tasks have ended. May take seconds.
@@ -108,13 +105,4 @@ pub fn check_folder(dir: &Path, folder: &Path) -> Result<PathBuf, String> {
 
 pub(crate) fn environments(dir: &Path, peer: &PeerId) -> PathBuf {
     dir.join(crate::FOLDER).join(format!("packages/{peer}"))
-}
-
-fn folder(dir: &Path) -> PathBuf {
-    dir.join(crate::FOLDER).join("lent")
-}
-
-fn loan_in(path: &Path) -> Option<(PeerId, Loan)> {
-    let peer = path.file_name()?.to_str()?.parse().ok()?;
-    Some((peer, serde_json::from_str(&consent::read(path)?).ok()?))
 }

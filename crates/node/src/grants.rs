@@ -79,7 +79,7 @@ impl GrantFiles {
         self.reload_suspensions();
         let mut trusted = trust::read(&self.dir);
         trusted.retain(|worker, _| !self.suspensions.contains_key(worker));
-        self.drop_removed(peer, &mut trusted, trust::withdraw);
+        drop_removed(peer, &mut trusted, |it| trust::withdraw(&self.dir, it));
         let altered = self.reload_loans(peer);
         let grants = Grants {
             trusted: trusted.into_keys().collect(),
@@ -130,8 +130,9 @@ impl GrantFiles {
 
     /// Returns the borrowers whose loans have other terms than before.
     fn reload_loans(&mut self, peer: &Peer) -> Vec<PeerId> {
-        let mut loans = loans::read(&self.dir);
-        self.drop_removed(peer, &mut loans, loans::withdraw);
+        let files = loans::of(&self.dir);
+        let mut loans = files.read();
+        drop_removed(peer, &mut loans, |it| files.withdraw(it));
         if loans.is_empty() != self.loans.is_empty() {
             self.trial = (!loans.is_empty()).then(|| can_lend(&self.dir));
         }
@@ -144,23 +145,6 @@ impl GrantFiles {
             }
         }
         altered
-    }
-
-    /// Otherwise a device that is invited again would have its grants without anybody being asked.
-    fn drop_removed<T>(
-        &self,
-        peer: &Peer,
-        grants: &mut BTreeMap<PeerId, T>,
-        withdraw: fn(&Path, &PeerId) -> io::Result<()>,
-    ) {
-        let membership = peer.membership().into_iter();
-        for device in membership.flat_map(|it| it.members().removed()) {
-            if grants.remove(device).is_some()
-                && let Err(error) = withdraw(&self.dir, device)
-            {
-                tracing::warn!(%error, %device, "failed to delete the grant of a removed device");
-            }
-        }
     }
 
     fn remove_packages(&self, borrower: PeerId) {
@@ -182,5 +166,21 @@ impl GrantFiles {
             (*peer, borrower)
         });
         borrowers.collect()
+    }
+}
+
+/// Otherwise a device that is invited again would have its grants without anybody being asked.
+fn drop_removed<T>(
+    peer: &Peer,
+    grants: &mut BTreeMap<PeerId, T>,
+    withdraw: impl Fn(&PeerId) -> io::Result<()>,
+) {
+    let membership = peer.membership().into_iter();
+    for device in membership.flat_map(|it| it.members().removed()) {
+        if grants.remove(device).is_some()
+            && let Err(error) = withdraw(device)
+        {
+            tracing::warn!(%error, %device, "failed to delete the grant of a removed device");
+        }
     }
 }

@@ -124,7 +124,7 @@ fn folder(context: &Context, home: &Result<Home, OpenError>) -> Finding {
 }
 
 fn native_tasks(context: &Context) -> Option<Finding> {
-    let are_allowed = !native::consent::read(&context.dir).is_empty();
+    let are_allowed = !native::allowed(&context.dir).read().is_empty();
     (are_allowed && !native::can_hide_folder())
         .then(|| Finding::lacks("native tasks", native::UNHIDDEN).remedy("use Linux 5.19 or later"))
 }

@@ -56,7 +56,7 @@ fn loan_of(context: &Context, extras: Extras) -> Result<Loan, Error> {
 
 async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     let mut devices = grants::chosen(context, args).await?;
-    let earlier = loans::read(&context.dir);
+    let earlier = loans::of(&context.dir).read();
     // People repeat `--all` for a newcomer, which must not take anything from the others.
     if args.all && loan == Loan::default() {
         devices.retain(|peer, _| !earlier.contains_key(peer));
@@ -85,7 +85,9 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     question::confirm("lend this device?", args.yes)?;
     for (peer, name) in &devices {
         loan.name.clone_from(name);
-        loans::give(&context.dir, peer, &loan).map_err(unusable)?;
+        loans::of(&context.dir)
+            .give(peer, &loan)
+            .map_err(unusable)?;
     }
     grants::apply(context).await?;
     // The daemon may have fewer rights than this command, as under a supervisor.
@@ -141,10 +143,10 @@ fn warning(names: &str, loan: &Loan) -> String {
 }
 
 async fn withdraw(context: &Context, args: &Grantees) -> Outcome {
-    let loans = loans::read(context.home()?.dir()).into_iter();
+    let loans = loans::of(context.home()?.dir()).read().into_iter();
     let devices = grants::revoked(args, loans.map(|(peer, loan)| (peer, loan.name)).collect())?;
     for peer in devices.keys() {
-        loans::withdraw(&context.dir, peer).map_err(unusable)?;
+        loans::of(&context.dir).withdraw(peer).map_err(unusable)?;
     }
     grants::apply(context).await?;
     // A running daemon removes the packages itself.
@@ -181,7 +183,7 @@ async fn list(context: &Context) -> Result<(), Error> {
         [] => "\nno connected device lends to you\n".into(),
         _ => format!("\n{lenders}"),
     };
-    let holders = Vec::from_iter(loans::read(&context.dir).into_keys());
+    let holders = Vec::from_iter(loans::of(&context.dir).read().into_keys());
     page += &grants::unconfirmed(context, "lend", &holders).await?;
     page.extend(
         status

@@ -11,7 +11,7 @@ use crate::peers::grants::{self, unusable};
 use crate::ui::question::confirm;
 use crate::{format::quantity, output};
 use pocketmesh_api::{NativeStatus, native::GET_NATIVE, status::GET_STATUS};
-use pocketmesh_node::native::{self, consent, log};
+use pocketmesh_node::native::{self, log};
 use pocketmesh_types::{PeerId, text::quoted};
 
 /// What this device is called, whatever name it has in a fleet.
@@ -23,7 +23,9 @@ pub async fn dispatch(context: &Context, command: Native) -> Outcome {
         Native::Allow { device, yes } => allow(context, &device, yes).await?,
         Native::Deny { device } => {
             let peer = find(context, &device).await?;
-            consent::withdraw(&context.dir, &peer).map_err(unusable)?;
+            native::allowed(&context.dir)
+                .withdraw(&peer)
+                .map_err(unusable)?;
             apply(context, &device, peer, false).await?;
         }
         Native::List => list(context).await?,
@@ -60,7 +62,9 @@ async fn allow(context: &Context, device: &str, yes: bool) -> Result<(), Error> 
         output::note(format!("warning: {}", native::UNHIDDEN));
     }
     confirm("allow it?", yes)?;
-    consent::give(&context.dir, &peer).map_err(unusable)?;
+    native::allowed(&context.dir)
+        .give(&peer, &())
+        .map_err(unusable)?;
     apply(context, device, peer, true).await
 }
 

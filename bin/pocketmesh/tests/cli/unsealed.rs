@@ -86,6 +86,8 @@ fn on_version_1_of_landlock_doctor_warns_an_owner_who_allows_native_tasks() {
     let doctor = || imitating("landlock-1", &place, "doctor --json");
     assert!(!doctor().contains(native::UNHIDDEN));
     let peer = place.ok(&["id"]).trim().parse().expect("an id");
-    native::consent::give(&place.home(), &peer).expect("given");
+    native::allowed(&place.home())
+        .give(&peer, &())
+        .expect("given");
     assert_contains(&doctor(), native::UNHIDDEN);
 }

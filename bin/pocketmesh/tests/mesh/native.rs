@@ -89,7 +89,11 @@ fn no_backup_brings_a_consent_back() {
         .file("saved", fs::read_to_string(&file).expect("a consent"));
     device.ok("native deny self", &[]);
     fs::rename(device.place.path("saved"), file).expect("restored");
-    assert!(native::consent::read(&device.place.path("data")).is_empty());
+    assert!(
+        native::allowed(&device.place.path("data"))
+            .read()
+            .is_empty()
+    );
 }
 
 #[test]
@@ -241,7 +245,9 @@ fn root_runs_no_native_task() {
     let me = text_of(&net.json(0, &["id"])["peer"])
         .parse()
         .expect("a peer");
-    native::consent::give(&net.home(0), &me).expect("written");
+    native::allowed(&net.home(0))
+        .give(&me, &())
+        .expect("written");
     net.ok(0, &["provide", "auto"]);
     assert_eq!(net.json(0, &["native", "list"])["slots"], 0);
     assert_contains(&net.fails(0, 2, &["run", "--native", "--", "true"]), "root");

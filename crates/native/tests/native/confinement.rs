@@ -252,14 +252,14 @@ pub fn a_copied_folder_lends_nothing() {
     let device = Device::new();
     let dir = device.path("original");
     let peer = PeerId([1; 32]);
-    loans::give(&dir, &peer, &device.loan()).unwrap();
+    loans::of(&dir).give(&peer, &device.loan()).unwrap();
     let copy = std::process::Command::new("cp")
         .arg("-a")
         .args([&dir, &device.path("copy")])
         .status();
     assert!(copy.unwrap().success());
-    assert_eq!(loans::read(&dir), [(peer, device.loan())].into());
-    assert!(loans::read(&device.path("copy")).is_empty());
+    assert_eq!(loans::of(&dir).read(), [(peer, device.loan())].into());
+    assert!(loans::of(&device.path("copy")).read().is_empty());
     for folder in [
         dir.join("native"),
         device.path(".."),
@@ -268,6 +268,6 @@ pub fn a_copied_folder_lends_nothing() {
     ] {
         loans::check_folder(&dir, &folder).unwrap_err();
     }
-    loans::withdraw(&dir, &peer).unwrap();
-    assert!(loans::read(&dir).is_empty());
+    loans::of(&dir).withdraw(&peer).unwrap();
+    assert!(loans::of(&dir).read().is_empty());
 }

@@ -4,9 +4,7 @@ use super::input_paths::Namer;
 use super::runner::{Fault, Finished, not_stored};
 use crate::{blobs::trees, home::MEMORY};
 use pocketmesh_blobs::{Durability, Store};
-use pocketmesh_native::{
-    self as native, Blobs, Ended, Lane, Runner, Setup, Task, consent, loans::Loan,
-};
+use pocketmesh_native::{self as native, Blobs, Ended, Lane, Runner, Setup, Task, loans::Loan};
 use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};
 use pocketmesh_sandbox::{Failure, Tap};
 use pocketmesh_types::{BlobId, Output, PeerId, TaskIndex, Tree};
@@ -69,13 +67,13 @@ impl NativeRuns {
 
     /// The peers that the owner allows, if the protocol does not know them yet.
     pub fn changed_consent(&self, peer: &Peer) -> Option<BTreeSet<PeerId>> {
-        let named = consent::read(&self.dir);
+        let named = BTreeSet::from_iter(native::allowed(&self.dir).read().into_keys());
         (!native::is_root() && named != *peer.consent().named()).then_some(named)
     }
 
     pub fn forget_consent(&self, peer: PeerId) {
         // If the file stays, the next look finds it, and the protocol asks again.
-        if let Err(error) = consent::withdraw(&self.dir, &peer) {
+        if let Err(error) = native::allowed(&self.dir).withdraw(&peer) {
             tracing::warn!(%error, %peer, "failed to delete the consent for a former member");
         }
     }

@@ -177,7 +177,7 @@ fn revoking_denying_and_removing_each_end_a_running_task() {
     }
     let dir = ana.place.home();
     poll(SOON, "the grants are deleted", || {
-        loans::read(&dir).is_empty() && trust::read(&dir).is_empty()
+        loans::of(&dir).read().is_empty() && trust::read(&dir).is_empty()
     });
 }
 

@@ -21,7 +21,10 @@ pub enum Exclusion {
     UsedUp,
     #[error("the invitation was withdrawn: ask for a new one")]
     Withdrawn,
-    #[error("the device was removed from the mesh: only a new invitation lets it in again")]
+    #[error(
+        "the device was removed from the mesh: only a new invitation lets it in again; if it was \
+         removed as stolen, run `pocketmesh mesh leave` first"
+    )]
     Removed,
     #[error("the mesh has no room for further members: its founder has to start another")]
     Full,

@@ -81,6 +81,14 @@ impl Fact {
         }
     }
 
+    /// Closes an invitation. No device has the id of a ticket, so this removes none.
+    pub fn withdrawal(ticket: PeerId) -> Self {
+        Self::Removal {
+            ticket,
+            peer: Some(ticket),
+        }
+    }
+
     /// The invitation that it is about, if any.
     pub fn ticket(&self) -> Option<PeerId> {
         match *self {

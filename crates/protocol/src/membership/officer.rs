@@ -4,7 +4,7 @@
 
 use super::{
     members::Members,
-    roll::{Place, Roll, Vacancy},
+    roll::{Place, Roll, STOLEN_SERIAL, Vacancy},
     theft::Theft,
 };
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
@@ -30,8 +30,8 @@ pub enum Refusal {
     #[error("only the founder and the deputies can do that: `pocketmesh mesh members` names them")]
     NoOfficer,
     #[error(
-        "only the founder can name, dismiss or remove a deputy: use the founder's device, or run \
-         `pocketmesh mesh recover` with the twelve words"
+        "only the founder can name, dismiss or remove a deputy, or use --stolen: use the \
+         founder's device, or run `pocketmesh mesh recover` with the twelve words"
     )]
     NotFounder,
     #[error("`{0}` matches no member, or several: `pocketmesh mesh members` shows the names")]
@@ -158,12 +158,9 @@ impl Officer<'_> {
     }
 
     fn close(&self, which: impl Fn(&Vacancy) -> bool) -> Vec<Statement> {
-        // No device has the id of a ticket, so this removes none.
-        let removals = self.roll.vacancies().filter(which).map(|it| Fact::Removal {
-            ticket: it.ticket,
-            peer: Some(it.ticket),
-        });
-        removals.map(|fact| self.sign(fact)).collect()
+        let open = self.roll.vacancies().filter(which);
+        open.map(|it| self.sign(Fact::withdrawal(it.ticket)))
+            .collect()
     }
 
     /// Makes a device a deputy, or dismisses it.
@@ -195,20 +192,27 @@ impl Officer<'_> {
         statements
     }
 
-    /// Removes a stolen device with its guests, and undoes its removals. It may be out already.
+    /// Removes a stolen device permanently, with its guests and the open invitations of its owner,
+    /// and undoes its removals. It may be out already.
     pub fn disown(&self, wanted: &str, now: UnixTime) -> Result<Vec<Statement>, Refusal> {
         let peer = self.find_stolen(wanted)?;
         if peer == self.me {
             return Err(Refusal::OwnDevice);
         }
-        let office = self.office(peer, false, now)?;
+        if !self.is_founder() {
+            return Err(Refusal::NotFounder);
+        }
         let theft = Theft::of(self.roll, peer).ok_or(Refusal::NoRecord)?;
         let mut statements = Vec::new();
         for deputy in theft.deputies().filter(|&deputy| deputy != self.me) {
             statements.extend(self.dismiss(deputy, self.office(deputy, false, now)?));
         }
-        let dismissal = self.roll.is_deputy(&peer).then_some(office);
-        let facts = theft.repairs().into_iter().chain(dismissal);
+        let dismissal = Fact::Office {
+            peer,
+            serial: STOLEN_SERIAL,
+            is_deputy: false,
+        };
+        let facts = theft.repairs().into_iter().chain([dismissal]);
         statements.extend(facts.map(|fact| self.sign(fact)));
         Ok(statements)
     }
@@ -220,7 +224,7 @@ impl Officer<'_> {
         let mut peers: BTreeSet<PeerId> = named.map(|place| place.peer).collect();
         peers.extend(self.members.find(wanted));
         if peers.len() > 1 {
-            peers.retain(|peer| self.roll.office(peer).is_some());
+            peers.retain(|peer| self.roll.was_deputy(peer));
         }
         let only = peers.pop_first().filter(|_| peers.is_empty());
         only.ok_or_else(|| Refusal::NoMember(wanted.into()))

@@ -17,6 +17,10 @@ use pocketmesh_wire::{
 /// a third when it is removed. They take about 5 MiB.
 const STATEMENTS_MAX: usize = 1 << 14;
 
+/// The serial of the dismissal that marks a key as stolen. Only the founder can sign an office, and
+/// no appointment outranks this one.
+pub(super) const STOLEN_SERIAL: u64 = u64::MAX;
+
 const FIRST_PEER: PeerId = PeerId([0; 32]);
 const LAST_PEER: PeerId = PeerId([u8::MAX; 32]);
 
@@ -316,10 +320,25 @@ impl Roll {
         )
     }
 
+    /// Whether a device is a deputy, or was one.
+    pub fn was_deputy(&self, peer: &PeerId) -> bool {
+        // A theft is marked by a dismissal, also for a device that had no office.
+        self.ever().any(|statement| {
+            matches!(statement.fact, Fact::Office { peer: named, serial, .. }
+                if named == *peer && serial != STOLEN_SERIAL)
+        })
+    }
+
+    /// Whether the founder has removed a device as stolen.
+    pub fn is_stolen(&self, peer: &PeerId) -> bool {
+        self.serial(peer) == STOLEN_SERIAL && !self.is_deputy(peer)
+    }
+
     /// Whether a removal covers a device that has entered with this ticket. It spares deputies, or
-    /// else two of them could remove each other.
+    /// else two of them could remove each other. A stolen key is out, whichever ticket it has.
     pub fn is_removed(&self, ticket: PeerId, peer: PeerId) -> bool {
-        self.removals(ticket, peer).next().is_some() && !self.is_deputy(&peer)
+        let is_named = self.removals(ticket, peer).next().is_some();
+        (is_named && !self.is_deputy(&peer)) || self.is_stolen(&peer)
     }
 
     /// A device that was invited more than once has several.

@@ -43,7 +43,7 @@ pub enum Command {
     Remove(String),
     /// Withdraw the open invitations of this owner.
     Withdraw(String),
-    /// Remove a deputy whose device was stolen, and undo what its key has decided.
+    /// Remove a stolen device permanently, and undo what its key has decided as a deputy.
     Disown(String),
     /// Make a device a deputy, or end that.
     Appoint {

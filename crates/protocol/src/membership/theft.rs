@@ -1,4 +1,4 @@
-//! What a stolen deputy has done to a mesh, and the statements that undo it.
+//! What a stolen device has done to a mesh, or could do, and the statements that undo it.
 //! specs/protocol/membership.md §5.
 
 use super::roll::{Place, Roll};
@@ -34,7 +34,7 @@ impl<'a> Theft<'a> {
             removed: BTreeSet::new(),
             places: BTreeMap::new(),
         };
-        let mut is_known = roll.office(&thief).is_none();
+        let mut is_known = roll.office(&thief).is_none() || roll.is_stolen(&thief);
         let mut owners = BTreeMap::new();
         for statement in roll.ever() {
             match &statement.fact {
@@ -107,13 +107,27 @@ impl<'a> Theft<'a> {
                 _ => false,
             });
         facts.extend(members.cloned());
+        facts.extend(self.withdrawals());
         for places in self.places.values() {
             facts.extend(self.repairs_of(places));
         }
         facts
     }
 
-    /// The same for the places of one device. If anybody else has ever removed it, the thief's
+    /// The invitations of the device's owner may lie on it, and would admit a new key. Those that
+    /// look closed count too: the thief's own withdrawals end with its dismissal.
+    fn withdrawals(&self) -> impl Iterator<Item = Fact> {
+        let places = self.places.get(&self.thief).into_iter().flatten();
+        let owners = BTreeSet::from_iter(places.map(|place| &place.owner));
+        self.roll.ever().filter_map(move |it| match &it.fact {
+            Fact::Invitation { ticket, owner, .. } if owners.contains(owner) => {
+                Some(Fact::withdrawal(*ticket))
+            }
+            _ => None,
+        })
+    }
+
+    /// The repairs for the places of one device. If anybody else has ever removed it, the thief's
     /// removals of it stand: statements do not show which came last.
     fn repairs_of(&self, places: &[Place]) -> Vec<Fact> {
         let is_last = |place: &&Place| places.iter().all(|it| it.ticket != successor(place.ticket));

@@ -29,6 +29,7 @@ struct Model {
     invitations: Vec<Invitation>,
     entries: Vec<Entry>,
     deputies: BTreeSet<usize>,
+    stolen: BTreeSet<usize>,
 }
 
 impl Model {
@@ -69,8 +70,14 @@ impl Model {
         self.close(by, |number, _| used.contains(&number));
     }
 
-    /// "That also removes those whom it has invited, and brings back those whom only it has removed."
+    /// "Its key can never return, and its owner's open invitations are withdrawn. That also removes
+    /// those whom it has invited, and brings back those whom only it has removed."
     fn disown(&mut self, thief: usize) {
+        self.stolen.insert(thief);
+        let own = self.entries.iter().filter(|it| it.device == thief);
+        let owners = own.map(|it| self.invitations[it.invitation].ticket.owner.clone());
+        let owners = BTreeSet::from_iter(owners);
+        self.close(FOUNDER, |_, it| owners.contains(&it.ticket.owner));
         let by_others = self
             .entries
             .iter()
@@ -182,7 +189,7 @@ impl History {
             }
         };
         self.log.push(format!("{device} uses invitation {number}"));
-        if *free > 0 {
+        if *free > 0 && !self.model.stolen.contains(&device) {
             *free -= 1;
             self.model.entries.push(Entry {
                 device,
@@ -262,26 +269,23 @@ impl History {
 fn the_members_are_those_that_the_guide_promises() {
     let first = std::env::var("FIRST").map_or(0, |it| it.parse().expect("a number"));
     let seeds = std::env::var("HISTORIES").map_or(100, |it| it.parse().expect("a number"));
-    // The further ones have two thefts that concern the same device, which is rare.
-    let faults = (first..first + seeds)
-        .chain([267, 776, 1415, 1595, 9759])
-        .filter_map(|seed| {
-            let mut history = History {
-                world: World::new(None),
-                model: Model::default(),
-                rng: SimRng::new(seed, "guide"),
-                log: Vec::new(),
-                refusal: None,
-            };
-            let fault = (0..STEPS).find_map(|_| {
-                history.step();
-                history.check().err()
-            })?;
-            Some(format!(
-                "seed {seed}: {fault}, after {}",
-                history.log.join("; ")
-            ))
-        });
+    let faults = (first..first + seeds).filter_map(|seed| {
+        let mut history = History {
+            world: World::new(None),
+            model: Model::default(),
+            rng: SimRng::new(seed, "guide"),
+            log: Vec::new(),
+            refusal: None,
+        };
+        let fault = (0..STEPS).find_map(|_| {
+            history.step();
+            history.check().err()
+        })?;
+        Some(format!(
+            "seed {seed}: {fault}, after {}",
+            history.log.join("; ")
+        ))
+    });
     let mut faults = Vec::from_iter(faults);
     faults.sort_by_key(String::len);
     assert!(faults.is_empty(), "{}", faults.join("\n"));

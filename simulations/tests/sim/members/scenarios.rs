@@ -27,14 +27,14 @@ impl World {
         }
     }
 
-    fn enter(&mut self, ticket: &Ticket, through: usize) -> Result<usize, Exclusion> {
+    pub fn enter(&mut self, ticket: &Ticket, through: usize) -> Result<usize, Exclusion> {
         let at = self.install(ticket);
         self.connect(at, through)?;
         self.settle();
         Ok(at)
     }
 
-    fn member(&mut self, owner: &str) -> usize {
+    pub fn member(&mut self, owner: &str) -> usize {
         let ticket = self.invite(FOUNDER, owner, 1);
         self.enter(&ticket, FOUNDER).expect("it is invited")
     }
@@ -44,7 +44,7 @@ impl World {
         self.settle();
     }
 
-    fn appoint(&mut self, member: &str, is_deputy: bool) {
+    pub fn appoint(&mut self, member: &str, is_deputy: bool) {
         let member = member.into();
         self.order(FOUNDER, Command::Appoint { member, is_deputy });
     }
@@ -57,8 +57,12 @@ impl World {
     }
 }
 
-fn remove(member: &str) -> Command {
+pub fn remove(member: &str) -> Command {
     Command::Remove(member.into())
+}
+
+pub fn disown(device: usize) -> Command {
+    Command::Disown(id(device).to_string())
 }
 
 #[test]
@@ -237,6 +241,65 @@ fn a_deputy_that_is_disowned_loses_its_members_and_its_removals() {
     assert_eq!(world.members(FOUNDER), [FOUNDER, ana, cleo, thief]);
     world.order(FOUNDER, Command::Disown("ana".into()));
     assert_eq!(world.members(cleo), [FOUNDER, ben, cleo]);
+}
+
+#[test]
+fn a_stolen_key_never_returns_and_the_invitations_of_its_owner_admit_no_other() {
+    let mut world = World::new(None);
+    let [laptop, cleo] = ["ben", "cleo"].map(|owner| world.member(owner));
+    let unused = world.invite(FOUNDER, "ben", 1);
+    let of_another = world.invite(FOUNDER, "dan", 1);
+    world.order(FOUNDER, disown(laptop));
+    assert_eq!(world.enter(&unused, cleo), Err(Exclusion::Withdrawn));
+
+    world.start(cleo);
+    for ticket in [&unused, &of_another] {
+        world.reinstall(laptop, ticket);
+        assert_eq!(world.connect(laptop, cleo), Err(Exclusion::Removed));
+    }
+    world.enter(&of_another, cleo).expect("it is still unused");
+
+    // The command can be repeated, and the owner's name does not hide a second theft.
+    world.order(FOUNDER, disown(laptop));
+    world.member("ben");
+    let refusal = world.refusal(FOUNDER, Command::Disown("ben".into()));
+    assert!(refusal.contains("or several"));
+}
+
+#[test]
+fn a_thief_cannot_save_an_invitation_by_withdrawing_it() {
+    let mut world = World::new(None);
+    let ana = world.member("ana");
+    world.appoint("ana", true);
+    let unused = world.invite(FOUNDER, "ana", 1);
+    world.settle();
+    world.order(ana, Command::Withdraw("ana".into()));
+    world.order(FOUNDER, disown(ana));
+    assert_eq!(world.enter(&unused, FOUNDER), Err(Exclusion::Withdrawn));
+}
+
+#[test]
+fn two_thefts_that_concern_the_same_device_do_not_undo_each_other() {
+    for is_inviter_first in [true, false] {
+        let mut world = World::new(None);
+        let [ana, ben, cleo] = ["ana", "ben", "cleo"].map(|owner| world.member(owner));
+        world.appoint("ana", true);
+        world.appoint("ben", true);
+        let ticket = world.invite(ana, "guest", 1);
+        world.enter(&ticket, FOUNDER).expect("it is invited");
+        world.order(ben, remove("guest"));
+        let [first, second] = if is_inviter_first {
+            [ana, ben]
+        } else {
+            [ben, ana]
+        };
+
+        world.order(first, remove("cleo"));
+        world.order(FOUNDER, disown(first));
+        world.order(second, remove("cleo"));
+        world.order(FOUNDER, disown(second));
+        assert_eq!(world.members(FOUNDER), [FOUNDER, cleo]);
+    }
 }
 
 #[test]

@@ -267,6 +267,7 @@ fn perform(model: &mut impl Model, at: u32, effect: Effect) {
         | Effect::Exit(_)
         | Effect::Studies(_)
         | Effect::Membership(_)
+        | Effect::FormerMember { .. }
         | Effect::Reply { .. }
         | Effect::Notify(_) => {}
     }

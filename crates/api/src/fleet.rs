@@ -34,6 +34,9 @@ pub struct FleetMember {
     /// Whether the member is this device.
     pub is_here: bool,
     pub is_connected: bool,
+    /// Whether the closed mesh has removed it. Then it has no rights in the fleet.
+    #[serde(default)]
+    pub is_removed: bool,
 }
 
 /// A request to invite a device.

@@ -168,8 +168,8 @@ pub enum Scope {
 pub enum MeshChange {
     /// Removes this member, or all devices and invitations of this owner.
     Remove(String),
-    /// Removes a deputy whose device was stolen, with the members that it has invited, and undoes
-    /// its removals.
+    /// Removes a stolen device permanently, and withdraws its owner's open invitations. For a
+    /// deputy, it also removes the members that it has invited, and undoes its removals.
     Disown(String),
     /// Makes this member a deputy.
     Appoint(String),

@@ -247,6 +247,10 @@ impl Driver {
                 Effect::Sites(effect) => self.services.running.sites.perform(effect),
                 Effect::Exit(effect) => self.services.running.exit.perform(effect, &self.peer),
                 Effect::Studies(effect) => self.services.running.studies.perform(effect),
+                Effect::FormerMember { peer, reason } => {
+                    tracing::info!(%peer, reason, "a device has lost its rights in the fleet");
+                    self.services.running.custody.pause_jobs_of(peer);
+                }
                 Effect::Membership(effect) => self.mesh.on_membership(effect),
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {

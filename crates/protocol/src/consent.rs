@@ -29,8 +29,8 @@ pub struct Borrower {
 /// The owner's consents, and those that others give to this device.
 ///
 /// Only [`ConsentChanged`](crate::Input::ConsentChanged) and
-/// [`GrantsChanged`](crate::Input::GrantsChanged) name a peer. Messages and lists of the fleet can
-/// only take names away.
+/// [`GrantsChanged`](crate::Input::GrantsChanged) name a peer. Messages, lists of the fleet and
+/// removals from the mesh can only take names away.
 #[derive(Debug, Default)]
 pub struct Consent {
     /// The peers whose commands the owner allows without confinement, perhaps also this one.
@@ -145,8 +145,7 @@ pub(crate) fn review(context: &mut Context, fleet: &Fleet) {
     let mut consent = core::mem::take(&mut context.consent);
 
     // Otherwise a device that joins again would be allowed without anybody being asked.
-    let has_left =
-        |peer: &PeerId| *peer != me && !fleet.list().is_some_and(|list| list.names(peer));
+    let has_left = |peer: &PeerId| *peer != me && !fleet.is_listed(peer);
     for peer in consent.named.extract_if(.., has_left) {
         context.emit(Effect::ForgetConsent(peer));
     }

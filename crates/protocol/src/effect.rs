@@ -112,6 +112,13 @@ pub enum Effect {
         /// For the log.
         reason: &'static str,
     },
+    /// A peer no longer belongs to our fleet. Pause the jobs that it has handed over to us: they
+    /// spend our credit, and a thief may have submitted them.
+    FormerMember {
+        peer: PeerId,
+        /// For the log.
+        reason: &'static str,
+    },
     /// Report an event for the log.
     Notify(Event),
     Compute(compute::Effect),

@@ -6,7 +6,7 @@
 
 mod seam;
 
-pub use seam::{Command, Record, Timer};
+pub use seam::{Command, Record, Removed, Timer};
 
 use crate::{
     context::Context,
@@ -85,6 +85,9 @@ pub enum Refusal {
 /// first and then to all connected members. Two members that connect exchange their lists, and the
 /// newer one wins. So a change also reaches those that were away.
 ///
+/// A device that a closed mesh has [removed](Removed) is no member, whatever the list says. Each
+/// device decides that by itself, because the owner's device may be off, or be the stolen one.
+///
 /// Members run each other's tasks. Jobs and leases are not known here: after each change, the peer
 /// asks who [works for us](Self::workers), and who is no longer [a member](Self::is_member).
 #[derive(Debug, Default)]
@@ -92,6 +95,8 @@ pub struct Fleet {
     /// The owner's key, on the owner's device.
     key: Option<Key>,
     held: Option<Held>,
+    /// `None` in an open mesh, and until the roll of a closed one is replayed.
+    removed: Option<Removed>,
     /// The record of the newest change, until it is on disk.
     unstored: Option<RecordId>,
     /// What relies on that record.
@@ -160,17 +165,55 @@ impl Fleet {
         held.is_some() && record.list.as_ref() == held
     }
 
-    /// The newest list, which may have expired.
+    /// The newest list, which may have expired, and may name devices that the mesh has removed.
     pub fn list(&self) -> Option<&MemberList> {
         self.held.as_ref().map(|held| &held.list)
     }
 
+    /// The devices of the list that the mesh has not removed, even if the list has expired.
+    pub fn listed(&self) -> impl Iterator<Item = &Member> {
+        let members = self.list().into_iter().flat_map(|list| &list.members);
+        members.filter(|member| !self.is_removed(&member.peer))
+    }
+
+    /// Whether `peer` is among the [`listed`](Self::listed) devices.
+    pub fn is_listed(&self, peer: &PeerId) -> bool {
+        self.list().is_some_and(|list| list.names(peer)) && !self.is_removed(peer)
+    }
+
     /// Whether `peer` belongs to the same fleet as this device, at this moment.
     pub fn is_member(&self, context: &Context, peer: &PeerId) -> bool {
-        let is_current = |list: &&MemberList| list.expires + limits::CLOCK_SKEW >= context.wall();
-        self.list()
-            .filter(is_current)
-            .is_some_and(|list| list.names(peer))
+        let is_current = |list: &MemberList| list.expires + limits::CLOCK_SKEW >= context.wall();
+        self.list().is_some_and(is_current) && self.is_listed(peer)
+    }
+
+    fn is_removed(&self, peer: &PeerId) -> bool {
+        let removed = self.removed.as_ref();
+        removed.is_some_and(|removed| removed.all.contains(peer))
+    }
+
+    /// The closed mesh has removed these devices. The list stays as it is, so a device is a member
+    /// again if it returns, or if its removal was a thief's and is undone.
+    pub fn set_removed(&mut self, context: &mut Context, removed: Removed) {
+        let before = self.listed_peers();
+        let is_replayed = self.removed.replace(removed).is_none();
+        self.has_changed |= before != self.listed_peers();
+        if !is_replayed {
+            self.report_former(context, before, "the mesh has removed it");
+        }
+    }
+
+    fn listed_peers(&self) -> Vec<PeerId> {
+        self.listed().map(|member| member.peer).collect()
+    }
+
+    /// Tells the driver which of these devices are no longer listed.
+    fn report_former(&self, context: &mut Context, before: Vec<PeerId>, reason: &'static str) {
+        for peer in before {
+            if peer != context.config.me && !self.is_listed(&peer) {
+                context.emit(Effect::FormerMember { peer, reason });
+            }
+        }
     }
 
     /// The connected members that run tasks for us now, and how many each runs at once.
@@ -274,6 +317,10 @@ impl Fleet {
         let Some(ours) = self.held.as_ref().filter(is_news) else {
             return;
         };
+        // A thief would have the owner's key, and could add devices or dissolve the fleet.
+        if self.is_removed(&ours.owners_device().peer) {
+            return;
+        }
         let Some(theirs) = Held::open(signed) else {
             return;
         };
@@ -348,18 +395,23 @@ impl Fleet {
     }
 
     /// On the owner's device, renews the list when half of its life is over, or if the clock was
-    /// wrong when it was signed.
+    /// wrong when it was signed. Takes stolen devices off it, so that older releases drop them too.
     pub fn on_wall_clock(&mut self, context: &mut Context) {
         // The list may have expired.
         self.has_changed |= self.held.is_some();
         let wall = context.wall();
         let longest = wall + limits::FLEET_LIST_LIFE + limits::CLOCK_SKEW;
         let fresh = wall + limits::FLEET_LIST_LIFE / 2..=longest;
-        if let Ok(members) = self.owned()
-            && self
-                .list()
-                .is_some_and(|list| !fresh.contains(&list.expires))
-        {
+        let is_fresh = self.list().is_some_and(|it| fresh.contains(&it.expires));
+        let Ok(members) = self.owned() else { return };
+        let stolen = self.removed.as_ref().map(|removed| &removed.stolen);
+        let mut staying = members.to_vec();
+        staying.retain(|member| !stolen.is_some_and(|stolen| stolen.contains(&member.peer)));
+        // The first place names the owner's device, so no other device may move up into it.
+        let has_lost_any = staying.len() < members.len() && staying.first() == members.first();
+        if has_lost_any {
+            self.publish(context, staying);
+        } else if !is_fresh {
             self.publish(context, members.to_vec());
         }
     }
@@ -529,8 +581,14 @@ impl Fleet {
     fn adopt(&mut self, context: &mut Context, held: Option<Held>) {
         let list = held.as_ref().map(|held| held.signed.clone());
         self.unstored = Some(context.store(Record { list }));
+        let reason = match held {
+            Some(_) => "a newer list does not name it",
+            None => "this device has left the fleet, or was removed from it",
+        };
+        let before = self.listed_peers();
         self.held = held;
         self.has_changed = true;
+        self.report_former(context, before, reason);
     }
 
     fn share_with_all(&self, context: &mut Context) {

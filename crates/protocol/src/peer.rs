@@ -336,6 +336,12 @@ impl Peer {
         if let Some(membership) = &mut self.membership {
             act(membership, &mut self.context);
             if membership.take_change() {
+                let removed = removed_by(membership, self.context.config.me);
+                self.fleet.set_removed(&mut self.context, removed);
+                // The fleet comes first: a denial would keep what a member has delivered unchecked.
+                if self.fleet.take_change() {
+                    self.on_fleet_changed();
+                }
                 self.review_denied();
             }
         }
@@ -557,4 +563,13 @@ impl Peer {
             Timer::UnpaidLots => self.services.deliveries.on_timer(context),
         }
     }
+}
+
+/// What the fleet of the device `me` has to know of a closed mesh.
+fn removed_by(membership: &Membership, me: PeerId) -> fleet::Removed {
+    let mut all = membership.members().removed().clone();
+    all.remove(&me);
+    let mut stolen = all.clone();
+    stolen.retain(|peer| membership.roll().is_stolen(peer));
+    fleet::Removed { all, stolen }
 }

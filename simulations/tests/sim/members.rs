@@ -2,6 +2,7 @@
 //! specs/protocol/membership.md.
 
 mod checker;
+mod fleets;
 mod guide;
 mod histories;
 mod scenarios;

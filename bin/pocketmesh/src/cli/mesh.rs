@@ -104,13 +104,14 @@ pub enum Mesh {
     /// Remove a device, or all devices and invitations of an owner
     ///
     /// Connected members learn of the removal within seconds, and others when they reconnect. The
-    /// removed device's invitation becomes invalid.
+    /// removed device's invitation becomes invalid, and it loses its rights in its fleet.
     Remove {
         /// OWNER, OWNER/DEVICE or a peer id, as `members` shows them
         #[arg(value_name = "MEMBER")]
         member: String,
-        /// For a stolen deputy: also remove the members it invited, and undo its removals; works
-        /// even if the deputy is already removed
+        /// Bar the device's key permanently, and withdraw its owner's open invitations; for a
+        /// deputy, also remove the members it invited, and undo its removals; works even if the
+        /// device is already removed
         #[arg(long)]
         stolen: bool,
         /// Do not ask for confirmation

@@ -65,6 +65,10 @@ fn table(fleet: &api::Fleet) -> Table {
             (member.is_here, "this device"),
             (member.is_connected, "connected"),
             (member.is_owner, "owns the fleet"),
+            (
+                member.is_removed,
+                "removed from the mesh, so without rights",
+            ),
         ];
         let notes: Vec<&str> = notes
             .into_iter()

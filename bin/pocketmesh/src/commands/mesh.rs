@@ -23,6 +23,19 @@ use serde_json::json;
 const LOSSES: &str = "a removed device can no longer read its backups here, and loses its credit. \
     Keepers delete those backups in time, unless its owner restores them on a device that is a member.";
 
+const AFTER_REMOVAL: &str = "its fleet ends its tasks, and serves it again only if it returns.
+  to keep it out of the fleet, its owner runs `pocketmesh fleet remove`.
+  if it was lost or stolen, the founder repeats this command with --stolen.";
+
+const THEFT: &str = "its key can never join this mesh again, and its fleet ends its tasks. \
+    Its owner's open invitations are withdrawn, so a new device needs a new one.";
+
+const AFTER_THEFT: &str = "left for its owner to do:
+  check the devices that ran its native tasks: what those have changed stays.
+  if it had the storage recovery phrase, store the files under a new one.
+  if it was the custodian of a storage, name another with `pocketmesh storage custodian`.
+  if it managed a fleet, run `pocketmesh fleet leave` on the other devices, and begin a new one.";
+
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
     let mut is_warned = false;
@@ -47,7 +60,7 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
             yes,
         } => {
             if !yes && question::person(context).is_some() {
-                question::confirm(&format!("{LOSSES}\nremove {member}?"), false)?;
+                question::confirm(&format!("{}\nremove {member}?", losses(stolen)), false)?;
                 is_warned = true;
             }
             Some(if stolen {
@@ -69,8 +82,16 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
     } else {
         output::text(members::page(&mesh))?;
     }
-    if !is_warned && matches!(change, Some(MeshChange::Remove(_) | MeshChange::Disown(_))) {
-        context.note(LOSSES);
+    if let Some(removal @ (MeshChange::Remove(_) | MeshChange::Disown(_))) = &change {
+        let is_stolen = matches!(removal, MeshChange::Disown(_));
+        if !is_warned {
+            context.note(losses(is_stolen));
+        }
+        context.note(if is_stolen {
+            AFTER_THEFT
+        } else {
+            AFTER_REMOVAL
+        });
     }
     if change.is_some() && members::is_alone(&mesh) {
         context.note(
@@ -78,6 +99,15 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
         );
     }
     Ok(Exit::Complete)
+}
+
+/// What a removal takes away.
+fn losses(is_stolen: bool) -> String {
+    if is_stolen {
+        format!("{LOSSES}\n{THEFT}")
+    } else {
+        LOSSES.into()
+    }
 }
 
 /// Says who is out and who is back, since one command can concern several devices.

@@ -183,6 +183,40 @@ fn denial_pause_and_removal_kill_all_processes() {
 }
 
 #[test]
+fn a_laptop_that_is_removed_as_stolen_loses_its_command_its_job_and_its_way_back() {
+    let founder = trust::entered("mesh create lab --closed --owner ana");
+    let invite = || founder.ok("invite ben", &[]).trim().to_owned();
+    let [mut laptop, server] = ["laptop", "server"].map(|name| {
+        let device = trust::entered(&format!("join {} --yes --name {name}", invite()));
+        trust::connect(&device, &founder);
+        device
+    });
+    let unused = invite();
+    server.join(&laptop);
+    server.ok("native allow laptop --yes", &[]);
+    submit(&laptop, ENDLESS);
+    server.wait_for_processes(3);
+    let long =
+        "run builtin:primes --range 0..100000 --custodian server --detach -- {index} 2000000 40000";
+    laptop.ok(long, &[]);
+
+    let removal = founder.run("mesh remove ben/laptop --stolen --yes", &[]);
+    removal.succeeds();
+    assert_contains(&removal.stderr, "fleet leave");
+    server.wait_for_processes(0);
+    poll(LIMIT, "the job is paused", || {
+        server.json("job list")[0]["paused"] == true
+    });
+    assert!(native::allowed(&server.place.home()).read().is_empty());
+    assert_contains(&server.ok("fleet list", &[]), "removed from the mesh");
+
+    laptop.daemon = None;
+    let rejoined = laptop.run("-q join {} --yes --name laptop", &[&unused]);
+    laptop.run("stop", &[]);
+    rejoined.fails(1, &["removed as stolen"]);
+}
+
+#[test]
 fn no_process_outlives_its_task_its_job_or_its_daemon() {
     let mut device = Device::allowed();
     device.ok("run --native -- sh -c {}", &["sleep 999 &"]);

@@ -107,6 +107,7 @@ async fn requests_for_the_fleet_arrive_unchanged() {
         is_owner: true,
         is_here: true,
         is_connected: false,
+        is_removed: false,
     };
     let fleet = Fleet {
         members: vec![member],

@@ -68,11 +68,7 @@ pub async fn check_resumed(server: &ControlServer, id: JobId, new: Option<Credit
 
 /// Members work without pay.
 fn has_members(driver: &Driver) -> bool {
-    driver
-        .peer()
-        .fleet()
-        .list()
-        .is_some_and(|list| list.members.len() > 1)
+    driver.peer().fleet().listed().count() > 1
 }
 
 /// Names the amount that is needed. `None` if the budget covers a task.

@@ -86,6 +86,7 @@ fn fleet_of(driver: &Driver) -> Fleet {
             peer: member.peer,
             is_owner: at == 0,
             is_here: member.peer == me,
+            is_removed: !driver.peer().fleet().is_listed(&member.peer),
             is_connected: driver.peer().peers().any(|peer| *peer == member.peer),
         });
     Fleet {

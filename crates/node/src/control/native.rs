@@ -40,11 +40,7 @@ pub(super) fn status_of(driver: &Driver) -> NativeStatus {
             0
         },
     }];
-    let members = peer
-        .fleet()
-        .list()
-        .into_iter()
-        .flat_map(|list| &list.members);
+    let members = peer.fleet().listed();
     for member in members.filter(|member| member.peer != peer.me()) {
         devices.push(NativeDevice {
             name: member.name.clone(),

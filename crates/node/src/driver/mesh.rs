@@ -130,10 +130,7 @@ impl Mesh {
 
     /// Tells the network which peers matter.
     pub async fn note_partners(&self, peer: &Peer, is_frugal: bool, others: Vec<PeerId>) {
-        let fleet = peer.fleet().list().into_iter();
-        let members = fleet
-            .flat_map(|list| &list.members)
-            .map(|member| member.peer);
+        let members = peer.fleet().listed().map(|member| member.peer);
         // A frugal device dials its keepers, edges and colleagues only when it needs them.
         let clients = peer
             .services()

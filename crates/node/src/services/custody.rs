@@ -14,6 +14,7 @@ use guest::Custodian;
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Local, RunJob, Start, endpoint::Items, run::RunLine, server::Tunnel,
 };
+use pocketmesh_io::spawn;
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::{JobId, PeerId};
 use std::{
@@ -66,6 +67,18 @@ impl Custody {
         let custodian = Custodian::new(self.context.clone(), daemon, jobs);
         self.custodian.get_or_init(|| Arc::new(custodian));
     }
+
+    /// Pauses, in the background, the jobs that a former member has handed over.
+    pub fn pause_jobs_of(&self, member: PeerId) {
+        let Some(custodian) = self.custodian.get().cloned() else {
+            return;
+        };
+        spawn(async move {
+            if let Err(error) = custodian.pause_jobs_of(member).await {
+                tracing::warn!(%error, %member, "failed to find the jobs of a former member");
+            }
+        });
+    }
 }
 
 impl Service for Custody {
@@ -114,17 +127,12 @@ impl Service for Custody {
     }
 }
 
-/// Whether the fleet's list names a peer. An expired list counts too, so that results are available
-/// while the owner's device is away.
+/// Whether the fleet lists a peer. An expired list counts too, so that results are available while
+/// the owner's device is away.
 async fn is_listed(context: &Context, peer: PeerId) -> Answer<bool> {
     context
         .event_loop
-        .ask(move |view| {
-            view.peer
-                .fleet()
-                .list()
-                .is_some_and(|list| list.names(&peer))
-        })
+        .ask(move |view| view.peer.fleet().is_listed(&peer))
         .await
 }
 

@@ -108,7 +108,10 @@ fn rights_of(loan: &LoanTerms) -> String {
 /// Only the owner's device can remove a member. Any other device can only leave.
 pub fn of_fleet(fleet: &Fleet) -> Vec<Grant> {
     let may = "use this device for free, hand jobs over to it, and deliver unchecked results";
-    let others = fleet.members.iter().filter(|it| !it.is_here);
+    let others = fleet
+        .members
+        .iter()
+        .filter(|it| !it.is_here && !it.is_removed);
     let others = Vec::from_iter(others.map(|it| it.peer));
     if !fleet.members.iter().any(|it| it.is_here && it.is_owner) {
         return Vec::from_iter(Grant::to_peers(&others, may, "fleet leave"));

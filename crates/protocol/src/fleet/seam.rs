@@ -1,6 +1,7 @@
-//! The commands, the timer and the record of fleets.
+//! The commands, the timer and the record of fleets, and what they hear of a closed mesh.
 
-use alloc::string::String;
+use alloc::{collections::BTreeSet, string::String};
+use pocketmesh_types::PeerId;
 use pocketmesh_wire::fleet::{Invitation, SignedList};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,14 @@ pub enum Command {
     Remove(String),
     /// End the membership of this device.
     Leave,
+}
+
+/// The other devices that a closed mesh has removed, and that have not returned.
+#[derive(Debug)]
+pub struct Removed {
+    pub all: BTreeSet<PeerId>,
+    /// Those of them that can never return.
+    pub stolen: BTreeSet<PeerId>,
 }
 
 /// What a deadline is for.

@@ -1190,6 +1190,7 @@ class FleetMember(TypedDict):
     is_connected: bool
     is_here: bool
     is_owner: bool
+    is_removed: bool
     name: str
     peer: PeerId
 

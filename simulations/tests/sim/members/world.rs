@@ -46,6 +46,8 @@ struct Device {
     /// What its network was told last.
     owners: BTreeMap<PeerId, Prefix>,
     shown: Vec<u8>,
+    /// What it has asked of its driver, besides messages and records.
+    effects: Vec<Effect>,
 }
 
 pub struct World {
@@ -151,6 +153,7 @@ impl World {
             peer: None,
             owners: BTreeMap::new(),
             shown: Vec::new(),
+            effects: Vec::new(),
         });
         self.checker.observe(Seen::Installed { at, owner });
         self.start(at);
@@ -188,6 +191,7 @@ impl World {
             device: key(at),
             founder: (at == FOUNDER).then(|| Key::from_seed(&MESH_SEED)),
         });
+        peer.own_fleet(Key::from_seed(&Hash::of(&id(at).0).0));
         let effects = peer.resume(self.now);
         device.peer = Some(peer);
         self.perform(at, effects);
@@ -200,6 +204,11 @@ impl World {
 
     pub fn peer(&self, at: usize) -> &Peer {
         self.devices[at].peer.as_ref().expect("it is up")
+    }
+
+    /// What a device has asked of its driver since the last call, besides messages and records.
+    pub fn take_effects(&mut self, at: usize) -> Vec<Effect> {
+        std::mem::take(&mut self.devices[at].effects)
     }
 
     /// The devices that one takes for members.
@@ -332,7 +341,10 @@ impl World {
                     self.devices[at].shown = pass;
                 }
                 Effect::Disconnect { reason, .. } => panic!("device {at} bans for {reason}"),
-                other => answers.push(other),
+                other => {
+                    self.devices[at].effects.push(other.clone());
+                    answers.push(other);
+                }
             }
         }
         for other in self.neighbours(at) {

@@ -116,7 +116,7 @@ fn consequences(home: &Home) -> String {
         "this device leaves `{}`. Its daemon, its jobs and its scheduled backups stop.\n  \
          keepers delete its backups in time: fetch what you need first.\n  \
          nothing is deleted here: results, credit and keys move to {}, which --data-dir can open.\n  \
-         a closed mesh lists the device until somebody removes it.",
+         a closed mesh and a fleet list the device until somebody removes it.",
         home.config().network,
         home::place_after_leaving(home).display()
     );

@@ -13,7 +13,7 @@ const PRIMES: &str = "run builtin:primes --mesh --range 0..6 -- {index} 0 1000 -
 const SOON: Duration = Duration::from_secs(10);
 
 /// Runs a command that starts a daemon, and replaces that by one that ends with the test.
-fn entered(line: &str) -> Device {
+pub fn entered(line: &str) -> Device {
     let mut device = Device::stopped();
     device.ok("config set mdns false", &[]);
     device.ok("config set port_mapping false", &[]);
@@ -24,7 +24,7 @@ fn entered(line: &str) -> Device {
     device
 }
 
-fn connect(from: &Device, to: &Device) {
+pub fn connect(from: &Device, to: &Device) {
     let address = text_of(&to.json("status")["addresses"][0]);
     from.ok("peers connect {}", &[&address]);
 }

@@ -72,6 +72,25 @@ impl Custodian {
         api.route(RUN_JOB, move |request| Arc::clone(&guest).run(request));
         serve_tunnel(stream.compat(), api).await;
     }
+
+    /// A pause loses nothing, and the owner can tell which of the jobs are a thief's.
+    pub async fn pause_jobs_of(self: Arc<Self>, member: PeerId) -> Answer<()> {
+        let guest = Guest {
+            custodian: Arc::clone(&self),
+            member,
+        };
+        for summary in guest.jobs(()).await? {
+            if summary.state.is_final() || summary.ending {
+                continue;
+            }
+            let id = summary.id;
+            match self.daemon.call(job::PAUSE_JOB, id).await {
+                Ok(_) => tracing::info!(job = %id, %member, "paused the job of a former member"),
+                Err(error) => tracing::warn!(%error, job = %id, %member, "failed to pause a job"),
+            }
+        }
+        Ok(())
+    }
 }
 
 /// A member that asks.
@@ -148,6 +167,8 @@ impl Guest {
         if request.job.native.is_some() {
             return refuse("a custodian takes no native job: submit it there");
         }
+        // With the turn, so that a removal either refuses this job, or finds it and pauses it.
+        let _turn = self.custodian.turn.lock().await;
         if !event_loop
             .ask(move |view| view.peer.is_member(&member))
             .await?
@@ -161,7 +182,6 @@ impl Guest {
         };
         // These are paths on the member's device.
         request.origins.clear();
-        let _turn = self.custodian.turn.lock().await;
         let mut tickets = self.tickets().await?;
         let forget = move |view: View<'_>| {
             tickets.retain(|_, id| view.peer.jobs().get(id).is_some());

@@ -217,8 +217,10 @@ def test_the_owner_of_an_edge_has_the_last_word(lab):
     assert blobs(server) == []
 
 
-def test_a_site_of_format_1_is_served_and_restored(lab):
-    run("tar", "-xf", REPOSITORY / "bin/pocketmesh/tests/fixtures/site-1.tar.gz", cwd=lab.folder)
+@pytest.mark.parametrize("version", ["1", "2440a13f"])
+def test_a_site_of_format_1_is_served_and_restored(lab, version):
+    archive = REPOSITORY / f"bin/pocketmesh/tests/fixtures/site-{version}.tar.gz"
+    run("tar", "-xf", archive, cwd=lab.folder)
     server = lab.peer()
     owner = lab.peer()
     [hosted] = server.json("edge", "list")["sites"]

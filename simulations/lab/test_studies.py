@@ -166,9 +166,10 @@ def test_tables_are_read_as_people_save_them(lab):
     assert " 1.312 " in trial("age;ill\n1,124;no\n1,5;no\n", 0).stdout
 
 
-@pytest.mark.parametrize("archive", ["study-1.tar.gz", "study-2.tar.gz"])
-def test_studies_and_budgets_of_each_version_go_on(lab, archive):
-    with tarfile.open(REPOSITORY / "bin/pocketmesh/tests/fixtures" / archive) as folders:
+@pytest.mark.parametrize("version", ["1", "2", "2440a13f"])
+def test_studies_and_budgets_of_each_version_go_on(lab, version):
+    archive = REPOSITORY / f"bin/pocketmesh/tests/fixtures/study-{version}.tar.gz"
+    with tarfile.open(archive) as folders:
         folders.extractall(lab.folder, filter="data")
     researcher, clinic = lab.peer(), lab.peer()
     assert len(state(researcher, "heart")["report"]["rounds"]) == 1

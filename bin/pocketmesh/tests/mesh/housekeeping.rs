@@ -4,6 +4,7 @@
 mod released;
 
 use crate::rig::{BINARY, DAEMON, Killed, LIMIT, Testnet, command, guest, poll};
+use pocketmesh_io::consent;
 use pocketmesh_node::home::{LAYOUT, OLDEST_LAYOUT};
 use serde_json::Value;
 use std::{
@@ -184,8 +185,8 @@ fn the_folder_of_every_release_is_restored_over_its_upgraded_copy() {
 #[test]
 fn the_folder_of_every_release_comes_up_as_it_was() {
     let versions = (OLDEST_LAYOUT..=LAYOUT).map(|version| (version.to_string(), version));
-    // This release is younger than the fixture of its version.
-    for (release, version) in versions.chain([("df2e8502".into(), 9)]) {
+    // These releases are younger than the fixtures of their versions.
+    for (release, version) in versions.chain([("df2e8502".into(), 9), ("2440a13f".into(), 10)]) {
         let expected = |name| said_by(&release, name);
         let scratch = folders_of(&release);
         let [neighbour, folder] =
@@ -316,6 +317,14 @@ pub fn unpack(archive: &str) -> tempfile::TempDir {
         .status();
     assert!(tar.expect("tar runs").success());
     scratch
+}
+
+/// Makes an unpacked consent count, as its original would after an upgrade in place. Only the stamp
+/// changes, which no copy can share.
+pub fn restamp(file: &Path) {
+    let stored = fs::read_to_string(file).expect("read");
+    let (_stamp, text) = stored.split_once('\n').expect("a consent");
+    consent::write(file, text).expect("written");
 }
 
 /// Asserts that JSON is as an earlier release wrote it, except that objects may have gained fields.

@@ -1,6 +1,7 @@
 //! Native tasks on real daemons. specs/protocol/native.md.
 
 mod device;
+mod released;
 mod trust;
 
 use crate::program::{assert_contains, guest, list, text_of};

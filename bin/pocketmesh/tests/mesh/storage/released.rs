@@ -9,20 +9,25 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 
 #[test]
 fn files_of_format_1_come_back_from_their_words_and_two_shards_of_parity() {
-    assert_restores(1, &[]);
+    assert_restores("storage-1.tar.gz", &[]);
 }
 
 #[test]
 fn compressed_files_and_snapshots_of_format_2_come_back_too() {
-    assert_restores(2, &["earlier", "files"]);
+    assert_restores("storage-2.tar.gz", &["earlier", "files"]);
+}
+
+#[test]
+fn files_and_snapshots_of_release_2440a13f_come_back() {
+    assert_restores("storage-2440a13f.tar.gz", &["earlier", "files"]);
 }
 
 /// `originals` are the folders with what each snapshot holds, the oldest first.
-fn assert_restores(format: u8, originals: &[&str]) {
+fn assert_restores(archive: &str, originals: &[&str]) {
     let _turn = Testnet::turn();
     let dir = tempfile::tempdir().expect("a folder");
     let path = |name: &str| dir.path().join(name);
-    let fixture = format!("{FIXTURES}/storage-{format}.tar.gz");
+    let fixture = format!("{FIXTURES}/{archive}");
     assert_succeeded(
         &Command::new("tar")
             .args(["--no-same-owner", "-xpf", &fixture])

@@ -12,7 +12,7 @@ from lab import BINARY, MIB, STRICT, Lab, get, until, write
 from sites import Site
 from studies import invite
 from test_members import Member
-from uses import Files
+from uses import Files, SharedModel
 
 RELEASE = os.environ["POCKETMESH_RELEASE"]
 both_ways = pytest.mark.parametrize(
@@ -65,7 +65,6 @@ def test_python_runs_for_the_other_release_and_its_receipts_replay(lab: Lab) -> 
     old, new = [public(lab, it) for it in (RELEASE, BINARY)]
     script = "import numpy as np\nprint(round(np.linalg.inv(np.eye(99) + 1).sum(), 6))\n"
     write(lab.folder, {"task.py": script})
-    # Their runtimes differ, so the worker fetches the job's, and the receipt contains it.
     for requester, worker in [(old, new), (new, old)]:
         job = Job(requester, [lab.folder / "task.py"])
         assert job.wait() == 1
@@ -77,35 +76,60 @@ def test_python_runs_for_the_other_release_and_its_receipts_replay(lab: Lab) -> 
             peer.cli("receipts", "replay", receipt)
 
 
-def test_a_trusted_worker_of_the_release_serves_unchecked(lab: Lab) -> None:
+@both_ways
+def test_a_trusted_worker_serves_unchecked(lab: Lab, client: str, server: str) -> None:
     start_relay(lab)
-    old, new = [public(lab, it) for it in (RELEASE, BINARY)]
-    until(lambda: new.connection(old))
-    new.cli("trust", old.id)
-    job = Job(new, primes(8))
+    requester, worker = [public(lab, it) for it in (client, server)]
+    until(lambda: requester.connection(worker))
+    requester.cli("trust", worker.id)
+    job = Job(requester, ["--trusted-only", *primes(8)])
     assert job.wait() == 8
-    assert [it["peer"] for it in new.json("job", "describe", job.id)["unchecked"]] == [old.id]
-    wallets_agree(new, old)
+    [unchecked] = requester.json("job", "describe", job.id)["unchecked"]
+    assert (unchecked["peer"], unchecked["results"]) == (worker.id, 8)
+    wallets_agree(requester, worker)
 
 
-def test_an_old_member_of_a_fleet_gets_only_plain_native_jobs(lab: Lab) -> None:
+def native_user(requester: Account, *flags: str) -> int:
+    """The user on whose device a native task runs. The task has needs, and saves a checkpoint."""
+    run = "run", "--native", "--mesh", "--needs=command=id", "--checkpoint", *flags
+    return int(requester.cli(*run, "--", "sh", "-c", "id -u | tee checkpoint/user").stdout)
+
+
+@both_ways
+def test_a_member_of_a_fleet_runs_native_jobs(lab: Lab, client: str, server: str) -> None:
     bootstrap = start_relay(lab).address_with("/tcp/")
-    old, new = [Account(lab, lab.server(), it) for it in (RELEASE, BINARY)]
-    for member in (old, new):
+    laptop, pc = [Account(lab, lab.server(), it) for it in (client, server)]
+    for member in (laptop, pc):
         member.init("test").start("--bootstrap", bootstrap)
-    old.cli("fleet", "join", new.json("fleet", "invite")["code"])
-    old.cli("native", "allow", new.id, "--yes")
-    plain = ["run", "--native", "--mesh", "--", "id", "-u"]
-    assert int(new.cli(*plain).stdout) == old.user
-
-    newer = [Job(new, ["--native", it, "--", "true"]) for it in ("--needs=cores=1", "--checkpoint")]
-    until(lambda: all(it.summary()["waits_for"] for it in newer))
-    # It would have banned the sender of a job that it cannot decode.
-    assert int(new.cli(*plain).stdout) == old.user
-    assert not any(it.results() for it in newer)
+    pc.cli("fleet", "join", laptop.json("fleet", "invite")["code"])
+    pc.cli("native", "allow", laptop.id, "--yes")
+    assert native_user(laptop) == pc.user
 
 
-def test_a_job_of_the_release_ends_with_cross_checks_by_its_old_workers(lab):
+@pytest.mark.parametrize("first", ["borrower", "lender"])
+def test_trust_and_a_loan_hold_while_each_side_is_upgraded(lab: Lab, first: str) -> None:
+    ana, ben = [Account(lab, lab.server(), RELEASE) for _ in range(2)]
+    ana.cli("mesh", "create", "lab", "--closed", "--owner", "ana")
+    ben.cli("join", ana.cli("invite", "ben").stdout.strip(), "--yes")
+    ben.cli("lend", "ana", "--label", "big", "--yes")
+    ana.cli("trust", "ben")
+    for device in (ana, ben) if first == "borrower" else (ben, ana):
+        device.cli("stop")
+        lab.mount("--bind", BINARY, device.binary)
+        device.launch()
+        until(lambda: ana.json("native", "list")["lent_slots"])
+        assert native_user(ana, "--needs=label=big") == ben.user
+
+
+@both_ways
+def test_a_shared_model_answers_and_is_paid(lab: Lab, client: str, server: str) -> None:
+    start_relay(lab)
+    asker, holder = [public(lab, it) for it in (client, server)]
+    assert SharedModel(asker, holder).attempt()
+    wallets_agree(asker, holder)
+
+
+def test_a_job_with_open_cross_checks_ends_after_the_upgrade_of_its_requester(lab):
     start_relay(lab)
     requester, *workers = [public(lab, RELEASE) for _ in range(7)]
     until(lambda: requester.status()["peers"] > len(workers))
@@ -119,15 +143,6 @@ def test_a_job_of_the_release_ends_with_cross_checks_by_its_old_workers(lab):
     assert job.summary()["regime"] == "middle"
     expected = workers[0].cli("run", "--fleet-only", *args).stdout
     assert requester.cli("job", "get", job.id).stdout == expected
-
-
-def test_an_old_worker_runs_a_job_with_names_of_inputs_or_leaves_it_to_new_ones(lab):
-    start_relay(lab, RELEASE)
-    old, new = [public(lab, it) for it in (RELEASE, BINARY)]
-    write(lab.folder, {"7": "x"})
-    job = Job(new, ["builtin:textgen", "-i", lab.folder / "7", "--", "{input.name}"])
-    assert job.wait() == 1
-    assert old.status()["work"]["executed"]
 
 
 @pytest.mark.parametrize("binary", [RELEASE, BINARY], ids=["old", "new"])
@@ -166,14 +181,15 @@ def upgrade(peer):
 def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     owner, keepers, words = owner_and_keepers(lab, client, server)
     files = {"large": random.randbytes(9 * MIB), "text": TEXT.encode(), "small": b"hello"}
-    owner.cli("storage", "put", write(lab.folder / "files", files))
+    owner.cli("storage", "backup", write(lab.folder / "files", files))
     owner.cli("storage", "check", "--all")
     owner.cli("storage", "get", "files", lab.folder / "back")
     owner.stop()
-    heir = at_home(lab)
+    heir = at_home(lab, binary=server)
     heir.cli("storage", "restore", input=words)
     heir.cli("storage", "get", "files", lab.folder / "restored")
-    for folder in ("back", "restored"):
+    heir.cli("storage", "get", "files", lab.folder / "snapshot", "--snapshot=latest")
+    for folder in ("back", "restored", "snapshot"):
         assert {
             it.name: it.read_bytes() for it in (lab.folder / folder).iterdir()
         } == files
@@ -191,15 +207,17 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     )
 
 
-def test_files_versions_the_spool_and_a_schedule_outlive_an_upgrade(lab):
+def test_files_versions_snapshots_the_spool_and_a_schedule_outlive_an_upgrade(lab):
     owner, keepers, words = owner_and_keepers(lab, RELEASE, RELEASE)
     folder = write(lab.folder / "files", {"kept": TEXT, "edited": "first"})
     owner.cli("storage", "put", folder)
     time.sleep(1)
     then = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     time.sleep(1)
-    owner.cli("storage", "schedule", write(folder, {"edited": "second"}), "--every=1m")
+    write(folder, {"edited": "second"})
+    owner.cli("storage", "schedule", folder, "--every=1m", "--keep=last=100")
     until(lambda: owner.json("storage", "schedule")[0]["stored"])
+    snapshot = owner.json("storage", "snapshots")[0]["id"]
     for keeper in keepers:
         keeper.stop()
     unsent = write(lab.folder / "more", {"unsent": TEXT.upper()})
@@ -217,37 +235,9 @@ def test_files_versions_the_spool_and_a_schedule_outlive_an_upgrade(lab):
     heir.cli("storage", "restore", input=words)
     assert heir.cli(*latest).stdout == "third"
     assert fetched(heir, "files/edited", "--at", then) == "first"
+    assert fetched(heir, "files/edited", "--snapshot", snapshot) == "second"
     assert fetched(heir, "files/kept") == TEXT
     assert fetched(heir, "more/unsent") == TEXT.upper()
-
-
-def test_old_devices_with_the_words_refuse_compressed_files_and_destroy_nothing(lab):
-    displaced, _, words = owner_and_keepers(lab, RELEASE, RELEASE)
-    files = {"old": "first", "new": TEXT, "late": "last"}
-    folder = write(lab.folder / "files", files)
-    displaced.cli("storage", "put", folder / "old")
-    follower = public(lab, RELEASE)
-    follower.cli("storage", "restore", "--read-only", input=words)
-    displaced.stop()
-    writer = public(lab, BINARY)
-    writer.cli("storage", "restore", input=words)
-    writer.cli("storage", "put", folder / "new")
-
-    displaced.start()
-    refusal = "a format that this release does not know"
-    late = displaced.cli("storage", "put", folder / "late", "--timeout=10s", code=3)
-    assert refusal in late.stderr
-    assert refusal in public(lab, RELEASE).cli("storage", "restore", input=words, code=1).stderr
-    for old in (displaced, follower):
-        old.cli("storage", "restore", input=words, code=None)
-        asked = old.cli("storage", "get", "new", "-", code=None)
-        assert asked.returncode and not asked.stdout
-    writer.cli("storage", "check", "--all")
-
-    upgrade(displaced)
-    displaced.cli("storage", "restore", input=words)
-    displaced.cli("storage", "put", folder / "late")
-    assert {name: fetched(displaced, name) for name in files} == files
 
 
 @both_ways
@@ -286,24 +276,25 @@ def test_a_released_study_file_runs_with_holders_of_both_releases(lab, client, s
     assert mean["value"] == pytest.approx(45, abs=0.001)
     invite(researcher, holders, "heart", terms + 'rounds = 2\nmodel.target = "ill"')
     assert "older release" not in researcher.cli("study", "run", "heart").stdout
-    for name, work in {
-        "newton": 'model = { target = "ill", method = "newton" }',
-        "sum": 'statistics = [{ sum = "age" }]',
-    }.items():
-        invite(researcher, holders, name, terms + work)
+    newton = 'rounds = 2\nmodel = { target = "ill", method = "newton" }'
+    invite(researcher, holders, "newton", terms + newton)
+    assert researcher.json("study", "run", "newton")["rounds"][0]["holders"] == 3
+    invite(researcher, holders, "sum", terms + 'statistics = [{ sum = "age" }]')
     [total] = researcher.json("study", "run", "sum")["table"]
     assert total["value"] == pytest.approx(270, abs=0.01)
 
 
-def test_a_researcher_is_warned_of_a_holder_that_rounds(lab: Lab) -> None:
-    researcher, new, old = (public(lab, it) for it in (BINARY, BINARY, RELEASE))
+@both_ways
+def test_a_holder_reads_large_values_exactly(lab: Lab, client: str, server: str) -> None:
+    researcher, holder = (public(lab, it) for it in (client, server))
     write(lab.folder, {"rows.csv": "day\n20240305\n"})
+    holder.cli("data", "add", "rows", lab.folder / "rows.csv", "--epsilon", "none")
     terms = 'holders = 1\nepsilon = "none"\nstatistics = [{ mean = "day" }]\n'
     terms += "columns.day = { min = 20240301, max = 20240331 }"
-    for name, peer in {"new": new, "old": old}.items():
-        peer.cli("data", "add", "rows", lab.folder / "rows.csv", "--epsilon", "none")
-        invite(researcher, [peer], name, terms)
-        assert ("misread" in researcher.cli("study", "run", name).stdout) == (peer is old)
+    invite(researcher, [holder], "days", terms)
+    report = researcher.json("study", "run", "days")
+    assert report["table"][0]["value"] == pytest.approx(20240305, abs=0.01)
+    assert "misread" not in str(report["warnings"])
 
 
 @both_ways
@@ -344,10 +335,11 @@ def test_a_closed_mesh_is_upgraded_one_device_at_a_time(lab: Lab) -> None:
     founder.cli("mesh", "remove", "cleo")
     expected = members(founder)
     for device in (ana, founder, cleo, ben):
+        serves_members = device.cli("config", "get", "provide.members").stdout
         device.cli("stop")
         device.binary = BINARY
         device.cli("daemon", "--detach")
-        assert device.cli("config", "get", "provide.members").stdout.strip() == "false"
+        assert device.cli("config", "get", "provide.members").stdout == serves_members
         until(lambda: founder.neighbours() == {ana.id, ben.id})
         until(lambda: all(members(it) == expected for it in (founder, ana, ben)))
         until(lambda: cleo.json("mesh", "members")["exclusion"] == "removed")

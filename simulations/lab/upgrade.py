@@ -26,13 +26,18 @@ def books(peer):
     return Counter({(it["peer"], field): int(it[field]) for it in accounts for field in fields})
 
 
+def grants(peer):
+    return {it["revoke"] for it in peer.json("grants")}
+
+
 def upgrade(peer):
-    before = books(peer)
+    before, granted = books(peer), grants(peer)
     peer.binary = BINARY
     peer.cli("upgrade", "check")
     peer.stop()
     peer.start()
     assert not before - books(peer)
+    assert grants(peer) == granted
 
 
 class Faults:
@@ -97,7 +102,11 @@ def test_a_village_is_upgraded_one_device_at_a_time_and_endures_faults(lab):
     public, (owner, spared, publisher), [phone] = village.public, village.homes, village.phones
     files = uses.Files(owner, [public, spared, village.room[0]])
     blog = uses.Blog(publisher, public, phone)
+    snapshots = uses.Snapshots(owner)
+    model = uses.SharedModel(publisher, spared)
+    owner.cli("trust", spared.id)
     until(files.attempt)
+    until(snapshots.attempt)
     long_job = uses.integers([public], tasks=3000)
     job = long_job.submit(publisher)
 
@@ -106,6 +115,7 @@ def test_a_village_is_upgraded_one_device_at_a_time_and_endures_faults(lab):
         upgrade(peer)
         until(blog.read)
         until(files.attempt)
+        until(snapshots.attempt)
     long_job.check(publisher, job)
 
     requesters = [spared, owner, phone, village.room[1]]
@@ -113,7 +123,9 @@ def test_a_village_is_upgraded_one_device_at_a_time_and_endures_faults(lab):
         "jobs": uses.integers(requesters),
         "Python": uses.python(requesters),
         "models": uses.answers(requesters),
+        "shared models": model,
         "storage": files,
+        "backups": snapshots,
         "sites": blog,
         "exits": uses.Tunnel(phone, spared),
         "studies": uses.Means(publisher, [owner, spared, village.room[0]]),
@@ -125,4 +137,6 @@ def test_a_village_is_upgraded_one_device_at_a_time_and_endures_faults(lab):
     for peer in peers:
         peer.cli("ledger", "audit")
     owner.kill()
-    files.check(lab.install(lab.home(CABLE)).start())
+    heir = lab.install(lab.home(CABLE)).start()
+    files.check(heir)
+    snapshots.check(heir)

@@ -121,6 +121,49 @@ class Files:
         assert [it for it in self.acknowledged if not self.fetch(heir, it)] == []
 
 
+class Snapshots:
+    """Backups of one folder. Every snapshot keeps the bytes that it was made of."""
+
+    def __init__(self, owner):
+        self.owner, self.folder = owner, owner.lab.folder / "letters"
+        self.acknowledged = {}
+
+    def attempt(self):
+        content = os.urandom(random.randrange(20 * KIB))
+        write(self.folder, {"letter": content})
+        if backup := answer(self.owner, "storage", "backup", self.folder, "--keep=last=1000"):
+            self.acknowledged[backup["snapshot"]["id"]] = content
+        return bool(backup) and self.fetch(self.owner, random.choice(list(self.acknowledged)))
+
+    def fetch(self, peer, snapshot):
+        get = "storage", "get", "letters/letter", "-", "--snapshot", snapshot
+        ran = peer.cli(*get, code=None, text=False, input=b"")
+        assert ran.returncode or ran.stdout == self.acknowledged[snapshot], snapshot
+        return not ran.returncode
+
+    def check(self, heir):
+        """A device that has restored the storage gets every acknowledged snapshot."""
+        assert [it for it in self.acknowledged if not self.fetch(heir, it)] == []
+
+
+class SharedModel:
+    """The asker gets the answer that the holder gets itself."""
+
+    def __init__(self, asker, holder):
+        self.asker = asker
+        self.chat = "chat", "--model=shared", "--max-tokens=8", "Hello"
+        file = made_models(holder.lab.folder / "shared") / "llama.gguf"
+        holder.cli("model", "add", file, "--name", "shared")
+        self.expected = holder.json(*self.chat, "--fleet-only")["text"]
+        holder.cli("model", "share", "shared", "--mesh")
+        until(lambda: answer(asker, "model", "use", "shared"))
+
+    def attempt(self):
+        reply = answer(self.asker, *self.chat)
+        assert not reply or reply["text"] == self.expected
+        return bool(reply)
+
+
 class Blog:
     """Its page is the number of its version. No reader gets an older one than was acknowledged."""
 

@@ -73,7 +73,7 @@ model-fraud model smaller other:
     MODEL="$(realpath "$1")" SMALLER="$(realpath "$2")" OTHER="$(realpath "$3")" \
         cargo test --release --locked --test processes -- --ignored --nocapture cheats_with_real
 
-# The benchmarks at a tiny size, also beside Ray, Dask, Celery and Garage, which it installs.
+# The benchmarks at a tiny size, also beside Ray and Garage, which it installs.
 bench-check:
     cargo build --locked --bin pocketmesh --example made
     crates/bench/check "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" --all

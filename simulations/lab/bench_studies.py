@@ -1,6 +1,6 @@
-"""Ten holders train an MLP, beside Flower. Needs Debian's dataset-fashion-mnist.
+"""Ten holders train an MLP. Needs Debian's dataset-fashion-mnist.
 
-Half of the holders are behind routers, and their sums are masked. Flower has neither that nor TLS.
+Half of the holders are behind routers, and their sums are masked.
 The tiny size has three holders, and learns from noise.
 """
 
@@ -11,7 +11,7 @@ from pathlib import Path
 from subprocess import STDOUT
 
 import pytest
-from lab import IS_LONG, sized, until, write
+from lab import IS_LONG, sized, write
 from studies import holder, invite, state
 
 HOLDERS = sized(3, 10)
@@ -46,7 +46,7 @@ def table(data, part, share=slice(None)):
     return "".join(",".join(map(str, row)) + "\n" for row in [header, *rows])
 
 
-def measure(name, processes, lines, rounds=ROUNDS):
+def measure(name, processes, lines, rounds):
     """Reads a line for each round. The first and the last have a start and an end in them."""
     folders = [Path(f"/proc/{it.pid}") for it in processes]
     ticks, memory = [], 0
@@ -67,21 +67,7 @@ def measure(name, processes, lines, rounds=ROUNDS):
             print(f"{name}: {seconds:.2f} s a round, {memory >> 10} MiB, {line.decode()}")
 
 
-def test_flower(lab, data):
-    command = [
-        Path(os.environ["FLOWER"], "bin/python"),
-        Path(__file__).with_name("flower.py"),
-        data,
-        HOLDERS,
-        ROUNDS,
-    ]
-    server = lab.spawn(lab.middle, *command)
-    until(lambda: ":8080" in lab.middle.sh("ss -Htln"))
-    clients = [lab.spawn(lab.server(), *command, it) for it in range(HOLDERS)]
-    measure("Flower", [server, *clients], server.stdout)
-
-
-def test_pocketmesh(lab, data):
+def test_rounds_with_and_without_noise(lab, data):
     researcher = lab.peer()
     write(lab.folder, {"test.csv": table(data, "t10k")})
     holders = [

@@ -1,17 +1,17 @@
 //! The exact bytes of all that passes between a client and an exit, with the framing.
 
+#[path = "../../io/tests/frames/mod.rs"]
+mod frames;
+
 use crate::{
     Refusal, Terms,
-    request::{self, Request, Target, TunnelId},
+    request::{FRAMING, Request, Target, TunnelId},
     tunnel::{Event, Kind, Memory, Tunnel},
 };
+use frames::Vectors;
 use pocketmesh_types::PerGib;
-use pocketmesh_wire::cbor;
-use serde::{Serialize, de::DeserializeOwned};
-use std::io::Cursor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-const FILE: &str = "exit.txt";
 const REFUSALS: [Refusal; 17] = [
     Refusal::Off,
     Refusal::Paused,
@@ -32,43 +32,9 @@ const REFUSALS: [Refusal; 17] = [
     Refusal::Gone,
 ];
 
-/// A line for each sample: its name, and its bytes in hex.
-#[derive(Default)]
-struct Vectors(String);
-
-impl Vectors {
-    /// Also checks that the receiver reads the same message from these bytes.
-    async fn add<T: Serialize + DeserializeOwned + Sync>(&mut self, name: &str, message: &T) {
-        let mut stream = Cursor::new(Vec::new());
-        request::send(&mut stream, message).await.unwrap();
-        self.push(name, stream.get_ref());
-        stream.set_position(0);
-        let received: T = request::receive(&mut stream).await.unwrap();
-        assert_eq!(cbor::encode(&received), cbor::encode(message), "{name}");
-    }
-
-    /// Compares the lines with their file. With `UPDATE_VECTORS` set, writes them there first.
-    fn assert_golden(self) {
-        let path = format!("{}/../../specs/vectors/{FILE}", env!("CARGO_MANIFEST_DIR"));
-        if std::env::var_os("UPDATE_VECTORS").is_some() {
-            std::fs::write(&path, &self.0).expect("vectors written");
-        }
-        assert_eq!(
-            self.0,
-            std::fs::read_to_string(&path).expect(FILE),
-            "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
-        );
-    }
-
-    fn push(&mut self, name: &str, bytes: &[u8]) {
-        let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
-        self.0 += &format!("{name} {hex}\n");
-    }
-}
-
 #[tokio::test]
 async fn the_stream_has_its_golden_bytes() {
-    let mut vectors = Vectors::default();
+    let mut vectors = Vectors::new(FRAMING, "");
     let price = PerGib(10_000);
     let connect = |target| Request::Connect {
         target,
@@ -122,7 +88,7 @@ async fn the_stream_has_its_golden_bytes() {
         "tunnel-acknowledged",
         &frames_for_hello(Kind::Resumable, reset).await,
     );
-    vectors.assert_golden();
+    vectors.assert_golden("exit.txt");
 }
 
 /// All that a tunnel sends if its socket says "hello", and the peer then answers "hi".

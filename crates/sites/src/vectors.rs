@@ -1,51 +1,27 @@
 //! Pins the bytes of every request and answer, with its framing: specs/vectors/sites.txt.
 
+#[path = "../../io/tests/frames/mod.rs"]
+mod frames;
+
 use crate::{
     Content, Head,
     request::{Ask, EdgeStatus, FRAMING, Request},
 };
-use pocketmesh_io::Framed;
+use frames::Vectors;
 use pocketmesh_types::{
     BlobId, Output, PeerId,
     factors::Requirements,
     site::{Address, Edge, EdgePrices, Offer, SiteName},
 };
-use pocketmesh_wire::{Key, Signed, Signer, cbor};
-use serde::{Serialize, de::DeserializeOwned};
-use std::{fs, io::Cursor};
-
-/// The lines of the file: a name, and a frame in hexadecimal digits.
-struct Vectors(String);
-
-impl Vectors {
-    /// Adds the frame that is sent for a message, which must be received as the same message.
-    async fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, message: T) {
-        let mut stream = Framed::new(Cursor::new(Vec::new()), FRAMING);
-        stream.send(&message).await.unwrap();
-        stream.get_mut().set_position(0);
-        let received: T = stream.receive().await.unwrap();
-        let frame = stream.into_inner().into_inner();
-        assert_eq!(cbor::encode(&received), cbor::encode(&message), "{name}");
-        let digits = String::from_iter(frame.iter().map(|byte| format!("{byte:02x}")));
-        self.0.push_str(&format!("{name} {digits}\n"));
-    }
-}
+use pocketmesh_wire::{Key, Signed, Signer};
 
 #[tokio::test]
 async fn the_stream_has_its_golden_bytes() {
-    let mut vectors =
-        Vectors("# The frames of specs/protocol/sites.md §2: a name, and the bytes.\n".into());
+    let heading = "# The frames of specs/protocol/sites.md §2: a name, and the bytes.\n";
+    let mut vectors = Vectors::new(FRAMING, heading);
     add_requests(&mut vectors).await;
     add_answers(&mut vectors).await;
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../specs/vectors/sites.txt");
-    if std::env::var_os("UPDATE_VECTORS").is_some() {
-        fs::write(path, &vectors.0).unwrap();
-    }
-    assert_eq!(
-        vectors.0,
-        fs::read_to_string(path).unwrap(),
-        "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
-    );
+    vectors.assert_golden("sites.txt");
 }
 
 fn key() -> Key {
@@ -104,7 +80,7 @@ async fn add_requests(vectors: &mut Vectors) {
         ("blobs", Ask::Blobs),
     ] {
         vectors
-            .add(&format!("request-{label}"), Request { name, ask })
+            .add(&format!("request-{label}"), &Request { name, ask })
             .await;
     }
 }
@@ -135,7 +111,9 @@ async fn add_answers(vectors: &mut Vectors) {
         left: 8192,
         obstacle: Some("its port is not open".into()),
     };
-    vectors.add("answer-serving", Some(serving)).await;
-    vectors.add("answer-blocked", Some(blocked)).await;
-    vectors.add("answer-not-accepted", None::<EdgeStatus>).await;
+    vectors.add("answer-serving", &Some(serving)).await;
+    vectors.add("answer-blocked", &Some(blocked)).await;
+    vectors
+        .add("answer-not-accepted", &None::<EdgeStatus>)
+        .await;
 }

@@ -1,5 +1,8 @@
 //! Pins the bytes of every request and answer, with its framing: specs/vectors/storage.txt.
 
+#[path = "../../io/tests/frames/mod.rs"]
+mod frames;
+
 use crate::{
     Contacts,
     format::{
@@ -8,53 +11,24 @@ use crate::{
     },
     request::{Answer, Ask, Code, FRAMING, Gather, Heads, Merges, Request, Source},
 };
-use pocketmesh_io::{Framed, Words};
+use frames::Vectors;
+use pocketmesh_io::Words;
 use pocketmesh_types::{
     Hash, PeerId, UnixTime,
     rental::{Head, Place, Quote, Refusal, Set},
 };
-use pocketmesh_wire::{Key, Signed, Signer, cbor};
-use serde::{Serialize, de::DeserializeOwned};
-use std::{fs, io::Cursor};
-
-/// The lines of the file: a name, and a frame in hexadecimal digits.
-struct Vectors(String);
-
-impl Vectors {
-    /// Adds the frame that is sent for a message, which must be received as the same message.
-    async fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, message: T) {
-        let mut stream = Framed::new(Cursor::new(Vec::new()), FRAMING);
-        stream.send(&message).await.unwrap();
-        stream.get_mut().set_position(0);
-        let received: T = stream.receive().await.unwrap();
-        let frame = stream.into_inner().into_inner();
-        assert_eq!(cbor::encode(&received), cbor::encode(&message), "{name}");
-        let digits = String::from_iter(frame.iter().map(|byte| format!("{byte:02x}")));
-        self.0.push_str(&format!("{name} {digits}\n"));
-    }
-}
+use pocketmesh_wire::{Key, Signed, Signer};
 
 #[tokio::test]
 async fn the_stream_has_its_golden_bytes() {
-    let mut vectors =
-        Vectors("# The frames of specs/protocol/storage.md §3: a name, and the bytes.\n".into());
+    let heading = "# The frames of specs/protocol/storage.md §3: a name, and the bytes.\n";
+    let mut vectors = Vectors::new(FRAMING, heading);
     add_requests(&mut vectors).await;
     add_answers(&mut vectors).await;
     add_transfers(&mut vectors).await;
     add_history(&mut vectors).await;
     add_passing(&mut vectors).await;
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../specs/vectors/storage.txt"
-    );
-    if std::env::var_os("UPDATE_VECTORS").is_some() {
-        fs::write(path, &vectors.0).unwrap();
-    }
-    assert_eq!(
-        vectors.0,
-        fs::read_to_string(path).unwrap(),
-        "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
-    );
+    vectors.assert_golden("storage.txt");
 }
 
 fn keys() -> Keys {
@@ -146,7 +120,7 @@ async fn add_requests(vectors: &mut Vectors) {
         ),
     ] {
         vectors
-            .add(&format!("request-{name}"), Request { locker, ask })
+            .add(&format!("request-{name}"), &Request { locker, ask })
             .await;
     }
 }
@@ -193,7 +167,7 @@ async fn add_answers(vectors: &mut Vectors) {
         ("invalid", Answer::Refused(Refusal::Invalid)),
         ("disk", Answer::Refused(Refusal::Disk)),
     ] {
-        vectors.add(&format!("answer-{name}"), answer).await;
+        vectors.add(&format!("answer-{name}"), &answer).await;
     }
 }
 
@@ -213,7 +187,7 @@ async fn add_history(vectors: &mut Vectors) {
         ("request-displaced", Ask::Displaced { until }),
         ("request-contacts", Ask::Contacts { pass: None, known }),
     ] {
-        vectors.add(name, Request { locker, ask }).await;
+        vectors.add(name, &Request { locker, ask }).await;
     }
     let heads = Heads {
         papers: Some(papers()),
@@ -221,9 +195,9 @@ async fn add_history(vectors: &mut Vectors) {
         places: vec![0, 2],
         time: Some(UnixTime(1_700_000_000_002)),
     };
-    vectors.add("answer-heads", Answer::Heads(heads)).await;
+    vectors.add("answer-heads", &Answer::Heads(heads)).await;
     vectors
-        .add("answer-contacts", Answer::Contacts(contacts))
+        .add("answer-contacts", &Answer::Contacts(contacts))
         .await;
 }
 
@@ -250,14 +224,14 @@ async fn add_transfers(vectors: &mut Vectors) {
         ("request-inspect", Ask::Inspect { block }),
         ("request-find", find),
     ] {
-        vectors.add(name, Request { locker, ask }).await;
+        vectors.add(name, &Request { locker, ask }).await;
     }
     for (name, answer) in [
         ("answer-send-from", Answer::SendFrom { offset: 1 << 17 }),
         ("answer-receiving", Answer::Receiving),
         ("answer-absent", Answer::Absent(vec![block])),
     ] {
-        vectors.add(name, answer).await;
+        vectors.add(name, &answer).await;
     }
 }
 
@@ -290,8 +264,8 @@ async fn add_passing(vectors: &mut Vectors) {
         ("request-gather-copy", Ask::Gather(copy)),
         ("request-gather-shard", Ask::Gather(shard)),
     ] {
-        vectors.add(name, Request { locker, ask }).await;
+        vectors.add(name, &Request { locker, ask }).await;
     }
     let gathering = Answer::Gathering { bytes: 1 << 17 };
-    vectors.add("answer-gathering", gathering).await;
+    vectors.add("answer-gathering", &gathering).await;
 }

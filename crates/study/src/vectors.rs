@@ -1,64 +1,23 @@
 //! The exact bytes of all that passes between a holder and its coordinator, with the framing.
 
+#[path = "../../io/tests/frames/mod.rs"]
+mod frames;
+
 use crate::{
     Invitation,
     masks::{self, Advertised, ByHolder},
-    message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX},
+    message::{Call, FRAMING, Hello, Purpose},
     network,
     noise::Csprng,
     sum::Sum,
     terms,
 };
+use frames::Vectors;
 use pocketmesh_types::{Bytes, Hash, PeerId};
-use pocketmesh_wire::{Key, Signer, cbor};
-use serde::{Serialize, de::DeserializeOwned};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io::Cursor,
-};
-use tokio::io::{AsyncReadExt, duplex};
+use pocketmesh_wire::{Key, Signer};
+use std::collections::{BTreeMap, BTreeSet};
 
-const FILE: &str = "study.txt";
 const TERMS: &str = r#"{"v":1}"#;
-
-/// A line for each sample: its name, and its bytes in hex.
-#[derive(Default)]
-struct Vectors(String);
-
-impl Vectors {
-    /// Also checks that the receiver reads the same message from these bytes.
-    async fn add<T: Serialize + DeserializeOwned + Sync>(&mut self, name: &str, message: &T) {
-        let (near, mut far) = duplex(SHORT_BYTES_MAX);
-        Channel::new(Box::new(near))
-            .conclude(message)
-            .await
-            .unwrap();
-        let mut bytes = Vec::new();
-        far.read_to_end(&mut bytes).await.unwrap();
-        self.push(name, &bytes);
-        let mut stream = Channel::new(Box::new(Cursor::new(bytes)));
-        let received: T = stream.receive(SHORT_BYTES_MAX).await.unwrap();
-        assert_eq!(cbor::encode(&received), cbor::encode(message), "{name}");
-    }
-
-    /// Compares the lines with their file. With `UPDATE_VECTORS` set, writes them there first.
-    fn assert_golden(self) {
-        let path = format!("{}/../../specs/vectors/{FILE}", env!("CARGO_MANIFEST_DIR"));
-        if std::env::var_os("UPDATE_VECTORS").is_some() {
-            std::fs::write(&path, &self.0).expect("vectors written");
-        }
-        assert_eq!(
-            self.0,
-            std::fs::read_to_string(&path).expect(FILE),
-            "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
-        );
-    }
-
-    fn push(&mut self, name: &str, bytes: &[u8]) {
-        let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
-        self.0 += &format!("{name} {hex}\n");
-    }
-}
 
 /// Four holders share their secrets, and the last one then drops out.
 async fn add_masked_round(vectors: &mut Vectors, context: Hash) {
@@ -107,7 +66,7 @@ async fn add_masked_round(vectors: &mut Vectors, context: Hash) {
 
 #[tokio::test]
 async fn the_stream_has_its_golden_bytes() {
-    let mut vectors = Vectors::default();
+    let mut vectors = Vectors::new(FRAMING, "");
     let study = terms::id_of(TERMS);
     let secret = Hash([2; 32]);
     let invitation = Invitation {
@@ -155,5 +114,5 @@ async fn the_stream_has_its_golden_bytes() {
         .add("sum", &Bytes(Sum(vec![1, -2, 3]).to_bytes()))
         .await;
     add_masked_round(&mut vectors, context).await;
-    vectors.assert_golden();
+    vectors.assert_golden("study.txt");
 }

@@ -1,19 +1,16 @@
 //! The golden bytes of the stream, which released peers speak. A job's are in `messages.txt`.
 
+#[path = "../../../io/tests/frames/mod.rs"]
+mod frames;
+
+use frames::Vectors;
 use pocketmesh_api::ModelKind;
-use pocketmesh_io::Framed;
 use pocketmesh_sharing::message::{
     Claim, FRAMING, Identity, Offer, Question, Refusal, Reply, Request, Weights,
 };
 use pocketmesh_types::{BlobId, Hash, Output};
 use pocketmesh_wire::{Key, Signed, Signer};
-use serde::Serialize;
-use std::io::Cursor;
 
-const FILE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../specs/vectors/sharing.txt"
-);
 const REFUSALS: [Refusal; 8] = [
     Refusal::NotShared,
     Refusal::Paused,
@@ -24,14 +21,6 @@ const REFUSALS: [Refusal; 8] = [
     Refusal::Failed,
     Refusal::Busy,
 ];
-
-async fn line(name: &str, message: impl Serialize) -> String {
-    let mut stream = Framed::new(Cursor::new(Vec::new()), FRAMING);
-    stream.send(&message).await.expect("memory takes it");
-    let bytes = stream.into_inner().into_inner();
-    let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
-    format!("{name} {hex}\n")
-}
 
 fn offer(weights: Weights) -> Offer {
     Offer {
@@ -73,22 +62,20 @@ async fn the_stream_has_its_golden_bytes() {
         price: 0,
         execution: None,
     };
-    let mut lines = line("ask-offers", Request::Offers).await;
-    lines += &line("ask", Request::Ask(question)).await;
-    lines += &line("offers", Reply::Offers(offers.into())).await;
-    lines += &line("place", Reply::Place(2)).await;
-    lines += &line("output", Reply::Output(0, b"{}\n".to_vec().into())).await;
-    lines += &line("done", Reply::Done(Signed::new(claim, &key).into())).await;
+    let mut vectors = Vectors::new(FRAMING, "");
+    vectors.add("ask-offers", &Request::Offers).await;
+    vectors.add("ask", &Request::Ask(question)).await;
+    for (name, reply) in [
+        ("offers", Reply::Offers(offers.into())),
+        ("place", Reply::Place(2)),
+        ("output", Reply::Output(0, b"{}\n".to_vec().into())),
+        ("done", Reply::Done(Signed::new(claim, &key).into())),
+    ] {
+        vectors.add(name, &reply).await;
+    }
     for refusal in REFUSALS {
         let name = format!("refused-{refusal:?}").to_lowercase();
-        lines += &line(&name, Reply::Refused(refusal)).await;
+        vectors.add(&name, &Reply::Refused(refusal)).await;
     }
-    if std::env::var_os("UPDATE_VECTORS").is_some() {
-        std::fs::write(FILE, &lines).unwrap();
-    }
-    assert_eq!(
-        lines,
-        std::fs::read_to_string(FILE).unwrap(),
-        "the wire format changed: if that is meant, run with UPDATE_VECTORS=1"
-    );
+    vectors.assert_golden("sharing.txt");
 }

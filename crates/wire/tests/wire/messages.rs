@@ -520,7 +520,7 @@ fn every_kind_round_trips_and_its_bytes_are_golden() {
         let name = message.kind().name();
         text += &format!("{name} {} {}\n", opened.id, hex::encode(bytes));
     }
-    crate::assert_golden("messages.txt", &text);
+    crate::golden::assert_golden("messages.txt", &text);
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn every_statement_round_trips_and_its_bytes_are_golden() {
     let bytes = message.encode_body();
     assert_eq!(Message::decode_body(Kind::Payment, &bytes), Ok(message));
     text += &format!("payment - {}\n", hex::encode(bytes));
-    crate::assert_golden("statements.txt", &text);
+    crate::golden::assert_golden("statements.txt", &text);
 }
 
 #[test]

@@ -15,6 +15,7 @@
 //! | read the wall clock | [`now`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
+//! | send a request over HTTP or HTTPS | [`http`] |
 //! | look up a name, also on Android | [`dns`] |
 //! | learn this device's address on a route | [`source_ip`] |
 //! | read what a program asks of an HTTP proxy | [`http_proxy`] |
@@ -30,6 +31,7 @@ pub mod dns;
 pub mod files;
 mod folder;
 mod framed;
+pub mod http;
 pub mod http_proxy;
 mod in_flight;
 mod listener;

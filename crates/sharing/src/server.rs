@@ -38,7 +38,7 @@ pub struct Server {
 /// Why a server has not answered, in words for its owner.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    #[error("the address must look like http://127.0.0.1:8080, without https or a password")]
+    #[error("the address must look like http://127.0.0.1:8080, without a password or a query")]
     Address,
     #[error("the server cannot be reached ({0}): check that it runs")]
     Unreachable(#[from] std::io::Error),
@@ -79,7 +79,8 @@ impl Server {
 
     /// The names of the server's models.
     pub async fn models(&self) -> Result<Vec<String>, ServerError> {
-        let list: List<Listed> = http::send(self, "models", None).await?.json().await?;
+        let response = http::send(self, "models", None).await?;
+        let list: List<Listed> = http::read_json(response).await?;
         Ok(list.data.into_iter().map(|model| model.id).collect())
     }
 
@@ -132,7 +133,7 @@ impl Server {
         };
         let body = json!({"model": self.model, "input": text, "encoding_format": "float"});
         let response = http::send(self, "embeddings", Some(body.to_string())).await?;
-        let list: List<Vector> = response.json().await?;
+        let list: List<Vector> = http::read_json(response).await?;
         let vector = list.data.first().ok_or(ServerError::Malformed)?;
         let tokens = list.usage.prompt_tokens;
         Ok(json!({"embedding": vector.embedding, "tokens": tokens, "truncated": false}))

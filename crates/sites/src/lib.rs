@@ -77,8 +77,6 @@ pub trait Host: Send + Sync + 'static {
     async fn search(&self, name: SiteName) -> Vec<PeerId>;
     /// Where to dial a peer that claims this address. Only a public one is taken on its word.
     async fn locate(&self, peer: PeerId, claimed: IpAddr) -> Option<IpAddr>;
-    /// Looks a host name up. Only an edge that orders certificates does that.
-    async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>>;
     /// This device's public addresses, as far as it knows them.
     fn public_ips(&self) -> Vec<IpAddr>;
     /// Where the local network reaches a port of this device that is open on all addresses.

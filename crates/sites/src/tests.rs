@@ -82,9 +82,6 @@ impl Host for Device {
     async fn locate(&self, _: PeerId, claimed: IpAddr) -> Option<IpAddr> {
         Some(claimed)
     }
-    async fn resolve(&self, _: &str) -> io::Result<Vec<IpAddr>> {
-        Ok(Vec::new())
-    }
     fn public_ips(&self) -> Vec<IpAddr> {
         Vec::new()
     }

@@ -1,21 +1,20 @@
-//! Certificates with their keys, and both sides of TLS.
+//! Certificates with their keys, and the server's side of TLS.
 
-use pocketmesh_io::BoxStream;
 use pocketmesh_types::UnixTime;
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
+    ServerConfig,
     crypto::aws_lc_rs::default_provider,
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::ResolvesServerCert,
     sign::CertifiedKey,
 };
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, LazyLock},
+    sync::Arc,
     time::Duration,
 };
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::TlsAcceptor;
 
 pub const HTTP2: &[u8] = b"h2";
 const PEM_BYTES_MAX: u64 = 1 << 20;
@@ -113,7 +112,7 @@ impl Identity {
     }
 }
 
-/// The server's side. It asks `certificates` at each handshake, so a renewal needs no restart.
+/// It asks `certificates` at each handshake, so a renewal needs no restart.
 pub fn acceptor(certificates: Arc<dyn ResolvesServerCert>) -> TlsAcceptor {
     let mut config = ServerConfig::builder_with_provider(default_provider().into())
         .with_safe_default_protocol_versions()
@@ -122,24 +121,4 @@ pub fn acceptor(certificates: Arc<dyn ResolvesServerCert>) -> TlsAcceptor {
         .with_cert_resolver(certificates);
     config.alpn_protocols = vec![HTTP2.into(), b"http/1.1".into()];
     Arc::new(config).into()
-}
-
-/// Does the handshake of a client with a domain or an address. It fails where a browser would warn.
-pub async fn connect(socket: BoxStream, host: String) -> io::Result<BoxStream> {
-    static ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
-        let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        roots.into()
-    });
-    let config = ClientConfig::builder_with_provider(default_provider().into())
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?
-        .with_root_certificates(Arc::clone(&ROOTS))
-        .with_no_client_auth();
-    let name = ServerName::try_from(host).map_err(io::Error::other)?;
-    Ok(Box::new(
-        TlsConnector::from(Arc::new(config))
-            .connect(name, socket)
-            .await?,
-    ))
 }

@@ -8,22 +8,22 @@ use crate::{
     publisher::{Own, Publisher},
     request::{Ask, EdgeStatus},
     shelf::Shelf,
-    tls,
     version::Version,
 };
 use bytes::Bytes;
 use futures::future::join_all;
-use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{
     Request, StatusCode,
     body::Frame,
-    client::conn::http1,
     header::{HOST, RANGE},
     http::request::Builder,
 };
-use hyper_util::rt::TokioIo;
 use pocketmesh_blobs::{Connect, Fault, GROUP_BYTES};
-use pocketmesh_io::STALL_TIMEOUT;
+use pocketmesh_io::{
+    STALL_TIMEOUT,
+    http::{exchange, secure},
+};
 use pocketmesh_types::{
     Hash, Output, PeerId,
     site::{Address, SiteName, Verdict},
@@ -340,34 +340,29 @@ impl Challenge<'_> {
                 Some(host) => host.to_string(),
                 None => self.address.socket.ip().to_string(),
             };
-            socket = tls::connect(socket, host).await?;
+            socket = secure(socket, host).await?;
         }
         let request = request
             .header(HOST, self.address.authority())
-            .body(Empty::<Bytes>::new())?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-        let exchange = async move {
-            let response = sender.send_request(request).await?;
-            // Otherwise it could be paid for the server of another edge, or blamed for a hotel's portal.
-            if response
-                .headers()
-                .get(EDGE)
-                .is_none_or(|it| *it != self.edge.to_string())
-            {
-                return Err("another server answers there".into());
-            }
-            if response.status() != expected {
-                return Err(response.status().to_string().into());
-            }
-            let line = self.links.line(self.edge);
-            let body =
-                Limited::new(response.into_body(), len).map_frame(move |frame: Frame<Bytes>| {
-                    line.activity()
-                        .note(frame.data_ref().map_or(0, Bytes::len) as u64);
-                    frame
-                });
-            Ok(body.collect().await?.to_bytes())
-        };
-        tokio::join!(exchange, connection).0
+            .body(Bytes::new())?;
+        let response = exchange(socket, request).await?;
+        // Otherwise it could be paid for the server of another edge, or blamed for a hotel's portal.
+        if response
+            .headers()
+            .get(EDGE)
+            .is_none_or(|it| *it != self.edge.to_string())
+        {
+            return Err("another server answers there".into());
+        }
+        if response.status() != expected {
+            return Err(response.status().to_string().into());
+        }
+        let line = self.links.line(self.edge);
+        let body = Limited::new(response.into_body(), len).map_frame(move |frame: Frame<Bytes>| {
+            line.activity()
+                .note(frame.data_ref().map_or(0, Bytes::len) as u64);
+            frame
+        });
+        Ok(body.collect().await?.to_bytes())
     }
 }

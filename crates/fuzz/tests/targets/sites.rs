@@ -38,10 +38,6 @@ impl Host for Edge {
         None
     }
 
-    async fn resolve(&self, _: &str) -> io::Result<Vec<IpAddr>> {
-        Ok(Vec::new())
-    }
-
     fn public_ips(&self) -> Vec<IpAddr> {
         Vec::new()
     }

@@ -1,9 +1,10 @@
 //! Turns a server's stream of events into the lines of `generate.wasm`. All other fields of the
 //! events stay here: they tell of the owner's files and machine.
 
-use super::http::{self, ANSWER_WITHIN, BYTES_MAX, Response};
+use super::http::{self, ANSWER_WITHIN, BYTES_MAX};
 use super::{Server, ServerError, Write};
 use crate::message::OUTPUT_BYTES_MAX;
+use axum::body::Body;
 use pocketmesh_api::client::LineReader;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -86,12 +87,8 @@ pub struct Completion {
 
 impl Completion {
     /// Writes the line of each token, and returns the last line.
-    pub async fn read(
-        server: &Server,
-        response: Response,
-        write: Write<'_>,
-    ) -> Result<Value, ServerError> {
-        let mut lines = LineReader::new(response.body, BYTES_MAX);
+    pub async fn read(server: &Server, body: Body, write: Write<'_>) -> Result<Value, ServerError> {
+        let mut lines = LineReader::new(body, BYTES_MAX);
         let mut completion = Self::default();
         let mut room = STREAM_BYTES_MAX;
         while let Ok(Some(line)) = http::within(ANSWER_WITHIN, lines.next_line()).await? {

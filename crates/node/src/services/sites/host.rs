@@ -185,10 +185,6 @@ impl pocketmesh_sites::Host for Host {
         )
     }
 
-    async fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
-        pocketmesh_io::dns::host(name).await
-    }
-
     fn public_ips(&self) -> Vec<IpAddr> {
         let ips = self.own_ips().into_iter();
         ips.filter(|&ip| is_public(ip)).collect()

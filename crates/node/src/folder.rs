@@ -98,6 +98,36 @@ mod tests {
         );
     }
 
+    /// A backup leaves out every consent, and the entry's remedy names the command that gives it.
+    #[test]
+    fn the_guide_to_moving_a_device_names_each_consent() {
+        const GUIDE: &str = include_str!("../../../specs/guides/providers.md");
+        /// What these commands write is no consent, so it still counts in a copied folder.
+        const NOT_REPEATED: [&str; 5] = [
+            "model use",
+            "proxy --keep",
+            "site restore",
+            "storage restore",
+            "storage s3",
+        ];
+        let (_, rest) = GUIDE.split_once("in a copied folder").expect("the step");
+        let (step, _) = rest.split_once("\n3. ").expect("the next step");
+        for entry in entries() {
+            let Backup::LeftOut { remedy } = entry.backup else {
+                continue;
+            };
+            for quoted in remedy.split('`').skip(1).step_by(2) {
+                let command = quoted.trim_start_matches("pocketmesh ");
+                assert_eq!(
+                    step.contains(&format!("`{command}`")),
+                    !NOT_REPEATED.contains(&command),
+                    "`{command}`, for {}",
+                    entry.name
+                );
+            }
+        }
+    }
+
     #[test]
     fn no_entry_hides_another_and_each_checks_only_its_own_files() {
         for entry in entries() {

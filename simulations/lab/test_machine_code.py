@@ -1,12 +1,15 @@
 """A mesh compiles a Python runtime once. `--long` tries all three, between homes on cable."""
 
+import json
 import platform
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 from lab import BINARY, CABLE, IS_LONG, PLAIN, until, write
 
+LISTED = Path(__file__).parents[2] / "crates/node/src/blobs/machine_code.json"
 SCRIPTS = {
     "python": "print(sum(range(10)))",
     "python-numpy": "import numpy; print(numpy.arange(10).sum())",
@@ -29,6 +32,10 @@ class Device:
     def compiled(self):
         """Only a device that has compiled a runtime has its compressed file in the cache."""
         return list(self.cache.glob("pocketmesh/compiled/*.zst"))
+
+    def has_blob(self, blob):
+        """A file of machine code becomes a blob when a peer asks for it."""
+        return self.peer.cli("blob", "stat", blob, code=None).returncode == 0
 
     def meets(self, other):
         until(lambda: self.peer.connection(other.peer))
@@ -68,16 +75,29 @@ def test_one_device_compiles_and_the_others_get_its_code(lab, runtime):
 
     code[len(code) // 2] ^= 1
     binary = package(lab.folder / "damaged", runtime, code)
-    # On a busy machine, the download can be so slow that a device rightly gives it up.
-    for _ in range(3):
-        damaged = Device(lab, binary)
-        damaged.meets(first)
-        damaged.computes(runtime, "from a peer")
-        assert "refused the machine code" in damaged.log()
-        if "is_slow=true" not in damaged.log():
-            break
-        damaged.peer.stop()
-    assert not damaged.compiled() and "from peers" in damaged.log()
+    listed = json.loads(LISTED.read_text())
+    [blob] = [it["compressed"]["id"] for it in listed if it["file"] == file.name]
+    assert not first.has_blob(blob)
+
+    asking = Device(lab, binary)
+    asking.meets(first)
+    asking.computes(runtime, "from a peer")
+    assert "refused the machine code" in asking.log()
+    until(lambda: first.has_blob(blob))
+    # On a busy machine, it rightly gives the download up. The daemon's unit tests say when.
+    has_given_up = "is_slow=true" in asking.log()
+    assert bool(asking.compiled()) == has_given_up
+    assert ("from peers" in asking.log()) != has_given_up
+    assert not (IS_LONG and has_given_up), "the printed time is not that of a download"
+    asking.peer.stop()
+
+    # `blob get` waits however long it takes, and leaves the daemon nothing to give up.
+    patient = Device(lab, binary)
+    patient.meets(first)
+    patient.peer.cli("blob", "get", blob, "--from", first.peer.id, "-o", lab.folder / "fetched")
+    patient.computes(runtime, "fetched before")
+    assert "refused the machine code" in patient.log()
+    assert not patient.compiled() and "from peers" in patient.log()
 
 
 def test_an_idle_worker_prepares_the_runtimes_that_it_allows_until_it_is_paused(lab):

@@ -144,4 +144,33 @@ mod tests {
         assert!(gives_up(4 * MB, 10, 4) && !gives_up(4 * MB, 10, 1));
         assert!(!gives_up(49 * MB, 500, 4), "it is slow, but nearly done");
     }
+
+    /// When a download of Python's code is given up, if its bytes begin to arrive after `delay`.
+    fn given_up_after(bytes_per_second: u64, delay: Duration, cores: usize) -> Option<Duration> {
+        const LEN: u64 = 8_000_000;
+        let mut elapsed = Duration::ZERO;
+        loop {
+            elapsed += PROGRESS_EVERY;
+            let arrived =
+                bytes_per_second * elapsed.saturating_sub(delay).as_millis() as u64 / 1000;
+            if arrived >= LEN {
+                return None;
+            }
+            if is_compiling_sooner(LEN, arrived, elapsed, cores) {
+                return Some(elapsed);
+            }
+        }
+    }
+
+    #[test]
+    fn a_download_ends_on_cable_and_is_given_up_early_on_dsl_or_at_a_stalled_peer() {
+        const CABLE: u64 = 1_250_000;
+        const DSL: u64 = 125_000;
+        let usual = Duration::from_secs(4);
+        for cores in [1, 2, 64] {
+            assert_eq!(given_up_after(CABLE, usual, cores), None);
+            assert_eq!(given_up_after(DSL, usual, cores), Some(GRACE));
+            assert_eq!(given_up_after(CABLE, 2 * GRACE, cores), Some(GRACE));
+        }
+    }
 }

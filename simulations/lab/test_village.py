@@ -47,6 +47,10 @@ def workers(report):
     return {it["peer"] for it in report["workers"] if it["accepted"]} - {report["requester"]}
 
 
+def refuted(report):
+    return {it["peer"] for it in report["cost"]["claims"]}
+
+
 def words(peer):
     parts = f"0..{sized(2, 200)}"
     text = locally(peer, "text", ["builtin:textgen", "--range", parts, "--", "{index}", 100_000])
@@ -137,16 +141,23 @@ def test_a_whole_room_connects_and_works_and_its_cheat_is_caught(lab):
     until(lambda: server.direct_peers() == {it.id for it in devices})
     job = primes(sized(300, 3000), span=10_000)
     expected = locally(server, "expected", job)
-    caught, used = set(), set()
-    # A short job may end before a slow device has bid.
-    for _ in range(sized(10, 1)):
-        report = checked(f"a room of {len(devices)}", Job(server, job), expected)
-        caught |= {it["peer"] for it in report["cost"]["claims"]}
-        used |= workers(report)
-        if len(caught | used) == len(devices):
-            break
-    assert caught == {cheat.id}
-    assert used == {it.id for it in honest}
+    report = checked(f"a room of {len(devices)}", Job(server, job), expected)
+    caught, used = refuted(report), workers(report)
+    assert not IS_LONG or len(caught | used) == len(devices)
+
+    # That job may have ended before a slow device has bid. This one runs until all have delivered.
+    endless = Job(server, primes(1_000_000, span=10_000))
+
+    def have_all_delivered():
+        detail = server.json("job", "describe", endless.id)
+        delivered = {it["peer"] for it in detail["workers"] if it["done"]} - {cheat.id, server.id}
+        return len(caught | used | refuted(detail) | delivered) == len(devices)
+
+    until(have_all_delivered)
+    server.cli("job", "stop", endless.id)
+    detail = server.json("job", "describe", endless.id) | {"requester": server.id}
+    assert caught | refuted(detail) == {cheat.id}
+    assert used | workers(detail) == {it.id for it in honest}
 
 
 @pytest.mark.parametrize("behind", ["one router", "one relay"])

@@ -128,10 +128,12 @@ step("the saboteur's fraud has a proof that another peer confirms", async () => 
 });
 
 step("an auction shows each bid and its outcome", async () => {
-  // On a busy machine, an auction may close before this device has bid.
-  while ((await me.status()).offers.bid === 0) {
-    await neighbour.cli("job", "watch", await neighbour.offer(200, 10_000));
-  }
+  // The others wait, or the auction might close before this device has bid.
+  const provide = (mode) => Promise.all(others.slice(1).map((peer) => peer.cli("provide", mode)));
+  await provide("never");
+  await neighbour.cli("job", "watch", await neighbour.offer(4, 10));
+  await provide("auto");
+  assert.notEqual((await me.status()).offers.bid, 0);
   await visit("Market");
   const auction = card("Auctions you held")
     .getByRole("group")

@@ -29,9 +29,9 @@ def lone_daemon(folder: Path, stop: int = signal.SIGTERM) -> Iterator[Client]:
 
 
 @contextmanager
-def running_testnet(folder: Path, *args: str) -> Iterator[Path]:
+def running_testnet(folder: Path) -> Iterator[Path]:
     """Runs four peers. Yields the data folder of the first."""
-    with testnet(BINARY, "--peers", 4, "--dir", folder, *args) as homes:
+    with testnet(BINARY, "--peers", 4, "--dir", folder) as homes:
         yield homes[0]
 
 

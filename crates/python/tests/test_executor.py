@@ -9,9 +9,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import daemons
 import numpy as np
 import pytest
-from conftest import BINARY, cli, lone_daemon, python, running_testnet
+from conftest import BINARY, cli, lone_daemon, python
 from daemons import until
 
 from pocketmesh import Client, DaemonUnavailable, Error, Executor, TaskFailed
@@ -177,21 +178,30 @@ def simulation():
     return simulate
 
 
+def workers_of(folder, name):
+    jobs = [Client(folder).job(job["id"]).describe() for job in jobs_named(folder, name)]
+    return [worker for job in jobs for worker in job["workers"]]
+
+
 def test_a_cheat_is_refuted_and_all_values_equal_a_local_run(tmp_path):
-    with running_testnet(tmp_path, "--saboteurs", "1") as folder:
+    with daemons.testnet(BINARY, "--peers", 4, "--saboteurs", 1, "--dir", tmp_path) as homes:
+        folder, *honest, cheat = homes
         with Executor(folder, fleet_only=True) as ex:
             local = np.array(list(ex.map(simulation(), range(2000))))
-        # On a busy machine, the others may finish before the cheat has delivered anything.
-        for _ in range(5):
-            with Executor(folder, mesh=True, name="shared") as ex:
-                shared = np.array(list(ex.map(simulation(), range(2000))))
-            assert shared.tobytes() == local.tobytes()
-            jobs = [Client(folder).job(it["id"]).describe() for it in jobs_named(folder, "shared")]
-            workers = [worker for job in jobs for worker in job["workers"]]
-            if caught := {worker["peer"] for worker in workers if worker["state"] == "caught"}:
-                break
-    assert len(caught) == 1
+        # The cheat begins alone, or the others might leave it nothing to lie about.
+        for home in honest:
+            cli(home, "provide", "never")
+        with Executor(folder, mesh=True, name="shared") as ex:
+            values = ex.map(simulation(), range(2000))
+            until(lambda: any(it["done"] or it["voided"] for it in workers_of(folder, "shared")))
+            for home in honest:
+                cli(home, "provide", "auto")
+            shared = np.array(list(values))
+        workers = workers_of(folder, "shared")
+        caught = {worker["peer"] for worker in workers if worker["state"] == "caught"}
+        assert caught == {Client(cheat).status()["peer"]}
     assert any(worker["accepted"] for worker in workers)
+    assert shared.tobytes() == local.tobytes()
     assert np.allclose(shared, list(map(simulation(), range(2000))))
 
 

@@ -67,7 +67,7 @@ def ask(device: Device, text: str, tokens: int) -> Cost:
     ("state", "tokens", "runs"),
     [("online", 8, 15), ("online", 256, 3), ("offline", 8, 1), ("offline", 256, 1)],
 )
-def test_an_answer_takes_few_bytes_and_round_trips(
+def test_an_answer_takes_few_bytes(
     pair: Pair, record_property: Callable[[str, object], None], state: str, tokens: int, runs: int
 ) -> None:
     ana, ben = pair

@@ -17,7 +17,9 @@ use pocketmesh_wire::{Key, Signer};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 use tempfile::TempDir;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio::{sync::mpsc, task::JoinSet};
 
 pub const ASKER: PeerId = PeerId([0; 32]);
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -39,6 +41,8 @@ pub struct State {
     pub is_off: bool,
     pub is_starved: bool,
     pub trusts_all: bool,
+    /// Of the line between this holder and the asker.
+    pub round_trip: Duration,
     /// The inputs of its tasks.
     pub begun: Vec<String>,
     pub deliveries: Vec<Delivery>,
@@ -248,7 +252,10 @@ impl Host for Daemon {
         if state.is_off {
             return Err(io::ErrorKind::NotConnected.into());
         }
-        let (ours, theirs) = tokio::io::duplex(4096);
+        let (ours, mut theirs) = duplex(4096);
+        if !state.round_trip.is_zero() {
+            theirs = behind_line(theirs, state.round_trip / 2, &mut state.streams);
+        }
         let device = Arc::clone(device);
         let serve = async move { device.holder.serve(ASKER, Box::new(theirs)).await };
         state.streams.spawn(serve);
@@ -313,6 +320,44 @@ impl Host for Daemon {
     async fn on_received(&self, delivery: Delivery) {
         self.state.lock().deliveries.push(delivery);
     }
+}
+
+/// The same stream, with a delay in each direction.
+fn behind_line(
+    stream: DuplexStream,
+    delay: Duration,
+    tasks: &mut JoinSet<io::Result<()>>,
+) -> DuplexStream {
+    let (line, far_end) = duplex(4096);
+    let (from_stream, to_stream) = split(stream);
+    let (from_line, to_line) = split(line);
+    tasks.spawn(carry(from_stream, to_line, delay));
+    tasks.spawn(carry(from_line, to_stream, delay));
+    far_end
+}
+
+async fn carry(
+    mut from: ReadHalf<DuplexStream>,
+    mut to: WriteHalf<DuplexStream>,
+    delay: Duration,
+) -> io::Result<()> {
+    let (sent, mut under_way) = mpsc::channel(64);
+    let read = async move {
+        let mut bytes = Vec::new();
+        while from.read_buf(&mut bytes).await? > 0 {
+            let piece = (Instant::now() + delay, std::mem::take(&mut bytes));
+            sent.send(piece).await.map_err(io::Error::other)?;
+        }
+        Ok(())
+    };
+    let write = async move {
+        while let Some((arrival, bytes)) = under_way.recv().await {
+            sleep_until(arrival).await;
+            to.write_all(&bytes).await?;
+        }
+        to.shutdown().await
+    };
+    tokio::try_join!(read, write).map(drop)
 }
 
 fn spec_of(job: SubmitJob) -> JobSpec {

@@ -2,6 +2,7 @@
 
 use crate::rig::{Rig, SECOND, prompt};
 use futures::{StreamExt, future::join_all};
+use pocketmesh_api::sharing::AskUpdate;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +16,23 @@ fn chat(texts: &[&str]) -> String {
     let turns = texts.iter().zip(["user", "assistant"].iter().cycle());
     let turns = turns.map(|(content, role)| json!({"role": role, "content": content}));
     json!({"messages": Vec::from_iter(turns)}).to_string()
+}
+
+/// A holder writes its first token at once. With several holders, the asker first asks for their load.
+#[tokio::test(start_paused = true)]
+async fn the_first_token_takes_one_round_trip_and_two_with_a_choice_of_holders() {
+    let round_trip = SECOND / 10;
+    for (holders, round_trips) in [(&["ana"][..], 1), (&["ana/1", "ana/2"], 2)] {
+        let rig = Rig::new(holders).await;
+        rig.ask(prompt(0)).await;
+        for device in rig.devices() {
+            device.daemon.state.lock().round_trip = round_trip;
+        }
+        let began = Instant::now();
+        let mut updates = rig.start(rig.request(vec![prompt(1)])).await;
+        while !matches!(updates.next().await.unwrap(), AskUpdate::Token { .. }) {}
+        assert_eq!(began.elapsed(), round_trips * round_trip, "{holders:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -151,11 +151,16 @@ fn too_much_blocks_nothing(scene: &Scene) {
 fn put_and_get_see_files_as_they_are_and_warn_of_slips() {
     let scene = Scene::new(3);
     contents_decide(&scene);
-    a_part_continues_only_if_it_is_right(&scene);
-    a_repeated_export_replaces_only_damaged_blocks(&scene);
     slips_are_named(&scene);
     a_held_removal_stays_held(&scene);
     too_much_blocks_nothing(&scene);
+}
+
+#[test]
+fn get_and_export_trust_no_bytes_of_an_earlier_run() {
+    let scene = Scene::new(3);
+    a_part_continues_only_if_it_is_right(&scene);
+    a_repeated_export_replaces_only_damaged_blocks(&scene);
 }
 
 #[test]

@@ -1190,7 +1190,7 @@ class FleetMember(TypedDict):
     is_connected: bool
     is_here: bool
     is_owner: bool
-    is_removed: bool
+    is_removed: NotRequired[bool]
     name: str
     peer: PeerId
 

@@ -34,11 +34,8 @@ fn start_beside(folder: &Folder, other: &Folder) -> Killed {
 
 #[test]
 fn a_closed_mesh_of_format_1_keeps_its_members_officers_invitation_and_words() {
+    // In one test, because both founders need the same port.
     assert_mesh_goes_on("members-1.tar.gz");
-}
-
-#[test]
-fn a_closed_mesh_of_release_2440a13f_keeps_them_too() {
     assert_mesh_goes_on("members-2440a13f.tar.gz");
 }
 
@@ -139,7 +136,9 @@ fn assert_schedule_goes_on(archive: &str, snapshots: Option<&str>) {
 
     if let Some(snapshots) = snapshots {
         let then = &read_json(&path(snapshots))[0];
-        assert_includes(&owner.json(&["storage", "snapshots"])[0], then, "snapshot");
+        let all = owner.json(&["storage", "snapshots"]);
+        let now = list(&all).iter().find(|it| it["id"] == then["id"]);
+        assert_includes(now.expect("it is still listed"), then, "snapshot");
         let earlier = path("earlier");
         let values = [&*earlier.to_string_lossy(), &text_of(&then["id"])];
         owner.ok(&typed("storage get letters {} --snapshot {}", &values));

@@ -1190,7 +1190,7 @@ class FleetMember(TypedDict):
     is_connected: bool
     is_here: bool
     is_owner: bool
-    is_removed: NotRequired[bool]
+    is_removed: bool
     name: str
     peer: PeerId
 

@@ -14,3 +14,4 @@ pub mod process;
 pub mod program;
 pub mod rig;
 pub mod scenes;
+mod terminal;

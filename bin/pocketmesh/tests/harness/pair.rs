@@ -1,5 +1,6 @@
 //! Two devices on loopback. Their failures are values, so that one run reports all broken duties.
 
+use super::terminal;
 use crate::{
     program::{Ended, Place, text_of},
     rig::{BINARY, Killed, LIMIT, own_port, poll},
@@ -127,6 +128,12 @@ impl Device {
 
     pub fn shell(&self, script: &str) -> Ended {
         self.command(script).output().expect("a shell").into()
+    }
+
+    /// Runs `pocketmesh` with these words in a terminal, and answers its question with yes.
+    pub fn agree_to(&self, line: &str) -> Ended {
+        let command = self.command(&format!("exec pocketmesh {line}"));
+        terminal::run(command, "y\n").expect("a terminal").into()
     }
 
     /// Runs `pocketmesh` with these words.

@@ -253,7 +253,7 @@ pub struct Exit;
 
 impl Scene for Exit {
     fn set_up(&self, Pair { provider, client }: &Pair) -> Checked {
-        let ended = provider.shell("echo y | script -qec 'pocketmesh exit enable' /dev/null");
+        let ended = provider.agree_to("exit enable");
         require(ended.code == 0, format!("{ended:?}"))?;
         provider.ok(&format!("exit allow {}", client.id)).map(drop)
     }

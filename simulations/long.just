@@ -124,6 +124,11 @@ lab *args:
 village *args:
     just long lab test_village.py "$@"
 
+# The speed-up of twenty checked workers, with real daemons and in the simulator: 15 minutes. Needs the same.
+checks:
+    cargo build --release --locked --bin pocketmesh --bin pocketmesh-sim
+    just long lab bench_checks.py
+
 # Every kind of transfer on every kind of line, beside curl: 15 minutes. Needs the same.
 lines: (lab "bench_lines.py" "-n" "6")
 

@@ -8,7 +8,7 @@ from playwright.sync_api import sync_playwright
 
 def pytest_collection_modifyitems(items):
     """The longest tests start first, so that none runs alone at the end."""
-    longest = ("test_club", "test_nat", "test_pool", "test_village")
+    longest = ("test_club", "test_nat", "test_pool", "test_routers", "test_village")
     items.sort(key=lambda it: it.path.stem not in longest)
 
 

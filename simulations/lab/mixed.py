@@ -6,7 +6,7 @@ import time
 
 import pytest
 from accounts import Account
-from exits import Scene
+from exits import Scene, enable
 from jobs import DUAL_STACK, Job, at_home, bulky, primes, start_relay
 from lab import BINARY, MIB, STRICT, Lab, get, until, write
 from sites import Site
@@ -344,6 +344,61 @@ def test_a_closed_mesh_is_upgraded_one_device_at_a_time(lab: Lab) -> None:
         until(lambda: all(members(it) == expected for it in (founder, ana, ben)))
         until(lambda: cleo.json("mesh", "members")["exclusion"] == "removed")
         assert Job(ben, primes(8)).wait() == 8
+
+
+def test_grants_and_denials_hold_while_a_closed_mesh_is_upgraded(lab: Lab) -> None:
+    def grants(device: Account) -> tuple[set[tuple[str, str | None]], str]:
+        given = {(it["revoke"], it["peer"]) for it in device.json("grants")}
+        return given, device.cli("config", "get", "deny.requesters").stdout
+
+    def joined(owner: str) -> Account:
+        device = Account(lab, lab.server(), RELEASE)
+        device.cli("join", ana.cli("invite", owner).stdout.strip(), "--yes")
+        return device
+
+    ana = Account(lab, lab.server(), RELEASE)
+    ana.cli("mesh", "create", "lab", "--closed", "--owner", "ana")
+    ben, laptop, cleo, dan, dans_phone = map(joined, ["ben", "ben", "cleo", "dan", "dan"])
+    laptop.cli("fleet", "join", ben.json("fleet", "invite")["code"], "--name", "laptop")
+    for giver in (ana, ben):
+        until(lambda it=giver: len(it.json("mesh", "members")["members"]) == 6)
+        giver.cli("keep", "space", "1GiB")
+        enable(giver)
+        for line in ("allow add", "trust", "lend --yes", "keep allow --forever", "exit allow"):
+            giver.cli(*line.split(), cleo.id)
+        giver.cli("support", cleo.id, "--share", 70)
+        giver.cli("deny", "add", dan.id)
+    ben.cli("native", "allow", "laptop", "--yes")
+    everybody = [ana, cleo, ben, laptop, dan, dans_phone]
+    before = [grants(it) for it in everybody]
+    for device in everybody:
+        device.cli("stop")
+        lab.mount("--bind", BINARY, device.binary)
+        device.launch()
+        until(lambda it=device: it.json("status")["peers"])
+        assert [grants(it) for it in everybody] == before
+        assert not device.json("status")["is_free"]
+    assert native_user(laptop, "--fleet-only") == ben.user
+
+
+def test_an_old_member_gives_a_namesake_nothing_and_takes_no_offence_at_notes(lab: Lab) -> None:
+    def joined(binary: str, *invite: str) -> Member:
+        member = Member(lab, lab.server(), binary)
+        member.cli("join", founder.cli("invite", *invite).stdout.strip(), "--yes")
+        until(lambda: member.id in founder.neighbours())
+        return member
+
+    founder = Member(lab, lab.server(), BINARY)
+    founder.cli("mesh", "create", "lab", "--closed")
+    old, ben = joined(RELEASE, "ana"), joined(BINARY, "ben")
+    until(lambda: ben.id in old.neighbours())
+    old.cli("support", "ben", "--share", 70)
+    founder.cli("mesh", "remove", "ben")
+    namesake = joined(BINARY, "ben")
+    heir = joined(RELEASE, "ben", "--replaces", namesake.id)
+    until(lambda: old.neighbours() == {founder.id, heir.id})
+    assert ben.id in old.cli("config", "get", "support.projects").stdout
+    assert not founder.json("status")["is_free"]
 
 
 def test_an_idle_phone_of_a_closed_mesh_sends_no_more_than_before(lab: Lab) -> None:

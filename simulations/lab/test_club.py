@@ -4,14 +4,22 @@ import random
 import re
 import time
 
-from lab import CABLE, DSL, MOBILE, sized, until, write
+from lab import CABLE, DSL, IS_LONG, MOBILE, STRICT, sized, until, write
 from test_members import GUIDE, Member
 
 FOUND, JOIN, JOB, GIVE, BACK_UP, *_ = re.findall(r"```sh\n(.*?)```", GUIDE, re.DOTALL)
-MAPPERS = ("upnp", "natpmp")
+MAPPERS = ("natpmp", "upnp")
+DUAL = CABLE._replace(has_ipv6=True)
 
 
 class Friend(Member):
+    def __init__(self, lab, host, table=None, *flags):
+        """`table` stands in for BitTorrent's public one."""
+        super().__init__(lab, host)
+        if table:
+            self.cli("init", *flags)
+            self.set("lookup_nodes", table)
+
     def invite(self, *args):
         return self.cli("invite", *args).stdout.strip()
 
@@ -23,33 +31,47 @@ class Friend(Member):
     def warnings(self):
         return [it["code"] for it in self.json("mesh", "members")["warnings"]]
 
+    def is_content(self):
+        """With IPv6 alone, it is rightly warned: it reaches neither the lookup nor all members."""
+        return not self.host.router.link.has_ipv4 or not self.warnings()
+
+
+def odd_homes(lab):
+    """Behind a carrier's NAT, with IPv6 alone, and in two subnets of one site."""
+    shared = lab.router(upstream=lab.router(STRICT, lan="100.64.0"))
+    alone = lab.router(DUAL._replace(has_ipv4=False))
+    alone.map_ports("natpmp")
+    site = lab.router(CABLE)
+    return [shared.plug(), alone.plug(), site.plug_subnet("10.20.1"), site.plug_subnet("10.20.2")]
+
 
 class Club:
-    """The routers of the first two homes map ports."""
+    """The routers of the first two homes map ports, and the members use the lookup."""
 
     def __init__(self, lab):
         self.lab = lab
-        links = sized([CABLE, CABLE, DSL, CABLE], [CABLE, DSL] * 3)
-        self.homes = [Friend(lab, lab.home(it)) for it in links]
-        self.phones = [Friend(lab, lab.home(MOBILE)) for _ in range(sized(1, 2))]
+        self.table = lab.hash_table()
+        self.homes = [Friend(lab, lab.home(it), self.table) for it in (DUAL, CABLE, DSL, CABLE)]
+        mobiles = [lab.home(MOBILE) for _ in range(sized(1, 2))]
+        self.phones = [Friend(lab, it, self.table, "--profile", "phone") for it in mobiles]
+        self.others = [Friend(lab, it, self.table) for it in (odd_homes(lab) if IS_LONG else [])]
         self.founder, self.ana, self.ben, *_ = self.homes
         self.waits = []
         self.start_routers()
         self.founder.cli("daemon", "--detach", "--private")
         self.founder.cli("stop")
-        _, *codes = self.founder.types(FOUND)
+        _, *codes = self.founder.types(FOUND.replace("--closed", "--closed --lookup"))
         for nth, friend in enumerate(self.all()[1:]):
             code = codes[nth] if nth < len(codes) else self.founder.invite(f"friend{nth}")
             if friend in self.phones:
                 # This machine cannot say that it is charging, or on Wi-Fi.
-                friend.cli("init", "--profile", "phone")
                 friend.set("rules.network_wifi_only", False)
             friend.types(JOIN.replace("INVITATION", f"{code} --yes --name pc"))
         self.founder.set("provide.private", False)
         self.expected = self.founder.types(JOB.replace("--mesh", "--fleet-only"))
 
     def all(self):
-        return self.homes + self.phones
+        return self.homes + self.phones + self.others
 
     def start_routers(self):
         for home, protocol in zip(self.homes, MAPPERS, strict=False):
@@ -65,7 +87,7 @@ class Club:
         """A real day is long enough for each address to reach everybody."""
         homes = {it.id for it in self.homes}
         until(lambda: all(homes <= it.direct_peers() | {it.id} for it in self.homes))
-        until(lambda: all(it.neighbours() and not it.warnings() for it in self.all()))
+        until(lambda: all(it.neighbours() and it.is_content() for it in self.all()))
 
     def lose_power(self):
         for friend in self.all():
@@ -75,10 +97,20 @@ class Club:
         for friend in self.all():
             friend.launch()
 
+    def renumber_all(self):
+        """A device with IPv6 alone can look nobody up, so its own address has to stay."""
+        for friend in self.all():
+            friend.stop()
+        for router in {it.host.router for it in self.all()}:
+            if router.link.has_ipv4:
+                router.renumber()
+        for friend in self.all():
+            friend.launch()
+
     def replace_laptop(self, words):
         lost = self.ben
         lost.kill()
-        self.ben = self.homes[2] = Friend(self.lab, lost.host.router.plug())
+        self.ben = self.homes[2] = Friend(self.lab, lost.host.router.plug(), self.table)
         self.ben.cli("join", self.founder.invite("ben"), "--yes", "--name", "new")
         self.founder.cli("mesh", "remove", "ben/pc")
         self.ben.restart()
@@ -103,14 +135,23 @@ def test_a_month_among_homes_of_which_two_map_ports(lab):
     days = sized(2, 30)
     chance = random.Random(1)
     for day in range(days):
-        if day == days // 3:
+        if day % 10 == 4:
+            club.renumber_all()
+            club.works(club.ben, "new addresses for all")
+        elif day % 10 == 6:
+            with club.founder.host.vpn(lab.router()):
+                club.works(club.founder, "a VPN")
+        elif day % 10 == 8:
+            club.ana.host.router.plug(club.ana.host)
+            club.works(club.ana, "a change from Wi-Fi to cable")
+        elif day == days // 3:
             club.lose_power()
             club.works(club.ben, "a power cut")
         elif day == 2 * days // 3:
             club.replace_laptop(words)
             club.works(club.ben, "a new laptop")
         elif day % 2:
-            nth = day // 2 % len(club.all())
+            nth = day // 2 % len(club.homes + club.phones)
             club.all()[nth].host.router.renumber()
             club.works(club.all()[nth], f"a new address of router {nth}")
         club.settle()

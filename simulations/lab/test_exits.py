@@ -209,8 +209,8 @@ def test_only_read_bytes_are_paid_and_both_meters_agree(scene):
         == scene.client.paid(scene.exit)
     )
     assert sum(it["gave"]["amount"] for it in rows) == pytest.approx(32 / 1024, rel=0.001)
-    [buys] = [it["quantity"] for it in earnings["buys"] if it["service"] == "exit"]
-    assert buys["amount"] == pytest.approx(32 / 1024, rel=0.001)
+    # Its client sells no exit.
+    assert not [it for it in earnings["buys"] if it["service"] == "exit"]
     [seen] = [it for it in scene.client.json("peers", "list") if it["peer"] == scene.exit.id]
     assert seen["factors"]["bandwidth"]["observations"] == 3
 

@@ -69,6 +69,20 @@ def test_devices_share_their_routers_address_and_its_outage(lab):
     seen_as(bound(lab.middle), server)
 
 
+def test_a_forwarded_port_is_gone_with_the_routers_old_address(lab):
+    router = lab.router()
+    server, device = bound(lab.server()), bound(router.plug())
+    router.forward_ports(*router.devices)
+    port = device.getsockname()[1]
+    old = router.ip
+    server.sendto(b"early", (old, port))
+    assert device.recv(99) == b"early"
+    router.renumber()
+    server.sendto(b"stale", (old, port))
+    server.sendto(b"fresh", (router.ip, port))
+    assert device.recv(99) == b"fresh"
+
+
 def test_ipv6_passes_a_router_only_if_the_device_has_asked(lab):
     hosts = lab.server(Link(has_ipv6=True)), lab.home(Link(rtt_ms=10, has_ipv6=True))
     server, device = [bound(it, it.ipv6) for it in hosts]

@@ -8,7 +8,7 @@ import sys
 from accounts import Account, shared_folder
 from lab import REPOSITORY, Lab, until, write
 
-GUIDE = (REPOSITORY / "specs/guides/lab.md").read_text()
+GUIDE = (REPOSITORY / "specs/guides/pool.md").read_text()
 
 
 def blocks(language: str) -> list[str]:
@@ -87,3 +87,21 @@ def test_a_lab_follows_the_guide(lab: Lab) -> None:
     assert ana.types("pocketmesh run --native --range 0..4 -- id -u") == f"{cleo.user}\n" * 4
     ana.types(distrust)
     until(lambda: not ana.json("native", "list")["lent_slots"])
+
+
+def test_four_routed_subnets_pool_their_pcs_while_the_founder_is_off(lab: Lab) -> None:
+    found, join, _, r, *_ = blocks("sh")
+    networks = "10.20.1", "10.20.2", "172.16.3", "100.64.4"
+    ana, ben, cleo, dan = members = [Account(lab, lab.subnet(it)) for it in networks]
+    invitations = ana.types(found.replace("ben cleo", "ben cleo dan")).split()[-3:]
+    for member, invitation in zip(members[1:], invitations, strict=True):
+        member.agrees(join.splitlines()[0].replace("INVITATION", invitation))
+    until(lambda: all(it.status()["peers"] == 3 for it in members))
+    for member in members:
+        member.agrees("\n".join(f"pocketmesh {it} --all" for it in ("lend", "trust")))
+    ana.cli("stop")
+    for member in (ben, cleo, dan):
+        member.types("pocketmesh stop && pocketmesh daemon --detach")
+
+    r_gives_the_local_result(ben, r)
+    assert workers_of_last_job(ben) & {cleo.id, dan.id}

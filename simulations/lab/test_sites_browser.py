@@ -99,7 +99,7 @@ def test_a_site_reads_neither_the_storage_of_another_nor_the_api(lab, browser, m
     )
     api = (reader.home / "api.url").read_text().strip()
     page.goto(reader.json("open")["url"])
-    page.get_by_role("heading", name="Mesh", level=1).wait_for()
+    page.get_by_role("heading", name="Overview", level=1).wait_for()
 
     def assert_is_apart(other):
         assert page.inner_text("body") == "evil"

@@ -175,5 +175,7 @@ def test_studies_and_budgets_of_each_version_go_on(lab, version):
     assert len(state(researcher, "heart")["report"]["rounds"]) == 1
     clinic.cli("data", "add", "visits", lab.folder / "visits.csv", "--epsilon", 2)
     clinic.cli("study", "join", state(researcher, "heart")["invitation"], "--yes")
+    # Until the clinic has called, the researcher still knows its budget as spent.
+    until(lambda: state(researcher, "heart")["state"] != "spent")
     assert len(researcher.json("study", "run", "heart")["rounds"]) == 2
     assert clinic.json("data", "list")[0]["spent"] == pytest.approx(2, abs=0.001)

@@ -11,7 +11,9 @@ use crate::{
     world::{Scheduled, World},
 };
 use pocketmesh_protocol::Input;
-use pocketmesh_types::{Bytes, ClaimId, JobId, LeaseId, Outcome, Statement, TaskIndex, TaskInput};
+use pocketmesh_types::{
+    Bytes, ClaimId, JobId, LeaseId, OfferId, Outcome, Statement, TaskIndex, TaskInput, limits,
+};
 use pocketmesh_wire::{
     Message, Payment, Verified,
     message::{Bid, Committed, EndReason, Void},
@@ -32,6 +34,7 @@ pub struct Wiretap {
     claims: BTreeMap<(JobId, TaskIndex), Outcome>,
     twists: BTreeMap<(u32, TaskIndex), u64>,
     leaked: BTreeMap<(u32, TaskIndex), ()>,
+    later_bids: BTreeMap<OfferId, u32>,
     /// Results that a copier took from others.
     pub copied: BTreeSet<(u32, u32, TaskIndex)>,
 }
@@ -48,10 +51,12 @@ impl Wiretap {
 pub struct Clique {
     /// The members that hold a seat of each task.
     holders: BTreeMap<(u32, TaskIndex), BTreeSet<u32>>,
-    /// The job of each lease that a member holds.
+    /// The job of each lease.
     leases: BTreeMap<LeaseId, u32>,
     /// Whether the clique cheats on a task. The first member that must answer decides.
     decided: BTreeMap<(u32, TaskIndex), bool>,
+    /// The lies that an honest worker has got to check.
+    doomed: BTreeSet<(u32, TaskIndex)>,
 }
 
 impl World {
@@ -119,6 +124,10 @@ impl World {
     /// decides for all.
     fn collude(&mut self, at: u32, task: &Task, share: f64) -> Conduct {
         let key = (task.job, task.task);
+        if self.group(at).leaves_when_drawn && self.clique.doomed.contains(&key) {
+            self.schedule_new_identity(at);
+            return Conduct::Never;
+        }
         let facts = &self.truth.jobs[task.job as usize];
         let seats = facts.policy.seats();
         let held = self.clique.holders.get(&key).map_or(0, BTreeSet::len);
@@ -215,21 +224,23 @@ impl World {
     pub(crate) fn overhear(&mut self, at: u32, message: &Verified<Message>) {
         let who = &self.truth.peers[at as usize];
         let is_member = matches!(who.behaviour, Behaviour::Clique(_));
+        let is_watched = is_member || self.plan.peers.iter().any(|it| it.leaves_when_drawn);
         match &message.content {
-            Message::Lease(lease) if is_member => {
+            Message::Lease(lease) if is_watched => {
                 let number = self.truth.number_named(&lease.job.name);
                 self.clique.leases.insert(LeaseId(message.id), number);
             }
-            Message::Assign(assign) if is_member => {
+            Message::Assign(assign) if is_watched => {
                 let Some(&job) = self.clique.leases.get(&assign.lease) else {
                     return;
                 };
                 for assigned in &assign.tasks {
-                    self.clique
-                        .holders
-                        .entry((job, assigned.task))
-                        .or_default()
-                        .insert(at);
+                    let key = (job, assigned.task);
+                    if is_member {
+                        self.clique.holders.entry(key).or_default().insert(at);
+                    } else if self.clique.decided.get(&key) == Some(&true) {
+                        self.clique.doomed.insert(key);
+                    }
                 }
             }
             Message::Payment(payment)
@@ -251,6 +262,18 @@ impl World {
         let incarnation = self.core.host(at).incarnation;
         self.core
             .schedule(100 * MS, Scheduled::NewIdentity { at, incarnation });
+    }
+
+    /// A planted bug: whether a bid arrives before the auction has enough of them.
+    pub(crate) fn is_among_first(&mut self, from: u32, offer: OfferId) -> bool {
+        if self.group(from).bid_delay_ms == 0 {
+            return true;
+        }
+        let at_once = self.plan.peers.iter().filter(|it| it.bid_delay_ms == 0);
+        let first: u32 = at_once.map(|group| group.count).sum();
+        let later = self.wiretap.later_bids.entry(offer).or_default();
+        *later += 1;
+        (first + *later) as usize <= limits::BIDS_WANTED
     }
 
     /// A planted bug: a copy of a bid, from a peer that does not exist.

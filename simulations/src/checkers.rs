@@ -5,12 +5,14 @@ pub mod auctions;
 pub mod blame;
 pub mod books;
 pub mod budget;
+pub mod cliques;
 pub mod consent;
 pub mod copies;
 pub mod cross_checks;
 pub mod delivered;
 pub mod durable;
 pub mod exposure;
+pub mod favours;
 pub mod finality;
 pub mod fleets;
 pub mod grace;
@@ -124,6 +126,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(delivered::Delivered::default()),
         Box::new(durable::Durable::default()),
         Box::new(exposure::Exposure::default()),
+        Box::new(favours::Favours::default()),
         Box::new(finality::Finality::default()),
         Box::new(fleets::Fleets::default()),
         Box::new(consent::Consent::default()),
@@ -146,6 +149,7 @@ fn all() -> Vec<Box<dyn Checker>> {
         Box::new(vouchers::Vouchers::default()),
         Box::new(windows::Windows::default()),
         Box::new(cross_checks::CrossChecks::default()),
+        Box::new(cliques::Cliques::default()),
     ]
 }
 

@@ -89,7 +89,7 @@ impl World {
             .copied()
     }
 
-    fn indices_of(&self, group: &str) -> Vec<u32> {
+    pub(crate) fn indices_of(&self, group: &str) -> Vec<u32> {
         let all = 0..self.nodes.len() as u32;
         all.filter(|&at| self.group(at).name == group).collect()
     }

@@ -8,10 +8,15 @@ use pocketmesh_protocol::{Input, capacity::Equipment, consent::Grants};
 const USUAL_SPEED: f64 = 1_000.0;
 
 impl World {
-    /// What a peer is told at its start, if the scenario has any grants.
+    /// What a peer is told at its start: its speed, and its grants if the scenario has any.
     pub(crate) fn grants(&mut self, at: u32) -> Vec<Input> {
+        let group = self.group(at);
+        let equipment = Input::EquipmentChanged(Equipment {
+            speed: (USUAL_SPEED * group.claims_speed.unwrap_or(group.speed)) as u32,
+            ..Equipment::default()
+        });
         if self.plan.peers.iter().all(|group| group.trusts.is_empty()) {
-            return Vec::new();
+            return vec![equipment];
         }
         let mut grants = Grants::default();
         for other in 0..self.nodes.len() as u32 {
@@ -29,13 +34,6 @@ impl World {
                 grants.borrowers.entry(id).or_default();
             }
         }
-        let equipment = Equipment {
-            speed: (USUAL_SPEED * self.group(at).speed) as u32,
-            ..Equipment::default()
-        };
-        vec![
-            Input::EquipmentChanged(equipment),
-            Input::GrantsChanged(grants),
-        ]
+        vec![equipment, Input::GrantsChanged(grants)]
     }
 }

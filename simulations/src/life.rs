@@ -112,6 +112,7 @@ impl World {
             arch: group.arch.into(),
             memory_max: MEMORY,
             task_time_max: Duration::from_secs(self.plan.provide.task_s_max),
+            leases_per_job_max: group.hires_max,
             suspends: true,
             seed,
             salt_key: Hash::of_parts("simulated salt", &[&host.id.0]).0,

@@ -202,6 +202,9 @@ impl World {
                     .map_or(to, |link| link.peer);
                 Some((void.into(), other))
             }
+            (Some(Plant::ClosesByCount), Message::Bid(bid)) => self
+                .is_among_first(from, bid.offer)
+                .then(|| (bid.into(), to)),
             (Some(Plant::BidsDoubled), Message::Bid(bid)) => {
                 let again = Bid {
                     price: bid.price,
@@ -209,6 +212,9 @@ impl World {
                 };
                 self.phantom_bid(to, from, again);
                 Some((bid.into(), to))
+            }
+            (Some(Plant::DearBidsUncounted), Message::Bid(bid)) => {
+                (bid.price.0 <= self.group(to).ask).then(|| (bid.into(), to))
             }
             (Some(Plant::RevealEarly), Message::Commit(commit)) => {
                 let tasks = commit.commits.iter().map(|row| row.task).collect();
@@ -228,6 +234,9 @@ impl World {
     /// reordered.
     pub(crate) fn transmit(&mut self, from: u32, to: u32, message: Message, attached: Vec<Bytes>) {
         let kind = message.kind();
+        if kind == Kind::Bid && self.group(from).never_bids {
+            return;
+        }
         let body = message.encode_body();
         let (bytes, id) = sized(kind, &body, &attached);
         self.meter.on_sent(kind, &body, bytes);
@@ -237,8 +246,11 @@ impl World {
         let queued = self.send_up(from, bytes as u64);
         let legs = 1 + u64::from(self.truth.are_relayed(from, to));
         let faults = self.faults;
-        let rng = &mut self.rng.links;
         let mut arrival = self.core.now + queued;
+        if kind == Kind::Bid {
+            arrival += self.group(from).bid_delay_ms * MS;
+        }
+        let rng = &mut self.rng.links;
         if !self.is_scripted {
             arrival += legs * latency(&self.links, rng);
         }

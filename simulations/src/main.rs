@@ -5,7 +5,7 @@
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use pocketmesh_sim::{
-    Plant, Report, Scenario, World, compare, grid, plot,
+    Plant, Report, Scenario, World, cliques, compare, favours, grid, plot,
     report::{RunInfo, number},
     speedup,
 };
@@ -73,6 +73,20 @@ enum Command {
         #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(1..))]
         jobs: u32,
     },
+    /// The same with whole peers, and cheats that game the auction
+    Cliques {
+        /// The kinds of cheats [default: all]
+        #[arg(value_enum, default_values_t = cliques::Attack::ALL, hide_default_value = true)]
+        attacks: Vec<cliques::Attack>,
+        /// The number of jobs for each kind of cheat
+        #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
+        jobs: u64,
+        /// The tasks of each job
+        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+        tasks: u32,
+    },
+    /// Print how long the jobs of members take on a busy mesh, beside those of fresh keys
+    Favours(favours::Market),
     /// Print how much sooner a mesh ends a job than a laptop of four slots does
     Speedup {
         /// Take the mean of this many seeds for each cell
@@ -81,8 +95,10 @@ enum Command {
         /// How the workers are related
         #[arg(long, value_enum, default_value_t)]
         workers: speedup::Relation,
+        #[command(flatten)]
+        variation: speedup::Variation,
         /// Instead of the table, draw checked and trusted workers into this file, as SVG
-        #[arg(long, conflicts_with = "workers")]
+        #[arg(long, conflicts_with_all = ["workers", "phones", "merged"])]
         svg: Option<PathBuf>,
     },
     /// Run one job each on random meshes of honest devices; the exit code is 1 if a mesh delays it
@@ -125,7 +141,7 @@ fn main() -> anyhow::Result<ExitCode> {
         } => {
             for seed in seed..seed.saturating_add(seeds) {
                 let (world, report) = run(&scenario, seed, plant, trace)?;
-                world.trace.lines.iter().for_each(|line| println!("{line}"));
+                world.trace.lines.iter().for_each(|line| print(line));
                 print!("{}", report.table());
                 if let Some(path) = &json {
                     write(path, &serde_json::to_string_pretty(&report)?)?;
@@ -153,21 +169,31 @@ fn main() -> anyhow::Result<ExitCode> {
             run_grid(size, seed, json.as_deref(), svg.as_deref())
         }
         Command::CrossChecks { jobs } => {
-            let is_kept = grid::cross_checks::table(jobs, 1, |line| println!("{line}"));
+            let is_kept = grid::cross_checks::table(jobs, 1, print);
             Ok(ExitCode::from(u8::from(!is_kept)))
         }
+        Command::Cliques {
+            attacks,
+            jobs,
+            tasks,
+        } => {
+            let is_kept = cliques::table(&attacks, jobs, tasks, print)?;
+            Ok(ExitCode::from(u8::from(!is_kept)))
+        }
+        Command::Favours(market) => market.table(print).map(|()| ExitCode::SUCCESS),
         Command::Speedup {
             seeds,
             workers,
+            variation,
             svg,
-        } => run_speedup(workers, seeds, svg.as_deref()).map(|()| ExitCode::SUCCESS),
+        } => run_speedup((workers, variation), seeds, svg.as_deref()).map(|()| ExitCode::SUCCESS),
         Command::NeverSlower { scenes } => {
-            let survey = speedup::Survey::of(1..=scenes, |line| println!("{line}"))?;
+            let survey = speedup::Survey::of(1..=scenes, print)?;
             println!("{survey:?} of {scenes} jobs");
             Ok(ExitCode::from(u8::from(!survey.has_passed())))
         }
         Command::Churn { lockers } => {
-            pocketmesh_sim::churn::tables(lockers, |line| println!("{line}"))?;
+            pocketmesh_sim::churn::tables(lockers, |line| print(&line))?;
             Ok(ExitCode::SUCCESS)
         }
         Command::Compare { before, after } => {
@@ -181,8 +207,15 @@ fn main() -> anyhow::Result<ExitCode> {
     }
 }
 
-fn run_speedup(workers: speedup::Relation, seeds: u64, svg: Option<&Path>) -> anyhow::Result<()> {
-    let print = |line: &str| println!("{line}");
+fn print(line: &str) {
+    println!("{line}");
+}
+
+fn run_speedup(
+    workers: (speedup::Relation, speedup::Variation),
+    seeds: u64,
+    svg: Option<&Path>,
+) -> anyhow::Result<()> {
     match svg {
         Some(path) => write(path, &speedup::chart(seeds, print)?),
         None => speedup::table(workers, seeds, print),

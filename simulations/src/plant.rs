@@ -66,6 +66,10 @@ plants! {
         "a restarted peer forgets which results were drawn for audits";
     OrderForgotten, "order-forgotten", found_by: "cross-checks",
         "a restarted peer takes its cross-checked windows for ordinary ones";
+    ClosesByCount, "closes-by-count", found_by: "cliques",
+        "an auction hears only the first 64 bids";
+    DearBidsUncounted, "dear-bids-uncounted", found_by: "cliques",
+        "checks ignore the share that a clique gains because other bidders are too dear";
     DrawRepeated, "draw-repeated", found_by: "windows",
         "a restarted peer forgets that a window was drawn from";
     ReductionForgotten, "reduction-forgotten", found_by: "reductions",
@@ -104,6 +108,8 @@ plants! {
         "payees do not show clients their newest vouchers";
     ForfeitsLost, "forfeits-lost", found_by: "restores",
         "a restored client voids the debts of its backup, but that never reaches the disk";
+    PrecedenceGiven, "precedence-given", found_by: "favours",
+        "peers start with precedence that no work has earned";
     SharesHalved, "shares-halved", found_by: "shares",
         "volunteers give half of the share that their owners have set";
     RefusedConfirmed, "refused-confirmed", found_by: "meters",

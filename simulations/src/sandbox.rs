@@ -71,11 +71,17 @@ impl Sandbox for World {
             Conduct::Wait(_) => task.waited += 1,
             Conduct::Claim(_) => {
                 let name = self.core.host(at).id;
+                let requester = self.truth.jobs[task.job as usize].requester;
+                let requester = self.core.host(requester).id;
+                let peer = self.core.host(at).peer.as_ref();
+                let has_precedence =
+                    peer.is_some_and(|it| it.settlement().has_precedence(&requester));
                 self.observe(&Observation::ExecutionFinished {
                     at,
                     name: &name,
                     job: task.job,
                     task: task.task,
+                    has_precedence,
                 });
                 self.nodes[at as usize].delivered += 1;
             }
@@ -83,9 +89,9 @@ impl Sandbox for World {
         conduct
     }
 
-    /// Short tasks end before a heartbeat could mention them.
+    /// Short tasks end before a heartbeat could mention them. A resumed one is not short.
     fn reported_time(&self, _at: u32, span: u64, received: u64) -> Option<u64> {
-        (span >= SECOND).then_some(received)
+        (span.max(received) >= SECOND).then_some(received)
     }
 
     fn on_slots_filled(&mut self, at: u32) {

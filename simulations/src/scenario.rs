@@ -17,7 +17,7 @@ use pocketmesh_ledger::{
     priority::{Rates, Unpaid},
 };
 use pocketmesh_protocol::settlement::SettlementConfig;
-use pocketmesh_types::{Auditors, Credits, Policy, Target};
+use pocketmesh_types::{Auditors, Credits, Policy, Target, limits};
 use serde::Deserialize;
 use std::num::NonZeroU64;
 
@@ -220,6 +220,24 @@ pub struct PeerGroup {
     pub supports: Option<Supporting>,
     /// The number of slots that their bids state, if that is not the true one.
     pub claims_slots: Option<u16>,
+    /// The same for their speed.
+    pub claims_speed: Option<f64>,
+    /// How much later their bids arrive than other messages would.
+    #[serde(default)]
+    pub bid_delay_ms: u64,
+    /// Whether their bids are never sent. They still answer inquiries.
+    #[serde(default)]
+    pub never_bids: bool,
+    /// Whether members of a clique take a new identity, rather than confirm a lie that an honest
+    /// worker checks too.
+    #[serde(default)]
+    pub leaves_when_drawn: bool,
+    /// The most workers that the auctions of one of their jobs hire at a time.
+    #[serde(default = "PeerGroup::hires_default")]
+    pub hires_max: usize,
+    /// The groups to whose peers they have promised huge sums, for no work.
+    #[serde(default)]
+    pub owes: Vec<String>,
     /// The factor by which they inflate their bills for services, if they do.
     pub bill_factor: Option<u64>,
 }
@@ -363,6 +381,8 @@ pub enum Order {
     Pause,
     Resume,
     Stop,
+    /// Stop without waiting for the tasks that run.
+    Abandon,
 }
 
 /// How results are checked.
@@ -488,11 +508,11 @@ impl Scenario {
         for group in scenario
             .peers
             .iter()
-            .flat_map(|it| it.trusts.iter().chain(&it.lends_to))
+            .flat_map(|it| it.trusts.iter().chain(&it.lends_to).chain(&it.owes))
         {
             anyhow::ensure!(
                 has_group(group),
-                "there is no group of peers `{group}`: check `trusts` and `lends_to`"
+                "there is no group of peers `{group}`: check `trusts`, `lends_to` and `owes`"
             );
         }
         for demand in &scenario.services {
@@ -531,6 +551,10 @@ impl PeerGroup {
 
     fn load_default() -> f64 {
         1.0
+    }
+
+    fn hires_default() -> usize {
+        limits::LEASES_PER_JOB_MAX
     }
 
     fn ask_default() -> u64 {

@@ -78,6 +78,8 @@ pub enum Observation<'a> {
         /// The number of the job.
         job: u32,
         task: TaskIndex,
+        /// Whether the device lets the job's requester go before strangers.
+        has_precedence: bool,
     },
     /// From now on, a volunteer runs one task of each of these.
     SlotsUsed { at: u32, requesters: &'a [u32] },

@@ -40,6 +40,7 @@ impl World {
         world.found_fleet();
         world.found_mesh();
         world.plan_support();
+        world.plan_debts();
         world.connect_neighbours(seed);
         world.plan_starts();
         world.plan_jobs();
@@ -184,7 +185,9 @@ impl World {
                 self.rng.churn.chance(share)
             });
             self.nodes[at as usize].away = away;
-            if !away {
+            if away {
+                self.nodes[at as usize].absences.push(0);
+            } else {
                 let wait = self.rng.churn.below(START_WITHIN);
                 self.core.schedule(wait, Scheduled::Start { at });
             }
@@ -271,7 +274,7 @@ impl World {
                 own_slots: plan.own_slots,
                 trust: TrustOptions {
                     only: plan.native,
-                    checks: false,
+                    ..TrustOptions::default()
                 },
                 ..JobOptions::default()
             },
@@ -310,6 +313,7 @@ impl World {
             },
             Order::Stop if self.plant == Some(Plant::StopAbandons) => Command::Abandon(id),
             Order::Stop => Command::Stop(id),
+            Order::Abandon => Command::Abandon(id),
         };
         engine::command(self, requester, command);
         self.plan_order(job, job_group, nth + 1);
@@ -325,7 +329,7 @@ impl World {
     }
 
     /// The same, and asks after each second whether the phase `is_over`.
-    pub fn run_watching(&mut self, mut is_over: impl FnMut(&Self) -> bool) {
+    pub fn run_watching(&mut self, mut is_over: impl FnMut(&mut Self) -> bool) {
         let mut end = 0;
         for number in 0..self.plan.phases.len() {
             let seconds = self.plan.phases[number].seconds;

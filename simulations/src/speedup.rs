@@ -23,8 +23,36 @@ pub fn mean(scene: &Scene, seeds: u64) -> anyhow::Result<f64> {
     Ok(sum / seeds as f64)
 }
 
+/// What distinguishes all jobs of a table from plain ones.
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct Variation {
+    /// Add as many phones as there are computers
+    #[arg(long)]
+    pub phones: bool,
+    /// Merge the outputs, so that every result is checked
+    #[arg(long)]
+    pub merged: bool,
+}
+
+impl Variation {
+    /// The same scene, varied so.
+    pub fn of(self, plain: Scene) -> Scene {
+        let phones = if self.phones { plain.workers } else { 0 };
+        Scene {
+            workers: plain.workers + phones,
+            phones,
+            is_merged: self.merged,
+            ..plain
+        }
+    }
+}
+
 /// Prints the speed-ups as a table in Markdown, each row as soon as it is known.
-pub fn table(relation: Relation, seeds: u64, mut print: impl FnMut(&str)) -> anyhow::Result<()> {
+pub fn table(
+    (relation, variation): (Relation, Variation),
+    seeds: u64,
+    mut print: impl FnMut(&str),
+) -> anyhow::Result<()> {
     let mut columns = WORKERS.to_vec();
     if relation == Relation::Fleet {
         columns.retain(|&workers| (workers as usize) < limits::FLEET_MEMBERS_MAX);
@@ -35,7 +63,7 @@ pub fn table(relation: Relation, seeds: u64, mut print: impl FnMut(&str)) -> any
     for (tasks, task_s) in JOBS {
         let mut row = format!("| {tasks} × {task_s} s |");
         for &workers in &columns {
-            let scene = Scene::plain(relation, workers, tasks, task_s);
+            let scene = variation.of(Scene::plain(relation, workers, tasks, task_s));
             row += &format!(" {:.1} |", mean(&scene, seeds)?);
         }
         print(&row);

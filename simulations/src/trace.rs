@@ -72,6 +72,7 @@ fn record_line(record: &Record, of: &JobId) -> Option<String> {
             job, task, worker, ..
         } => (job, format!("refuted {worker:?} by task {task}")),
         Record::BrokeOff { job, worker } => (job, format!("{worker:?} was excluded")),
+        Record::Reopened { job, worker, .. } => (job, format!("results of {worker:?} run again")),
         Record::Closed { job, end, .. } => (job, format!("closed: {end:?}")),
         Record::Reduced { job, outcome } => (job, format!("reduced: {outcome:?}")),
         _ => return None,

@@ -37,7 +37,7 @@ pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
-pub use grants::{Extras, Grantees, TrustedWorkers};
+pub use grants::{Extras, Grantees, GrantsCommand, TrustedWorkers};
 pub use job::{Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
 pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, ShareModel, Sizing};
@@ -49,7 +49,7 @@ pub use run::{Layout, Privacy, Run, Submitting, Task};
 use std::ffi::OsString;
 use std::path::PathBuf;
 pub use support::Support;
-pub use testnet::{Cheats, Demo, Testnet};
+pub use testnet::{Cheats, Demo, Newcomer, Testnet};
 
 /// Pool computers, back up files and share AI models, without a central server
 #[derive(Debug, Parser)]
@@ -178,7 +178,10 @@ pub enum Command {
     ///
     /// The list covers all services. It includes grants that your rules or `provide never` suspend
     /// at the moment.
-    Grants,
+    Grants {
+        #[command(subcommand)]
+        command: Option<GrantsCommand>,
+    },
     /// Show or change the settings
     #[command(subcommand)]
     Config(Config),
@@ -376,7 +379,7 @@ pub enum Command {
     /// Check whether this release can take over the data folder
     #[command(subcommand)]
     Upgrade(Upgrade),
-    /// Run a mesh of several peers on this machine until it is stopped
+    /// Run several peers on this machine until it is stopped; with --open, others can join them
     Testnet(Testnet),
     /// Start local peers, render an image, and catch a cheating worker
     Demo(Demo),

@@ -49,6 +49,7 @@ mod status;
 mod storage;
 mod study;
 mod support;
+mod test_tokens;
 mod testnet;
 mod trust;
 mod upgrade;
@@ -83,7 +84,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Status { why: true } => provide::why(&context).await,
         Command::Provide(command) => provide::set(&context, command).await,
         Command::Open { no_browser } => open::run(&context, no_browser).await,
-        Command::Grants => grants::list(&context).await,
+        Command::Grants { command } => grants::dispatch(&context, command).await,
         Command::Api => api::run(&context).await,
         Command::Config(command) => config::dispatch(&context, command).await,
         Command::Key(Key::Export { file }) => identity::export(&context, &file),

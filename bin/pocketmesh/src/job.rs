@@ -14,6 +14,7 @@ pub mod layout;
 pub mod origins;
 pub mod program;
 pub mod result_folder;
+pub mod retracted;
 pub mod script;
 pub mod sources;
 pub mod staged;

@@ -1,4 +1,4 @@
-//! How a command ends: one of six exit codes, and at most one line on standard error.
+//! How a command ends: one of seven exit codes, and at most one line on standard error.
 
 use console::style;
 use pocketmesh_api::{ClientError, Code, Failure};
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 /// The exit codes. Scripts rely on them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// 0: success; a job is complete and verified.
+    /// 0: success; a job is complete, and has passed its checks.
     Complete,
     /// 1: the command failed.
     Failed,
@@ -21,6 +21,8 @@ pub enum Exit {
     Partial,
     /// 4: no daemon is running.
     NoDaemon,
+    /// 5: a result that was fetched while its job ran has proved wrong.
+    Retracted,
     /// 130: Ctrl-C or a signal ended the command.
     Interrupted,
 }
@@ -33,6 +35,7 @@ impl From<Exit> for ExitCode {
             Exit::Usage => 2,
             Exit::Partial => 3,
             Exit::NoDaemon => 4,
+            Exit::Retracted => 5,
             Exit::Interrupted => 130,
         }
         .into()

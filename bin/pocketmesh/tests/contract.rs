@@ -6,6 +6,7 @@
 
 mod duties;
 pub mod grants;
+mod removals;
 
 use crate::{
     lone::assert_snapshot,

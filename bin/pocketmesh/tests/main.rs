@@ -19,4 +19,4 @@ mod text;
 #[cfg(feature = "chain")]
 mod vault;
 
-use harness::{lone, pair, process, program, rig, scenes};
+use harness::{lone, member, pair, process, program, rig, scenes};

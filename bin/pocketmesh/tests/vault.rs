@@ -253,3 +253,73 @@ fn a_worker_cashes_and_a_client_withdraws_after_the_endpoint_has_dropped_its_his
         shown.contains(vault) && shown.contains("SETTLEMENT IS HELD UP")
     });
 }
+
+#[test]
+fn a_providers_earnings_pay_at_a_third_peer_also_after_a_kill() {
+    let [consumer, provider, third] = [0, 1, 2];
+    let devnet = ["chain", "devnet", "--port", "0"];
+    let (_devnet, rest) = start(rig::command().args(devnet), "chain join ");
+    let (vault, rpc) = rest.split_once(" --rpc ").expect("a vault and a URL");
+    let net = Testnet::start(3);
+    let ids = [0, 1, 2].map(|peer| text(&net.json(peer, &["status"])["peer"]).to_owned());
+    for peer in [consumer, provider, third] {
+        net.ok(
+            peer,
+            &["chain", "join", vault, "--rpc", rpc, "--coin-price", "0"],
+        );
+    }
+    net.ok(consumer, &["config", "set", "provide.enabled", "false"]);
+    net.ok(consumer, &["deny", "add", &ids[third]]);
+    net.ok(consumer, &["wallet", "faucet"]);
+    net.ok(consumer, &["wallet", "deposit", "5"]);
+    net.ok(provider, &["wallet", "auto-deposit", "on"]);
+    let run = |peer, range| {
+        let job = ["run", "builtin:primes", "--replicas", "1", "--range", range];
+        net.ok(
+            peer,
+            &[&job[..], &["--", "{index}", "1000", "1000"]].concat(),
+        );
+    };
+    let settled = |client: usize, payee: usize| {
+        let is_booked = || {
+            let [theirs, ours] = [
+                account(&net, payee, &ids[client]),
+                account(&net, client, &ids[payee]),
+            ];
+            !theirs.is_null()
+                && credits(&ours["owed_by_us"]) == 0
+                && credits(&theirs["settled"]) == credits(&ours["done_for_us"])
+                && credits(&ours["reserved_for_it"]) == 0
+                && credits(&theirs["settled"]) > 0
+        };
+        net.wait_until("both have booked the payment", is_booked);
+        credits(&account(&net, payee, &ids[client])["settled"])
+    };
+
+    run(consumer, "0..200");
+    net.wait_until("the provider has a debtor", || {
+        !account(&net, provider, &ids[consumer]).is_null()
+    });
+    net.kill(provider);
+    let _provider = net.restart_beside(provider, third);
+    net.ok(consumer, &["peers", "connect", &net.address(provider)]);
+    let earned = settled(consumer, provider);
+    run(provider, "0..20");
+    let spent = settled(provider, third);
+
+    // The vault keeps 8 % of each payment, rounded down to a nano-token.
+    let is_near = |found: &Value, expected: u128| tokens(found).abs_diff(expected) < 10_000_000_000;
+    let funds = |peer| net.json(peer, &["wallet", "funds"]);
+    assert_eq!(
+        tokens(&funds(consumer)["deposited"]),
+        5 * Tokens::ONE.0 - earned
+    );
+    assert!(is_near(
+        &funds(provider)["deposited"],
+        earned / 100 * 92 - spent
+    ));
+    assert!(is_near(&funds(third)["balance"], spent / 100 * 92));
+    for peer in [consumer, provider, third] {
+        net.ok(peer, &["ledger", "audit"]);
+    }
+}

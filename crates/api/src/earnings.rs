@@ -24,13 +24,29 @@ pub struct Earnings {
     pub credit: Credits,
     /// The part of `credit` that is backed by a vault, or offset by a debt to the same peer.
     pub covered: Credits,
-    /// How much of each service the whole credit would buy, if the debtors sell that service.
+    /// The part of `credit` that nothing covers, and that its debtors cannot repay: they sell
+    /// nothing, or have promised more than the work was worth.
+    #[serde(default)]
+    pub donated: Credits,
+    /// For how much work the jobs of this device go first, at those of its debtors that work.
+    #[serde(default)]
+    pub precedence: Option<Quantity>,
+    /// How much of each service the credit buys at the debtors that are known to sell it.
     pub buys: Vec<Purchase>,
     /// Donated work. Donations by this device count in `total`, but not in `credit`.
     #[serde(default)]
     pub gifts: Gifts,
+    /// The time of the native tasks that this device has run for each borrower, for free.
+    #[serde(default)]
+    pub lent: Vec<LentTime>,
     /// The one change that would raise the earnings most.
     pub advice: Finding,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct LentTime {
+    pub peer: PeerId,
+    pub core_hours: f64,
 }
 
 /// One service on one day.

@@ -2,7 +2,7 @@
 
 use crate::endpoint::{Endpoint, Job, Json, Lines, Query};
 use crate::{
-    CheckedBy, Cost, Estimate, FailedTask, Finding, Promise, Spending, Unchecked,
+    CheckedBy, Cost, Estimate, FailedTask, Finding, Promise, Retracted, Spending, Unchecked,
     transfer::Transfer,
 };
 use pocketmesh_types::{Credits, JobId, Native, PeerId, Price, UnixTime};
@@ -105,6 +105,10 @@ pub struct JobSummary {
     /// The estimated milliseconds on this device alone, if it has finished the job with others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alone_ms: Option<u64>,
+    /// For a program in Python, the same for native Python on as many cores. It follows from the
+    /// sandbox's typical speed, and is not measured for this job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub native_ms: Option<u64>,
     /// Whether the job begins no task until its owner resumes it.
     #[serde(default)]
     pub paused: bool,
@@ -161,7 +165,7 @@ pub enum JobState {
     Running,
     /// All tasks are done, and the reduce program runs.
     Reducing,
-    /// Final: every task has a verified outcome, and all of them succeeded.
+    /// Final: every task has a final outcome, and all of them succeeded.
     Complete,
     /// Final: some tasks failed or could not be decided. The result holds the others.
     Partial,
@@ -213,7 +217,10 @@ pub struct JobDetail {
     /// Whose results were accepted on trust.
     #[serde(default)]
     pub unchecked: Vec<Unchecked>,
-    /// The executions that the verification has taken so far.
+    /// Absent unless a final result has proved wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retracted: Option<Retracted>,
+    /// The executions that the checks have taken so far.
     pub cost: Cost,
     /// The cost in credits.
     pub spending: Spending,

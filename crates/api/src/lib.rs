@@ -47,6 +47,7 @@ pub mod snapshot;
 pub mod socket;
 pub mod status;
 pub mod storage;
+pub mod story;
 pub mod study;
 pub mod submit;
 pub mod support;
@@ -96,6 +97,6 @@ pub use submit::{
 };
 pub use task::{JobTask, RerunJob, TaskStream};
 pub use trust::{TrustStatus, Unchecked};
-pub use verification::{CheckedBy, Cost, Promise, RefutedClaim};
+pub use verification::{Chance, CheckedBy, Cost, Promise, RefutedClaim, Retracted};
 pub use wallet::{Account, ServiceTurnover, Spending, Wallet};
 pub use why::{Cause, Explanation, Finding, Neighbours, Ping, Pong};

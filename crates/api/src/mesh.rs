@@ -44,6 +44,30 @@ pub struct Mesh {
     /// What keeps a closed mesh from working well, the worst first.
     #[serde(default)]
     pub warnings: Vec<Finding>,
+    /// The devices that joined while their invitation was being withdrawn. They get no service
+    /// until an officer admits them.
+    #[serde(default)]
+    pub undecided: Vec<NamedDevice>,
+    /// The devices that were removed, and have not been invited again.
+    #[serde(default)]
+    pub removed: Vec<RemovedDevice>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NamedDevice {
+    pub peer: PeerId,
+    /// `OWNER/DEVICE`.
+    pub name: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RemovedDevice {
+    pub peer: PeerId,
+    /// `OWNER/DEVICE`. A present member may have the same name.
+    pub name: String,
+    pub owner_id: String,
+    /// The member that has replaced it.
+    pub heir: Option<PeerId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -61,7 +85,11 @@ pub struct MeshMember {
     pub peer: PeerId,
     /// `OWNER/DEVICE`, in a closed mesh.
     pub name: Option<String>,
+    /// The name of its owner.
     pub owner: Option<String>,
+    /// Unlike the name, it never passes to another person.
+    #[serde(default)]
+    pub owner_id: Option<String>,
     pub is_deputy: bool,
     /// Whether the member is a founder's device, which joined with the mesh's key.
     #[serde(default)]
@@ -72,6 +100,12 @@ pub struct MeshMember {
     /// Whether the member is this device.
     pub is_here: bool,
     pub is_connected: bool,
+    /// Whether it is connected to a neighbour, while this device has found no way to it.
+    #[serde(default)]
+    pub is_unreached: bool,
+    /// How many milliseconds its clock is ahead of this device's, if it is connected and far off.
+    #[serde(default)]
+    pub clock_ahead_ms: Option<i64>,
     /// The version that the member reports. Absent if no queried peer has seen the member.
     pub version: Option<String>,
     /// The resources that the member reports offering. Absent if no queried peer has seen it.
@@ -87,6 +121,9 @@ pub struct Gives {
     pub cores: u16,
     /// Such as `relay`, `storage`, `edge` and `exit`.
     pub services: Vec<String>,
+    /// Whether it asks nothing for them.
+    #[serde(default)]
+    pub is_free: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -101,6 +138,12 @@ pub struct Invited {
 pub struct MemberNames {
     /// The name of each member, by peer id. Empty in an open mesh.
     pub names: BTreeMap<PeerId, String>,
+    /// The names that removed devices had.
+    #[serde(default)]
+    pub removed: BTreeMap<PeerId, String>,
+    /// Whether the members give to each other, and none has set a price.
+    #[serde(default)]
+    pub is_free: bool,
 }
 
 /// A request for an invitation. An open mesh counts neither owners nor devices, and refuses both.
@@ -114,6 +157,14 @@ pub struct Invite {
     /// How long the invitation is valid, in seconds. The default is a week in a closed mesh, and no
     /// limit in an open one.
     pub valid_for_s: Option<u64>,
+    /// Whether the owner is a new person, or the one who has or had this name. By default, it is a
+    /// new person if nobody has the name, or if its owner was removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_new_person: Option<bool>,
+    /// The name or id of the owner's device that the invited one replaces. If that is still a
+    /// member, it is removed once the new one has joined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -130,6 +181,20 @@ pub struct MeshInvitation {
     /// Whether a connection from the internet has reached one of the addresses.
     #[serde(default)]
     pub is_tested: bool,
+    /// Whether the invited device and this one look each other up in BitTorrent's hash table.
+    #[serde(default)]
+    pub has_lookup: bool,
+    #[serde(default)]
+    pub owner_id: Option<String>,
+    /// Whether the owner has had no device in the mesh.
+    #[serde(default)]
+    pub is_new_person: bool,
+    /// Whether the owner is new, and an earlier one had the same name.
+    #[serde(default)]
+    pub has_namesake: bool,
+    /// The devices whose grants and denials pass to the invited one.
+    #[serde(default)]
+    pub replaces: Vec<NamedDevice>,
 }
 
 /// A request to connect two devices of a closed mesh that are both behind NAT.
@@ -177,4 +242,6 @@ pub enum MeshChange {
     Dismiss(String),
     /// Ends the open invitations of this owner. Its devices stay.
     Withdraw(String),
+    /// Makes a member of this undecided device.
+    Admit(String),
 }

@@ -1,6 +1,6 @@
 //! `report.json`: how the result in a result folder was produced.
 
-use crate::{Cost, JobState, Promise, Spending, Unchecked, WorkerRow};
+use crate::{Cost, JobState, Promise, Retracted, Spending, Unchecked, WorkerRow};
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, PeerId, ProfileId, UnixTime, outcome::Output,
 };
@@ -32,6 +32,9 @@ pub struct Report {
     /// Whose results were accepted on trust.
     #[serde(default)]
     pub unchecked: Vec<Unchecked>,
+    /// Absent unless a final result has proved wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retracted: Option<Retracted>,
     pub cost: Cost,
     /// The cost in credits.
     pub spending: Spending,

@@ -17,8 +17,9 @@ pub const GET_STDOUT: Endpoint<(Job, ResultScope), Raw> =
 /// The outputs come in task order, each as soon as it is final, until the job ends. The stream of a
 /// job with a reduce program is empty.
 ///
-/// It ends with an error if a result was corrected after it was sent. Nothing behind a task without
-/// a result is sent, so the bytes are complete only if they have the report's length.
+/// It ends with an error if a result that it has sent is [retracted](crate::Retracted).
+/// Nothing behind a task without a result is sent, so the bytes are complete only if they have the
+/// report's length.
 pub const FOLLOW_STDOUT: Endpoint<Job, Raw> = Endpoint::get(
     "/v1/jobs/{id}/stdout/live",
     "Download a job's standard output while it runs",

@@ -17,7 +17,7 @@ pub const LIST_SHARED: Endpoint<Query<ListShared>, Vec<SharedModel>> =
 /// It replaces an earlier choice of that model.
 pub const CHOOSE_SHARED: Endpoint<Json<ChooseShared>, SharedModel> = Endpoint::post(
     "/v1/shared-models/use",
-    "Agree to send prompts to the holders of a listed model",
+    "Agree to send prompts to the hosts of a listed model",
 );
 
 pub const FORGET_SHARED: Endpoint<Json<ForgetShared>, ()> =
@@ -152,7 +152,7 @@ pub enum AskUpdate {
     Failed { error: Failure },
 }
 
-/// How an answer was verified, from weakest to strongest.
+/// How an answer was checked, from weakest to strongest.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -299,9 +299,7 @@ impl Basis {
         self.summary = match self.assurance {
             Assurance::Unchecked => format!("unchecked: a gift from the server of {holders}"),
             Assurance::Signed if self.unchecked == self.answers => {
-                format!(
-                    "signed by {holders}, not checked: no chosen holder of another owner answered"
-                )
+                format!("signed by {holders}; nobody else was there to compare it with")
             }
             Assurance::Signed => format!(
                 "signed by {holders}; {} of {} not checked",
@@ -316,7 +314,7 @@ impl Basis {
                 format!("computed by {holders}, and checked by {checkers}")
             }
             Assurance::Checked => {
-                format!("computed by {holders}; a holder of another owner checked each answer")
+                format!("computed by {holders}; a host of another owner checked each answer")
             }
         };
         if !outvoted.is_empty() {

@@ -76,9 +76,16 @@ pub struct Status {
     /// Negative if it is behind.
     #[serde(default)]
     pub clock_ahead_ms: Option<i64>,
+    /// In a closed mesh: names the connected members whose clocks differ from this device's.
+    #[serde(default)]
+    pub clocks: Option<crate::Finding>,
     /// Whether another device seems to use the identity of this one.
     #[serde(default)]
     pub identity_elsewhere: bool,
+    /// Whether the members of its closed mesh give to each other, and none has set a price. All
+    /// that is paid is then given back.
+    #[serde(default)]
+    pub is_free: bool,
 }
 
 /// Something about a service that its owner has to look after.
@@ -118,7 +125,10 @@ pub struct Reach {
     /// Whether a dial from the internet has arrived at a public address that it still has.
     #[serde(default)]
     pub is_tested: bool,
-    /// Set if no member of its closed mesh is connected, or fewer than two can be dialled.
+    /// Whether its router says that it is behind another router, or behind a carrier's NAT.
+    #[serde(default)]
+    pub is_behind_two_routers: bool,
+    /// Set if no member of its closed mesh is connected, or too few homes can be dialled.
     pub warning: Option<crate::Finding>,
     /// The addresses announced to other peers, the most useful first, each with `/p2p/…`.
     pub advertised: Vec<String>,

@@ -1,7 +1,7 @@
 //! A job as a tool describes it, before the daemon splits, signs and offers it.
 
 use crate::endpoint::{COMPILE, Endpoint, Json, SUBMIT};
-use crate::{InputFile, Promise, Spending, verification::PolicyJson};
+use crate::{Chance, InputFile, Promise, Spending, verification::PolicyJson};
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
     BlobId, Credits, Fuel, JobId, Native, PerGib, Policy, Price, job::TaskLimits, limits,
@@ -81,6 +81,12 @@ pub struct SubmitJob {
     /// How results are checked. The default is audits after delivery, with the default target.
     #[serde(default, with = "PolicyJson")]
     pub verification: Policy,
+    /// Checks the job as a whole: every result of a stranger runs at least twice, and colluders
+    /// change any with at most this chance, from 0 to 1. It needs audits. With `reduce`, the default
+    /// is a third. Otherwise only the share of wrong results is bounded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<f64>", range(min = 0, max = 1))]
+    pub answer_risk: Option<Chance>,
     /// The highest price of a seat, in nano-credits per gigafuel. The default is the daemon's own
     /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -108,9 +114,13 @@ pub struct SubmitJob {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trusted_only: bool,
     /// Whether the results of trusted devices are checked like those of strangers. Two or more
-    /// replicas, a target other than the default, and a checking program imply this.
+    /// replicas, a target other than the default, `answer_risk` and a checking program imply this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub check_trusted: bool,
+    /// Whether workers at one address count as independent, and so check each other. One person may
+    /// own them all, so this suits only a trial.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub assume_independent: bool,
     /// The requirements for workers that belong to strangers.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub require: Requirements,

@@ -14,6 +14,47 @@ pub(crate) enum PolicyJson {
     Replicas(u8),
 }
 
+/// A probability in parts per billion. In JSON, it is a number from 0 to 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "f64", into = "f64")]
+pub struct Chance(u32);
+
+/// A number is no probability.
+#[derive(Debug, thiserror::Error)]
+#[error("a chance is a number from 0 to 1")]
+pub struct NoChance;
+
+impl Chance {
+    const CERTAIN_PPB: u32 = 1_000_000_000;
+
+    /// `None` if that is more than certain.
+    pub fn of_ppb(ppb: u64) -> Option<Self> {
+        let ppb = u32::try_from(ppb).ok()?;
+        (ppb <= Self::CERTAIN_PPB).then_some(Self(ppb))
+    }
+
+    pub fn ppb(self) -> u32 {
+        self.0
+    }
+}
+
+impl TryFrom<f64> for Chance {
+    type Error = NoChance;
+
+    fn try_from(chance: f64) -> Result<Self, NoChance> {
+        if !(0.0..=1.0).contains(&chance) {
+            return Err(NoChance);
+        }
+        Ok(Self((chance * f64::from(Self::CERTAIN_PPB)).round() as u32))
+    }
+}
+
+impl From<Chance> for f64 {
+    fn from(chance: Chance) -> Self {
+        Self::from(chance.0) / Self::from(Chance::CERTAIN_PPB)
+    }
+}
+
 /// The method by which a job's results are checked: specs/protocol/verification.md §1. In JSON, it
 /// is `"replicas"` or the name of the regime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,6 +83,14 @@ pub struct Promise {
     /// The share of wrong results that a clique of the assumed size could get accepted. Present
     /// where checks catch independent faults, but not workers that agree on a wrong result.
     pub clique_error: Option<f64>,
+    /// Whether a reduce program merges the outputs. Then one wrong result can change the answer,
+    /// unless there is an `answer_risk`.
+    #[serde(default)]
+    pub merged: bool,
+    /// The highest chance that colluders change any result, in the job or in its reduction. Absent
+    /// unless the job is checked as a whole, so that one cheat alone changes nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer_risk: Option<f64>,
     /// The share of seats that one clique of saboteurs is assumed to hold.
     pub saboteurs: f64,
     /// Who audits: `own` or `mesh`, or `auto` while this is undecided. Absent if there are no
@@ -81,6 +130,13 @@ pub struct Cost {
     pub windows_voided: u32,
     /// Claims that the requester's own execution refuted.
     pub refuted: u32,
+    /// Final results that only one device outside the fleet has computed, and that nobody has
+    /// checked, with those of the reduction. Absent if release 0.5.0 or an older one ended the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ran_once: Option<u64>,
+    /// Final results that had to run again, because only a refuted worker had computed them.
+    #[serde(default)]
+    pub reopened: u64,
     /// Workers that delivered at least one result.
     pub workers: u32,
     /// The fraction of `workers` that had a claim refuted.
@@ -92,6 +148,20 @@ pub struct Cost {
     pub alone_ms: Option<u64>,
     /// The first hundred refuted claims.
     pub claims: Vec<RefutedClaim>,
+}
+
+/// Results that had been final, and then proved wrong: another outcome has replaced each. If the job
+/// ended before that, the task has no result.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Retracted {
+    pub results: u32,
+    /// The values of `{index}` in the first thousand.
+    pub tasks: Vec<u64>,
+    /// The number of those that had been fetched while the job ran. Whatever was made of them is
+    /// wrong.
+    pub handed_out: u32,
+    /// The values of `{index}` in the first thousand of these.
+    pub handed_out_tasks: Vec<u64>,
 }
 
 /// A claim that the requester's own execution refuted.

@@ -6,13 +6,14 @@ use pocketmesh_ledger::books::{Account, Book, Books, Series, Transfer};
 use pocketmesh_protocol::compute::{auction, verification::windows::Windows};
 use pocketmesh_sandbox::{Config, Contents, Engine, Task};
 use pocketmesh_types::{
-    BlobId, Credits, Exit, Fuel, Hash, JobId, LeaseId, Outcome, Output, PeerId, Price, ProfileId,
-    UnixTime, job::TaskLimits,
+    BlobId, Credits, Exit, Fuel, Hash, Instant, JobId, LeaseId, OfferId, Outcome, Output, PeerId,
+    Price, ProfileId, UnixTime, job::TaskLimits,
 };
-use pocketmesh_wire::message::{BidEntry, Claim, Claimed};
+use pocketmesh_wire::message::{Claim, Claimed};
 use pocketmesh_wire::{Envelope, Key, Message, Signer, Strict};
 use std::hint::black_box;
 use std::sync::Arc;
+use std::time::Duration;
 
 criterion_group!(parts, claims, auction, window, ledger, sandbox, blob);
 criterion_main!(parts);
@@ -72,18 +73,30 @@ fn claims(criterion: &mut Criterion) {
     }
 }
 
-/// Four times the bids that a requester admits.
+/// As many bids as a requester admits.
 fn auction(criterion: &mut Criterion) {
-    let bid = |seed| BidEntry {
-        bidder: PeerId(hash(seed).0),
-        bid: hash(seed),
-        score: 100 + hash(seed).to_u64() % 100,
-        delivery_ppm: 900_000,
+    let (now, ceiling) = (Instant::default(), Price(1_000));
+    let terms = auction::Terms {
+        offer: OfferId(hash(0)),
+        seats: 64,
+        ceiling,
     };
-    let bids: Vec<_> = (0..1_000).map(bid).collect();
-    let nonce = hash(0);
-    criterion.bench_function("auction/clear 1,000 bids", |b| {
-        b.iter(|| auction::clear(&nonce, 64, Price(1_000), black_box(&bids)));
+    let mut book = auction::Book::new(hash(0), terms, now, Duration::from_secs(1));
+    for seed in 0..256 {
+        let bid = auction::SealedBid {
+            bidder: PeerId(hash(seed).0),
+            bid: hash(seed),
+            ask: Price(100 + hash(seed).to_u64() % 100),
+            delivery_ppm: auction::NEWCOMER_PPM,
+            prefix: None,
+            device: auction::Device::default(),
+            reads_pricing: true,
+        };
+        book.on_bid(now, bid).expect("it counts");
+    }
+    let prices = auction::PriceList::of(book.bids(), Price(100));
+    criterion.bench_function("auction/clear 256 bids", |b| {
+        b.iter(|| black_box(book.clone()).close(&prices, 0));
     });
 }
 

@@ -1,11 +1,15 @@
 //! A chain in this process, on revm. It answers the requests that this crate makes, and some of
-//! anvil's for tests. Each transaction gets a block at once. Nothing is saved.
+//! anvil's for tests. Each transaction gets a block at once. Only a [`lasting`](Devnet::lasting) one is
+//! saved.
 //!
 //! With [`Limits`], it refuses what public endpoints refuse.
 
+mod lasting;
 mod limits;
 pub mod machine;
+mod record;
 
+pub use lasting::OpenError;
 pub use limits::Limits;
 
 use crate::chain::USUAL_GAS_PRICE;
@@ -17,6 +21,7 @@ use axum::{Json, Router, extract::State, http::StatusCode, routing::post};
 use limits::Requests;
 use machine::{Execution, Machine, Message};
 use parking_lot::Mutex;
+use record::{Change, Record};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::VecDeque, io, sync::Arc};
@@ -40,6 +45,9 @@ struct Blocks {
     mined: u64,
     limits: Limits,
     requests: Requests,
+    gas_used: u64,
+    /// Set if the chain lasts. Strangers may use such a one, and cannot steer it.
+    record: Option<Record>,
 }
 
 #[derive(Debug)]
@@ -68,6 +76,10 @@ struct Filter {
 impl Devnet {
     /// A chain with one empty block.
     pub fn new(chain_id: u64) -> Self {
+        Self::beginning_at(chain_id, unix_seconds())
+    }
+
+    fn beginning_at(chain_id: u64, time: u64) -> Self {
         let mut blocks = Blocks {
             blocks: Vec::new(),
             states: VecDeque::new(),
@@ -75,8 +87,10 @@ impl Devnet {
             mined: 0,
             limits: Limits::default(),
             requests: Requests::default(),
+            gas_used: 0,
+            record: None,
         };
-        blocks.push(Machine::new(chain_id, unix_seconds()), None);
+        blocks.push(Machine::new(chain_id, time), None);
         Self(Mutex::new(blocks))
     }
 
@@ -145,10 +159,14 @@ impl Endpoint for Devnet {
                 reply(U64::from(ran.gas_used))
             }
             "eth_sendRawTransaction" => {
-                reply(chain.mine_transaction(&param::<Bytes>(&params[0])?)?)
+                reply(chain.mine_transaction(&param::<Bytes>(&params[0])?, chain.next_time())?)
             }
             "eth_getTransactionReceipt" => reply(chain.receipt(param(&params[0])?)),
             "eth_getLogs" => reply(chain.logs(&param(&params[0])?)?),
+            "anvil_setBalance" if chain.record.is_some() => {
+                reply(chain.fund(param(&params[0])?, chain.next_time())?)
+            }
+            _ if chain.record.is_some() => Err(RpcError::new("this devnet has no such method")),
             "anvil_setBalance" => {
                 let mut state = chain.next_state();
                 state.set_balance(param(&params[0])?, param::<U256>(&params[1])?);
@@ -200,17 +218,22 @@ impl Blocks {
     }
 
     fn next_state(&self) -> Machine {
+        self.state_at(self.next_time())
+    }
+
+    /// The state with which a next block begins at this time.
+    fn state_at(&self, time: u64) -> Machine {
         let mut state = self.newest().clone();
         state.block += 1;
-        state.time = self.next_time();
+        state.time = time;
         state
     }
 
-    fn mine_transaction(&mut self, raw: &[u8]) -> Result<B256, RpcError> {
+    fn mine_transaction(&mut self, raw: &[u8], time: u64) -> Result<B256, RpcError> {
         let signed = Signed::<TxLegacy>::rlp_decode(&mut &*raw).map_err(RpcError::new)?;
         let from = signed.recover_signer().map_err(RpcError::new)?;
         let transaction = signed.strip_signature();
-        let mut state = self.next_state();
+        let mut state = self.state_at(time);
         if transaction.chain_id != Some(state.chain_id) {
             return Err(RpcError::new("the transaction is for another chain"));
         }
@@ -226,6 +249,8 @@ impl Blocks {
             gas_price: transaction.gas_price,
         };
         let execution = state.commit(message).map_err(RpcError::new)?;
+        self.keep(&state, Change::Transaction(Bytes::copy_from_slice(raw)))?;
+        self.gas_used += execution.gas_used;
         let hash = keccak256(raw);
         self.push(state, Some((hash, execution)));
         Ok(hash)

@@ -6,6 +6,7 @@
 pub mod book;
 mod cashier;
 pub mod cashing;
+mod deposits;
 mod exchange;
 
 use crate::Tokens;

@@ -52,6 +52,9 @@ pub struct Settings {
     pub watch_for: Vec<PeerId>,
     /// Whether packages and positions can be bought and sold on the main chain.
     pub accept_regulated_features: bool,
+    /// Whether the daemon deposits the wallet's tokens, so that earnings pay for its own jobs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_deposit: bool,
     pub contracts: Contracts,
 }
 

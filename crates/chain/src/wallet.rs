@@ -144,6 +144,10 @@ pub enum WalletError {
     /// The sentence is that of [`Events::missing`].
     #[error("this needs all events of the contracts: {0}")]
     MissingEvents(String),
+    #[error(
+        "the daemon would deposit these tokens again: run `pocketmesh wallet auto-deposit off` first"
+    )]
+    AutoDeposit,
     #[error("the main chain has no faucet")]
     NoFaucet,
     #[error(

@@ -1,8 +1,8 @@
 // The frame around all pages: navigation, the state of the daemon, and its warnings.
 
+import { alarms } from "./alarms";
 import { answer, api, LoggedOut } from "./api";
 import { Chain, loadView, useSender } from "./chain";
-import { span } from "./format";
 import { Daemon, OFTEN_MS, usePoll, useRoute } from "./hooks";
 import { KnownNames, useLoadedNames } from "./names";
 import { Job } from "./pages/Job";
@@ -25,8 +25,8 @@ function Frame({ status, error }: { status: Status; error?: Error }) {
   // We ask once, and again only if we lose or regain the daemon.
   const { data: about } = usePoll(() => loadView("about"), Infinity, [!error]);
   const sender = useSender();
-  const routes = useRoutes(path, Boolean(about));
-  const all = [...routes.tabs, ...routes.others, ...routes.unused];
+  const routes = useRoutes(path, status, Boolean(about));
+  const all = [...routes.tabs, ...routes.others, ...routes.rare, ...routes.unused];
   const current = path === "more" ? undefined : (all.find((it) => it.path === path) ?? all[0]);
   const page = current ? <current.View /> : <More routes={routes} />;
   return (
@@ -35,7 +35,7 @@ function Frame({ status, error }: { status: Status; error?: Error }) {
         <Sidebar routes={routes} current={current} isAnswering={!error} />
         <main>
           <Problem text={error?.message} />
-          {warnings(status).map((text) => (
+          {alarms(status).map((text) => (
             <Problem text={text} />
           ))}
           {status.exit?.is_on && (
@@ -67,22 +67,4 @@ function Login() {
       <small>Each link works once, and a login lasts until the daemon stops.</small>
     </main>
   );
-}
-
-/** Problems that the owner has to solve. */
-function warnings(status: Status): string[] {
-  const { config_error, needs_restart } = status.rules;
-  return [
-    status.payments_stopped && `payments are stopped: ${status.payments_stopped}`,
-    status.disk_full && `the disk is full: ${status.disk_full}`,
-    status.clock_ahead_ms &&
-      `the clock is off by ${span(Math.abs(status.clock_ahead_ms))}: correct it to take part`,
-    status.identity_elsewhere && "another device uses the identity of this one: stop that device",
-    ...status.damage.map(({ text, remedy }) => `${text}: ${remedy}`),
-    ...(status.problems ?? [])
-      .filter(({ is_failure }) => is_failure)
-      .map(({ service, finding }) => `a failure in ${service}: ${finding.text}: ${finding.remedy}`),
-    config_error && `your settings are not in force: ${config_error}`,
-    needs_restart.length > 0 && `restart the daemon to apply ${needs_restart.join(", ")}`,
-  ].filter((text) => typeof text === "string");
 }

@@ -42,7 +42,7 @@ export function Sidebar({ routes: { tabs, others }, current, isAnswering }: Prop
         </a>
       </nav>
       <p class="presence">
-        <span class={`dot ${!isAnswering ? "bad" : status.peers > 0 ? "good" : "warn"}`} />
+        <span class={`dot ${!isAnswering ? "bad" : status.peers > 0 ? "plain" : "warn"}`} />
         {isAnswering ? count(status.peers, "peer") : "No answer"}
         <small>
           <Foreign text={name} />

@@ -94,7 +94,8 @@ export const printable = (text: string) =>
 
 /** How many of a job's results may be wrong. specs/protocol/verification.md §9. */
 export function promised(promise: components["schemas"]["Promise"]) {
-  if (promise.on_trust) return { value: "No bound", note: "trusted devices are not checked" };
+  if (promise.on_trust)
+    return { value: "Not checked", note: "you trust the devices that do the work" };
   if (promise.regime === "replicas" && promise.executions < 2)
     return { value: "Not known", note: "nobody checks the results" };
   const how = promise.by_check ? "; relies on the checking program" : "";
@@ -103,8 +104,10 @@ export function promised(promise: components["schemas"]["Promise"]) {
   if (promise.error === 0) return { value: "None", note: "only your own devices run tasks" };
   const bound = promise.error ?? promise.clique_error;
   if (bound == null) return { value: "Not known", note: "until workers have started" };
+  // Only audits allow for cheats that are hired more often than others.
+  const among = promise.regime === "replicas" ? "workers" : "bidders";
   return {
     value: `≤\u00a0${percent(bound)}`,
-    note: `on average, if ${percent(promise.saboteurs)} of workers cheat${how}`,
+    note: `on average, if ${percent(promise.saboteurs)} of ${among} cheat${how}`,
   };
 }

@@ -54,6 +54,6 @@ export function useLoadedNames({ peers }: Status): Names {
   const mesh = usePoll(() => answer(api.GET("/v1/mesh/names")), MEMBERS_EVERY_MS, [peers]).data;
   return useMemo(() => {
     const devices = fleet?.members.map(({ peer, name }) => [peer, name]) ?? [];
-    return new Names({ ...Object.fromEntries(devices), ...mesh?.names });
+    return new Names({ ...Object.fromEntries(devices), ...mesh?.removed, ...mesh?.names });
   }, [fleet, mesh]);
 }

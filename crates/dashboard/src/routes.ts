@@ -16,6 +16,7 @@ import { Jobs } from "./pages/Jobs";
 import { Keeping } from "./pages/Keeping";
 import { Market } from "./pages/Market";
 import { Mesh } from "./pages/Mesh";
+import { Overview } from "./pages/Overview";
 import { Positions } from "./pages/Positions";
 import { Referral } from "./pages/Referral";
 import { Sharing } from "./pages/Sharing";
@@ -24,6 +25,7 @@ import { Studies } from "./pages/Studies";
 import { Submit } from "./pages/Submit";
 import { Trust } from "./pages/Trust";
 import { Wallet } from "./pages/Wallet";
+import type { Status } from "./schema";
 import type { IconName } from "./ui/Icon";
 
 /** A phone has room for six tabs, and the last one leads to all other pages. */
@@ -45,10 +47,10 @@ export interface Service extends Route {
 }
 
 const MAIN: Route[] = [
+  { path: "overview", title: "Overview", View: Overview },
   { path: "mesh", title: "Mesh", View: Mesh },
   { path: "device", title: "My device", View: Device },
   { path: "jobs", title: "Jobs", View: Jobs },
-  { path: "earnings", title: "Earnings", View: Earnings },
 ];
 
 const SERVICES: Service[] = [
@@ -104,13 +106,17 @@ const SERVICES: Service[] = [
   },
 ];
 
-const COMPUTING: Route[] = [
-  { path: "submit", title: "Submit", View: Submit },
+const TRADE: Route[] = [
+  { path: "earnings", title: "Earnings", View: Earnings },
   { path: "market", title: "Market", View: Market },
   { path: "credit", title: "Credit", View: Credit },
-  { path: "trust", title: "Trust", View: Trust },
 ];
 
+/** In place of those, while all members give to each other. */
+const GIFTS: Route = { path: "earnings", title: "Hours given", View: Earnings };
+
+const SUBMIT: Route = { path: "submit", title: "Submit", View: Submit };
+const TRUST: Route = { path: "trust", title: "Trust", View: Trust };
 const GRANTS: Route = { path: "grants", title: "Grants", View: Grants };
 
 const CHAIN: Route[] = [
@@ -126,17 +132,25 @@ export interface Routes {
   tabs: Route[];
   /** In the navigation of wide screens. */
   others: Route[];
-  /** In no navigation. */
+  /** Only on the page "More". */
+  rare: Route[];
+  /** The same, with a word on how to begin. */
   unused: Service[];
 }
 
 /** Sorts the pages, and does so again whenever the person goes to another `path`. */
-export function useRoutes(path: string | undefined, hasChain: boolean): Routes {
+export function useRoutes(
+  path: string | undefined,
+  { is_free }: Status,
+  hasChain: boolean,
+): Routes {
   const inUse = usePoll(servicesInUse, SERVICES_EVERY_MS, [path]).data ?? [];
-  const listed = [...MAIN, ...inUse, ...COMPUTING, GRANTS, ...(hasChain ? CHAIN : [])];
+  const trade = is_free ? [] : [...TRADE, TRUST];
+  const listed = [...MAIN, ...inUse, GRANTS, ...trade, ...(hasChain ? CHAIN : [])];
   return {
     tabs: listed.slice(0, TABS_MAX),
     others: listed.slice(TABS_MAX),
+    rare: is_free ? [SUBMIT, GIFTS, TRUST] : [SUBMIT],
     unused: SERVICES.filter((service) => !inUse.includes(service)),
   };
 }

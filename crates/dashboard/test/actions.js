@@ -46,6 +46,7 @@ async function unfold(name) {
 
 async function open(device) {
   await page.goto(await device.cli("open", "--no-browser"));
+  await visit("Mesh");
   await card("Members").waitFor();
 }
 
@@ -74,7 +75,7 @@ for (const width of [390, 1280]) {
     await button("Copied").waitFor();
     const command = await page.evaluate(() => navigator.clipboard.readText());
     await ana.cli(...command.split(" ").slice(1), "--yes", "--name", "laptop");
-    await see("All is well: connected to 1 of 1 other device");
+    await see("Connected to 1 of 1 other device");
     await see(/core.*\d+\.\d+.*Direct/, await unfold("ana/laptop"));
   });
 
@@ -111,10 +112,9 @@ for (const width of [390, 1280]) {
     await Promise.all(devices.map((device) => device.cli("run", ...PRIMES)));
     await see("core-hours given", project);
     await see("core-hours", row("Given to you", "ana/laptop"));
-    await visit("Earnings");
-    await see("core-hours", row("Given to projects", "ana/laptop"));
+    await visit("Hours given");
+    await see("core-hours", row("Given to others", "ana/laptop"));
     await see("core-hours", row("Given to you", "ana/laptop"));
-    await see("buys only what the peers that owe it sell");
     await review("gifts");
   });
 
@@ -142,7 +142,7 @@ for (const width of [390, 1280]) {
 
   act("the device is paused and resumed", async () => {
     await button("Pause").click();
-    await see("Not bidding");
+    await see("Taking no tasks");
     await button("By my rules").click();
     await see("Ready for work");
   });
@@ -158,7 +158,7 @@ for (const width of [390, 1280]) {
     await dropFile("words.txt", "pocket mesh\n".repeat(30));
     await page.getByLabel("Lines per task").fill("10");
     await page.getByLabel("Only on other peers").click();
-    await button("Show the price").click();
+    await button("Show the terms").click();
     await button("Run 3 tasks").click();
     await button("Pause").click();
     await seeState("paused");
@@ -172,12 +172,12 @@ for (const width of [390, 1280]) {
     const files = { "{index}.py": SCRIPT, "helper.py": HELPER, "rows.csv": "1,2\n" };
     await visit("Submit");
     await dropFile("{index}.py", SCRIPT);
-    await button("Show the price").click();
+    await button("Show the terms").click();
     await see("imports helper", page.getByRole("alert"));
     await dropFile("helper.py", HELPER);
     await dropFile("rows.csv", files["rows.csv"]);
     await page.getByLabel("Arguments").fill("{input}");
-    await button("Show the price").click();
+    await button("Show the terms").click();
     await button("Run 1 task").waitFor();
     await review("python");
     await button("Run 1 task").click();
@@ -197,7 +197,7 @@ for (const width of [390, 1280]) {
     await visit("Submit");
     await dropFile("mean.py", "def mean():\n    import numpy.linalg\n");
     const check = page.waitForEvent("requestfailed", (it) => it.url().endsWith("/check"));
-    await button("Show the price").click();
+    await button("Show the terms").click();
     const { program } = (await check).postDataJSON();
     assert.equal(program, programs.find(({ name }) => name === "python-numpy").id);
     await page.unroute("**/v1/programs/check");

@@ -25,6 +25,8 @@ step("only a login link opens the dashboard", async () => {
   await page.goto(new URL(link).origin);
   await see("Log in from your terminal");
   await page.goto(link);
+  await see("Connected to 5 peers", card("Devices"));
+  await visit("Mesh");
   for (const peer of others) await see(peer.name, card("Peers"));
   assert.doesNotMatch(page.url(), /login/);
 });
@@ -51,12 +53,12 @@ step("the switch for one's own devices begins as the setting says, and overrides
   await visit("Submit");
   await see("The job stays with you");
   await dropFile("noop.wasm", await readFile(guest("noop")));
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await see("No cost");
   await inspect(page, "submit-fleet");
   await page.getByRole("switch", { name: "Only on my devices", checked: true }).click();
   await see("Workers see your job");
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await see("Wrong results");
   await me.cli("config", "set", "jobs.fleet_only", "false");
   await visit("Jobs");
@@ -65,18 +67,18 @@ step("the switch for one's own devices begins as the setting says, and overrides
 step("a dropped program shows its price and promise before anything is offered", async () => {
   await visit("Submit");
   await dropFile("broken.wasm", "not a module");
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await see("WebAssembly", page.getByRole("alert"));
   await button("Remove broken.wasm").click();
 
   await dropFile("primes.wasm", await readFile(guest("primes")));
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await button("Run 1 task").waitFor();
   await page.getByLabel("Number of tasks").fill("200");
   await button("Run 1 task").waitFor({ state: "detached" });
   await page.getByLabel("Arguments").fill("{index} 0 5000 --text");
   await page.getByLabel("Only on other peers").click();
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await see("Wrong results");
   await inspect(page, "submit");
   assert.deepEqual((await me.status()).jobs, { active: 0, finished: 0 });
@@ -160,7 +162,7 @@ step("with 'only while charging', an unplugged device stops bidding", async () =
   await me.cli("config", "set", "rules.sysroot", testnet.dir);
   await visit("My device");
   await page.getByLabel("Only while charging").press("Space");
-  await see("Not bidding");
+  await see("Taking no tasks");
   await see(/battery/, card("Why not more?"));
   await inspect(page, "device");
 
@@ -190,7 +192,7 @@ step("names and errors of a program stay text, and its files can be saved", asyn
   // Task 0 copies that file. Task 1 finds none, and prints the path that it was given.
   await page.getByLabel("Number of tasks").fill("2");
   await page.getByLabel("Arguments").fill(`'/in/${markup}{index}'`);
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await button("Run 2 tasks").click();
   await seeState("partial");
   await see(markup, page.getByRole("heading"));
@@ -205,7 +207,7 @@ step("a dropped text is split into tasks, whose outputs are merged", async () =>
   await dropFile("wordmerge.wasm", await readFile(guest("wordmerge")));
   await dropFile("words.txt", "pocket mesh\n".repeat(30));
   await page.getByLabel("Lines per task").fill("10");
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await button("Run 3 tasks").click();
   await see(/30\spocket|pocket\s30/, card("Result"));
 });
@@ -216,7 +218,7 @@ step("a job that pays too little can be paused, resumed and stopped", async () =
   await page.getByLabel("Highest price").fill("1");
   await page.getByLabel("Budget").fill("5000");
   await page.getByLabel("Only on other peers").click();
-  await button("Show the price").click();
+  await button("Show the terms").click();
   await see("your budget of 5,000");
   await button("Run 1 task").click();
   await button("Pause").click();

@@ -72,7 +72,7 @@ step("a new holder is left out until it is chosen, and then checks the first", a
   await button("Search again").click();
   await see("not chosen", offer("tiny"));
   assert.ok(!(await readers.textContent()).includes(cleo.name));
-  await button("Choose holders…").click();
+  await button("Choose hosts…").click();
   await page.getByLabel(cleo.name).click();
   await button("Agree").click();
   await see(cleo.name, readers);
@@ -139,7 +139,7 @@ step("the holder sees its shares and its pay, and its own models need no search"
 step("a grant is listed until the command beside it has run", async () => {
   await ana.cli("trust", ben.name, "--yes");
   await visit("Grants");
-  await see(`${ben.name} may deliver results`, card("Computing"));
+  await see(`${ben.name} may deliver results`, card("Single devices"));
   await inspect(page, "grants");
   const grant = card("Models").getByRole("listitem").filter({ hasText: "your model big" });
   const command = await grant.locator("code").textContent();

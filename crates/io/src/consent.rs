@@ -12,10 +12,6 @@
 //! No program can set a file's time of change (ctime), but a file cannot hold its own: writing
 //! changes it. So `CHANGED` is that of a *witness*, the empty file `.NAME.witness-WITNESS`.
 
-mod by_peer;
-
-pub use by_peer::{ByPeer, Terms};
-
 use crate::{
     Damage,
     atomic_file::{self, Access, PendingFile, folder_of},

@@ -6,10 +6,12 @@
 //! audit finds every record that does not follow from those before it.
 
 mod catching_up;
+mod favours;
 mod gifts;
 mod opening;
 mod standing;
 
+pub use favours::{Favours, LEVERAGE};
 pub use gifts::Gift;
 pub use opening::{LaneState, Opening};
 pub use standing::Standing;
@@ -52,6 +54,7 @@ pub struct Accounts {
     seats: Seats,
     agreements: Agreements,
     debts: Debts,
+    favours: BTreeMap<PeerId, Favours>,
     /// By peer, and by the side whose debts they have cancelled.
     gifts: BTreeMap<(PeerId, Debtor), Gift>,
     /// The reservation for delivered, unpaid results with each peer, by the side that will pay.
@@ -118,6 +121,7 @@ impl Accounts {
             seats: Seats::forgetful(),
             agreements: Agreements::default(),
             debts: Debts::default(),
+            favours: BTreeMap::new(),
             gifts: BTreeMap::new(),
             under_way: BTreeMap::new(),
             halted: None,
@@ -478,7 +482,7 @@ impl Accounts {
         Ok(())
     }
 
-    /// Marks the seats and the units of a payment as paid.
+    /// Marks the seats and the units of a payment as paid, and counts their work.
     fn take_charges(&mut self, other: PeerId, payment: &Opened) {
         for charge in payment.tasks() {
             self.seats
@@ -488,6 +492,7 @@ impl Accounts {
         for usage in payment.usages() {
             self.agreements.pay(other, by, usage);
         }
+        self.add_favours(other, by, payment);
     }
 
     fn debtor_of(&self, payment: &Opened) -> Debtor {
@@ -566,7 +571,9 @@ impl Accounts {
             Debtor::Them => (closed, Account::With(peer, Book::Receivable)),
             Debtor::Us => (Account::With(peer, Book::Payable), closed),
         };
+        let before = self.standing(&peer);
         self.post(peer, Series::Closing, debit, credit, amount)?;
+        self.shrink_favour(peer, by, &before);
         if by == Debtor::Them {
             self.debts.repay(&peer, amount);
         }

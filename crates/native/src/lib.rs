@@ -21,6 +21,7 @@ mod family;
 mod files;
 mod folder;
 mod group;
+mod interpreters;
 mod launcher;
 pub mod loans;
 pub mod log;
@@ -43,18 +44,10 @@ pub use launcher::{UNHIDDEN, can_hide_folder};
 pub use runner::{Lane, Runner};
 pub use task::{Blobs, Ended, OnCheckpoint, Setup, Tap, Task};
 
-use pocketmesh_io::consent::ByPeer;
-use std::path::Path;
-
 /// The part of a data folder that belongs to this crate. No backup contains it.
 pub const FOLDER: &str = "native";
 /// The part of a data folder that tasks can open.
 const OPEN_FOLDER: &str = "native/tasks";
-
-/// The peers whose commands may run without confinement, by the data folder `dir`.
-pub fn allowed(dir: &Path) -> ByPeer<()> {
-    ByPeer::new(dir.join(FOLDER).join("allowed"))
-}
 
 /// Whether this process has the rights of root. Then it runs no native task.
 pub fn is_root() -> bool {

@@ -1,7 +1,6 @@
-//! The owner's loans: one consent for each borrower. specs/protocol/confinement.md §1.
+//! The terms of the owner's loans. specs/protocol/confinement.md §1.
 
 use crate::files;
-use pocketmesh_io::consent::{ByPeer, Terms};
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -42,21 +41,6 @@ impl Default for Loan {
             disk: DEFAULT_DISK_BYTES,
         }
     }
-}
-
-impl Terms for Loan {
-    fn encode(&self) -> io::Result<String> {
-        Ok(serde_json::to_string(self)?)
-    }
-
-    fn decode(text: String) -> Option<Self> {
-        serde_json::from_str(&text).ok()
-    }
-}
-
-/// The loans in the data folder `dir`.
-pub fn of(dir: &Path) -> ByPeer<Loan> {
-    ByPeer::new(dir.join(crate::FOLDER).join("lent"))
 }
 
 /// Removes a former borrower's Python environments, after its tasks have ended. May take seconds.

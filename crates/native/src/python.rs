@@ -4,6 +4,7 @@ use crate::{
     OPEN_FOLDER,
     confinement::packages::Environment,
     group::{self, Group},
+    interpreters,
     loans::Loan,
     log::Log,
     process::{Exchange, Process, Streams, TICK},
@@ -33,6 +34,8 @@ const COMPLAINT_BYTES_MAX: u64 = 2 << 10;
 const READY: &str = "ready";
 /// Where `uv` keeps the unpacked packages for all unconfined environments.
 const CACHE: &str = "python/cache";
+/// Where `uv` keeps the interpreters that it downloads for them.
+const INTERPRETERS: &str = "python/versions";
 /// Marks the cache while it may have files that are not on disk.
 const UNSYNCED: &str = "unsynced";
 
@@ -160,23 +163,27 @@ impl Request<'_> {
     }
 
     fn install(&self, name: &str) -> Result<(), Fault> {
-        let python = self.python;
-        let steps = [
-            (
-                format!("uv venv --no-project --python {} {name}", python.version),
-                &[][..],
-            ),
-            (
-                format!("uv pip install --python {name} -r -"),
-                &python.requirements,
-            ),
-        ];
-        for (command, lines) in steps {
-            let command: Vec<String> = command.split(' ').map(Into::into).collect();
-            self.log.add(self.task, &[&command, lines].concat())?;
-            self.uv(&command[1..], &lines.join("\n"))?;
+        let open = self.dir.join(OPEN_FOLDER);
+        let create = format!(
+            "uv venv --no-project --python {} {name}",
+            self.python.version
+        );
+        interpreters::add(&open.join(INTERPRETERS), || self.step(&create, &[]))?;
+        // The owner's own folder of interpreters may be on another disk. It may also be absent or
+        // read-only, and then `uv` has added nothing.
+        if let Some(own) = env::var_os("UV_PYTHON_INSTALL_DIR")
+            && let Err(error) = sync_all_of(&open.join(own))
+        {
+            tracing::debug!(%error, "failed to sync the owner's interpreters");
         }
-        Ok(())
+        let fill = format!("uv pip install --python {name} -r -");
+        self.step(&fill, &self.python.requirements)
+    }
+
+    fn step(&self, command: &str, lines: &[String]) -> Result<(), Fault> {
+        let command: Vec<String> = command.split(' ').map(Into::into).collect();
+        self.log.add(self.task, &[&command, lines].concat())?;
+        self.uv(&command[1..], &lines.join("\n"))
     }
 
     fn uv(&self, args: &[String], input: &str) -> Result<(), Fault> {
@@ -189,7 +196,7 @@ impl Request<'_> {
             .env_clear()
             // Its usual folders may be next to the data folder, where it can create nothing.
             .env("UV_CACHE_DIR", open.join(CACHE))
-            .env("UV_PYTHON_INSTALL_DIR", open.join("python/versions"))
+            .env("UV_PYTHON_INSTALL_DIR", open.join(INTERPRETERS))
             .env("TMPDIR", open.join(crate::workplace::WORK))
             .envs(env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_for_uv)));
         let group = Group::new(self.dir)?;

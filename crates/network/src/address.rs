@@ -111,9 +111,9 @@ pub(crate) enum Transport {
 /// An address that can be dialled directly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Socket {
-    pub(crate) transport: Transport,
-    pub(crate) ip: IpAddr,
-    pub(crate) port: u16,
+    pub transport: Transport,
+    pub ip: IpAddr,
+    pub port: u16,
 }
 
 impl Socket {
@@ -135,6 +135,13 @@ impl Socket {
     pub(crate) fn is_private(&self) -> bool {
         scope(self.ip) == Scope::Private
     }
+
+    /// Whether it is private, and a router may lead there. None leads to a link-local address, at
+    /// which a cloud's machines get their secrets.
+    pub(crate) fn is_routed_privately(&self) -> bool {
+        let is_link_local = matches!(self.ip.to_canonical(), IpAddr::V4(ip) if ip.is_link_local());
+        self.is_private() && !is_link_local
+    }
 }
 
 impl From<Socket> for Multiaddr {
@@ -155,13 +162,17 @@ impl From<Socket> for Multiaddr {
 
 /// What follows the host in a direct address.
 pub(crate) fn port_of(address: &Multiaddr) -> Option<(Transport, u16)> {
-    let (address, _) = split_peer(address.clone());
     let mut parts = address.iter().skip(1);
-    match (parts.next()?, parts.next(), parts.next()) {
-        (Protocol::Tcp(port), None, _) => Some((Transport::Tcp, port)),
-        (Protocol::Udp(port), Some(Protocol::QuicV1), None) => Some((Transport::Quic, port)),
-        _ => None,
-    }
+    let port = match parts.next()? {
+        Protocol::Tcp(port) => (Transport::Tcp, port),
+        Protocol::Udp(port) if parts.next()? == Protocol::QuicV1 => (Transport::Quic, port),
+        _ => return None,
+    };
+    matches!(
+        (parts.next(), parts.next()),
+        (None | Some(Protocol::P2p(_)), None)
+    )
+    .then_some(port)
 }
 
 /// Whether `address` leads through a relay.
@@ -195,6 +206,17 @@ pub(crate) fn circuit(socket: Socket, relay: pocketmesh_types::PeerId) -> Multia
         .with(Protocol::P2pCircuit)
 }
 
+/// An address that names only a peer, which is to be looked up. Release 0.5.0 skips it.
+pub fn lookup_address(peer: pocketmesh_types::PeerId) -> Multiaddr {
+    Protocol::P2p(crate::identity::libp2p_of(peer)).into()
+}
+
+/// The peer that a [`lookup_address`] names.
+pub fn peer_to_look_up(address: &Multiaddr) -> Option<pocketmesh_types::PeerId> {
+    let (rest, peer) = split_peer(address.clone());
+    crate::identity::ours_of(&peer.filter(|_| rest.is_empty())?)
+}
+
 /// Drops the addresses of QUIC on hosts that have one of TCP. An idle TCP connection needs no
 /// keep-alive, so a phone's radio can rest.
 pub(crate) fn prefer_tcp(addresses: &mut Vec<Multiaddr>) {
@@ -223,6 +245,8 @@ pub(crate) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DialFilter {
     own: Vec<Multiaddr>,
+    /// Whether all peers may name addresses in other private subnets.
+    pub(crate) allows_private: bool,
 }
 
 impl DialFilter {
@@ -251,6 +275,7 @@ impl DialFilter {
         };
         match scope(socket.ip) {
             Scope::Global => true,
+            Scope::Private if self.allows_private && socket.is_routed_privately() => true,
             Scope::Private => self.own_ips().any(|own| same_subnet(own, socket.ip)),
             Scope::Loopback => self.own_ips().any(|own| scope(own) == Scope::Loopback),
             Scope::Nowhere => false,
@@ -281,7 +306,7 @@ impl DialFilter {
 
 /// Whether two addresses are on one subnet. The real prefix length is unknown here; /24 and /64 are
 /// the usual ones.
-fn same_subnet(a: IpAddr, b: IpAddr) -> bool {
+pub(crate) fn same_subnet(a: IpAddr, b: IpAddr) -> bool {
     match (a.to_canonical(), b.to_canonical()) {
         (IpAddr::V4(a), IpAddr::V4(b)) => a.octets()[..3] == b.octets()[..3],
         (IpAddr::V6(a), IpAddr::V6(b)) => a.segments()[..4] == b.segments()[..4],
@@ -318,6 +343,22 @@ mod tests {
         assert!(dial_filter.allows(&at("/ip6/fd00:1::77/tcp/4001")));
         assert!(!dial_filter.allows(&at("/ip6/fd00:2::77/tcp/4001")));
         assert!(!dial_filter.allows(&at("/ip6/::ffff:10.0.0.1/tcp/4001")));
+    }
+
+    #[test]
+    fn an_owner_can_allow_other_subnets_but_no_link_local_address() {
+        let mut dial_filter = dial_filter(&["/ip4/192.168.1.5/tcp/1"]);
+        dial_filter.allows_private = true;
+        for good in [
+            "/ip4/10.0.0.1/tcp/1",
+            "/ip4/100.64.0.1/tcp/1",
+            "/ip6/fd00::1/tcp/1",
+        ] {
+            assert!(dial_filter.allows(&at(good)), "{good}");
+        }
+        for bad in ["/ip4/169.254.0.9/tcp/80", "/ip4/127.0.0.1/tcp/1"] {
+            assert!(!dial_filter.allows(&at(bad)), "{bad}");
+        }
     }
 
     #[test]

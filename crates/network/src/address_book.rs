@@ -1,7 +1,10 @@
-//! Where each member of a closed mesh was last on the internet, by its own signed word.
+//! Where each member of a closed mesh was last, by its own signed word.
 //! specs/protocol/nat.md §6.
 
-use crate::{address::ADDRESSES_PER_PEER_MAX, identity};
+use crate::{
+    address::{self, ADDRESSES_PER_PEER_MAX},
+    identity,
+};
 use libp2p::{Multiaddr, identity::Keypair};
 use pocketmesh_io::now;
 use pocketmesh_types::{Bytes, PeerId};
@@ -11,7 +14,9 @@ use std::collections::BTreeMap;
 
 /// A larger mesh keeps no book, because each connection would have to carry all of it.
 pub const LISTED_MEMBERS_MAX: usize = 256;
-/// Room for eight addresses with host names.
+/// Both transports at four addresses: of the local network and of a VPN, in both families.
+pub(crate) const PRIVATE_ADDRESSES_MAX: usize = 8;
+/// Room for all its addresses, some of them with host names.
 const LISTING_BYTES_MAX: usize = 1024;
 /// A whole book, with its signatures.
 pub(crate) const BOOK_BYTES_MAX: usize = LISTED_MEMBERS_MAX * (LISTING_BYTES_MAX + 256);
@@ -25,8 +30,10 @@ pub struct Listing {
     pub public: Vec<Multiaddr>,
     /// Whether a dial from outside has arrived at one of them.
     pub is_tested: bool,
-    /// Addresses at which its router lets in those whom it dials too.
-    pub outer: Vec<Multiaddr>,
+    /// Addresses at which its router lets in those whom it dials too, and then its private ones.
+    /// Release 0.5.0 refuses a listing with a further field.
+    #[serde(rename = "outer")]
+    pub others: Vec<Multiaddr>,
     /// The name that it has taken since it entered. Opaque here.
     pub name: Option<String>,
 }
@@ -44,14 +51,22 @@ pub struct SignedListing {
 /// The newest listing of each member.
 #[derive(Debug, Clone, Default)]
 pub struct AddressBook {
-    entries: BTreeMap<PeerId, (Listing, SignedListing)>,
+    listings: BTreeMap<PeerId, Listing>,
+    signed: BTreeMap<PeerId, SignedListing>,
 }
 
 impl Listing {
     /// All its addresses, the public ones first.
     pub fn addresses(&self) -> impl Iterator<Item = &Multiaddr> {
         let public = self.public.iter().take(ADDRESSES_PER_PEER_MAX / 2);
-        public.chain(&self.outer).take(ADDRESSES_PER_PEER_MAX)
+        let all = public.chain(&self.others);
+        all.take(ADDRESSES_PER_PEER_MAX + PRIVATE_ADDRESSES_MAX)
+    }
+
+    /// Those that are not private.
+    pub fn on_internet(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.addresses()
+            .filter(|it| address::ip_of(it).is_none_or(address::is_public))
     }
 }
 
@@ -64,7 +79,8 @@ impl SignedListing {
         [CONTEXT, &self.serial.to_be_bytes(), &self.content].concat()
     }
 
-    fn open(&self) -> Option<Listing> {
+    /// `None` unless it is genuine.
+    pub(crate) fn open(&self) -> Option<Listing> {
         let listing = cbor::decode(&self.content, LISTING_BYTES_MAX).ok()?;
         let sig = self.sig[..].try_into().ok()?;
         Strict
@@ -75,16 +91,20 @@ impl SignedListing {
 
 impl AddressBook {
     pub fn get(&self, peer: &PeerId) -> Option<&Listing> {
-        self.entries.get(peer).map(|(listing, _)| listing)
+        self.listings.get(peer)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (PeerId, &Listing)> {
-        self.entries.iter().map(|(&peer, (it, _))| (peer, it))
+        self.listings.iter().map(|(&peer, it)| (peer, it))
+    }
+
+    pub(crate) fn listings(&self) -> &BTreeMap<PeerId, Listing> {
+        &self.listings
     }
 
     /// The form for [`Config::listings`](crate::Config::listings).
     pub fn signed(&self) -> impl Iterator<Item = &SignedListing> {
-        self.entries.values().map(|(_, signed)| signed)
+        self.signed.values()
     }
 
     /// Takes a listing if it is genuine, and newer than the one that we have. Returns whether it did.
@@ -93,16 +113,14 @@ impl AddressBook {
         let Some(listing) = is_news.then(|| signed.open()).flatten() else {
             return false;
         };
-        self.entries.insert(signed.peer, (listing, signed));
+        self.listings.insert(signed.peer, listing);
+        self.signed.insert(signed.peer, signed);
         true
     }
 
-    /// Replaces our own listing. Returns whether it has changed.
-    pub(crate) fn publish(&mut self, key: &Keypair, listing: &Listing) -> bool {
+    /// Replaces our own listing.
+    pub(crate) fn publish(&mut self, key: &Keypair, listing: &Listing) {
         let peer = identity::ours_of(&key.public().to_peer_id()).expect("our key is ed25519");
-        if self.get(&peer).unwrap_or(&Listing::default()) == listing {
-            return false;
-        }
         let mut signed = SignedListing {
             peer,
             // With the clock in it, the number rises even if the saved book is lost.
@@ -114,15 +132,18 @@ impl AddressBook {
             key.sign(&signed.signed_bytes())
                 .expect("ed25519 cannot fail"),
         );
-        self.add(signed)
+        // The others refuse one that is too long, but signing it again would not help.
+        self.listings.insert(peer, listing.clone());
+        self.signed.insert(peer, signed);
     }
 
     pub(crate) fn retain(&mut self, is_member: impl Fn(&PeerId) -> bool) {
-        self.entries.retain(|peer, _| is_member(peer));
+        self.listings.retain(|peer, _| is_member(peer));
+        self.signed.retain(|peer, _| is_member(peer));
     }
 
     fn serial(&self, peer: &PeerId) -> u64 {
-        self.entries.get(peer).map_or(0, |(_, it)| it.serial)
+        self.signed.get(peer).map_or(0, |it| it.serial)
     }
 }
 
@@ -139,7 +160,7 @@ mod tests {
                 public: vec![address.parse().unwrap()],
                 ..Listing::default()
             };
-            assert!(own.publish(&key, &listing) && !own.publish(&key, &listing));
+            own.publish(&key, &listing);
             own.signed().next().unwrap().clone()
         });
         let dated_forward = SignedListing {

@@ -61,6 +61,10 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
+    pub(crate) fn has_mdns(&self) -> bool {
+        self.mdns.is_enabled()
+    }
+
     fn new(
         key: &Keypair,
         config: &Config,
@@ -126,11 +130,12 @@ fn connection_limits(limits: &Limits) -> ConnectionLimits {
         ))
 }
 
-/// Multicast discovery, if the system permits it. Phones and sandboxes often do not, and the
-/// network works without it.
+/// Multicast discovery, if the system permits it. Phones do not, and only announce themselves.
 fn multicast(me: libp2p::PeerId) -> Option<mdns::tokio::Behaviour> {
     mdns::tokio::Behaviour::new(mdns::Config::default(), me)
-        .inspect_err(|error| tracing::info!(%error, "no discovery on the local network"))
+        .inspect_err(
+            |error| tracing::info!(%error, "mDNS cannot run, so this peer only announces itself"),
+        )
         .ok()
 }
 

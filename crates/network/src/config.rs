@@ -3,7 +3,7 @@
 use crate::{address_book::SignedListing, traffic::RelayLimits};
 use libp2p::Multiaddr;
 use pocketmesh_types::{PeerId, fairness::Rate, limits};
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 use zeroize::Zeroizing;
 
 /// The longest name of a network. It is part of every protocol name.
@@ -42,6 +42,10 @@ pub struct Config {
     pub name: Option<String>,
     /// Whether to discover peers on the local network by multicast.
     pub mdns: bool,
+    /// Whether to dial private addresses in other subnets that any peer reports.
+    pub dial_private: bool,
+    /// Whether and how the members of a closed mesh look each other up outside it.
+    pub lookup: Option<Lookup>,
     /// Whether this peer answers queries of the distributed hash table.
     pub dht: DhtRole,
     /// Names of the bulk protocols for which inbound streams are accepted.
@@ -70,12 +74,25 @@ impl Config {
             listings: Vec::new(),
             name: None,
             mdns: false,
+            dial_private: false,
+            lookup: None,
             dht: DhtRole::Server,
             streams: Vec::new(),
             agent: concat!("pocketmesh/", env!("CARGO_PKG_VERSION")).into(),
             limits: Limits::default(),
         }
     }
+}
+
+/// How a member of a closed mesh uses BitTorrent's hash table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lookup {
+    /// The key of the mesh. Only those who know it can find and read the records.
+    pub mesh: PeerId,
+    /// The nodes that are asked first, as `HOST:PORT`.
+    pub nodes: Vec<String>,
+    /// The keys of the invitations whose replies this device waits for.
+    pub invitations: BTreeSet<PeerId>,
 }
 
 /// What the device's owner allows at the moment.
@@ -90,6 +107,13 @@ pub struct Rules {
     /// Whether the device is online only for its owner, on a line whose bytes may cost money.
     pub saves_data: bool,
     pub participation: Participation,
+}
+
+impl Rules {
+    /// Whether the owner lets this peer answer the questions of others.
+    pub(crate) fn lets_serve(self, config: &Config) -> bool {
+        self.participation == Participation::Full && !config.frugal
+    }
 }
 
 /// How much a peer does for the mesh.

@@ -134,6 +134,15 @@ impl Door {
             .is_some_and(|it| it.owners.len() <= LISTED_MEMBERS_MAX)
     }
 
+    /// The members, if they keep an address book.
+    pub(crate) fn listed_members(&self) -> Vec<PeerId> {
+        let members = self.members.borrow();
+        let few = members
+            .iter()
+            .filter(|it| it.owners.len() <= LISTED_MEMBERS_MAX);
+        few.flat_map(|it| it.owners.keys().copied()).collect()
+    }
+
     pub(crate) fn admits(&self, peer: &PeerId) -> bool {
         !self.is_closed || self.owner(peer).is_some()
     }

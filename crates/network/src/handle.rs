@@ -3,7 +3,7 @@
 
 use crate::{
     address_book::AddressBook,
-    config::{Config, Rules},
+    config::{Config, Lookup, Rules},
     dial::DialError,
     door::{Door, Members},
     event::GossipToken,
@@ -21,11 +21,18 @@ use pocketmesh_types::{
     Acceptance, Direction, Exclusion, Nat, PeerId, Via,
     limits::{CONTACTS_MAX, OFFER_BYTES_MAX, OFFER_DEPTH_MAX},
 };
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// A laptop moves between a few networks.
 const OUTER_IPS_MAX: usize = 16;
+/// For this long, a way that has worked is taken to be there. To try it again costs a phone data.
+const RESTED_FOR: Duration = Duration::from_secs(600);
 /// A direct connection replaces a circuit, and ends the streams that are being opened on that. The
 /// second attempt may come before the driver has noticed.
 const REOPENINGS_MAX: usize = 2;
@@ -82,6 +89,8 @@ pub struct Reachability {
     pub nat: Nat,
     /// Whether a dial from outside has arrived at a public address that we still have.
     pub is_tested: bool,
+    /// Whether the router says that its outer address is a private one.
+    pub is_behind_two_routers: bool,
     /// The addresses that others are told, the most useful first, without our own `/p2p/…`.
     pub addresses: Vec<Multiaddr>,
     /// The relays through which some of these addresses lead.
@@ -105,9 +114,11 @@ pub(crate) struct Shared {
     pub(crate) rules: watch::Sender<Rules>,
     pub(crate) reachability: Mutex<Reachability>,
     pub(crate) outages: Mutex<Outages>,
-    /// Whether the router was just asked for a port, and may still answer.
-    pub(crate) awaits_router: watch::Sender<bool>,
+    /// Whether the router or the lookup was just asked for our address, and may still answer.
+    pub(crate) awaits_address: watch::Sender<bool>,
     pub(crate) book: Mutex<AddressBook>,
+    /// When the last connection with each member ended, if it had worked and was only idle.
+    pub(crate) rested: Mutex<BTreeMap<PeerId, Instant>>,
     listening: Mutex<Vec<Multiaddr>>,
     failure: Mutex<Option<DialError>>,
     /// Where the internet has seen us, the newest first. It outlasts the neighbours who said so.
@@ -133,8 +144,9 @@ impl Shared {
             outboxes: Outboxes::default(),
             read_budgets: ReadBudgets::default(),
             outages: Mutex::default(),
-            awaits_router: watch::Sender::new(false),
+            awaits_address: watch::Sender::new(false),
             book: Mutex::default(),
+            rested: Mutex::default(),
             listening: Mutex::default(),
             failure: Mutex::default(),
             outer_ips: Mutex::default(),
@@ -217,6 +229,11 @@ pub(crate) enum Command {
         reply: oneshot::Sender<()>,
     },
     Call(Vec<Multiaddr>),
+    SetLookup(Option<Lookup>),
+    Reply {
+        inviter: PeerId,
+        ticket: Box<n0_mainline::SigningKey>,
+    },
     Relay(Option<RelayLimits>),
     Open {
         peer: PeerId,
@@ -288,10 +305,12 @@ impl Handle {
         self.shared.book.lock().clone()
     }
 
-    /// Waits for some seconds if the router was just asked for a port. Afterwards our listing has its
-    /// answer.
-    pub async fn router_has_answered(&self) -> Result<(), Stopped> {
-        let mut awaits = self.shared.awaits_router.subscribe();
+    /// Waits for some seconds if the router or the lookup was just asked for our address. Afterwards
+    /// our listing has the answer.
+    pub async fn await_address(&self) -> Result<(), Stopped> {
+        // Earlier commands may ask for it.
+        self.mesh_size().await?;
+        let mut awaits = self.shared.awaits_address.subscribe();
         tokio::select! {
             _ = awaits.wait_for(|awaits| !awaits) => {}
             () = self.commands.closed() => {}
@@ -314,6 +333,18 @@ impl Handle {
     /// Dials a device that is dialling us too, until it answers or an hour has passed.
     pub async fn call(&self, addresses: Vec<Multiaddr>) -> Result<(), Stopped> {
         self.command(Command::Call(addresses)).await
+    }
+
+    /// Changes [`Config::lookup`].
+    pub async fn set_lookup(&self, lookup: Option<Lookup>) -> Result<(), Stopped> {
+        self.command(Command::SetLookup(lookup)).await
+    }
+
+    /// Until this device has a neighbour, it looks its inviter up, and publishes its own addresses
+    /// under the secret of its invitation.
+    pub async fn reply_by_lookup(&self, inviter: PeerId, secret: &[u8; 32]) -> Result<(), Stopped> {
+        let ticket = Box::new(n0_mainline::SigningKey::from_bytes(secret));
+        self.command(Command::Reply { inviter, ticket }).await
     }
 
     /// Queues a message for a connected peer; never waits.
@@ -402,9 +433,20 @@ impl Handle {
             .or(meters.uplink.is_full().then_some(Hindrance::OwnLine))
     }
 
+    /// Whether a connection with this member has lately worked, and was closed only for being idle.
+    pub fn has_rested_connection(&self, peer: &PeerId) -> bool {
+        let rested = self.shared.rested.lock();
+        rested.get(peer).is_some_and(|at| at.elapsed() < RESTED_FOR)
+    }
+
     /// Whether this device is cut off from its mesh.
     pub fn is_offline(&self) -> bool {
         self.shared.outages.lock().is_offline
+    }
+
+    /// Whether the lookup is on, and its last round got no answer.
+    pub fn is_lookup_silent(&self) -> bool {
+        self.shared.outages.lock().is_lookup_silent
     }
 
     /// The limits that relays have told us of, the newest first.

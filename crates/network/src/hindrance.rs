@@ -31,6 +31,7 @@ pub struct ReachedLimit {
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
     pub(crate) is_offline: bool,
+    pub(crate) is_lookup_silent: bool,
     /// Peers that are connected, and do not answer.
     pub(crate) silent: BTreeSet<PeerId>,
     pub(crate) limits: Vec<ReachedLimit>,

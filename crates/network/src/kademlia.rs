@@ -128,6 +128,11 @@ impl Behaviour {
         &self.dial_filter
     }
 
+    /// Sets whether third parties may name addresses in other private subnets.
+    pub(crate) fn allow_private(&mut self, is_allowed: bool) {
+        self.dial_filter.allows_private = is_allowed;
+    }
+
     /// Sets whether this peer answers queries.
     pub(crate) fn set_server(&mut self, is_server: bool) {
         let mode = if is_server {

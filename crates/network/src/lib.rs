@@ -32,6 +32,7 @@ mod announcements;
 mod answer;
 mod behaviour;
 mod config;
+mod connectivity;
 mod crowd;
 mod dial;
 mod discovery;
@@ -50,16 +51,17 @@ mod kademlia;
 mod lazy;
 mod line;
 mod liveness;
+mod lookup;
 mod muxer;
 mod names;
 mod nat;
+mod nearby;
 mod outbox;
 mod peers;
 mod position;
 mod providers;
 mod quic;
 mod read_budget;
-mod redials;
 mod security;
 mod self_report;
 mod session;
@@ -71,10 +73,10 @@ mod traffic;
 mod transport;
 mod uplink;
 
-pub use address::{direct_ip, is_public};
+pub use address::{direct_ip, is_public, lookup_address, peer_to_look_up};
 pub use address_book::{AddressBook, LISTED_MEMBERS_MAX, Listing, SignedListing};
 pub use config::{
-    BadNetworkName, Config, DhtRole, Limits, Participation, Rules, check_network_name,
+    BadNetworkName, Config, DhtRole, Limits, Lookup, Participation, Rules, check_network_name,
 };
 pub use dial::DialError;
 pub use door::Members;

@@ -5,7 +5,7 @@
 //! | `assessment.rs` | draws the conclusions from what neighbours see, without any IO |
 //! | `autonat.rs` | has neighbours dial us back |
 //! | `circuits.rs` | uses relays, and survives hostile ones |
-//! | `mapping.rs` | asks the router to forward our ports |
+//! | `mapping.rs` | asks the router to forward our ports, and gives them back |
 //! | `public_only.rs` | keeps strangers from making us dial into a private network |
 //! | `relay.rs` | carries connections between peers that cannot reach each other |
 

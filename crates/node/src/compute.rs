@@ -155,7 +155,7 @@ impl Compute {
                     .execute_native(*run, loan, peer, config, &self.transcripts)
             }
             Effect::EndNative(denied) => self.native().runner().end(|peer| peer == denied),
-            Effect::ForgetConsent(peer) => self.native().forget_consent(peer),
+            Effect::ForgetConsent(device) => grants.forget_native(peer, device),
             Effect::SuspendTrust { worker, job } => grants.suspend(worker, job, peer.jobs()),
             Effect::ReleaseCheckpoint { job, task } => self.checkpoints.release(&job, task),
             Effect::Cancel(run) => self.runs.cancel(run),
@@ -342,7 +342,9 @@ impl Compute {
 
     /// Pins the blobs that a record names, before it goes to the journal. Results also go to the
     /// files from which they are read, and only that can fail.
-    pub fn on_record(&mut self, record: &Record) -> io::Result<()> {
+    pub fn on_record(&mut self, record: &Record, jobs: &Jobs) -> io::Result<()> {
+        let finals = |job: &JobId| jobs.get(job).map(JobView::finals);
+        self.results().doubt(record, finals);
         match record {
             Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
                 self.outputs.keep(job, tasks)?;

@@ -10,6 +10,7 @@ mod files;
 mod fleet;
 mod follower;
 mod grants;
+mod handing_out;
 mod handover;
 mod invite;
 mod jobs;

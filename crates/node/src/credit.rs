@@ -13,6 +13,7 @@ pub mod receipts;
 pub mod recent;
 #[cfg(test)]
 mod rig;
+pub mod sellers;
 #[cfg(test)]
 mod tests;
 pub(crate) mod warnings;

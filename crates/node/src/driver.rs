@@ -22,7 +22,7 @@ use crate::{
     credit::payments::Payments,
     device::Enforcer,
     disk::{Disk, Written},
-    grants::GrantFiles,
+    grants::{GrantFiles, removals::Removals},
     home::Home,
     journal::Stored,
     measures::Measuring,
@@ -80,6 +80,7 @@ pub struct Driver {
     payments: Payments,
     compute: Compute,
     grants: GrantFiles,
+    removals: Removals,
     services: Services,
     rules: Enforcer,
     observer: Observer,
@@ -122,6 +123,7 @@ impl Driver {
         }
         let effects = self.peer.resume(self.clock.now());
         self.perform(effects).await;
+        self.services.running.custody.resume();
         self.tell(self.measuring.remembered()).await;
         let mut housekeeping =
             tokio::time::interval_at(tokio::time::Instant::now() + FIRST_SAVE, HOUSEKEEPING);
@@ -134,6 +136,10 @@ impl Driver {
             }
             while let Some(expiry) = self.expiries.pop() {
                 self.tell(expiry).await;
+            }
+            // Before the next event, which may be the first request of a denied owner's new device.
+            if self.removals.is_due() {
+                self.follow_settings().await;
             }
             let deadline = self.peer.next_deadline().map(|at| self.clock.at(at));
             let interval = self.rules.check_interval(&self.peer, self.home.config());
@@ -251,7 +257,12 @@ impl Driver {
                     tracing::info!(%peer, reason, "a device has lost its rights in the fleet");
                     self.services.running.custody.pause_jobs_of(peer);
                 }
-                Effect::Membership(effect) => self.mesh.on_membership(effect),
+                Effect::Membership(effect) => {
+                    if matches!(effect, protocol::membership::Effect::Members { .. }) {
+                        self.removals.on_members_changed();
+                    }
+                    self.mesh.on_membership(effect);
+                }
                 Effect::Store { id, record } => self.store(id, record),
                 Effect::Pay {
                     id,
@@ -308,6 +319,13 @@ impl Driver {
         self.mesh.send(to, sealed);
     }
 
+    /// Asks a connected peer whether it works for others, if `earnings` has to know.
+    fn ask_debtor(&mut self, debtor: PeerId) {
+        if let Some(probe) = self.measuring.sellers.question(&self.peer, debtor) {
+            self.send(debtor, &probe.into(), Vec::new());
+        }
+    }
+
     fn store(&mut self, id: RecordId, record: Record) {
         if let Some(record) = record.as_compute() {
             // Soon the job's runs are cancelled, and nothing shows that they lacked room.
@@ -316,7 +334,7 @@ impl Driver {
             {
                 self.expiries.push(compute::Input::Expired { job, why });
             }
-            if let Err(error) = self.compute.on_record(record) {
+            if let Err(error) = self.compute.on_record(record, self.peer.jobs()) {
                 tracing::error!(%error, "failed to write results; a restart restores them");
                 self.disk.require_restart();
             }
@@ -388,7 +406,10 @@ impl Driver {
                 self.tell(Input::WallClock(wall())).await;
                 self.tell(knock).await;
             }
-            Event::Learned { peer, via } => tracing::info!(%peer, ?via, "learned of a peer"),
+            Event::Learned { peer, via } => {
+                tracing::info!(%peer, ?via, "learned of a peer");
+                self.observer.found.add(peer, via);
+            }
             Event::Double => self.tell(Input::Double).await,
             Event::Listings => self.on_listings().await,
             Event::Reachability => {
@@ -407,6 +428,11 @@ impl Driver {
                 let signatures = gossip::further_signatures(&message.content);
                 self.observer
                     .on_received(&self.peer, from, &message.content);
+                match &message.content {
+                    Message::Payment(_) => self.ask_debtor(from),
+                    Message::ProbeReply(reply) => self.measuring.sellers.on_reply(from, reply),
+                    _ => {}
+                }
                 self.compute.on_received(from, &message, bytes, &self.peer);
                 self.tell(Input::MessageReceived { from, message }).await;
                 self.compute.on_handled();

@@ -1,9 +1,15 @@
-//! Follows the owner's trust and loans, and tells the protocol. specs/protocol/trust.md.
+//! The one table of the owner's grants and denials. specs/protocol/grants.md.
 //!
-//! The daemon only reads and deletes their files. It never grants anything.
+//! The command line gives consents. The daemon follows the table, tells the protocol and the
+//! services, and changes it when a closed mesh removes or replaces a device.
 
-pub mod hours;
-pub mod trust;
+pub(crate) mod hours;
+pub(crate) mod lists;
+pub(crate) mod removals;
+mod table;
+
+pub use pocketmesh_protocol::grants::{Class, Grant, Kind};
+pub use table::{Row, Rows, Table, WrongResult};
 
 use hours::{Hours, Totals};
 use pocketmesh_io::spawn_blocking;
@@ -18,11 +24,10 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{JobId, PeerId};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
 };
-use trust::Suspension;
 
 /// Fails with the reason and the next step unless this process can run the tasks of borrowers.
 pub fn can_lend(dir: &Path) -> Result<(), String> {
@@ -32,13 +37,15 @@ pub fn can_lend(dir: &Path) -> Result<(), String> {
     native::can_confine(dir)
 }
 
-/// The grants in the data folder, at the last look.
-pub struct GrantFiles {
+/// The consents in the data folder, at the last look.
+pub(crate) struct GrantFiles {
     dir: PathBuf,
+    table: Table,
+    rows: Rows,
     loans: BTreeMap<PeerId, Loan>,
-    suspensions: BTreeMap<PeerId, Suspension>,
+    suspensions: BTreeMap<PeerId, WrongResult>,
     /// The suspensions that the disk has refused so far. They hold all the same.
-    unsaved: BTreeMap<PeerId, Suspension>,
+    unsaved: BTreeMap<PeerId, WrongResult>,
     /// The answer of [`can_lend`]. `None` while there is no loan.
     trial: Option<Result<(), String>>,
     hours: Hours,
@@ -48,6 +55,8 @@ impl GrantFiles {
     pub fn new(dir: &Path) -> Self {
         Self {
             dir: dir.into(),
+            table: Table::of(dir),
+            rows: Rows::default(),
             loans: BTreeMap::new(),
             suspensions: BTreeMap::new(),
             unsaved: BTreeMap::new(),
@@ -56,11 +65,16 @@ impl GrantFiles {
         }
     }
 
+    pub fn rows(&self) -> &Rows {
+        &self.rows
+    }
+
     pub fn loans(&self) -> &BTreeMap<PeerId, Loan> {
         &self.loans
     }
 
-    pub fn suspensions(&self) -> &BTreeMap<PeerId, Suspension> {
+    /// The devices that have lost the owner's trust by a wrong result.
+    pub fn suspensions(&self) -> &BTreeMap<PeerId, WrongResult> {
         &self.suspensions
     }
 
@@ -73,14 +87,25 @@ impl GrantFiles {
         self.trial.as_ref()?.as_ref().err()
     }
 
-    /// Reads the files again, and returns what is news to the protocol.
-    pub fn reload(&mut self, peer: &Peer, runner: &Runner) -> Vec<Input> {
+    /// Reads the table again.
+    pub fn read(&mut self) {
+        let table = &self.table;
+        self.unsaved
+            .retain(|&worker, note| save_wrong_result(table, worker, note).is_err());
+        self.rows = table.read();
+        self.suspensions = self.rows.wrong_results();
+        self.suspensions.extend(&self.unsaved);
+    }
+
+    /// What is news to the protocol in the rows that were read.
+    pub fn news(&mut self, peer: &Peer, runner: &Runner) -> Vec<Input> {
         self.hours.count_if_due(peer, runner);
-        self.reload_suspensions();
-        let mut trusted = trust::read(&self.dir);
+        let named = BTreeSet::from_iter(self.rows.devices(Kind::Native, "").into_keys());
+        let is_news = !native::is_root() && named != *peer.consent().named();
+        let mut news = Vec::from_iter(is_news.then_some(Input::ConsentChanged(named)));
+        let mut trusted = self.rows.devices(Kind::Trust, "");
         trusted.retain(|worker, _| !self.suspensions.contains_key(worker));
-        drop_removed(peer, &mut trusted, |it| trust::withdraw(&self.dir, it));
-        let altered = self.reload_loans(peer);
+        let altered = self.follow_loans();
         let grants = Grants {
             trusted: trusted.into_keys().collect(),
             borrowers: self.borrowers(),
@@ -89,11 +114,23 @@ impl GrantFiles {
             // Running tasks have the old rights. So their loan ends first, which returns them.
             let mut between = grants.clone();
             between.borrowers.retain(|it, _| !altered.contains(it));
-            vec![Input::GrantsChanged(between), Input::GrantsChanged(grants)]
+            news.extend([between, grants].map(Input::GrantsChanged));
         } else if grants != *peer.consent().grants() {
-            vec![Input::GrantsChanged(grants)]
-        } else {
-            Vec::new()
+            news.push(Input::GrantsChanged(grants));
+        }
+        news
+    }
+
+    /// A device whose commands were allowed is no member of the fleet any more.
+    pub fn forget_native(&self, peer: &Peer, device: PeerId) {
+        // The review of a removal keeps the terms for a successor.
+        let members = peer.membership().map(|it| it.members());
+        if members.is_some_and(|it| it.removed().contains_key(&device)) {
+            return;
+        }
+        // If the file stays, the next look finds it, and the protocol asks again.
+        if let Err(error) = self.table.withdraw(&Grant::new(device, Kind::Native)) {
+            tracing::warn!(%error, %device, "failed to delete the consent for a former member");
         }
     }
 
@@ -101,13 +138,13 @@ impl GrantFiles {
     pub fn suspend(&mut self, worker: PeerId, job: JobId, jobs: &Jobs) {
         tracing::warn!(%worker, %job, "suspended the trust in a device: its result was wrong");
         let counts = Vec::from_iter(jobs.iter().filter_map(|it| it.unchecked().get(&worker)));
-        let note = Suspension {
+        let note = WrongResult {
             job: jobs.parent_of(&job).unwrap_or(job),
             jobs: counts.len() as u64,
             results: counts.into_iter().sum(),
         };
         self.unsaved.insert(worker, note);
-        self.reload_suspensions();
+        self.read();
     }
 
     pub fn save_hours(&mut self, peer: &Peer, runner: &Runner) {
@@ -121,18 +158,9 @@ impl GrantFiles {
         }
     }
 
-    fn reload_suspensions(&mut self) {
-        self.unsaved
-            .retain(|worker, note| trust::suspend(&self.dir, worker, note).is_err());
-        self.suspensions = trust::suspensions(&self.dir);
-        self.suspensions.extend(&self.unsaved);
-    }
-
     /// Returns the borrowers whose loans have other terms than before.
-    fn reload_loans(&mut self, peer: &Peer) -> Vec<PeerId> {
-        let files = loans::of(&self.dir);
-        let mut loans = files.read();
-        drop_removed(peer, &mut loans, |it| files.withdraw(it));
+    fn follow_loans(&mut self) -> Vec<PeerId> {
+        let loans = self.rows.loans();
         if loans.is_empty() != self.loans.is_empty() {
             self.trial = (!loans.is_empty()).then(|| can_lend(&self.dir));
         }
@@ -169,18 +197,9 @@ impl GrantFiles {
     }
 }
 
-/// Otherwise a device that is invited again would have its grants without anybody being asked.
-fn drop_removed<T>(
-    peer: &Peer,
-    grants: &mut BTreeMap<PeerId, T>,
-    withdraw: impl Fn(&PeerId) -> io::Result<()>,
-) {
-    let membership = peer.membership().into_iter();
-    for device in membership.flat_map(|it| it.members().removed()) {
-        if grants.remove(device).is_some()
-            && let Err(error) = withdraw(device)
-        {
-            tracing::warn!(%error, %device, "failed to delete the grant of a removed device");
-        }
-    }
+/// The trust goes first, which works even on a full disk.
+fn save_wrong_result(table: &Table, worker: PeerId, note: &WrongResult) -> io::Result<()> {
+    let grant = Grant::new(worker, Kind::Trust);
+    table.withdraw(&grant)?;
+    table.give(&grant, &Row::new(&worker.short(), note))
 }

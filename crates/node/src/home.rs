@@ -12,7 +12,6 @@ mod device_name;
 mod edit;
 mod export;
 mod folder;
-mod heirs;
 mod invitation;
 mod key;
 pub mod layout;
@@ -34,7 +33,6 @@ pub use create::{InitError, InitOptions};
 pub use device_name::{NameError, device_name, in_ascii, owner_name};
 pub use edit::EditError;
 pub use folder::{LAYOUT, OLDEST_LAYOUT, OpenError};
-pub(crate) use heirs::pass_on;
 pub use invitation::{Invitation, InvitationError};
 pub use key::{KeyError, Seed};
 pub use leave::{LeaveError, leave, place_after_leaving};
@@ -42,6 +40,7 @@ pub(crate) use network::change_network;
 pub use pocketmesh_protocol::{admission::List, support::Support};
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};
+pub use pocketmesh_wire::membership::name_of_owner;
 pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
 pub use support::Supported;
@@ -166,11 +165,12 @@ impl Home {
     }
 
     /// The lists that are in force for the peer `me`. A chain would cash what a project promises,
-    /// so a device that has joined one supports nobody.
+    /// so a device that has joined one gives nothing away.
     pub(crate) fn admission(&self, me: PeerId) -> Admission {
         let mut admission = self.config.admission(me);
-        if !admission.support.is_empty() && self.has_joined_chain() {
+        if self.has_joined_chain() {
             admission.support.clear();
+            admission.has_no_price = false;
         }
         admission
     }

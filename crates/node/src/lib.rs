@@ -23,7 +23,7 @@
 //! | `credit` | payments, their history and their audit |
 //! | `journal` | the entries and checkpoints of the journal |
 //! | `compute` | inputs, executions, results and proofs of tasks |
-//! | `grants` | whom the owner trusts, and who borrows this device |
+//! | `grants` | the table of who may do what on this device |
 //! | `blobs` | fetching and serving blobs |
 //! | `transfer` | the progress of a transfer, and the reason of a wait |
 //! | `admission` | the gate that keeps denied peers from all streams |
@@ -43,7 +43,7 @@ mod device;
 mod disk;
 mod driver;
 pub mod folder;
-mod grants;
+pub mod grants;
 pub mod home;
 mod journal;
 mod measures;
@@ -59,7 +59,6 @@ pub use control::{DEFAULT_CEILING, loopback};
 pub use device::inspect_rules;
 pub use disk::{network::open_in_network, set_aside::lost_journals, space, upgrade};
 pub use driver::LoopError;
-pub use grants::{can_lend, trust};
 pub use home::Home;
 pub use journal::{ReadError, read as read_journal};
 pub use measures::atlas::unknown_factors;
@@ -72,7 +71,8 @@ pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;
 pub use run::{Options, Ready, RunError, WrapExecutor, lock_folder, run};
-pub use services::sharing::model_shares;
+pub use services::exit::consent as exit_consent;
+pub use services::sharing::shares::ModelShares;
 pub use services::site_words;
 pub use services::storage::backups::{
     folders as backup_folders,

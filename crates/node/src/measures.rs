@@ -5,6 +5,7 @@ pub mod atlas;
 
 use crate::{
     clock::wall,
+    credit::sellers::Sellers,
     home::{Home, layout},
 };
 use atlas::Atlas;
@@ -15,11 +16,11 @@ use pocketmesh_protocol::{
     measures::{Input, Saved},
     membership,
 };
-use pocketmesh_types::Fuel;
+use pocketmesh_types::{Fuel, PeerId};
 use pocketmesh_wire::message::Sighting;
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -40,10 +41,13 @@ struct File {
     computed: BTreeMap<u64, Computed>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     members: Vec<Sighting>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    sellers: BTreeSet<PeerId>,
 }
 
 pub struct Measuring {
     pub atlas: Atlas,
+    pub sellers: Sellers,
     file: StateFile<File>,
     saved: Instant,
     /// By the day since 1970.
@@ -54,6 +58,7 @@ impl Measuring {
     pub fn new(home: &Home) -> Self {
         Self {
             atlas: Atlas::default(),
+            sellers: Sellers::default(),
             file: StateFile::new(layout::MEASURES.path(home.dir()), OnDamage::Reset),
             saved: Instant::now(),
             computed: BTreeMap::new(),
@@ -64,6 +69,7 @@ impl Measuring {
     pub fn restore(&mut self) -> Input {
         let file = self.file.load().unwrap_or_default();
         self.computed = file.computed;
+        self.sellers.willing = file.sellers;
         Input::Restored(file.others)
     }
 
@@ -97,6 +103,7 @@ impl Measuring {
             others: peer.measures().saved(),
             computed: self.computed.clone(),
             members: peer.sightings(),
+            sellers: self.sellers.willing.clone(),
         };
         if let Err(error) = self.file.save(&file) {
             tracing::debug!(%error, "failed to save what was measured");

@@ -270,6 +270,7 @@ fn protocol_config(
         arch: Arch::of_name(std::env::consts::ARCH),
         memory_max: terms.memory_max,
         task_time_max: terms.task_time_max,
+        leases_per_job_max: limits::LEASES_PER_JOB_MAX,
         suspends: executor.suspends(),
         seed: rng,
         salt_key: Hash::of_parts("pocketmesh salt key 1", &[seed]).0,
@@ -296,6 +297,7 @@ fn network_config(options: &Options) -> Result<pocketmesh_network::Config, RunEr
     network.port_mapping = config.port_mapping;
     network.relay = services::relay::limits(config);
     network.mdns = options.mdns;
+    network.dial_private = config.dial_private;
     network.frugal = config.frugal;
     network.limits.unproven = Some(limits::UNPROVEN_MESSAGES);
     Ok(network)

@@ -37,6 +37,7 @@ pub use list::ServiceKind;
 use crate::{
     admission::Gate,
     blobs::{self, Exchange},
+    grants::Rows,
     home::{Config, layout::Entry},
 };
 use chain::Plugin;
@@ -179,13 +180,19 @@ impl Services {
     }
 
     /// Passes the owner's settings and rules on. Returns what is news to the protocol.
-    pub fn enforce(&mut self, peer: &Peer, config: &Config, pause: Option<Reason>) -> Vec<Input> {
+    pub fn enforce(
+        &mut self,
+        peer: &Peer,
+        (config, grants): (&Config, &Rows),
+        pause: Option<Reason>,
+    ) -> Vec<Input> {
         self.gate.set_denied(peer.denied());
         // The rules on processor time and memory let services go on: they take little, or the owner
         // has agreed to each use.
         let is_paused = pause.is_some_and(|reason| reason <= Reason::Hours);
         let rules = Rules {
             config,
+            grants,
             peer,
             is_paused,
             pause,
@@ -194,6 +201,13 @@ impl Services {
         kinds
             .filter_map(|kind| self.running.get_mut(kind).enforce(rules))
             .collect()
+    }
+
+    /// A closed mesh has removed these devices.
+    pub fn on_removed(&mut self, devices: &BTreeSet<PeerId>) {
+        for kind in ServiceKind::ALL.into_iter().filter(|_| !devices.is_empty()) {
+            self.running.get_mut(kind).on_removed(devices);
+        }
     }
 
     /// What all services together are doing.

@@ -1,10 +1,12 @@
 //! What the owner is shown: jobs, balances, reasons and the log. A view decides nothing.
 
+pub mod answer;
 pub mod detail;
 pub mod earnings;
 pub mod estimate;
 pub mod event_log;
 pub mod grants;
+pub mod health;
 pub mod job_transfer;
 pub mod members;
 mod needs;
@@ -16,4 +18,5 @@ pub mod reputation;
 pub mod support;
 pub mod trust;
 pub mod wallet;
+mod warnings;
 pub mod why;

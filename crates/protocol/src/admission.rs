@@ -16,6 +16,8 @@ pub struct Admission {
     pub support: Vec<Support>,
     /// Whether the members of a closed mesh may send long tasks.
     pub welcomes_members: bool,
+    /// Whether the owner has set no price, and has joined no chain, which would cash a gift.
+    pub has_no_price: bool,
 }
 
 /// Requesters and programs.

@@ -35,7 +35,7 @@ pub mod verification;
 pub use effect::{Check, Effect, NativeRun, Run};
 pub use event::{Event, LeaseEnded};
 pub use input::{Command, Executed, Gathered, Groups, Input, NoOutcome, RunId, Submission};
-pub use options::{FanIn, Inputs, JobOptions, ReduceSpec, TrustOptions};
+pub use options::{AnswerRisk, FanIn, Inputs, JobOptions, ReduceSpec, TrustOptions};
 pub use record::{Course, End, FinalTask, Record, ReduceError};
 pub use timer::Timer;
 
@@ -247,7 +247,7 @@ impl State {
         let has_ended = |(peer, relation): &(PeerId, Relation)| match relation {
             Relation::Member => !is_member(context, peer),
             Relation::Lender | Relation::Trusted => !context.consent.trusts(peer),
-            Relation::Stranger => false,
+            Relation::Stranger | Relation::Debtor => false,
         };
         for (peer, relation) in BTreeSet::from_iter(self.jobs.believed().filter(has_ended)) {
             self.jobs.on_removed(context, peer, relation);

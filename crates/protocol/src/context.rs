@@ -46,6 +46,8 @@ pub struct Config {
     pub memory_max: u64,
     /// The longest time limit that it accepts in tasks of a requester without history or credit.
     pub task_time_max: Duration,
+    /// The most strangers that the auctions of one job hire at a time.
+    pub leases_per_job_max: usize,
     /// Whether its sandbox can suspend a task and resume it later.
     pub suspends: bool,
     /// The seed of its random numbers. A peer with the same seed and inputs behaves the same.

@@ -33,6 +33,7 @@ pub mod context;
 pub mod double;
 pub mod effect;
 pub mod fleet;
+pub mod grants;
 pub mod input;
 pub mod measures;
 pub mod membership;
@@ -46,8 +47,8 @@ pub mod support;
 pub mod timers;
 
 pub use compute::{
-    Check, End, Executed, FanIn, FinalTask, Gathered, Groups, Inputs, JobOptions, NoOutcome,
-    ReduceError, ReduceSpec, Run, RunId, Submission, TrustOptions,
+    AnswerRisk, Check, End, Executed, FanIn, FinalTask, Gathered, Groups, Inputs, JobOptions,
+    NoOutcome, ReduceError, ReduceSpec, Run, RunId, Submission, TrustOptions,
 };
 pub use context::{Config, Terms};
 pub use effect::{Effect, Event, Reply};

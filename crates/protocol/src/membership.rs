@@ -3,15 +3,20 @@
 //!
 //! In an open mesh this machine has no state, and sends nothing.
 
+mod guests;
+mod heirs;
 mod members;
 mod officer;
+mod owners;
 mod roll;
 mod seam;
 mod sightings;
 mod theft;
 
+pub use guests::Person;
 pub use members::{Member, Members};
 pub use officer::Refusal;
+pub use owners::{Owner, Owners};
 pub use roll::{Place, Rejected, Roll, Vacancy};
 pub use seam::{Command, Effect, Input, Papers, Record};
 
@@ -30,6 +35,9 @@ use pocketmesh_wire::{
     message::{MeshDigest, MeshStatements, Sighting},
 };
 use sightings::Sightings;
+
+/// What an officer signs by itself, once the roll has taken these statements.
+type Duty = fn(&Officer<'_>, &[Statement]) -> Vec<Statement>;
 
 /// After this time with a neighbour, all of its roll has arrived, even on a slow line. *Guess*.
 const MERGED_AFTER: Duration = Duration::from_secs(300);
@@ -93,6 +101,21 @@ impl Membership {
         self.sightings.all(context).collect()
     }
 
+    pub fn online_elsewhere(&self, context: &Context) -> Vec<PeerId> {
+        let mut online = self.sightings.online_elsewhere(context);
+        online.retain(|it| self.members.get(it).is_some());
+        online
+    }
+
+    pub fn clock_ahead_ms(&self, peer: &PeerId) -> Option<i64> {
+        self.sightings.clock_ahead_ms(peer)
+    }
+
+    /// Whether this device can invite and remove members.
+    pub fn is_officer(&self) -> bool {
+        self.officer().is_ok()
+    }
+
     /// Whether this device has the key of the mesh.
     pub fn is_founder(&self) -> bool {
         let officer = self.officer();
@@ -127,7 +150,9 @@ impl Membership {
         let pass = self.papers.as_ref().and_then(|papers| papers.pass.as_ref());
         for statement in pass.iter().flat_map(|pass| &pass.statements) {
             // If it no longer counts, the members will say why.
-            let _ = self.roll.add(statement);
+            if !self.is_entry_too_late(statement) {
+                let _ = self.roll.add(statement);
+            }
         }
         self.review(context, Vec::new(), None);
     }
@@ -176,7 +201,10 @@ impl Membership {
         match (self.members.get(&peer), exclusion) {
             (Some(_), _) => Ok(()),
             (None, Some(exclusion)) => Err(exclusion),
-            (None, None) if self.members.removed().contains(&peer) => Err(Exclusion::Removed),
+            (None, None) if self.members.undecided().contains_key(&peer) => {
+                Err(Exclusion::Withdrawn)
+            }
+            (None, None) if self.members.removed().contains_key(&peer) => Err(Exclusion::Removed),
             (None, None) => Err(Exclusion::Uninvited),
         }
     }
@@ -200,17 +228,28 @@ impl Membership {
             let expiry = self.roll.expiry(ticket);
             if statement.signer != peer {
                 return Err(Rejected::NotGenuine);
-            } else if self.members.removed().contains(&peer) && self.roll.is_removed(ticket, peer) {
+            } else if self.members.removed().contains_key(&peer)
+                && self.roll.is_removed(ticket, peer)
+            {
                 return Err(Rejected::Void(Exclusion::Removed));
             } else if expiry.is_some_and(|expires| expires < context.wall()) {
                 return Err(Rejected::Void(Exclusion::Expired));
+            } else if self.is_entry_too_late(statement) {
+                return Err(Rejected::Void(Exclusion::Withdrawn));
             }
         }
         self.roll.add(statement)
     }
 
+    /// Whether this is an entry with a closed invitation. Only a member can pass one on, which has
+    /// taken it before it knew that.
+    fn is_entry_too_late(&self, statement: &Statement) -> bool {
+        matches!(statement.fact, Fact::Entry { ticket, .. } if self.roll.is_closed(ticket))
+    }
+
     /// An officer closes expired invitations, because a member could pass an entry on at any time.
     pub fn on_wall_clock(&mut self, context: &mut Context) {
+        self.sightings.on_wall_clock(context);
         let mut times = self.compared.values();
         if times.any(|at| context.now.since(*at) >= MERGED_AFTER)
             && let Ok(officer) = self.officer()
@@ -276,18 +315,23 @@ impl Membership {
     pub fn on_command(&mut self, context: &mut Context, id: CommandId, command: Command) {
         let officer = self.officer();
         let now = context.wall();
-        let done = |statements| (statements, Reply::MeshUpdated);
+        let change = |decide: &dyn Fn(&Officer<'_>) -> Result<Vec<Statement>, Refusal>| {
+            let officer = self.officer()?;
+            let statements = officer.keeping_removed(decide(&officer)?);
+            Ok((officer.noting_places(statements), Reply::MeshUpdated))
+        };
         let signed = match command {
             Command::Survey => return self.sightings.survey(context, id),
-            Command::Invite(terms) => officer.map(|officer| {
-                let ticket = officer.invite(context.secret(), terms);
-                (ticket.statements(), Reply::Ticket(ticket))
+            Command::Invite(terms, person) => officer.and_then(|officer| {
+                let (ticket, statements) = officer.invite(context.secret(), terms, &person)?;
+                Ok((statements, Reply::Ticket(ticket)))
             }),
-            Command::Remove(wanted) => officer.and_then(|it| it.remove(&wanted, now).map(done)),
-            Command::Withdraw(owner) => officer.and_then(|it| it.withdraw(&owner).map(done)),
-            Command::Disown(wanted) => officer.and_then(|it| it.disown(&wanted, now).map(done)),
+            Command::Admit(wanted) => change(&|it| it.admit(&wanted)),
+            Command::Remove(wanted) => change(&|it| it.remove(&wanted, now)),
+            Command::Withdraw(owner) => change(&|it| it.withdraw(&owner)),
+            Command::Disown(wanted) => change(&|it| it.disown(&wanted, now)),
             Command::Appoint { member, is_deputy } => {
-                officer.and_then(|it| it.set_office(it.find(&member)?, is_deputy, now).map(done))
+                change(&|it| it.set_office(it.find(&member)?, is_deputy, now))
             }
         };
         let published = signed.and_then(|(statements, reply)| {
@@ -367,8 +411,17 @@ impl Membership {
     ) -> Option<RecordId> {
         self.roll.prune();
         let heard = news.len();
-        let confirmed = self.officer().map(|it| it.confirm()).unwrap_or_default();
-        news.extend(confirmed.into_iter().filter(|it| self.roll.add(it).is_ok()));
+        // Each duty sees what the one before it has signed.
+        let duties: [Duty; 3] = [
+            |officer, _| officer.confirm(),
+            |officer, _| officer.retire_replaced(),
+            |officer, heard| officer.close_after_thefts(heard),
+        ];
+        for duty in duties {
+            let signed = self.officer().map(|it| duty(&it, &news[..heard]));
+            let signed = signed.unwrap_or_default().into_iter();
+            news.extend(signed.filter(|it| self.roll.add(it).is_ok()));
+        }
         self.members = Members::of(&self.roll, &self.names);
         self.digest = self.roll.digest();
         self.has_changed = true;

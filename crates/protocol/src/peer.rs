@@ -343,8 +343,17 @@ impl Peer {
                     self.on_fleet_changed();
                 }
                 self.review_denied();
+                self.review_giving();
             }
         }
+    }
+
+    /// In a mesh whose members give to each other, a device does so until its owner sets a price.
+    fn review_giving(&mut self) {
+        let mut membership = self.membership.iter();
+        let has_gifts = membership.any(|it| it.roll().has_gifts());
+        let is_giving = has_gifts && self.context.admission.has_no_price;
+        self.context.settlement.set_giving(is_giving);
     }
 
     /// The driver reports the mesh at regular times, which paces the contacts that measure uptime.
@@ -407,6 +416,7 @@ impl Peer {
         self.context.admission = admission;
         self.compute.on_admission_changed(&mut self.context);
         self.review_denied();
+        self.review_giving();
     }
 
     /// Applies the deny list to all peers outside the fleet, and adds those that a closed mesh has
@@ -414,8 +424,8 @@ impl Peer {
     fn review_denied(&mut self) {
         let mut denied = self.context.admission.deny.requesters.clone();
         denied.retain(|&peer| !is_own(&self.context, &self.fleet, peer));
-        let removed = self.membership.iter().flat_map(|it| it.members().removed());
-        denied.extend(removed.filter(|peer| **peer != self.context.config.me));
+        let barred = self.membership.iter().flat_map(|it| it.members().barred());
+        denied.extend(barred.filter(|peer| *peer != self.context.config.me));
         if denied != self.context.denied {
             self.context.denied = denied;
             self.compute.on_denied_changed(&mut self.context);
@@ -567,7 +577,7 @@ impl Peer {
 
 /// What the fleet of the device `me` has to know of a closed mesh.
 fn removed_by(membership: &Membership, me: PeerId) -> fleet::Removed {
-    let mut all = membership.members().removed().clone();
+    let mut all = BTreeSet::from_iter(membership.members().barred());
     all.remove(&me);
     let mut stolen = all.clone();
     stolen.retain(|peer| membership.roll().is_stolen(peer));

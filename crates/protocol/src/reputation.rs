@@ -2,10 +2,12 @@
 //! peer serves, but never whether a result is right.
 
 pub mod deliveries;
+mod pauses;
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use deliveries::Deliveries;
+use pauses::Pauses;
 use pocketmesh_types::PeerId;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +53,9 @@ pub struct Reputation {
     windows: Windows,
     all: Totals,
     deliveries: Deliveries,
+    /// The debtors that were sought in vain, and those that do not work for us.
+    pub(crate) absent: Pauses,
+    pub(crate) unwilling: Pauses,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

@@ -234,7 +234,7 @@ impl State {
             self.bookkeeper.show_newest(peer, Debtor::Us);
         }
         self.bookkeeper.show_newest(peer, Debtor::Them);
-        if self.priorities.is_project(&peer) {
+        if self.priorities.is_project(&peer) || self.gifts.is_for_all() {
             self.gifts.forgive(&mut self.bookkeeper, peer);
         }
         self.gifts.tell(&mut self.bookkeeper, peer);
@@ -325,7 +325,8 @@ impl State {
     }
 
     fn review_limits(&mut self, client: PeerId) {
-        let reached = self.priorities.reached(&self.bookkeeper, &client);
+        let unpaid = self.worker.unpaid_fuel(&client);
+        let reached = self.priorities.reached(&self.bookkeeper, &client, unpaid);
         self.debt_limits
             .update(&mut self.bookkeeper, client, reached);
     }
@@ -604,7 +605,7 @@ impl State {
 
     /// A task of a client has taken this much processor time. That counts if it is a gift.
     pub fn on_executed(&mut self, client: PeerId, took: Duration) {
-        if self.priorities.is_project(&client) {
+        if self.priorities.is_project(&client) || self.gifts.is_for_all() {
             self.gifts.on_executed(client, took);
         }
     }
@@ -650,9 +651,11 @@ impl State {
             .would_serve(&self.bookkeeper, applicant, cost, now)
     }
 
-    /// What backs the work for a client now. Its weight follows from that.
-    pub fn rank(&self, client: &PeerId) -> Priority {
-        self.priorities.rank(&self.bookkeeper, client)
+    /// Whether the tasks of a client go before those of strangers now.
+    pub fn has_precedence(&self, client: &PeerId) -> bool {
+        let unpaid = self.worker.unpaid_fuel(client);
+        self.priorities
+            .has_precedence(&self.bookkeeper, client, unpaid)
     }
 
     /// Changes how peers without credit are served.
@@ -669,6 +672,16 @@ impl State {
         }
         self.priorities.set_projects(projects);
         self.review_all_limits();
+    }
+
+    /// Changes whether all that this device does for others is a gift.
+    pub fn set_giving(&mut self, is_giving: bool) {
+        self.gifts.set_for_all(is_giving);
+    }
+
+    /// Whether it is.
+    pub fn is_giving(&self) -> bool {
+        self.gifts.is_for_all()
     }
 
     /// Whether a peer is no project, has never worked for us, and has no credit with us.

@@ -283,6 +283,19 @@ def test_a_file_that_a_native_call_left_on_another_device_is_named(project, capl
     assert "`data/1.txt` on another device" in caplog.text and "secret" not in caplog.text
 
 
+def test_stored_files_and_their_folders_are_synced_in_their_final_state(project, monkeypatch):
+    def state(file):
+        about = os.stat(file)
+        return about.st_ino, frozenset(os.listdir(file)) if os.path.isdir(file) else about.st_size
+
+    synced = set()
+    monkeypatch.setattr(os, "fsync", lambda file: synced.add(state(file)))
+    written = [("a", None, "replace"), ("a/new", b"1", "replace"), ("log", b"2", "append")]
+    Effects(Folders([], "runs/out", {}), []).apply(Report.read({"written": written}))
+    for path in (".", "runs", "runs/out", "runs/out/a", "runs/out/a/new", "runs/out/log"):
+        assert state(path) in synced, path
+
+
 def test_absolute_paths_that_miss_their_copies_are_named(own, project, caplog):
     def work():
         subprocess.run(["cat", project / "data/1.txt", project / "secret"])

@@ -130,9 +130,11 @@ impl Saboteur {
     /// Turns a task's output into a wrong one.
     fn spoil(&self, mut stdout: Vec<u8>) -> Vec<u8> {
         if let Sabotage::Edit { old, new } = &self.kind {
-            return String::from_utf8_lossy(&stdout)
-                .replacen(old, new, 1)
-                .into();
+            let is_at = |&at: &usize| stdout[at..].starts_with(old.as_bytes());
+            if let Some(at) = (0..stdout.len()).find(is_at) {
+                stdout.splice(at..at + old.len(), new.bytes());
+            }
+            return stdout;
         }
         let len = stdout.len().max(1);
         stdout.extend(self.mark);

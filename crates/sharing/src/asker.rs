@@ -23,7 +23,7 @@ use pocketmesh_types::{Hash, PeerId};
 use receipts::Receipts;
 use round::Round;
 use routing::Router;
-use std::{path::Path, sync::Arc};
+use std::{collections::BTreeSet, path::Path, sync::Arc};
 use tokio::sync::mpsc;
 
 /// A batch has this many questions for each holder if it can, so that all end together. *Guess*.
@@ -80,6 +80,11 @@ impl Asker {
 
     pub async fn forget(&self, model: Hash) -> Answer<()> {
         self.choices.remove(model).await
+    }
+
+    /// These devices read no further prompt until the owner chooses them again.
+    pub async fn forget_holders(&self, devices: BTreeSet<PeerId>) {
+        self.choices.remove_holders(devices).await;
     }
 
     pub async fn receipt(&self, answer: AnswerOf) -> Answer<Receipt> {

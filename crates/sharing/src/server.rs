@@ -153,7 +153,7 @@ impl Server {
             _ => return Err(error),
         };
         message = message.replace(&self.model, "the model");
-        let error = format!("the holder's server refuses the request: {message:.300}");
+        let error = format!("the host's server refuses the request: {message:.300}");
         Ok(json!({"error": error}))
     }
 }

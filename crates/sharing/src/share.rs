@@ -82,6 +82,7 @@ impl std::fmt::Display for Audience {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Fleet => write!(f, "your fleet"),
+            Self::Named(devices) if devices.is_empty() => write!(f, "your fleet"),
             Self::Named(devices) => {
                 let names = Vec::from_iter(devices.values().map(String::as_str));
                 write!(f, "your fleet and {}", names.join(", "))

@@ -271,7 +271,7 @@ const RESTRICTIONS: &[Restriction] = &[
         why: "programs run behind one interface",
     },
     Restriction {
-        library: "hickory*",
+        library: "hickory-resolver",
         only_in: &[IO],
         why: "`io::dns` is the one place that knows the name servers of Android",
     },

@@ -84,10 +84,9 @@ pub const RELAY_PRICES: core::ops::RangeInclusive<u64> = 1..=12_500;
 pub const OFFERS_HELD_MAX: usize = 10_000;
 /// Bids that one auction accepts.
 pub const BIDS_PER_OFFER_MAX: usize = 256;
-/// Bids that an auction waits for, if there are that many peers and its seats suffice for two
-/// thirds of the bidders.
+/// Groups whose bids an auction waits for, if the lottery picks its bidders.
 pub const BIDS_WANTED: usize = 64;
-/// Bids that an auction with few seats waits for. This is enough to draw among bidders.
+/// The same for a job whose error bound does not depend on how its workers are chosen.
 pub const BIDS_WANTED_MIN: usize = 16;
 /// Leases that a worker holds at the same time.
 pub const LEASES_PER_WORKER_MAX: usize = 64;

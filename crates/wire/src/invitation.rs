@@ -54,6 +54,7 @@ pub struct Ticket {
     /// The seed of the ticket's key.
     #[serde(rename = "k")]
     secret: Hash,
+    /// The id of the owner.
     #[serde(rename = "o")]
     pub owner: String,
     #[serde(rename = "n")]
@@ -109,13 +110,23 @@ impl Ticket {
         ticket
     }
 
+    /// The seed of its key, under which the invited device publishes its reply.
+    pub fn secret(&self) -> &[u8; 32] {
+        &self.secret.0
+    }
+
+    /// What statements call it.
+    pub fn id(&self) -> PeerId {
+        self.key().peer()
+    }
+
     fn key(&self) -> Key {
         Key::from_seed(&self.secret.0)
     }
 
     fn fact(&self) -> Fact {
         Fact::Invitation {
-            ticket: self.key().peer(),
+            ticket: self.id(),
             owner: self.owner.clone(),
             devices: self.devices,
             expires: self.expires,

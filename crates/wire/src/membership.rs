@@ -1,8 +1,8 @@
 //! The signed statements that say who belongs to a closed mesh. specs/protocol/membership.md §1.
 
 use crate::{Signer, Verifier, cbor, fleet::is_name};
-use alloc::{string::String, vec::Vec};
-use pocketmesh_types::{Bytes, PeerId, UnixTime, limits};
+use alloc::{format, string::String, vec::Vec};
+use pocketmesh_types::{Bytes, Hash, PeerId, UnixTime, limits};
 use serde::{Deserialize, Serialize};
 
 /// Precedes the signed bytes, and the key of the mesh follows it. So no statement counts in another
@@ -12,6 +12,9 @@ const CONTEXT: &[u8] = b"pocketmesh/membership/1";
 const PROOF_CONTEXT: &[u8] = b"pocketmesh/ticket/1";
 /// An appointment, an invitation and an entry.
 const PASS_STATEMENTS_MAX: usize = 3;
+/// Stands between an owner's name and the hexadecimal digits that tell namesakes apart.
+const TAG_MARK: &str = "..";
+const TAG_DIGITS: usize = 6;
 
 /// What a [`Statement`] says. An invitation is named by its *ticket*: the public key of its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +26,7 @@ pub enum Fact {
         serial: u64,
         is_deputy: bool,
     },
-    /// By the founder or a deputy: this many devices of one owner may enter.
+    /// By the founder or a deputy: this many devices of the owner with this id may enter.
     Invitation {
         ticket: PeerId,
         owner: String,
@@ -50,6 +53,73 @@ pub enum Fact {
         ticket: PeerId,
         peer: Option<PeerId>,
     },
+}
+
+/// What an officer adds to an invitation or to the mesh.
+///
+/// Releases up to 0.5.0 drop a peer that sends a fact which they do not know. So a note is signed as
+/// the removal of a key that nobody has, which they pass on and ignore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Note {
+    /// The device of this invitation replaces the one with that [place](place_id).
+    Replaces { ticket: PeerId, place: PeerId },
+    /// This place stays although its invitation is closed.
+    Admitted { ticket: PeerId, place: PeerId },
+    /// The invitation was closed by an officer that has noted all places which it knew.
+    Closed { ticket: PeerId },
+    /// The members give to each other.
+    Gifts,
+}
+
+impl Note {
+    /// The two keys of its removal. Notes of one kind about one invitation share the first.
+    pub fn keys(self) -> (PeerId, PeerId) {
+        // It sorts last, so the places of an invitation arrive before its closing.
+        let none = PeerId([u8::MAX; 32]);
+        let (kind, ticket, place) = match self {
+            Self::Replaces { ticket, place } => ("replaces", ticket, place),
+            Self::Admitted { ticket, place } => ("admitted", ticket, place),
+            Self::Closed { ticket } => ("admitted", ticket, none),
+            Self::Gifts => ("gifts", none, none),
+        };
+        let list = Hash::of_parts("pocketmesh note 1", &[kind.as_bytes(), &ticket.0]);
+        (PeerId(list.0), place)
+    }
+
+    pub fn fact(self) -> Fact {
+        let (ticket, peer) = self.keys();
+        let peer = Some(peer);
+        Fact::Removal { ticket, peer }
+    }
+}
+
+/// Names the entry of a device with an invitation, in a [`Note`].
+pub fn place_id(ticket: PeerId, device: PeerId) -> PeerId {
+    PeerId(Hash::of_parts("pocketmesh place 1", &[&ticket.0, &device.0]).0)
+}
+
+/// The name of the owner with this id. The first owner of a name has the name as its id.
+pub fn name_of_owner(id: &str) -> &str {
+    match id.rsplit_once(TAG_MARK) {
+        Some((name, tag))
+            if !name.is_empty()
+                && tag.len() == TAG_DIGITS
+                && tag.bytes().all(|it| it.is_ascii_hexdigit()) =>
+        {
+            name
+        }
+        _ => id,
+    }
+}
+
+/// An id for a further owner with this name. A name that leaves no room for the tag is cut.
+pub fn id_of_namesake(name: &str, random: Hash) -> String {
+    let room = limits::FLEET_NAME_BYTES_MAX - TAG_MARK.len() - TAG_DIGITS;
+    let tag = random.to_u64() >> (64 - 4 * TAG_DIGITS);
+    format!(
+        "{:.room$}{TAG_MARK}{tag:0TAG_DIGITS$x}",
+        name_of_owner(name)
+    )
 }
 
 /// A [`Fact`] with its signature. Whether the signer may state it is for the protocol to decide.

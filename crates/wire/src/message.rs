@@ -13,7 +13,7 @@ pub mod probe;
 pub mod relay;
 pub mod verdict;
 
-pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Standing};
+pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Pricing, Standing};
 pub use credit::{DebtLimits, Gift};
 pub use fleet::{FleetJoin, FleetList};
 pub use holders::{FileQuery, FileReply};

@@ -3,7 +3,9 @@
 import itertools
 import os
 import signal
+import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 from daemons import spawn
 
@@ -60,8 +62,26 @@ class Lab(ExitStack):
     def server(self, link=PLAIN):
         return Server(self, next(self.numbers), link)
 
-    def router(self, link=PLAIN):
-        return Router(self, next(self.numbers), link)
+    def subnet(self, network):
+        """A host in this private /24, which the middle routes like all others."""
+        return Server(self, next(self.numbers), PLAIN, network)
+
+    def router(self, link=PLAIN, lan=None, upstream=None):
+        """With `upstream`, it is plugged into that router instead of the middle."""
+        router = Router(self, next(self.numbers), link, lan)
+        if upstream:
+            upstream.plug(router)
+            router.renumber = upstream.renumber
+        return router
+
+    def hash_table(self):
+        """Starts eight nodes of BitTorrent's table. Returns a value for `lookup_nodes`."""
+        host = self.server()
+        ips = [f"{host.ip}{nth}" for nth in range(8)]
+        host.sh("\n".join(f"ip address add {it}/24 dev eth0" for it in ips))
+        nodes = self.spawn(host, sys.executable, Path(__file__).with_name("table.py"), *ips)
+        assert nodes.stdout.readline() == b"ready\n"
+        return [f"{ips[0]}:6881"]
 
     def home(self, link=PLAIN):
         """A host behind a router of its own."""

@@ -15,6 +15,7 @@ class Link(NamedTuple):
     loss_pct: float = 0
     has_ipv6: bool = False
     # The rest describes the router, if the line has one.
+    has_ipv4: bool = True
     is_symmetric: bool = False
     passes_udp: bool = True
     udp_memory_s: int = 120

@@ -58,17 +58,10 @@ impl Checker for Auctions {
                 let Some(bids) = self.bids.get(&closing.offer) else {
                     return;
                 };
-                for entry in closing
-                    .bids
-                    .iter()
-                    .filter(|entry| !bids.contains(&entry.bidder))
-                {
-                    violations.add(|| {
-                        format!(
-                            "peer {from} lists a bid of {:?}, which made none",
-                            entry.bidder
-                        )
-                    });
+                let winners = closing.pricing.iter().flat_map(|it| &it.winners);
+                let listed = closing.bids.iter().map(|it| &it.bidder).chain(winners);
+                for bidder in listed.filter(|bidder| !bids.contains(bidder)) {
+                    violations.add(|| format!("peer {from} lists {bidder:?}, which made no bid"));
                 }
             }
             _ => {}

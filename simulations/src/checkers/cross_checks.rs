@@ -8,7 +8,7 @@ use pocketmesh_protocol::compute::{
     verification::{cross_checks::Level, windows::WindowId},
 };
 use pocketmesh_types::{JobId, PeerId, TaskIndex};
-use pocketmesh_wire::Message;
+use pocketmesh_wire::{Message, envelope};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The cross-checks of all audited jobs.
@@ -19,6 +19,7 @@ pub struct CrossChecks {
 
 #[derive(Debug, Default)]
 struct Job {
+    is_merged: bool,
     owners: BTreeMap<WindowId, PeerId>,
     order: VecDeque<WindowId>,
     /// The level of each window's last draw.
@@ -50,11 +51,13 @@ impl Job {
         if level.voids < self.voids {
             return Some("with the checks from before a void");
         }
-        let tolerance = error * f64::from(level.tasks) * part_of(level);
         for task in self.results.remove(&window)? {
-            self.allowed += tolerance / (1.0 + tolerance);
+            self.allowed += pass_chance(error, level);
             if !self.own.contains(&task) {
                 let checkers = self.claims.get(&task).map_or(0, |claims| claims.len() - 1);
+                if checkers == 0 && self.is_merged && saboteurs > 0.0 {
+                    return Some("although a result that is merged has run only once");
+                }
                 self.passing += saboteurs.powi(checkers as i32);
             }
         }
@@ -64,12 +67,14 @@ impl Job {
     }
 }
 
-/// The part of a job's tolerance that a level has.
-fn part_of(level: Level) -> f64 {
-    match level.voids {
+/// The chance with which a lie may pass the checks of a level.
+pub(super) fn pass_chance(error: f64, level: Level) -> f64 {
+    let part = match level.voids {
         0 => 0.8,
         voids => 0.2 / f64::from(voids * voids + voids),
-    }
+    };
+    let tolerance = error * f64::from(level.tasks) * part;
+    tolerance / (1.0 + tolerance)
 }
 
 impl CrossChecks {
@@ -79,6 +84,14 @@ impl CrossChecks {
 
     fn on_record(&mut self, truth: &Truth, record: &Record, violations: &mut Violations) {
         match record {
+            Record::Submitted {
+                job,
+                reduce,
+                level_of,
+                ..
+            } if reduce.is_some() || level_of.is_some() => {
+                self.of(&JobId(envelope::id(&job.clone().into()))).is_merged = true;
+            }
             Record::Delivered {
                 job,
                 window,

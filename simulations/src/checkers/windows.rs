@@ -322,6 +322,7 @@ impl Checker for Windows {
                 name,
                 job,
                 task,
+                ..
             } => {
                 let facts = &truth.jobs[*job as usize];
                 if facts.requester == *at && matches!(facts.policy, CheckPolicy::Audited { .. }) {

@@ -8,7 +8,7 @@ use crate::rng::SimRng;
 use pocketmesh_protocol::compute::{
     jobs::plan::aim,
     verification::{
-        cross_checks::{Checkers, CrossChecks, Level, Rate},
+        cross_checks::{Checkers, CrossChecks, Level, Odds, Tolerance},
         windows::{Window, WindowId, Windows},
     },
 };
@@ -38,7 +38,8 @@ pub enum Cheat {
     Rotating,
     /// The same, and sees the draws. It breaks the protocol to withdraw each lie that would fail.
     Withdrawing,
-    /// Like `Rotating`. A friend that is drawn beside an honest checker leaves, to get a new draw.
+    /// Like `Rotating`. A friend that is drawn beside an honest checker leaves, in the hope of a new
+    /// draw.
     Leaving,
 }
 
@@ -182,24 +183,27 @@ impl Job {
         let aim = aim(Default::default(), Target::default());
         let first = Level::first(self.tasks);
         let level = self.checks.level().unwrap_or(first);
-        let sized_for = if self.plant == Some(Plant::NoRaise) {
-            first
-        } else {
-            level
+        let tolerance = Tolerance {
+            error: aim.error,
+            most: None,
         };
-        let rate = Rate::new(sized_for, aim.error, aim.saboteurs, OTHER_GROUPS);
+        let odds = Odds {
+            groups: OTHER_GROUPS,
+            saboteurs: aim.saboteurs,
+        };
         let below = |bound: u32| rng.below(bound.into()) as u32;
         let share = f64::from(aim.saboteurs.0) / 1e6;
         for task in self
             .checks
-            .draw(&mut self.windows, window, level, rate, below)
+            .draw(&mut self.windows, window, (level, tolerance), odds, below)
         {
             let friends = self.friends.entry(task).or_insert(Some(0));
             *friends = match (*friends, self.checks.checkers(window, task)) {
                 (Some(before), Some(Checkers::Workers(now))) => {
                     let mut seats: Vec<_> = (before..now).map(|_| rng.chance(share)).collect();
-                    if self.do_friends_leave {
-                        leave(&mut seats, self.plant, || rng.chance(share));
+                    // Without the mistake, the requester takes their seats.
+                    if self.do_friends_leave && self.plant == Some(Plant::RedrawAll) {
+                        leave(&mut seats, || rng.chance(share));
                     }
                     (!seats.contains(&false)).then_some(now)
                 }
@@ -233,19 +237,20 @@ impl Job {
             self.windows.remove(window);
             self.checks.remove(window, owner);
         } else {
-            self.windows.void(owner);
-            self.checks.on_void(owner);
+            let void = self.windows.void(owner);
+            if self.plant == Some(Plant::NoRaise) {
+                void.iter()
+                    .for_each(|(id, _)| self.checks.remove(*id, owner));
+            } else {
+                self.checks.on_void(owner);
+            }
         }
     }
 }
 
 /// Friends give up their `seats` for as long as they sit beside an honest checker.
-fn leave(seats: &mut [bool], plant: Option<Plant>, mut draws_friend: impl FnMut() -> bool) {
+fn leave(seats: &mut [bool], mut draws_friend: impl FnMut() -> bool) {
     while seats.contains(&true) && seats.contains(&false) {
-        for is_friend in &mut *seats {
-            if *is_friend || plant == Some(Plant::RedrawAll) {
-                *is_friend = draws_friend();
-            }
-        }
+        seats.fill_with(&mut draws_friend);
     }
 }

@@ -4,7 +4,7 @@ use crate::{
     Report, Scenario, World,
     report::RunInfo,
     rng::SimRng,
-    scenario::{CheckPolicy, Churn, Fleet},
+    scenario::{CheckPolicy, Churn, Fleet, PeerGroup},
     truth::{FUEL_PER_MS, JobFacts},
     uplinks::Uplink,
 };
@@ -45,6 +45,8 @@ pub struct Scene {
     pub workers: u32,
     /// How many of the workers are phones.
     pub phones: u32,
+    /// Further computers, all at one address.
+    pub crowd: u32,
     pub churn: Churn,
     /// Whether the laptop is on a DSL line.
     pub is_on_dsl: bool,
@@ -56,6 +58,8 @@ pub struct Scene {
     pub input_bytes: u64,
     /// The size of the files that all tasks share.
     pub shared_bytes: u64,
+    /// Whether the laptop merges the outputs.
+    pub is_merged: bool,
     /// The share of saboteurs that the owner assumes, if that is not the default.
     pub saboteurs: Option<f64>,
 }
@@ -82,6 +86,7 @@ impl Scene {
             relation,
             workers,
             phones: 0,
+            crowd: 0,
             churn: Churn::Server,
             is_on_dsl: false,
             tasks,
@@ -89,6 +94,7 @@ impl Scene {
             spread: None,
             input_bytes: 0,
             shared_bytes: 0,
+            is_merged: false,
             saboteurs: None,
         }
     }
@@ -101,6 +107,7 @@ impl Scene {
             relation: one_of(rng, &[Relation::Strangers, Relation::Room, Relation::Fleet]),
             workers,
             phones: one_of(rng, &[0, workers / 2, workers]),
+            crowd: 0,
             churn: one_of(rng, &[Churn::Server, Churn::Patchy, Churn::Phone]),
             is_on_dsl: rng.chance(0.5),
             tasks: one_of(rng, &[6, 20, 50, 100, 300]),
@@ -108,6 +115,7 @@ impl Scene {
             spread: one_of(rng, &[None, Some(5)]),
             input_bytes: one_of(rng, &[0, 1_000, 2_000_000]),
             shared_bytes: one_of(rng, &[0, 30_000_000]),
+            is_merged: false,
             saboteurs: None,
         }
     }
@@ -134,6 +142,14 @@ impl Scene {
                 group.per_prefix = count;
             }
         }
+        if self.crowd > 0 {
+            plan.peers.push(PeerGroup {
+                name: "crowd".into(),
+                count: self.crowd,
+                per_prefix: self.crowd,
+                ..plan.peers[1].clone()
+            });
+        }
         if matches!(self.relation, Relation::Trusted | Relation::TrustedRoom) {
             plan.peers[0].trusts = plan.peers[1..].iter().map(|it| it.name.clone()).collect();
         }
@@ -148,6 +164,7 @@ impl Scene {
         job.tasks = self.tasks;
         job.task_ms = self.task_s * 1_000;
         job.task_ms_p99 = self.spread.map(|spread| spread * job.task_ms);
+        job.fan_in = self.is_merged.then_some(0);
         job.input_bytes = self.input_bytes;
         job.program_bytes += self.shared_bytes;
         if let CheckPolicy::Audited { saboteurs, .. } = &mut job.policy {

@@ -1,7 +1,9 @@
 //! Tests of the simulator: runs repeat exactly, checkers find planted bugs, and scenarios pass.
 //! `histories`, `members`, `snapshots` and `studies` drive real parts that the simulator lacks.
 
+mod cliques;
 mod edges;
+mod favours;
 mod figures;
 mod grid;
 mod histories;

@@ -3,7 +3,9 @@
 
 mod checker;
 mod fleets;
+mod grants;
 mod guide;
 mod histories;
+mod owners;
 mod scenarios;
 mod world;

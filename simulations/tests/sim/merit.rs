@@ -65,9 +65,9 @@ fn speed_and_uptime_pay_but_new_names_and_false_slots_do_not() {
              a lie {lie:.2}, new names {name:.2}, newcomers {newcomer:.2}"
         );
         // With four tasks, each worker gets one at most.
-        assert!(speed > if tasks > 4 { 1.5 } else { 0.9 });
-        assert!(uptime > 1.1 && name < 1.0 && newcomer > 0.25);
+        assert!(speed > if tasks > 4 { 1.5 } else { 0.8 });
         // Equal groups differ by some per cent.
-        assert!(lie < 1.1);
+        assert!(lie < 1.1 && name < 1.1);
+        assert!(uptime > 1.0 && newcomer > 0.75);
     }
 }

@@ -11,6 +11,7 @@ fn scenario_for(plant: Plant) -> &'static str {
     match plant.found_by() {
         "windows" => "planted-windows",
         "cross-checks" => "cross-checks-faults",
+        "cliques" => "cliques",
         "delivered" => "campaign",
         "shares" => "support",
         "budget" => "inflating",
@@ -21,7 +22,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "restores" => "restores",
         "kept" => "unfetched",
         "consent" => "fleet-native",
-        "trust" => "lab",
+        "trust" => "colleagues",
         "fleets" => "fleet-thief",
         "stragglers" => "stragglers",
         _ => "planted",
@@ -91,7 +92,7 @@ fn the_same_scenarios_pass_without_a_bug() {
     passes("planted-credit", 1);
     passes("fleet-thief", 1);
     passes("fleet-native", 1);
-    passes("lab", 1);
+    passes("colleagues", 1);
     passes("unfetched", 1);
     passes("stragglers", 1);
 }

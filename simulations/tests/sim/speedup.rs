@@ -1,7 +1,7 @@
 //! What a job gains over its owner's laptop alone. All times are virtual.
 
 use crate::passes;
-use pocketmesh_sim::speedup::{self, Relation, Scene};
+use pocketmesh_sim::speedup::{self, Relation, Scene, Variation};
 
 #[track_caller]
 fn assert_speedup(scene: Scene, least: f64) {
@@ -58,18 +58,50 @@ fn a_room_keeps_its_pool_when_idle_workers_leave() {
     assert_speedup(Scene::plain(Relation::Room, 20, 1_000, 600), 2.0);
 }
 
+/// The least speed-ups of a job on 5, 20 and 100 computers.
+#[track_caller]
+fn assert_row(variation: Variation, (tasks, seeds): (u32, u64), row: [f64; 3]) {
+    for (workers, least) in [5, 20, 100].into_iter().zip(row) {
+        let scene = variation.of(Scene::plain(Relation::Strangers, workers, tasks, 30));
+        let found = speedup::mean(&scene, seeds).expect("it ends");
+        println!("{tasks} on {workers}, {variation:?}: {found:.2}");
+        assert!(found >= least, "{found} in {scene:?}");
+    }
+}
+
 #[test]
 fn more_workers_end_a_job_sooner() {
-    for (tasks, seeds, row) in [
-        (20, 5, [1.0, 1.2, 1.4]),
-        (100, 5, [1.5, 2.8, 4.8]),
-        (1_000, 1, [2.1, 5.5, 18.0]),
-    ] {
-        for (workers, least) in [5, 20, 100].into_iter().zip(row) {
-            let scene = Scene::plain(Relation::Strangers, workers, tasks, 30);
-            let found = speedup::mean(&scene, seeds).unwrap();
-            assert!(found >= least, "{found} in {scene:?}");
-        }
+    let plain = Variation::default();
+    assert_row(plain, (20, 5), [1.0, 1.2, 1.4]);
+    assert_row(plain, (100, 5), [1.5, 2.8, 4.8]);
+    assert_row(plain, (1_000, 1), [2.1, 5.5, 18.0]);
+}
+
+#[test]
+fn as_many_phones_cost_a_small_job_little_and_help_a_larger_one() {
+    let (phones, merged) = (true, false);
+    assert_row(Variation { phones, merged }, (100, 5), [1.5, 2.3, 4.2]);
+    assert_row(Variation { phones, merged }, (1_000, 1), [2.3, 6.0, 17.0]);
+}
+
+#[test]
+fn a_job_whose_every_result_is_checked_still_gains() {
+    let (phones, merged) = (false, true);
+    assert_row(Variation { phones, merged }, (100, 5), [1.5, 2.8, 4.8]);
+    assert_row(Variation { phones, merged }, (1_000, 1), [1.9, 4.9, 17.0]);
+}
+
+#[test]
+fn neither_phones_nor_many_keys_at_one_address_take_the_gain_of_ten_computers() {
+    for (phones, crowd, least) in [(1, 0, 2.55), (10, 0, 2.55), (0, 32, 2.9)] {
+        let scene = Scene {
+            phones,
+            crowd,
+            ..Scene::plain(Relation::Strangers, 10 + phones, 211, 10)
+        };
+        let found = speedup::mean(&scene, 5).unwrap();
+        println!("{phones} phones, {crowd} keys: {found:.2}");
+        assert!(found >= least, "{found} in {scene:?}");
     }
 }
 

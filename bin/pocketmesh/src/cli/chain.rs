@@ -123,6 +123,11 @@ pub enum Wallet {
         /// One token pays one credit, which is a billion nano-credits
         amount: Tokens,
     },
+    /// Let the daemon deposit all tokens of the wallet, so that your earnings pay for your jobs
+    AutoDeposit {
+        #[arg(value_parser = ["on", "off"])]
+        switch: String,
+    },
     /// Set a part of the deposit aside for one peer, which then serves you first
     Reserve {
         /// The peer's id or short name

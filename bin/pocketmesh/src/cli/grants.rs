@@ -1,9 +1,31 @@
-//! The arguments of `trust` and `lend`, and those with which a job uses trust.
+//! The arguments of `grants`, `trust` and `lend`, and those with which a job uses trust.
 
 use super::path;
-use clap::Args;
+use clap::{Args, Subcommand};
 use pocketmesh_node::home::Size;
 use std::path::PathBuf;
+
+/// `grants`
+#[derive(Debug, Subcommand)]
+pub enum GrantsCommand {
+    /// List the grants and denials for single devices, also those of removed ones
+    Table,
+    /// Give a member's new or returned device the permissions that its owner had here before
+    ///
+    /// Permissions to run code, to be trusted, or to use your exit or your models end when a device
+    /// is removed. First ask the owner whether this is their device.
+    Confirm {
+        /// An owner, OWNER/DEVICE, or a peer id
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
+    /// Do not give it these permissions, and stop asking
+    Decline {
+        /// An owner, OWNER/DEVICE, or a peer id
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
+}
 
 /// The devices that `trust` or `lend` concerns.
 #[derive(Debug, Args)]

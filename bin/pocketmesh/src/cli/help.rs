@@ -28,7 +28,7 @@ const GROUPS: &[Group] = &[
     ),
     ("Store and publish files", &["storage", "site"]),
     ("Learn from private data", &["study", "data"]),
-    ("Try a mesh on this machine", &["demo", "testnet", "bench"]),
+    ("Try a mesh", &["demo", "testnet", "bench"]),
     (
         "Use AI models",
         &[

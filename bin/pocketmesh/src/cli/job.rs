@@ -50,6 +50,11 @@ pub enum Job {
         /// The job's id, or at least its first six digits
         job: String,
     },
+    /// Show how a job found its workers, who bid what, who checked whom, and who was paid
+    Story {
+        /// The job's id, or at least its first six digits
+        job: String,
+    },
     /// Ask the connected peers why they work for a job, or do not
     ///
     /// They learn what an offer would tell them: the job's id, limits and prices, and the hash of

@@ -18,6 +18,23 @@ pub struct Invite {
     /// How long the invitation is valid, e.g. 2h or 30d [default: 7d; no limit in an open mesh]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration)]
     pub expires: Option<Duration>,
+    /// It is for a new person, even if an earlier member had this name
+    #[arg(long, requires = "owners", conflicts_with_all = ["known", "replaces"])]
+    pub new: bool,
+    /// It is for the person who had this name, even if that owner was removed
+    ///
+    /// The new device takes over the shares and denials of that person's removed devices.
+    #[arg(long, requires = "owners")]
+    pub known: bool,
+    /// The invited device takes over the shares and denials of this one, which is removed once the
+    /// new one has joined
+    #[arg(
+        long,
+        value_name = "OWNER/DEVICE",
+        requires = "owners",
+        conflicts_with = "devices"
+    )]
+    pub replaces: Option<String>,
     /// Print a line for Linux or Termux that first installs pocketmesh, from the packages that you
     /// have published as a site
     #[arg(long)]
@@ -37,7 +54,8 @@ pub struct Router {
 /// `join`
 #[derive(Debug, Args)]
 pub struct Join {
-    /// An invitation from `pocketmesh invite`, or a reply code from `mesh reply`
+    /// An invitation from `pocketmesh invite`, the addresses that `testnet --open` prints, or a reply
+    /// code from `mesh reply`
     #[arg(value_name = "INVITATION", allow_hyphen_values = true)]
     pub invitation: String,
     /// Its further parts, if a mail has broken it
@@ -45,6 +63,12 @@ pub struct Join {
     pub parts: Vec<String>,
     #[command(flatten)]
     pub router: Router,
+    /// Do not use BitTorrent's public directory to find the members, even if the mesh does
+    #[arg(long)]
+    pub no_lookup: bool,
+    /// Also settle in the tokens of a testnet's chain, and draw some; `testnet --chain` prints this
+    #[arg(long, value_name = "URL")]
+    pub chain: Option<String>,
     /// If this device is in another mesh, leave that first, as `mesh leave` does
     #[arg(long)]
     pub switch: bool,
@@ -96,6 +120,13 @@ pub enum Mesh {
         /// Admit only invited devices, and print the mesh recovery phrase
         #[arg(long)]
         closed: bool,
+        /// Let members find each other through BitTorrent's public directory (its DHT), where each
+        /// leaves its addresses, encrypted [default: ask on a terminal, and else no]
+        #[arg(long, requires = "closed")]
+        lookup: bool,
+        /// Do not use that directory, and do not ask
+        #[arg(long, conflicts_with = "lookup")]
+        no_lookup: bool,
         #[command(flatten)]
         founder: Founder,
     },
@@ -123,6 +154,14 @@ pub enum Mesh {
         /// The name that was given to `invite`
         #[arg(value_name = "OWNER")]
         owner: String,
+    },
+    /// Admit a device that has joined while its invitation was being withdrawn
+    ///
+    /// Such a device gets no service until the founder or a deputy admits or removes it.
+    Admit {
+        /// Its name or id, as `members` shows them
+        #[arg(value_name = "DEVICE")]
+        device: String,
     },
     /// Give this device another name
     Rename {

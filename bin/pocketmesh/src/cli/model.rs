@@ -75,7 +75,7 @@ pub enum Model {
         /// The model's name in `model list`, or a part of it
         name: String,
         /// Send prompts only to these devices: an owner, OWNER/DEVICE, or a peer id
-        #[arg(long, value_name = "HOLDER", value_delimiter = ',')]
+        #[arg(long, value_name = "HOST", value_delimiter = ',')]
         only: Vec<String>,
     },
     /// Set the default model for commands and API requests

@@ -6,10 +6,12 @@ use pocketmesh_node::home::Size;
 use std::path::PathBuf;
 
 /// The arguments of `run` that concern only the sandbox, or strangers.
-const NOT_NATIVE: [&str; 11] = [
+const NOT_NATIVE: [&str; 13] = [
     "program",
     "confidence",
     "assume_saboteurs",
+    "assume_independent",
+    "answer_risk",
     "audit",
     "check",
     "check_trusted",

@@ -4,7 +4,7 @@
 use super::path;
 use crate::format::quantity;
 use clap::Args;
-use pocketmesh_api::Split;
+use pocketmesh_api::{Chance, Split};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::limits::REPLICAS_MAX;
@@ -216,7 +216,7 @@ pub struct Layout {
     pub named_outputs: bool,
 }
 
-/// How results are verified: by audits after delivery, or by replicas.
+/// How results are checked: by audits after delivery, or by replicas.
 #[derive(Debug, Args)]
 pub struct Trust {
     /// The share of accepted results that must be correct, e.g. 0.9999 or 99.99% [default: 0.999]
@@ -224,10 +224,21 @@ pub struct Trust {
     /// If this device can run the whole job within a minute, it checks every result.
     #[arg(long, value_name = "P", value_parser = quantity::confidence)]
     pub confidence: Option<u32>,
-    /// The share of workers assumed to be saboteurs who all work together, e.g. 30% or 0.3
-    /// [default: 20%]
+    /// The share of the addresses that bid or work which may belong to saboteurs who all work
+    /// together, e.g. 30% or 0.3 [default: 20%]
     #[arg(long, value_name = "F", value_parser = quantity::saboteurs)]
     pub assume_saboteurs: Option<u32>,
+    /// Let workers at one address check each other, as on a testnet; one person may own them all
+    #[arg(long)]
+    pub assume_independent: bool,
+    /// Check the job as a whole, and accept at most this chance that colluders change any result,
+    /// e.g. 0.01 or 1% [default with --reduce: 33%]
+    ///
+    /// Every result of another person's device then runs at least twice, so one cheat changes
+    /// nothing. A lower chance takes more checks; with 0, this device repeats every task. The flag
+    /// implies --check-trusted.
+    #[arg(long, value_name = "P", value_parser = quantity::chance, conflicts_with = "replicas")]
+    pub answer_risk: Option<Chance>,
     /// Who repeats the tasks drawn for audits: own for this device, mesh for other workers, auto
     /// for other workers if there are enough [default: auto]
     #[arg(long, value_name = "own|mesh|auto", value_parser = auditors)]
@@ -358,6 +369,8 @@ mod tests {
             check: None,
             confidence: Some(100),
             assume_saboteurs: Some(3),
+            assume_independent: false,
+            answer_risk: None,
             audit: None,
             replicas: None,
         };

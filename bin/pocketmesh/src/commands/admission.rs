@@ -1,13 +1,14 @@
 //! `allow` and `deny`: edit the lists of peers and programs in the configuration.
 
-mod consequences;
+pub mod consequences;
 
 use crate::cli::Admission;
 use crate::context::Context;
+use crate::format::names;
 use crate::job::program::Program;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
-use crate::peers::which_peer;
+use crate::peers::{grants, which_peer};
 use pocketmesh_api::{
     ClientError, builtin::versions_of, peer::LIST_PEERS, rules::CHECK_RULES, why::GET_MARKET,
 };
@@ -44,7 +45,7 @@ impl Section {
 pub async fn dispatch(context: &Context, section: Section, command: Admission) -> Outcome {
     let lock = context.lock_settings();
     let mut home = context.home()?;
-    let mut named_peer = None;
+    let mut named_peers = Vec::new();
     if let Admission::Add { name } | Admission::Rm { name } = &command {
         let mut list = section.list(&home).clone();
         let (key, value) = if let Some(program) = program(name)? {
@@ -58,9 +59,10 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
             )?;
             ("programs", json!(list.programs))
         } else {
-            let peer = requester(context, list.requesters.clone(), name).await?;
-            edit(&mut list.requesters, peer, section, &command)?;
-            named_peer = Some(peer);
+            named_peers = devices(context, &list.requesters, name, &command).await?;
+            for &peer in &named_peers {
+                edit(&mut list.requesters, peer, section, &command)?;
+            }
             ("requesters", json!(list.requesters))
         };
         // A list of ids looks the same in JSON and in TOML.
@@ -79,22 +81,25 @@ pub async fn dispatch(context: &Context, section: Section, command: Admission) -
     if context.json {
         output::json(list)?;
     } else {
-        let requesters = list
-            .requesters
-            .iter()
-            .map(|id| match crate::format::names::of(id) {
-                Some(name) => format!("requester  {id}  {name}\n"),
-                None => format!("requester  {id}\n"),
-            });
+        let requesters =
+            list.requesters
+                .iter()
+                .map(|id| match (names::of(id), names::of_removed(id)) {
+                    (Some(name), _) => format!("requester  {id}  {name}\n"),
+                    (None, Some(name)) => format!("requester  {id}  {name}, removed\n"),
+                    (None, None) => format!("requester  {id}\n"),
+                });
         let programs = list.programs.iter().map(|id| format!("program    {id}\n"));
         output::text(requesters.chain(programs).collect::<String>())?;
         context.note(meaning(section, list));
     }
-    if section == Section::Allow && named_peer.is_some() {
+    if section == Section::Allow && !named_peers.is_empty() {
         super::keep::warn_if_restricted(context, &home);
     }
-    if let (Section::Deny, Admission::Add { .. }, Some(peer)) = (section, command, named_peer) {
-        consequences::warn(context, peer).await;
+    if let (Section::Deny, Admission::Add { .. }) = (section, command) {
+        for peer in named_peers {
+            consequences::warn(context, peer).await;
+        }
     }
     Ok(Exit::Complete)
 }
@@ -118,11 +123,34 @@ fn edit<T: Ord>(
 
 /// The program with this hash or path. `None` if the name can only mean a peer.
 fn program(name: &str) -> Result<Option<BlobId>, Error> {
-    if name.contains(['.', '/', ':']) {
+    if name.contains(['.', '/', ':']) && !names::is_of_member(name) {
         let program = Program::read(Path::new(name), "the program")?;
         return Ok(Some(program.id));
     }
     Ok(name.parse().ok())
+}
+
+/// The devices that a name means. An owner's name means all of them, and for `rm` also the removed
+/// ones, whose entries would pass on to a further device.
+async fn devices(
+    context: &Context,
+    listed: &BTreeSet<PeerId>,
+    name: &str,
+    command: &Admission,
+) -> Result<Vec<PeerId>, Error> {
+    let mut devices = names::devices_of(name);
+    if matches!(command, Admission::Rm { .. }) {
+        let removed = listed.iter();
+        let removed = removed.filter_map(|it| Some((*it, names::of_removed(it)?.to_owned())));
+        devices.retain(|it| listed.contains(it));
+        devices.extend(grants::matching(&removed.collect(), name).into_keys());
+        devices.extend(names::find(name).filter(|it| listed.contains(it) && name.contains('/')));
+    }
+    // An id means only its own device, even if an owner has taken it as a name.
+    if devices.is_empty() || which_peer::by_id(name, listed.iter().copied()).is_some() {
+        return Ok(vec![requester(context, listed.clone(), name).await?]);
+    }
+    Ok(devices)
 }
 
 /// A short name may mean a listed peer, a connected one, or the author of a recent offer.

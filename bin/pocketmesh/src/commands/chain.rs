@@ -4,6 +4,7 @@ mod join;
 pub mod plugin;
 mod price;
 mod roles;
+pub mod testnet;
 pub mod wallet;
 
 use crate::cli::chain::{Chain, Command, Economy, Price};

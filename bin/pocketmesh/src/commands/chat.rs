@@ -5,6 +5,7 @@ mod waiting;
 use super::{infer, model::shared, run::row};
 use crate::cli::{Chat, Privacy, RunOptions};
 use crate::context::Context;
+use crate::format::spending::if_priced;
 use crate::format::terminal::one_line;
 use crate::job::sources::Source;
 use crate::outcome::{Error, Exit, Outcome};
@@ -330,10 +331,9 @@ impl Conversation<'_> {
         self.context.note(row("checks", one_line(&checked.summary)));
         if let Some(receipts) = checked.receipts {
             let cost = quantity::nano_roughly(checked.cost);
-            self.context.note(row(
-                "cost",
-                format!("{cost} nano-credits; receipts in blob {receipts}"),
-            ));
+            let cost = if_priced(format!("{cost} nano-credits; "));
+            self.context
+                .note(row("cost", format!("{cost}receipts in blob {receipts}")));
         }
     }
 }

@@ -250,6 +250,11 @@ fn log(context: &Context, home: &Home) -> Result<(), Error> {
     let filter = chosen.unwrap_or_else(|| level.parse().expect("these are valid"));
     // It logs each missing key as an error, and its details have names and signatures.
     let filter = filter.with_target("s3s", None::<tracing::Level>);
+    // It logs an error every few seconds while the device is offline.
+    let filter = match shows_targets {
+        true => filter,
+        false => filter.with_target("n0_mainline", None::<tracing::Level>),
+    };
     // If the log cannot be written, perhaps because its disk is full, the lines are dropped:
     // reporting that error would panic.
     let is_coloured = std::io::stderr().is_terminal()

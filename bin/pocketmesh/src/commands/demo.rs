@@ -197,6 +197,8 @@ async fn submit(client: &Client, verification: Policy) -> Result<Submitted, Erro
         fleet_only: None,
         trusted_only: false,
         check_trusted: false,
+        assume_independent: false,
+        answer_risk: None,
         require: Default::default(),
         deadline_ms: None,
     };

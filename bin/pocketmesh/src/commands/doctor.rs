@@ -21,6 +21,7 @@ use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
 };
+use pocketmesh_node::grants::{Kind, Table};
 use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, native, reasons};
 use serde::Serialize;
 
@@ -124,7 +125,8 @@ fn folder(context: &Context, home: &Result<Home, OpenError>) -> Finding {
 }
 
 fn native_tasks(context: &Context) -> Option<Finding> {
-    let are_allowed = !native::allowed(&context.dir).read().is_empty();
+    let rows = Table::of(&context.dir).read();
+    let are_allowed = !rows.devices(Kind::Native, "").is_empty();
     (are_allowed && !native::can_hide_folder())
         .then(|| Finding::lacks("native tasks", native::UNHIDDEN).remedy("use Linux 5.19 or later"))
 }
@@ -147,9 +149,12 @@ async fn daemon(context: &Context) -> Vec<Finding> {
             quantity::count(status.peers.into(), "peer")
         ),
     );
-    let clock = status
-        .clock_ahead_ms
-        .map(|ahead| Finding::fails("clock", wrong_clock(ahead)));
+    let clock = match &status.clocks {
+        Some(it) => Some(Finding::lacks("clock", &it.text).remedy(&it.remedy)),
+        None => status
+            .clock_ahead_ms
+            .map(|ahead| Finding::fails("clock", wrong_clock(ahead))),
+    };
     let double = status
         .identity_elsewhere
         .then(|| Finding::fails("identity", DOUBLE));
@@ -160,6 +165,7 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     let findings = findings.chain(status.damage.iter().map(damage));
     let findings = findings.chain(status.problems.iter().map(problem));
     let mut findings: Vec<_> = findings.collect();
+    findings.extend(reach::members(context).await);
     findings.extend(stored_files(context).await);
     findings.extend(
         context
@@ -191,7 +197,7 @@ async fn fresh_status(context: &Context) -> Result<Status, ClientError> {
 
 fn problem(problem: &ServiceProblem) -> Finding {
     let services = ServiceKind::ALL.into_iter().map(ServiceKind::name);
-    let mut names = services.chain(["computing"]);
+    let mut names = services.chain(["computing", "members"]);
     // A newer daemon may have further services.
     let what = names
         .find(|name| *name == problem.service)
@@ -221,8 +227,9 @@ fn damage(found: &pocketmesh_api::Finding) -> Finding {
 fn earning(status: &Status) -> impl Iterator<Item = Finding> {
     let causes = status.why.iter();
     let new = causes.filter(|cause| Some(&cause.finding) != status.rules.paused.as_ref());
-    new.map(|cause| match cause.finding.remedy.as_str() {
-        reasons::NOTHING => Finding::ok("earning", sentence(cause)),
-        remedy => Finding::lacks("earning", sentence(cause)).remedy(remedy),
+    let what = if status.is_free { "work" } else { "earning" };
+    new.map(move |cause| match cause.finding.remedy.as_str() {
+        reasons::NOTHING => Finding::ok(what, sentence(cause)).remedy(reasons::NOTHING),
+        remedy => Finding::lacks(what, sentence(cause)).remedy(remedy),
     })
 }

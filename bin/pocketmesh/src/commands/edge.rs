@@ -113,7 +113,8 @@ async fn enable(context: &Context, args: Enable) -> Outcome {
             "This device becomes a PUBLIC web server on {listen}, with up to {space} of its disk.\n\
              It serves your fleet's sites and those that you accept, which can change at any time.\n\
              Readers see your address. You may be liable for what it serves, and get the complaints.\n\
-             The pay is credit by the hour, whatever the traffic; your rules on hours and data hold."
+             {}Your rules on hours and data hold.",
+            spending::if_priced("The pay is credit by the hour, whatever the traffic. ")
         ));
         if let [first, last] = edge.site_ports[..] {
             output::note(format!(
@@ -325,6 +326,7 @@ fn lines(site: &HostedSite) -> String {
         ),
     };
     let paid = match site.last_paid {
+        _ if spending::are_gifts() => String::new(),
         Some(at) => format!("; last paid {} UTC", quantity::utc(at)),
         None if site.prices.unwrap_or_default() == EdgePrices::default() => String::new(),
         None => "; not paid yet".into(),

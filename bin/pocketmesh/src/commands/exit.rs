@@ -2,6 +2,7 @@
 //!
 //! This command writes the consent into the data folder itself. The daemon has no request for that.
 
+use crate::format::spending::if_priced;
 use crate::{
     cli::exit::ExitCommand,
     context::Context,
@@ -12,7 +13,7 @@ use crate::{
     },
     outcome::{Error, Exit, Outcome},
     output,
-    peers::which_peer,
+    peers::{grants, which_peer},
     system::wait,
     ui::question::{confirm, terminal},
 };
@@ -20,6 +21,7 @@ use pocketmesh_api::{exit::ExitStatus, rules::CHECK_RULES};
 use pocketmesh_node::{
     Home,
     exit::{self, Consent, Destination, log},
+    exit_consent,
 };
 use pocketmesh_types::{UnixTime, site::is_label};
 use std::{path::PathBuf, time::Duration};
@@ -31,8 +33,7 @@ address blocked, and your contract may forbid it.
 
 Nobody reaches this device, your home network or mail through it. Your rules on data and hours
 hold, and each byte crosses your line twice. `exit log` shows who went where, for 30 days.
-The pay is credit, not money. `exit disable` ends it at once.
-";
+`exit disable` ends it at once.";
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: ExitCommand) -> Outcome {
@@ -63,7 +64,7 @@ pub async fn dispatch(context: &Context, command: ExitCommand) -> Outcome {
             change(context, |consent| expose(consent, name, port)).await?
         }
     }
-    let consent = Consent::read(&folder(context));
+    let consent = read(context)?;
     if context.json {
         return output::json(&consent).map(|()| Exit::Complete);
     }
@@ -86,12 +87,17 @@ fn folder(context: &Context) -> PathBuf {
     context.dir.join(exit::FOLDER)
 }
 
+fn read(context: &Context) -> Result<Consent, Error> {
+    grants::table(context).map(|_| exit_consent::read(&context.dir))
+}
+
 fn ask(context: &Context) -> Result<(), Error> {
-    let consent = Consent::read(&folder(context));
+    let consent = read(context)?;
     if consent.is_on {
         return Ok(());
     }
-    output::note(format!("{MEANING}\n{}", rights(&consent)));
+    let pay = if_priced(" The pay is credit, not money.");
+    output::note(format!("{MEANING}{pay}\n\n{}", rights(&consent)));
     terminal().ok_or_else(|| {
         Error::usage("nobody can be asked here: type this command in a terminal of this device")
     })?;
@@ -125,7 +131,7 @@ async fn change(
     edit: impl FnOnce(&mut Consent) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let _lock = context.lock_settings();
-    let mut consent = Consent::read(&folder(context));
+    let mut consent = read(context)?;
     edit(&mut consent)?;
     if consent.is_too_long() {
         return Err(Error::usage(format!(
@@ -133,13 +139,13 @@ async fn change(
             Consent::ITEMS_MAX
         )));
     }
-    let written = consent.write(&folder(context)).map_err(|error| {
+    let written = exit_consent::write(&context.dir, &consent).map_err(|error| {
         // A full disk must not keep an exit on.
         let is_off = !consent.is_on
             && Consent::read(&folder(context)).is_on
             && Consent::withdraw(&folder(context)).is_ok();
         let outcome = if is_off {
-            "the exit is off, and its lists are lost"
+            "the exit is off, and its domains and ports are lost"
         } else {
             "nothing has changed"
         };

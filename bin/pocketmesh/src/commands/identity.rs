@@ -5,6 +5,7 @@ use crate::outcome::{Error, Exit, Outcome};
 use crate::{device::unsealed, output};
 use pocketmesh_node::home::{Config, InitOptions, KeyError, OpenError, Profile, Setting, Size};
 use pocketmesh_node::{Home, lock_folder, open_in_network};
+use pocketmesh_types::text::count;
 use serde_json::json;
 use std::path::Path;
 
@@ -100,13 +101,10 @@ pub fn gives(config: &Config) -> String {
             .into()
     } else if config.provide.enabled {
         format!(
-            "while the daemon runs, this device shares {} of its cores and up to {} of memory \
-             with others.\n  their tasks run sandboxed, at low priority, for {} nano-credits per \
-             gigafuel (about a billion instructions).\n  it also stores up to {} of programs and \
-             job data",
-            config.provide.cores(),
+            "while the daemon runs, this device runs others' tasks in a sandbox, at low priority,\n  \
+             on {} with up to {} of memory and {} of disk",
+            count(config.provide.cores().into(), "core"),
             Size(config.provide.memory()),
-            config.provide.price.0,
             config.storage.quota,
         )
     } else {

@@ -4,6 +4,7 @@ mod logs;
 pub mod rerun;
 mod set_aside;
 mod steering;
+pub mod story;
 mod submit;
 
 use super::run::{self, Wanted, forecast, state_name, state_text};
@@ -16,7 +17,7 @@ use crate::job::custody;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::{
     format::{quantity, spending},
-    job::{failed, gain, job_files, trust},
+    job::{failed, gain, job_files, retracted, trust},
     output,
     system::wait,
 };
@@ -39,6 +40,7 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
         Job::Watch { job, .. }
         | Job::History { job }
         | Job::Describe { job }
+        | Job::Story { job }
         | Job::Get { job, .. }
         | Job::Explain { job }
         | Job::Pause { job }
@@ -65,6 +67,7 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
         Job::History { job } => history(context, &job).await,
         Job::List { wide, .. } => list(context, wide).await,
         Job::Describe { job } => describe(context, &job).await,
+        Job::Story { job } => story::show(context, &job).await,
         Job::Get {
             job,
             output,
@@ -362,14 +365,20 @@ fn description(detail: &JobDetail) -> String {
         text += &format!("gain        {}\n", gain.join("\n            "));
     }
     text += &format!(
-        "errors      {}\n",
+        "checks      {}\n",
         trust::errors_with(&detail.promise, &detail.unchecked)
     );
-    for line in trust::cost(&detail.cost)
+    let ran_once = detail.cost.ran_once.filter(|_| job.done > 0);
+    for line in trust::answer(&detail.promise, ran_once)
         .into_iter()
+        .chain(trust::cost(&detail.cost))
         .chain([spending::line(&detail.spending)])
     {
         text += &format!("            {line}\n");
+    }
+    if let Some(retracted) = &detail.retracted {
+        text += &format!("redone      {}\n", retracted::line(retracted));
+        text.extend(retracted::handed_out(retracted).map(|it| format!("warning     {it}\n")));
     }
     for finding in job.suspensions.iter().chain(&job.warnings) {
         text += &format!("warning     {}\n", reasons::line(finding));
@@ -451,7 +460,7 @@ fn workers_table(workers: &[WorkerRow]) -> Table {
             worker.note.as_deref().map(one_line).unwrap_or_default(),
         ]);
     }
-    table
+    table.with_prices_in(&[">price", ">owed, nano"])
 }
 
 fn offers_table(offers: &[OfferRow]) -> Table {

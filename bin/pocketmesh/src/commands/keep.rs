@@ -1,5 +1,6 @@
 //! `keep`: this device as a keeper of others' files.
 
+use crate::format::spending::{are_gifts, if_priced};
 use crate::{
     cli::storage::Keep,
     context::Context,
@@ -97,9 +98,10 @@ async fn give_space(context: &Context, size: Size) -> Result<(), Error> {
         "Your fleet may use all of the space, and so may a friend after `keep allow PEER`.\n\
          Strangers get up to 1 GiB each as a gift, and a quarter of the space together."
     };
+    let rent = if_priced(" The rent is credit, not money.");
     context.note(format!(
         "This device keeps up to {size} of other people's files, and uses its line for them.\n\
-         They are encrypted: you cannot know what they are. The rent is credit, not money.\n\
+         They are encrypted: you cannot know what they are.{rent}\n\
          {users}\n\
          Others will rely on this device, so end it with `{program} keep leave`."
     ));
@@ -179,11 +181,15 @@ async fn list(context: &Context) -> Outcome {
     }
     let mut table = Table::new(&[
         "locker",
-        "paid by",
+        if are_gifts() { "for" } else { "paid by" },
         "as",
         ">size",
         ">price",
-        "unpaid, until",
+        if are_gifts() {
+            "if it stays off, until"
+        } else {
+            "unpaid, until"
+        },
         "",
     ]);
     for rental in &keeping.rentals {
@@ -212,7 +218,7 @@ async fn list(context: &Context) -> Outcome {
     let table = if keeping.rentals.is_empty() {
         String::new()
     } else {
-        format!("\n{table}")
+        format!("\n{}", table.with_prices_in(&[">price"]))
     };
     output::page(format!(
         "{}\n{}{table}",

@@ -15,7 +15,11 @@ use pocketmesh_node::native::{
     has_gpu,
     loans::{self, Loan},
 };
-use pocketmesh_node::{Home, can_lend, home::Size};
+use pocketmesh_node::{
+    Home,
+    grants::{Grant, Kind, Row, can_lend},
+    home::Size,
+};
 use pocketmesh_types::native::check_names;
 use serde_json::json;
 
@@ -56,7 +60,8 @@ fn loan_of(context: &Context, extras: Extras) -> Result<Loan, Error> {
 
 async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     let mut devices = grants::chosen(context, args).await?;
-    let earlier = loans::of(&context.dir).read();
+    let table = grants::table(context)?;
+    let earlier = table.read().loans();
     // People repeat `--all` for a newcomer, which must not take anything from the others.
     if args.all && loan == Loan::default() {
         devices.retain(|peer, _| !earlier.contains_key(peer));
@@ -85,8 +90,9 @@ async fn give(context: &Context, args: &Grantees, mut loan: Loan) -> Outcome {
     question::confirm("lend this device?", args.yes)?;
     for (peer, name) in &devices {
         loan.name.clone_from(name);
-        loans::of(&context.dir)
-            .give(peer, &loan)
+        let grant = Grant::new(*peer, Kind::Lend);
+        table
+            .give(&grant, &Row::new(name, &loan))
             .map_err(unusable)?;
     }
     grants::apply(context).await?;
@@ -143,10 +149,11 @@ fn warning(names: &str, loan: &Loan) -> String {
 }
 
 async fn withdraw(context: &Context, args: &Grantees) -> Outcome {
-    let loans = loans::of(context.home()?.dir()).read().into_iter();
-    let devices = grants::revoked(args, loans.map(|(peer, loan)| (peer, loan.name)).collect())?;
-    for peer in devices.keys() {
-        loans::of(&context.dir).withdraw(peer).map_err(unusable)?;
+    let table = grants::table(context)?;
+    let devices = grants::revoked(args, table.read().devices(Kind::Lend, ""))?;
+    for &peer in devices.keys() {
+        let grant = Grant::new(peer, Kind::Lend);
+        table.withdraw(&grant).map_err(unusable)?;
     }
     grants::apply(context).await?;
     // A running daemon removes the packages itself.
@@ -183,7 +190,8 @@ async fn list(context: &Context) -> Result<(), Error> {
         [] => "\nno connected device lends to you\n".into(),
         _ => format!("\n{lenders}"),
     };
-    let holders = Vec::from_iter(loans::of(&context.dir).read().into_keys());
+    let lent = status.borrowers.iter().filter(|it| it.loan.is_some());
+    let holders = Vec::from_iter(lent.map(|it| it.peer));
     page += &grants::unconfirmed(context, "lend", &holders).await?;
     page.extend(
         status

@@ -1,11 +1,12 @@
 //! `invite`, `join` and `mesh`: starting a mesh, and who belongs to it.
 
-mod entering;
+pub mod entering;
 mod founding;
 mod install_line;
 mod invite;
 mod join;
 mod leave;
+mod lookup;
 mod members;
 mod reply;
 
@@ -13,15 +14,18 @@ pub use invite::invite;
 pub use join::join;
 
 use crate::cli::Mesh;
+use crate::commands::admission::consequences;
 use crate::context::Context;
+use crate::format::names;
+use crate::format::spending::if_priced;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::{output, ui::question};
 use pocketmesh_api::mesh::{self as api, CHANGE_MESH, GET_MESH, GET_NAMES, MeshChange};
 use pocketmesh_node::home::device_name;
 use serde_json::json;
 
-const LOSSES: &str = "a removed device can no longer read its backups here, and loses its credit. \
-    Keepers delete those backups in time, unless its owner restores them on a device that is a member.";
+const LOSSES: &str = "a removed device can no longer read its backups here. Keepers \
+    delete those backups in time, unless its owner restores them on a device that is a member.";
 
 const AFTER_REMOVAL: &str = "its fleet ends its tasks, and serves it again only if it returns.
   to keep it out of the fleet, its owner runs `pocketmesh fleet remove`.
@@ -43,8 +47,13 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
         Mesh::Create {
             network,
             closed,
+            lookup,
+            no_lookup,
             founder,
-        } => return founding::create(context, &network, closed, founder).await,
+        } => {
+            let lookup = (lookup || no_lookup).then_some(lookup);
+            return founding::create(context, &network, closed, lookup, founder).await;
+        }
         Mesh::Recover {
             network,
             bootstrap,
@@ -59,6 +68,11 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
             stolen,
             yes,
         } => {
+            let mut devices = names::devices_of(&member);
+            devices.extend(names::find(&member).or(member.parse().ok()));
+            if let Some(warning) = consequences::of_removal(context, &devices).await {
+                output::note(warning);
+            }
             if !yes && question::person(context).is_some() {
                 question::confirm(&format!("{}\nremove {member}?", losses(stolen)), false)?;
                 is_warned = true;
@@ -70,6 +84,7 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
             })
         }
         Mesh::Withdraw { owner } => Some(MeshChange::Withdraw(owner)),
+        Mesh::Admit { device } => Some(MeshChange::Admit(device)),
         Mesh::Appoint { member } => Some(MeshChange::Appoint(member)),
         Mesh::Dismiss { member } => Some(MeshChange::Dismiss(member)),
     };
@@ -103,10 +118,11 @@ pub async fn dispatch(context: &Context, command: Mesh) -> Outcome {
 
 /// What a removal takes away.
 fn losses(is_stolen: bool) -> String {
+    let losses = format!("{LOSSES}{}", if_priced(" It also loses its credit."));
     if is_stolen {
-        format!("{LOSSES}\n{THEFT}")
+        format!("{losses}\n{THEFT}")
     } else {
-        LOSSES.into()
+        losses
     }
 }
 

@@ -11,7 +11,10 @@ use crate::peers::grants::{self, unusable};
 use crate::ui::question::confirm;
 use crate::{format::quantity, output};
 use pocketmesh_api::{NativeStatus, native::GET_NATIVE, status::GET_STATUS};
-use pocketmesh_node::native::{self, log};
+use pocketmesh_node::{
+    grants::{Grant, Kind, Row},
+    native::{self, log},
+};
 use pocketmesh_types::{PeerId, text::quoted};
 
 /// What this device is called, whatever name it has in a fleet.
@@ -23,8 +26,8 @@ pub async fn dispatch(context: &Context, command: Native) -> Outcome {
         Native::Allow { device, yes } => allow(context, &device, yes).await?,
         Native::Deny { device } => {
             let peer = find(context, &device).await?;
-            native::allowed(&context.dir)
-                .withdraw(&peer)
+            grants::table(context)?
+                .withdraw(&Grant::new(peer, Kind::Native))
                 .map_err(unusable)?;
             apply(context, &device, peer, false).await?;
         }
@@ -62,8 +65,8 @@ async fn allow(context: &Context, device: &str, yes: bool) -> Result<(), Error> 
         output::note(format!("warning: {}", native::UNHIDDEN));
     }
     confirm("allow it?", yes)?;
-    native::allowed(&context.dir)
-        .give(&peer, &())
+    grants::table(context)?
+        .give(&Grant::new(peer, Kind::Native), &Row::new(device, ()))
         .map_err(unusable)?;
     apply(context, device, peer, true).await
 }

@@ -112,7 +112,7 @@ pub fn via(via: &Via) -> String {
         Via::Mdns => "local network".into(),
         Via::Inbound => "it connected to us".into(),
         Via::Saved => "saved address".into(),
-        Via::Manual => "`peers connect`".into(),
+        Via::Manual => "an address that you gave".into(),
     }
 }
 

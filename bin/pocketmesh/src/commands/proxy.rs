@@ -1,6 +1,7 @@
 //! `proxy`: the daemon serves the port, for as long as this command runs or until `proxy stop`.
 
 use super::peers;
+use crate::format::spending::if_priced;
 use crate::{
     cli::exit::{Proxy, ProxyCommand},
     context::Context,
@@ -203,14 +204,16 @@ fn terms(port: &ProxyPort) -> String {
             Vec::from_iter(domains.iter().map(Domain::as_str)).join(", ")
         ),
     };
+    let price = if_priced(format!(
+        "price    {} nano-credits for each GiB that you read\n",
+        quantity::grouped(port.price.0)
+    ));
     format!(
         "exit     {} (estimated country: {country}, network: {network})\n\
          reaches  {scope}\n\
-         price    {} nano-credits for each GiB that you read\n\
-         An exit gives NO ANONYMITY. Its owner knows who you are, has a log of where you went\n\
+         {price}An exit gives NO ANONYMITY. Its owner knows who you are, has a log of where you went\n\
          for {} days, and can read and change whatever is not encrypted.",
         port.exit.short(),
-        quantity::grouped(port.price.0),
         port.log_days,
     )
 }

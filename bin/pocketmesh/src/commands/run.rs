@@ -1,4 +1,4 @@
-//! `run`: submits a program and its inputs as a job, follows it, and fetches the verified result.
+//! `run`: submits a program and its inputs as a job, follows it, and fetches the result.
 
 mod consent;
 mod ending;
@@ -22,7 +22,7 @@ use crate::outcome::{Error, Exit, Outcome};
 use crate::ui::activity::Activity;
 use crate::{
     format::quantity,
-    job::{failed, job_files, staged},
+    job::{failed, job_files, retracted, staged},
     output,
     system::wait,
 };
@@ -31,6 +31,7 @@ pub use ending::{state_name, state_text, upload};
 use forecast::Forecast;
 use futures::future::OptionFuture;
 pub use plan::Plan;
+use pocketmesh_api::job::DESCRIBE_JOB;
 use pocketmesh_api::result::{GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{
     Attached, Client, JobState, Quote, Report, ResultScope, RunJob, Running, Start, Submitted,
@@ -115,7 +116,7 @@ async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) ->
             ..plan.upload(&activity, &context.client()).await?
         };
         drop(activity);
-        native::admit_lenders(context, &mut request.job)?;
+        native::admit_lenders(context, &mut request.job).await?;
         let attached = Ticket::attach(context, &mut request)?;
         let begun = submit(context, &plan, request).await?;
         ticket = attached;
@@ -305,6 +306,13 @@ async fn finish(
         ended = follow::follow(context, client, id, which, told, &mut running) => ended?,
         failed = streaming => return failed,
     };
+    if matches!(last.state, JobState::Failed | JobState::Stopped) {
+        // The command fails in any case, but it fetches no report that would say this.
+        let detail = client.call(DESCRIBE_JOB, id).await?;
+        if let Some(warning) = detail.retracted.as_ref().and_then(retracted::handed_out) {
+            output::note(warning);
+        }
+    }
     if last.state == JobState::Failed {
         let get = command(context, "job get", id);
         let advice = format!("`{get} -o DIR` fetches the outputs of the tasks, unmerged");
@@ -375,16 +383,23 @@ pub async fn fetch(
         ),
     };
     drop(activity);
-    let is_brief = told.is_brief() && report.unchecked.is_empty();
+    let is_brief = told.is_brief()
+        && report.unchecked.is_empty()
+        && report.cost.ran_once.is_none_or(|results| results == 0);
     for line in ending::quality(
         &report.promise,
         &report.unchecked,
         report.cost.refuted,
+        // Held results may still be drawn for checks.
+        report.cost.ran_once.filter(|_| report.held == 0),
         &report.spending,
     ) {
         if !is_brief && !told.has_said(&line) {
             context.note(line);
         }
+    }
+    if let Some(retracted) = &report.retracted {
+        context.note(row("redone", retracted::line(retracted)));
     }
     match (&dir, context.json) {
         (_, true) => output::json(&report).map_err(way_back)?,
@@ -416,7 +431,7 @@ pub async fn fetch(
         .await;
         context.note(format!("after a fix: `{rerun}`"));
     }
-    Ok(exit)
+    Ok(retracted::verdict(report.retracted.as_ref(), exit))
 }
 
 async fn print(

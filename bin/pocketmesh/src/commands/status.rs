@@ -5,6 +5,7 @@ pub mod services;
 
 use super::provide::ignored_settings;
 use crate::context::Context;
+use crate::format::spending::if_priced;
 use crate::format::terminal::one_line;
 use crate::outcome::{Exit, Outcome};
 use crate::{device::reach, format::quantity, output};
@@ -38,14 +39,17 @@ fn text(context: &Context, status: &Status) -> String {
         ..
     } = status;
     let addresses = reach::addresses(context, &status.addresses);
+    let price = if_priced(format!(
+        ", {} nano-credits per gigafuel, at least {} per GiB",
+        provide.price.0, provide.floor_per_gib.0
+    ));
     format!(
         "peer       {}\n\
          network    {}\n\
          version    {}, up {}\n\
          addresses  {}\n\
          peers      {} connected\n{}{}\
-         provides   {}: {} of {} cores busy, {} of memory, {} nano-credits per gigafuel, at least \
-         {} per GiB\n           {}\n\
+         provides   {}: {} of {} cores busy, {} of memory{price}\n           {}\n\
          offers     {} heard, {} bid on, {} won{}\n\
          work       {} tasks executed, {} accepted, {} voided\n{}\
          jobs       {} active, {} finished\n\
@@ -63,8 +67,6 @@ fn text(context: &Context, status: &Status) -> String {
         provide.running.min(provide.cores),
         provide.cores,
         Size(provide.memory),
-        provide.price.0,
-        provide.floor_per_gib.0,
         one_line(&provide.reason),
         offers.heard,
         offers.bid,
@@ -134,9 +136,12 @@ fn warnings(status: &Status) -> String {
         .disk_full
         .as_ref()
         .map(|why| format!("THE DISK IS FULL: {why}"));
-    let clock = status
-        .clock_ahead_ms
-        .map(|ahead| format!("THE CLOCK IS WRONG: {}", wrong_clock(ahead)));
+    let clock = match &status.clocks {
+        Some(finding) => Some(format!("CLOCKS DIFFER: {}", reasons::line(finding))),
+        None => status
+            .clock_ahead_ms
+            .map(|ahead| format!("THE CLOCK IS WRONG: {}", wrong_clock(ahead))),
+    };
     let double = status
         .identity_elsewhere
         .then(|| format!("THE IDENTITY IS USED ELSEWHERE: {DOUBLE}"));

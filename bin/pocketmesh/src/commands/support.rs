@@ -105,5 +105,5 @@ fn gift_table(heading: &'static str, gifts: &[Gift]) -> String {
             nano(gift.amount),
         ]);
     }
-    format!("{table}\n")
+    format!("{}\n", table.with_prices_in(&[">nano-credits"]))
 }

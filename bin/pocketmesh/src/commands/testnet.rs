@@ -1,13 +1,21 @@
-//! `testnet`: a mesh of several peers on this machine, for trying other commands.
+//! `testnet`: a mesh of several peers on this machine, which other machines may join.
 
-use crate::cli::Testnet;
-use crate::context::Context;
+mod invitation;
+mod trial;
+
+use super::test_tokens::{self, TestChain};
+use crate::cli::{Newcomer, Testnet};
+use crate::context::{Context, on_disk};
+use crate::device::unsealed;
 use crate::format::table::{self, Table};
 use crate::outcome::{Error, Exit, Outcome};
-use crate::peers::mesh::{Mesh, Plan};
+use crate::peers::mesh::{Mesh, Opening, Plan};
 use crate::{format::quantity, output, system::wait};
+use invitation::Invitation;
+use pocketmesh_node::home::address;
 use pocketmesh_types::text::quoted;
 use serde_json::json;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 /// A peer with more neighbours than this looks for no more.
@@ -17,15 +25,27 @@ pub const MEET_WITHIN: Duration = Duration::from_secs(60);
 
 /// Runs the mesh until it is interrupted, then prints its accounts.
 pub async fn run(context: &Context, args: Testnet) -> Outcome {
+    if let Some(Newcomer::Try) = args.command {
+        return trial::run(context).await;
+    }
+    if args.chain {
+        test_tokens::require()?;
+    }
+    let opening = opening(&args)?;
+    // Its peers and their chain have to be the same ones at the next start.
+    let lasting = opening
+        .as_ref()
+        .map(|_| context.dir.with_added_extension("testnet"));
     let mut interrupted = Box::pin(wait::interrupted().map_err(Error::failed)?);
-    let plan = Plan::new(args.peers, &args.cheats, 0, args.dir)?;
+    let plan =
+        Plan::new(args.peers, &args.cheats, 0, args.dir.or(lasting))?.with_opening(opening.clone());
     context.note(format!("starting {} peers…", args.peers));
     let mut mesh = tokio::select! {
         mesh = Mesh::start(plan) => mesh?,
         () = &mut interrupted => return Err(Error::failed("interrupted")),
     };
     let ended = tokio::select! {
-        ended = watch(context, &mut mesh) => ended,
+        ended = watch(context, &mut mesh, opening.as_ref(), args.chain) => ended,
         () = interrupted => Ok(Exit::Complete),
     };
     let books = mesh.books().await;
@@ -39,8 +59,80 @@ pub async fn run(context: &Context, args: Testnet) -> Outcome {
     ended
 }
 
+/// Where the peers listen, if others may join.
+fn opening(args: &Testnet) -> Result<Option<Opening>, Error> {
+    let Some(host) = &args.open else {
+        return Ok(None);
+    };
+    let opening = Opening {
+        host: host.clone(),
+        port: args.port,
+        bootstrap: args.bootstrap.clone(),
+    };
+    if opening
+        .named_address(0)
+        .is_some_and(|it| address::check(&it).is_err())
+    {
+        return Err(Error::usage(
+            "--open takes a host name or an IP address, without a port: give that with --port",
+        ));
+    }
+    opening
+        .bootstrap
+        .iter()
+        .try_for_each(|it| address::check(it))?;
+    if unsealed::is_unsealed() {
+        let message = format!("strangers cannot use this machine: {}", unsealed::RISK);
+        return Err(Error::failed(message));
+    }
+    Ok(Some(opening))
+}
+
+/// Serves the chain, and lets all peers join it.
+async fn start_chain(
+    context: &Context,
+    mesh: &Mesh,
+    opening: Option<&Opening>,
+) -> Result<TestChain, Error> {
+    let peers = mesh.peers();
+    let has_ip6 = peers[0].listens.iter().any(|it| it.starts_with("/ip6"));
+    let address = match opening {
+        Some(opening) if has_ip6 => (
+            IpAddr::from(Ipv6Addr::UNSPECIFIED),
+            opening.port_of(peers.len()),
+        ),
+        Some(opening) => (Ipv4Addr::UNSPECIFIED.into(), opening.port_of(peers.len())),
+        None => (Ipv4Addr::LOCALHOST.into(), 0),
+    };
+    context.note("starting the chain…");
+    let chain = TestChain::start(mesh.folder(), address.into()).await?;
+    for peer in peers {
+        let of_peer = Context {
+            dir: peer.dir.clone(),
+            quiet: true,
+            ..context.clone()
+        };
+        let url = chain.url("127.0.0.1");
+        on_disk(&of_peer, move |context| test_tokens::enter(context, &url)).await?;
+    }
+    Ok(chain)
+}
+
 /// Prints the peers, then reports each one that stops. Returns only on an error.
-async fn watch(context: &Context, mesh: &mut Mesh) -> Outcome {
+async fn watch(
+    context: &Context,
+    mesh: &mut Mesh,
+    opening: Option<&Opening>,
+    has_chain: bool,
+) -> Outcome {
+    let mut invitation = opening.map(|it| Invitation::new(it, mesh)).transpose()?;
+    let mut chain = None;
+    if has_chain {
+        chain = Some(start_chain(context, mesh, opening).await?);
+    }
+    if let Some(invitation) = &mut invitation {
+        invitation.chain = chain.as_ref().map(|it| it.url(&invitation.url_host()));
+    }
     let wanted = NEIGHBOURS_ENOUGH.min(mesh.peers().len() - 1);
     match mesh.meet(wanted, MEET_WITHIN).await {
         Ok(took) => context.note(format!(
@@ -49,14 +141,18 @@ async fn watch(context: &Context, mesh: &mut Mesh) -> Outcome {
         )),
         Err(error) => context.note(format!("warning: {}", error.message())),
     }
-    show(context, mesh).await?;
+    show(context, mesh, invitation.as_ref()).await?;
     loop {
         let (index, status) = mesh.next_end().await;
         context.note(format!("peer-{index} has stopped: {status}"));
     }
 }
 
-async fn show(context: &Context, mesh: &Mesh) -> Result<(), Error> {
+async fn show(
+    context: &Context,
+    mesh: &Mesh,
+    invitation: Option<&Invitation>,
+) -> Result<(), Error> {
     let counts = mesh.connections().await?;
     if context.json {
         let peers = mesh.peers().iter().zip(&counts).map(|(peer, others)| {
@@ -67,9 +163,11 @@ async fn show(context: &Context, mesh: &Mesh) -> Result<(), Error> {
                 "sabotage": peer.sabotage.as_ref().map(ToString::to_string), "pid": peer.pid(),
             })
         });
-        return output::json_line(
-            &json!({ "dir": mesh.folder(), "peers": peers.collect::<Vec<_>>() }),
-        );
+        return output::json_line(&json!({
+            "dir": mesh.folder(), "peers": peers.collect::<Vec<_>>(),
+            "bootstrap": invitation.map(Invitation::addresses),
+            "join": invitation.map(Invitation::line),
+        }));
     }
     let mut table = Table::new(&["data folder", "peer", "address", ">peers", ">pid", ""]);
     for (peer, others) in mesh.peers().iter().zip(&counts) {
@@ -86,10 +184,13 @@ async fn show(context: &Context, mesh: &Mesh) -> Result<(), Error> {
         ]);
     }
     let dir = quoted(&mesh.peers()[1].dir.to_string_lossy());
-    output::text(format!(
-        "{table}\n\
-         to aim any command at a peer, name its data folder:\n  pocketmesh --data-dir {dir} \
-         status\n  pocketmesh --data-dir {dir} run PROG.wasm --range 0..100 -- '{{index}}'\n\
-         Ctrl-C stops all peers."
-    ))
+    let next = match invitation {
+        Some(invitation) => invitation.text()?,
+        None => format!(
+            "to aim any command at a peer, name its data folder:\n  pocketmesh --data-dir {dir} \
+             status\n  pocketmesh --data-dir {dir} run PROG.wasm --range 0..100 -- '{{index}}'\n\
+             with --open, other machines can join."
+        ),
+    };
+    output::text(format!("{table}\n{next}\nCtrl-C stops all peers."))
 }

@@ -7,19 +7,27 @@ use crate::outcome::{Error, Exit, Outcome};
 use crate::peers::grants::{self, Devices, names_of, unusable};
 use crate::ui::report::report;
 use crate::{output, ui::question};
-use pocketmesh_api::{TrustStatus, trust::GET_TRUST};
-use pocketmesh_node::{reasons, trust};
+use pocketmesh_api::{
+    TrustStatus,
+    trust::{GET_TRUST, listed},
+};
+use pocketmesh_node::{
+    grants::{Grant, Kind, Row},
+    reasons,
+};
 use serde_json::json;
 
-const BENEFIT: &str = "your jobs end sooner on devices that you trust, because their results are \
-    not checked. Trust gives them no right on this device.";
+const BENEFIT: &str =
+    "your jobs end sooner on devices that you trust, whose results need no checks";
 
 pub async fn run(context: &Context, args: &Grantees) -> Outcome {
-    let suspensions = trust::suspensions(context.home()?.dir());
     if args.is_empty() {
-        list(context).await.map(|()| Exit::Complete)
-    } else if args.remove {
-        let mut holders = trust::read(&context.dir);
+        return list(context).await.map(|()| Exit::Complete);
+    }
+    let rows = grants::table(context)?.read();
+    let suspensions = rows.wrong_results();
+    if args.remove {
+        let mut holders = rows.devices(Kind::Trust, "");
         holders.extend(suspensions.keys().map(|peer| (*peer, peer.short())));
         withdraw(context, &grants::revoked(args, holders)?).await
     } else {
@@ -31,27 +39,27 @@ pub async fn run(context: &Context, args: &Grantees) -> Outcome {
     }
 }
 
-/// Offers trust to a person who has just entered a closed mesh. It can only be for present members.
-pub async fn offer(context: &Context, may_ask: bool) -> Outcome {
+/// Offers trust to a person who has just joined a closed mesh. It can only be for present members.
+pub async fn offer(context: &Context) -> Outcome {
     let Some(terminal) = question::person(context).filter(|_| context.is_in_closed_mesh()) else {
         return Ok(Exit::Complete);
     };
-    context.note(format!("\n{BENEFIT}"));
     let members = grants::colleagues(context).await.unwrap_or_default();
-    let question = format!("trust {}?", names_of(&members));
-    if may_ask && !members.is_empty() && question::ask(&terminal, &question).unwrap_or(false) {
-        return give(context, &members).await;
+    let Some(names) = listed(members.values()) else {
+        return Ok(Exit::Complete);
+    };
+    context.note(BENEFIT);
+    match question::ask(&terminal, &format!("trust {names}?")).unwrap_or(false) {
+        true => give(context, &members).await,
+        false => Ok(Exit::Complete),
     }
-    let program = &context.program;
-    context.note(format!(
-        "`{program} trust --all` trusts all who have joined by then"
-    ));
-    Ok(Exit::Complete)
 }
 
 async fn give(context: &Context, devices: &Devices) -> Outcome {
-    for (peer, name) in devices {
-        trust::give(&context.dir, peer, name).map_err(unusable)?;
+    let table = grants::table(context)?;
+    for (&peer, name) in devices {
+        let grant = Grant::new(peer, Kind::Trust);
+        table.give(&grant, &Row::new(name, ())).map_err(unusable)?;
     }
     grants::apply(context).await?;
     let note = format!(
@@ -66,8 +74,10 @@ async fn give(context: &Context, devices: &Devices) -> Outcome {
 }
 
 async fn withdraw(context: &Context, devices: &Devices) -> Outcome {
-    for peer in devices.keys() {
-        trust::withdraw(&context.dir, peer).map_err(unusable)?;
+    let table = grants::table(context)?;
+    for &peer in devices.keys() {
+        let grant = Grant::new(peer, Kind::Trust);
+        table.withdraw(&grant).map_err(unusable)?;
     }
     grants::apply(context).await?;
     let note = format!("no longer trusted: {}", names_of(devices));

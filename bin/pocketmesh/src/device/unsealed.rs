@@ -7,7 +7,7 @@ use crate::context::Context;
 use pocketmesh_node::home::Sandbox;
 use pocketmesh_node::{Home, local};
 
-const RISK: &str = "this system cannot seal the sandbox, so a program that broke out of \
+pub const RISK: &str = "this system cannot seal the sandbox, so a program that broke out of \
                     WebAssembly would reach your files (see `doctor`)";
 
 /// Starts an executor to find out. One that does not start counts as unsealed.

@@ -10,13 +10,37 @@ use std::{borrow::Cow, collections::BTreeMap, sync::OnceLock};
 /// Empty in an open mesh, and if no daemon runs.
 static NAMES: OnceLock<Names> = OnceLock::new();
 
+/// The names that removed devices had.
+static REMOVED: OnceLock<BTreeMap<PeerId, String>> = OnceLock::new();
+
 /// Each member, by its short id.
 #[derive(Debug)]
 struct Names(BTreeMap<String, (PeerId, String)>);
 
 /// Sets the names for the rest of this process.
-pub fn set(names: BTreeMap<PeerId, String>) {
+pub fn set(names: BTreeMap<PeerId, String>, removed: BTreeMap<PeerId, String>) {
     NAMES.get_or_init(|| Names::new(names));
+    REMOVED.get_or_init(|| removed);
+}
+
+pub fn of_removed(peer: &PeerId) -> Option<&'static str> {
+    REMOVED.get()?.get(peer).map(String::as_str)
+}
+
+/// Whether this is the name of a present or removed device, or of its owner.
+pub fn is_of_member(wanted: &str) -> bool {
+    let present = NAMES.get().into_iter().flat_map(|it| it.0.values());
+    let removed = REMOVED.get().into_iter().flat_map(BTreeMap::values);
+    let mut names = present.map(|(_, name)| name).chain(removed);
+    names.any(|name| name == wanted || name.split('/').next() == Some(wanted))
+}
+
+/// All members of the owner with this name.
+pub fn devices_of(owner: &str) -> Vec<PeerId> {
+    let members = NAMES.get().into_iter().flat_map(|it| it.0.values());
+    let start = in_ascii(owner) + "/";
+    let own = members.filter(|(_, name)| name.starts_with(&start));
+    own.map(|(peer, _)| *peer).collect()
 }
 
 pub fn are_known() -> bool {

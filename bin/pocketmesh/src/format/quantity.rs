@@ -1,5 +1,6 @@
 //! Parses and formats quantities: durations, fuel, ranges, shares, credit, dates.
 
+use pocketmesh_api::Chance;
 use pocketmesh_api::earnings::Quantity;
 use pocketmesh_node::home::{Span, SpanError};
 use pocketmesh_types::limits::{ERROR_PPB_MAX, SABOTEURS_PPM_MAX};
@@ -92,6 +93,13 @@ pub fn saboteurs(text: &str) -> Result<u32, String> {
         .filter(|&share| share <= SABOTEURS_PPM_MAX);
     share.ok_or_else(|| {
         format!("write at most {most}%, because no check withstands a majority of saboteurs")
+    })
+}
+
+/// Parses a chance, such as `1%` or `0.01`.
+pub fn chance(text: &str) -> Result<Chance, String> {
+    share(text, 9).and_then(Chance::of_ppb).ok_or_else(|| {
+        "write a chance from 0 to 1 with at most nine decimals, such as 0.01 or 1%".into()
     })
 }
 
@@ -277,6 +285,9 @@ pub fn with_unit(Quantity { amount, unit }: &Quantity) -> String {
     if *amount == 1.0 {
         let singular = unit.split(' ').map(|it| it.trim_end_matches('s'));
         return format!("1 {}", Vec::from_iter(singular).join(" "));
+    }
+    if *amount > 0.0 && *amount < 1e-6 {
+        return format!("under 0.000001 {unit}");
     }
     let places = (2.0 - amount.log10().floor()).clamp(0.0, 6.0) as usize;
     let places = if amount.fract() == 0.0 { 0 } else { places };
@@ -500,5 +511,6 @@ mod tests {
         assert_eq!(text(1.0, "site-hours"), "1 site-hour");
         assert_eq!(text(1.0, "GiB-days kept"), "1 GiB-day kept");
         assert_eq!(text(2.0, "rounds"), "2 rounds");
+        assert_eq!(text(1e-9, "core-hours"), "under 0.000001 core-hours");
     }
 }

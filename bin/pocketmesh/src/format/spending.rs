@@ -3,6 +3,7 @@
 use crate::format::quantity::{grouped, nano, nano_roughly};
 use pocketmesh_api::Spending;
 use pocketmesh_types::{Credits, site::EdgePrices};
+use std::sync::OnceLock;
 
 /// How long a typical core takes for a gigafuel. The default price assumes this.
 pub const TYPICAL_SECONDS: f64 = 1.0 / 3.0;
@@ -14,11 +15,29 @@ pub const REDEEMABLE: &str = if cfg!(feature = "chain") {
     "not redeemable"
 };
 
+static ARE_GIFTS: OnceLock<bool> = OnceLock::new();
+
+/// Says for the rest of this process whether the members of the mesh give to each other.
+pub fn set_gifts(are_gifts: bool) {
+    ARE_GIFTS.get_or_init(|| are_gifts);
+}
+
+/// Whether all that is paid comes back. Then no text for people names a price or credit.
+pub fn are_gifts() -> bool {
+    ARE_GIFTS.get() == Some(&true)
+}
+
+/// The text, unless it would speak of prices where there are none.
+pub fn if_priced<T: Default>(text: T) -> T {
+    if are_gifts() { T::default() } else { text }
+}
+
 /// The cost of everything that was accepted. `None` if nobody is owed anything, or about to be.
 pub fn total(spending: &Spending) -> Option<String> {
     let Spending { owed, levels, .. } = spending;
     let total = owed.checked_add(*levels).unwrap_or(*owed);
-    (total.max(spending.may_follow.unwrap_or_default()) > Credits::default()).then(|| {
+    let is_owed = total.max(spending.may_follow.unwrap_or_default()) > Credits::default();
+    if_priced(is_owed).then(|| {
         let total = nano_roughly(total);
         format!("{total} nano-credits: credit between peers, {REDEEMABLE}")
     })
@@ -38,6 +57,9 @@ pub fn to_follow(spending: &Spending) -> Option<String> {
 
 /// The cost so far, with everything that is known about it.
 pub fn line(spending: &Spending) -> String {
+    if are_gifts() {
+        return "the members' work is a gift".into();
+    }
     let mut text = format!(
         "credit: {} nano-credits for results and fees, {} of it paid",
         nano(spending.owed),
@@ -50,7 +72,7 @@ pub fn line(spending: &Spending) -> String {
         text += &format!("; {more}");
     }
     if let Some(per_result) = spending.per_result {
-        text += &format!("; {} per verified result", nano(per_result));
+        text += &format!("; {} per final result", nano(per_result));
     }
     if let Some(expected) = spending
         .expected
@@ -67,7 +89,7 @@ pub fn line(spending: &Spending) -> String {
 /// What one edge gets for a site of these bytes.
 pub fn at_edge(prices: EdgePrices, bytes: u64) -> String {
     let rent = (prices.rent as f64 * bytes as f64 / f64::from(1 << 30)).round() as u64;
-    match prices == EdgePrices::default() {
+    match prices == EdgePrices::default() || are_gifts() {
         true => "free of charge".into(),
         false => format!(
             "for {} nano-credits an hour",
@@ -96,7 +118,7 @@ mod tests {
             expected: Some(nano(40)),
         };
         let expected = "credit: 20.000 nano-credits for results and fees, 15.000 of it paid; \
-                        2.000 per verified result; about 40.000 expected in total; at most \
+                        2.000 per final result; about 40.000 expected in total; at most \
                         100.000; between peers";
         assert_eq!(line(&half), format!("{expected}, {REDEEMABLE}"));
         let whole = Spending {

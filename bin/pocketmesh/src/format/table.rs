@@ -3,7 +3,7 @@
 //! On a terminal, the columns that do not fit move below their row, so put the important ones
 //! first. Files and pipes get each row on one line.
 
-use crate::format::fold::fold;
+use crate::format::{fold::fold, spending};
 use console::{Alignment, measure_text_width, pad_str};
 use pocketmesh_types::PeerId;
 
@@ -28,6 +28,9 @@ struct Column {
 /// A peer as a cell: its short name for a person, and its whole id for a script. A member of a
 /// closed mesh has its name, which every command accepts.
 pub fn peer(peer: &PeerId) -> String {
+    if let Some(name) = crate::format::names::of_removed(peer) {
+        return format!("{name} (removed)");
+    }
     match (crate::format::names::of(peer), terminal_width()) {
         (Some(name), _) => name.into(),
         (None, Some(_)) => peer.short(),
@@ -62,6 +65,17 @@ impl Table {
         let mut row: Vec<_> = named.collect();
         row.resize(self.headings.len(), String::new());
         self.rows.push(row);
+    }
+
+    /// Drops the columns with these headings in a mesh without prices.
+    pub fn with_prices_in(mut self, priced: &[&str]) -> Self {
+        for heading in priced.iter().filter(|_| spending::are_gifts()) {
+            if let Some(index) = self.headings.iter().position(|it| it == heading) {
+                self.headings.remove(index);
+                self.rows.iter_mut().for_each(|row| drop(row.remove(index)));
+            }
+        }
+        self
     }
 
     fn column(&self, index: usize) -> Column {

@@ -24,16 +24,22 @@ pub fn lines(job: &JobSummary) -> Vec<String> {
     let speedup = alone.div_duration_f64(took);
     let runs = job.executions + job.own_runs;
     let repeated = runs.saturating_sub(job.tasks.into()) as f64 / runs.max(1) as f64;
-    let mut lines = vec![
-        format!(
-            "{speedup:.1} times as fast as this device alone (about {})",
-            about(alone)
-        ),
-        format!(
-            "{:.0} % of the runs were checks or repeats",
-            100.0 * repeated
-        ),
-    ];
+    let mut lines = vec![format!(
+        "{speedup:.1} times as fast as this device alone (about {})",
+        about(alone)
+    )];
+    if let Some(native) = job.native_ms.map(Duration::from_millis) {
+        lines.push(format!(
+            "{:.1} times as fast as native Python here, assuming the sandbox's typical slowdown \
+             of {:.1}",
+            native.div_duration_f64(took),
+            alone.div_duration_f64(native)
+        ));
+    }
+    lines.push(format!(
+        "{:.0} % of the runs were checks or repeats",
+        100.0 * repeated
+    ));
     if speedup < SPEEDUP_ENOUGH || (has_hired && repeated >= REPEATED_MANY) {
         lines.push(advice(job, repeated).into());
     }

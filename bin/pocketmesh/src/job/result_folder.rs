@@ -23,7 +23,7 @@ use stdout::Stdout;
 
 /// The standard output of all tasks, joined in task order.
 const STDOUT: &str = "stdout";
-/// How the result was computed and verified.
+/// How the result was computed and checked.
 const REPORT: &str = "report.json";
 /// Proof of what was paid for it.
 const RECEIPTS: &str = "receipts.cbor";

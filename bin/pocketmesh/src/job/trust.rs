@@ -2,6 +2,7 @@
 //! claims it refuted.
 
 use crate::format::quantity;
+use crate::format::spending::are_gifts;
 use pocketmesh_api::{CheckedBy, Cost, Promise, Unchecked};
 use pocketmesh_types::Regime;
 
@@ -17,9 +18,7 @@ pub fn errors(promise: &Promise) -> String {
         ""
     };
     match (promise.regime, bound) {
-        _ if promise.on_trust => {
-            "no bound: the results of devices that you trust are not checked".into()
-        }
+        _ if promise.on_trust => "none are needed for the devices that you trust".into(),
         (CheckedBy::Audits(Regime::Small), _) => {
             format!("no wrong results{condition}: this device checks every task")
         }
@@ -29,10 +28,15 @@ pub fn errors(promise: &Promise) -> String {
         (CheckedBy::Replicas, _) if promise.executions < 2.0 => {
             "not known, because nobody checks the results".into()
         }
-        (_, Some(share)) => format!(
-            "up to {} on average if {} of workers cheat{condition}",
+        (regime, Some(share)) => format!(
+            "up to {} wrong on average if {} of {} cheat{condition}",
             quantity::percent(share),
             quantity::percent(promise.saboteurs),
+            // Only audits allow for cheats that are hired more often than others.
+            match regime {
+                CheckedBy::Audits(_) => "bidders",
+                CheckedBy::Replicas => "workers",
+            },
         ),
         (_, None) => "not known yet".into(),
     }
@@ -41,6 +45,55 @@ pub fn errors(promise: &Promise) -> String {
 /// The same, or whose results were not checked.
 pub fn errors_with(promise: &Promise, unchecked: &[Unchecked]) -> String {
     Unchecked::sentence(unchecked).unwrap_or_else(|| errors(promise))
+}
+
+/// What follows the line about errors: the results that ran only once, if that is known, and what
+/// holds for the answer as a whole. Empty if only the owner's devices have run tasks.
+pub fn answer(promise: &Promise, ran_once: Option<u64>) -> Vec<String> {
+    let is_at_home = promise.error == Some(0.0) && promise.auditors.is_none();
+    // Results that were taken over from an earlier job may be those of strangers.
+    let has_no_others = ran_once.is_none_or(|results| results == 0);
+    if is_at_home && has_no_others && promise.answer_risk.is_none_or(|risk| risk == 0.0) {
+        return Vec::new();
+    }
+    let runs = ran_once.and_then(|results| runs(promise, results));
+    let has_no_errors = promise.error == Some(0.0) && has_no_others;
+    let risk = risk(promise).filter(|_| promise.answer_risk.is_some() || !has_no_errors);
+    runs.into_iter().chain(risk).collect()
+}
+
+fn runs(promise: &Promise, ran_once: u64) -> Option<String> {
+    let results = quantity::count(ran_once, "result");
+    match ran_once {
+        1.. if promise.regime == CheckedBy::Replicas => {
+            Some(format!("{results} ran only once, outside your fleet"))
+        }
+        1.. => Some(format!(
+            "{results} ran only once, outside your fleet; --answer-risk checks all"
+        )),
+        // Nobody checks these, so the fleet has computed them all.
+        0 if promise.regime == CheckedBy::Replicas && promise.executions < 2.0 => None,
+        0 if promise.by_check => Some("every result from outside your fleet was checked".into()),
+        0 => Some("every result from outside your fleet ran at least twice".into()),
+    }
+}
+
+/// The chance that the answer as a whole is wrong. `None` if that is not asked of the job.
+pub fn risk(promise: &Promise) -> Option<String> {
+    let answer = if promise.merged {
+        "the merged answer"
+    } else {
+        "any result"
+    };
+    match promise.answer_risk {
+        Some(0.0) => Some(format!("chance that colluders changed {answer}: none")),
+        Some(risk) => Some(format!(
+            "chance that colluders changed {answer}: at most {}; --answer-risk lowers it",
+            quantity::percent(risk)
+        )),
+        None if promise.merged => Some("one wrong result can change the merged answer".into()),
+        None => None,
+    }
 }
 
 /// Describes what a job's verification has cost so far, in a few lines.
@@ -58,8 +111,13 @@ pub fn cost(cost: &Cost) -> Vec<String> {
             quantity::count(passed.into(), "window"),
         ),
     };
+    let (label, paid) = if are_gifts() {
+        ("work", "")
+    } else {
+        ("cost", "paid ")
+    };
     let mut lines = vec![format!(
-        "cost: {:.3} executions per paid result, {:.3} in total ({} by workers, {} \
+        "{label}: {:.3} executions per {paid}result, {:.3} in total ({} by workers, {} \
          here{restarted}){windows}",
         cost.paid_per_result, cost.all_per_result, cost.executions, cost.own_runs,
     )];
@@ -124,6 +182,8 @@ mod tests {
             windows_final: 4,
             windows_voided: 1,
             refuted: 2,
+            ran_once: Some(90),
+            reopened: 0,
             workers: 4,
             saboteurs_seen: 0.25,
             since_restart: false,

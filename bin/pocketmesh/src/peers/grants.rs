@@ -15,7 +15,12 @@ use pocketmesh_api::{
     rules::CHECK_RULES,
     trust::{GET_TRUST, listed},
 };
-use pocketmesh_node::{Home, home::in_ascii};
+use pocketmesh_node::{
+    Home,
+    grants::Table,
+    home::{LAYOUT, in_ascii},
+    upgrade,
+};
 use pocketmesh_types::PeerId;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +29,21 @@ use std::{
 
 /// Devices with their names: `OWNER/DEVICE` in a closed mesh, and else the short id.
 pub type Devices = BTreeMap<PeerId, String>;
+
+/// The table of grants. In the folder of an earlier release, it first takes over what that has given.
+pub fn table(context: &Context) -> Result<Table, Error> {
+    if context.home()?.layout() < LAYOUT {
+        if Home::is_in_use(&context.dir) {
+            return Err(Error::failed(format!(
+                "the daemon of an earlier release still runs, and would not see this: restart it \
+                 with `{0} stop` and `{0} daemon --detach`",
+                context.program
+            )));
+        }
+        upgrade::move_consents(&context.dir).map_err(unusable)?;
+    }
+    Ok(Table::of(&context.dir))
+}
 
 /// The devices that are to get a grant, by the keys that have these names now.
 pub async fn chosen(context: &Context, args: &Grantees) -> Result<Devices, Error> {

@@ -8,9 +8,11 @@
 
 mod books;
 mod child;
+mod opening;
 
 pub use books::Books;
 pub use child::Child;
+pub use opening::Opening;
 
 use crate::cli::Cheats;
 use crate::format::quantity;
@@ -92,6 +94,12 @@ impl Plan {
     /// Selects what all peers log, as `RUST_LOG` does.
     pub fn with_log(mut self, filter: &'static str) -> Self {
         self.setup.log_filter = Some(filter);
+        self
+    }
+
+    /// Lets other machines join, if there is an opening.
+    pub fn with_opening(mut self, opening: Option<Opening>) -> Self {
+        self.setup.opening = opening;
         self
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     context::Context,
-    format::{names, terminal::one_line},
+    format::{names, spending, terminal::one_line},
     outcome::Error,
 };
 use pocketmesh_api::{fleet::GET_FLEET, mesh::GET_NAMES, peer::LIST_PEERS};
@@ -20,7 +20,8 @@ pub async fn load_names(context: &Context) {
     }
     let client = context.client();
     if let Ok(Ok(found)) = tokio::time::timeout(LOAD_WITHIN, client.call(GET_NAMES, ())).await {
-        names::set(found.names);
+        names::set(found.names, found.removed);
+        spending::set_gifts(found.is_free);
     }
 }
 

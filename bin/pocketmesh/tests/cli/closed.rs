@@ -1,69 +1,11 @@
 //! Invitations and closed meshes, from the command line. specs/protocol/membership.md.
 
-use crate::lone::Detached;
-use crate::program::{Ended, Place, assert_contains, list, text_of, typed};
+use crate::harness::terminal;
+use crate::member::{Member, founded};
+use crate::program::{Ended, assert_contains, list, text_of, typed};
 use crate::rig::{LIMIT, poll};
 use serde_json::Value;
 use std::{fs, process::Stdio};
-
-/// A device that meets only those whose addresses it is given.
-struct Member {
-    _daemon: Detached,
-    place: Place,
-}
-
-impl Member {
-    fn new() -> Self {
-        let place = Place::new();
-        Self {
-            _daemon: Detached::init(&place),
-            place,
-        }
-    }
-
-    fn run(&self, line: &str) -> Ended {
-        self.place.run(&typed(line, &[]))
-    }
-
-    fn ok(&self, line: &str) -> String {
-        self.run(line).succeeds().trim().to_owned()
-    }
-
-    fn join(&self, invitation: &str) -> Ended {
-        self.run(&format!("-q join {invitation} --yes --name pc"))
-    }
-
-    fn joined(invitation: &str) -> Self {
-        let device = Self::new();
-        assert_contains(device.join(invitation).succeeds(), "joined `lab`");
-        device
-    }
-
-    fn mesh(&self) -> Value {
-        self.run("--json mesh members").json()
-    }
-
-    fn members(&self, which: impl Fn(&Value) -> bool) -> Vec<String> {
-        let mesh = self.mesh();
-        let members = list(&mesh["members"]).iter().filter(|it| which(it));
-        members.map(|it| text_of(&it["name"])).collect()
-    }
-
-    fn wait_for_neighbours(&self, names: &[&str]) {
-        let connected = || self.members(|it| it["is_connected"] == true);
-        poll(LIMIT, "the neighbours", || connected() == names);
-    }
-
-    fn address(&self) -> String {
-        text_of(&self.run("--json status").json()["addresses"][0])
-    }
-}
-
-fn founded() -> (Member, String) {
-    let founder = Member::new();
-    let words = founder.ok("mesh create lab --closed --name server");
-    (founder, words)
-}
 
 #[test]
 fn a_deputy_invites_and_removes_while_the_founder_is_off() {
@@ -307,4 +249,90 @@ fn the_guest_of_a_thief_can_be_invited_again_while_the_thief_still_lets_it_in() 
     guest.ok("stop");
     guest.join(&founder.ok("invite ben")).succeeds();
     founder.wait_for_neighbours(&["ben/pc"]);
+}
+
+/// The lines that a command takes on a terminal with 80 columns, to which `answers` are typed.
+fn screen(device: &Member, line: &str, answers: &str) -> Vec<String> {
+    let shown = terminal::run(device.place.command(&typed(line, &[])), answers).expect("it runs");
+    assert!(shown.status.success(), "{shown:?}");
+    let text = String::from_utf8_lossy(&shown.stderr).into_owned();
+    // A line of progress is overwritten.
+    let lines = text
+        .lines()
+        .filter_map(|it| it.trim_end().rsplit('\r').next());
+    let letters = Vec::from_iter(lines.map(|it| Vec::from_iter(format!("{it} ").chars())));
+    let rows = letters.iter().flat_map(|it| it.chunks(81));
+    rows.map(String::from_iter).collect()
+}
+
+#[test]
+fn the_first_screens_fit_a_terminal_and_show_no_price() {
+    let [founder, ana] = [(); 2].map(|()| Member::new());
+    let created = screen(&founder, "mesh create lab --closed --no-lookup", "");
+    let join = format!("join {} --profile phone", founder.ok("invite ana"));
+    let joined = screen(&ana, &join, "y\nn\n");
+    for rows in [&created, &joined] {
+        let page = rows.join("\n");
+        assert!(rows.len() < 24, "{page}");
+        for word in ["credit", "warning", "error"] {
+            assert!(!page.contains(word), "{page}");
+        }
+    }
+    let last = created.iter().rfind(|it| !it.trim().is_empty());
+    assert_contains(last.expect("a line"), "12");
+}
+
+#[test]
+fn members_give_to_each_other_until_one_sets_a_price() {
+    let (founder, _) = founded();
+    let ana = Member::joined(&founder.ok("invite ana"));
+    founder.wait_for_neighbours(&["ana/pc"]);
+    let run = || {
+        let ended = founder.run("run builtin:primes --mesh --range 0..4 -- {index} 0 1000 --text");
+        ended.succeeds();
+        ended.stderr
+    };
+    let mut pages = vec![run()];
+    poll(LIMIT, "the gift", || {
+        ana.ok("earnings").contains("founder/server")
+    });
+    let job = text_of(&founder.run("--json job list").json()[0]["id"]);
+    pages.push(founder.ok(&format!("job describe {job}")));
+    for line in ["status", "earnings", "mesh members", "job list"] {
+        pages.extend([&founder, &ana].map(|it| it.ok(line)));
+    }
+    for page in pages {
+        for word in ["credit", "error", "warning"] {
+            assert!(!page.contains(word), "{page}");
+        }
+    }
+    poll(LIMIT, "no debt", || {
+        ana.run("--json earnings").json()["credit"] == "0"
+    });
+
+    ana.ok("config set provide.price 150");
+    poll(LIMIT, "the price", || {
+        founder.run("--json status").json()["is_free"] == false
+    });
+    assert_contains(&run(), "credit");
+}
+
+#[test]
+fn the_removal_of_the_last_keepers_is_warned_of() {
+    let (founder, _) = founded();
+    let invitations = founder.ok("invite ana ben cleo");
+    let keepers = Vec::from_iter(invitations.lines().map(Member::joined));
+    for keeper in &keepers {
+        keeper.ok("keep space 1GiB");
+    }
+    founder.ok("storage init");
+    founder.ok(&format!(
+        "storage put {}",
+        founder.place.file("letter", "text")
+    ));
+    for (owner, is_last) in [("ana", false), ("ben", false), ("cleo", true)] {
+        founder.run("storage status");
+        let said = founder.run(&format!("mesh remove {owner}")).stderr;
+        assert_eq!(said.contains("NOT READABLE"), is_last, "{said}");
+    }
 }

@@ -2,6 +2,7 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Ended, Place, assert_contains, names, typed};
+use crate::rig::hex_sha256;
 use pocketmesh_models::made;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -34,10 +35,17 @@ fn commit_of(path: &str) -> String {
     blake3::hash(path.as_bytes()).to_hex()[..40].into()
 }
 
-/// The answer to `HEAD` for a large file of a repository that was renamed.
-fn head(path: &str) -> Vec<u8> {
+/// The answer to `HEAD` for a large file of a repository that was renamed. `X-Linked-Etag` has the
+/// SHA-256 of a file in Git LFS, and else git's SHA-1.
+fn head(path: &str, hash: &str) -> Vec<u8> {
     let head = match path.strip_prefix("/renamed").map(commit_of) {
-        Some(commit) => format!("302 Found\r\nLocation: /stored\r\nX-Repo-Commit: {commit}"),
+        Some(commit) => format!(
+            "302 Found\r\nLocation: /stored\r\nX-Repo-Commit: {commit}\r\nX-Linked-Etag: \"{hash}\""
+        ),
+        None if path.starts_with("/mirrored/") => {
+            let commit = commit_of(path);
+            format!("200 OK\r\nX-Repo-Commit: {commit}\r\nETag: \"{hash}\"")
+        }
         None => format!("307 Renamed\r\nLocation: /renamed{path}"),
     };
     answer(&head, 0, b"")
@@ -45,6 +53,16 @@ fn head(path: &str) -> Vec<u8> {
 
 /// Adds a model from a hub that gives these answers, and then 404. Also returns each `GET`.
 fn add(place: &Place, name: &str, answers: Vec<Vec<u8>>) -> (Ended, Vec<String>) {
+    add_stating(place, name, commit_of(name), answers)
+}
+
+/// The same with a hub that states this hash for each file.
+fn add_stating(
+    place: &Place,
+    name: &str,
+    hash: String,
+    answers: Vec<Vec<u8>>,
+) -> (Ended, Vec<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let (sender, requests) = mpsc::sync_channel(100);
@@ -54,7 +72,7 @@ fn add(place: &Place, name: &str, answers: Vec<Vec<u8>>) -> (Ended, Vec<String>)
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let request: String = lines.take_while(|line| !line.is_empty()).collect();
             let answer = if let ["HEAD", path, ..] = Vec::from_iter(request.split(' '))[..] {
-                head(path)
+                head(path, &hash)
             } else {
                 let _ = sender.send(request.clone());
                 answers.next().unwrap_or(answer("404 Not Found", 0, b""))
@@ -130,6 +148,33 @@ fn a_download_continues_before_the_bytes_that_a_power_cut_has_damaged() {
         ended.json()["blob"],
         pocketmesh_types::BlobId::of(&file).to_string()
     );
+}
+
+#[test]
+fn a_file_without_the_stated_sha256_is_refused_and_downloaded_anew() {
+    let place = Place::cold();
+    let _daemon = LoneDaemon::start(&place);
+    let [right, wrong] = [1, 2].map(made::bert);
+    let sha256 = hex_sha256(&right);
+    let add = |name, answers| add_stating(&place, name, sha256.clone(), answers);
+    let whole = |file: &[u8]| part(file, 0, file.len());
+
+    for name in ["a/b/c.gguf", "mirrored/b/c.gguf"] {
+        let (ended, _) = add(name, vec![whole(&wrong)]);
+        ended.fails(1, &["c.gguf", &hex_sha256(&wrong), &sha256]);
+    }
+
+    let answers = vec![part(&right, 0, 501), part(&right, 500, right.len())];
+    let (ended, requests) = add("a/b/c.gguf", answers);
+    assert!(!requests[0].contains("bytes="));
+    assert_eq!(
+        ended.json()["blob"],
+        pocketmesh_types::BlobId::of(&right).to_string()
+    );
+
+    let answers = vec![whole(&right), whole(&wrong)];
+    let (ended, _) = add("a/b/c-00001-of-00002.gguf", answers);
+    ended.fails(1, &["c-00002-of-00002.gguf", "SHA-256"]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn init_creates_a_private_folder_and_says_what_is_shared() {
     for part in [
         "12D3KooW",
         "network  main",
-        "shares",
+        "runs others' tasks",
         "of memory",
         "next: `pocketmesh --data-dir ",
         " daemon`",

@@ -3,7 +3,11 @@
 use crate::lone::{Detached, LoneDaemon};
 use crate::program::{Place, assert_contains, typed};
 use crate::rig::assert_succeeded;
-use pocketmesh_node::{Home, native};
+use pocketmesh_node::{
+    Home,
+    grants::{Grant, Kind, Row, Table},
+    native,
+};
 use std::{fs, process::Command};
 
 const RISK: &str = "cannot seal the sandbox";
@@ -86,8 +90,8 @@ fn on_version_1_of_landlock_doctor_warns_an_owner_who_allows_native_tasks() {
     let doctor = || imitating("landlock-1", &place, "doctor --json");
     assert!(!doctor().contains(native::UNHIDDEN));
     let peer = place.ok(&["id"]).trim().parse().expect("an id");
-    native::allowed(&place.home())
-        .give(&peer, &())
+    Table::of(&place.home())
+        .give(&Grant::new(peer, Kind::Native), &Row::default())
         .expect("given");
     assert_contains(&doctor(), native::UNHIDDEN);
 }

@@ -20,11 +20,31 @@ pub fn revoke_all(run: impl Fn(&str) -> String, expected: &[&str]) {
     assert_eq!(commands.len(), expected.len(), "{page}");
     for (command, start) in commands.iter().zip(expected) {
         assert!(command.starts_with(start), "{start} in {page}");
-        assert!(page.contains(command), "{command} in {page}");
+        // The page has a member's name in place of its id.
+        let (words, _) = command.split_once("12D3").unwrap_or((command, ""));
+        assert!(page.contains(words), "{command} in {page}");
     }
     while let Some(command) = commands.pop() {
         run(&command);
         assert_eq!(listed(), commands, "after `{command}`");
+    }
+}
+
+/// A grant for one device has to be a row of the table, or else no removal would end it.
+fn assert_in_table(grants: &str) {
+    // These bind a key together with other terms. `Service::on_removed`, or the fleet, ends them.
+    let others = [
+        "fleet leave",
+        "storage custodian",
+        "study leave",
+        "model rm",
+    ];
+    let grants: Value = serde_json::from_str(grants).expect("JSON");
+    for grant in list(&grants).iter().filter(|it| !it["peer"].is_null()) {
+        let is_known = others
+            .iter()
+            .any(|it| text_of(&grant["revoke"]).starts_with(it));
+        assert!(grant["is_in_table"] == true || is_known, "{grant}");
     }
 }
 
@@ -36,6 +56,9 @@ pub fn are_listed_and_revocable(pair: &Pair) -> Checked {
     provider.ok(&format!("support {} --share 10", client.id))?;
     client.ok(&format!("proxy --keep --port 0 --via {}", provider.id))?;
     eventually(|| client.ok("storage custodian nas"))?;
+    for device in pair.devices() {
+        assert_in_table(&device.ok("--json grants")?);
+    }
     revoke_all(
         |line| client.ok(line).expect("it succeeds"),
         &[

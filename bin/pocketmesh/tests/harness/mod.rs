@@ -9,9 +9,10 @@
 //! | any other process that goes on running | [`process::Killed`], which starts all of the above |
 
 pub mod lone;
+pub mod member;
 pub mod pair;
 pub mod process;
 pub mod program;
 pub mod rig;
 pub mod scenes;
-mod terminal;
+pub mod terminal;

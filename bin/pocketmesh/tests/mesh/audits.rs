@@ -295,9 +295,9 @@ fn a_provisional_result_is_marked_and_the_job_continues_until_it_is_final() {
         "{said}"
     );
     assert!(is_final || said.contains("PROVISIONAL"), "{said}");
-    let errors = said.lines().rfind(|line| line.starts_with("errors"));
+    let checks = said.lines().rfind(|line| line.starts_with("checks"));
     assert!(
-        said.contains("tasks in ") && errors.is_some_and(|line| line.contains("up to 0.1 % on")),
+        said.contains("tasks in ") && checks.is_some_and(|line| line.contains("up to 0.1 % wrong")),
         "{said}"
     );
     assert_eq!(

@@ -119,3 +119,43 @@ fn a_member_reaches_only_its_own_jobs_and_runs_no_command() {
     mesh.ok(NAS, &["fleet", "remove", "phone"]);
     assert!(mesh.jobs(PHONE).is_empty());
 }
+
+#[test]
+fn a_restart_makes_up_for_a_lost_pause_and_leaves_a_resumed_job_alone() {
+    let mesh = fleet();
+    let long = typed(
+        "run builtin:primes --range 0..100000 --custodian nas --detach",
+        &[],
+    );
+    let mut members = [(PHONE, "phone"), (LAPTOP, "laptop")].map(|(peer, name)| {
+        let id = text_of(&mesh.json(peer, &["id"])["peer"]);
+        let tickets = mesh.home(NAS).join(format!("custody-{id}.json"));
+        let job = text_of(&mesh.json(peer, &[&long[..], &PRIMES].concat())["id"]);
+        (tickets, name, job)
+    });
+    // The custodian goes through them in this order.
+    members.sort();
+    let [(tickets, name, resumed), (lost_tickets, lost_name, lost)] = members;
+    let is_paused = |id: &str| {
+        let jobs = mesh.jobs(NAS);
+        jobs.iter()
+            .any(|job| job["id"] == id && job["paused"] == true)
+    };
+
+    mesh.ok(NAS, &["fleet", "remove", name]);
+    let mark = tickets.with_extension("paused");
+    mesh.wait_until("the pause is noted", || mark.exists());
+    mesh.ok(NAS, &["job", "resume", &resumed]);
+
+    // Without the tickets, the custodian stores the removal and no pause, as if it had crashed.
+    let hidden = mesh.dir().join("hidden");
+    std::fs::rename(&lost_tickets, &hidden).unwrap();
+    mesh.ok(NAS, &["fleet", "remove", lost_name]);
+    assert!(!is_paused(&lost));
+    mesh.kill(NAS);
+    std::fs::rename(&hidden, &lost_tickets).unwrap();
+
+    let _nas = mesh.restart(NAS);
+    mesh.wait_until("the job is paused", || is_paused(&lost));
+    assert!(!is_paused(&resumed));
+}

@@ -1,4 +1,4 @@
-//! Who sends a large file to the worker of a job. specs/protocol/holders.md.
+//! Who sends a large file to the worker of a job. specs/protocol/sources.md.
 
 use super::models::{CHAT, LARGE_BYTES, add_large};
 use crate::program::assert_contains;

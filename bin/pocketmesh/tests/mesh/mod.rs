@@ -1,5 +1,6 @@
 //! Tests with whole meshes of processes, driven by commands as a person would use them.
 
+mod answers;
 mod audits;
 mod backups;
 mod batch;
@@ -11,6 +12,7 @@ mod custody;
 mod denial;
 mod disk;
 mod executors;
+mod favours;
 mod fleet;
 mod holders;
 mod hostile;
@@ -28,6 +30,7 @@ mod readme;
 mod reasons;
 mod receipts;
 mod restarts;
+mod retractions;
 mod rules;
 mod sharing;
 mod soak;

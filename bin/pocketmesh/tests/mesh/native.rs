@@ -8,7 +8,11 @@ use crate::program::{assert_contains, guest, list, text_of};
 use crate::rig::{LIMIT, Testnet, poll};
 use device::Device;
 use pocketmesh_api::{Client, SubmitJob, submit::SUBMIT_JOB};
-use pocketmesh_node::{Home, native};
+use pocketmesh_node::{
+    Home,
+    grants::{Grant, Kind, Row, Table},
+    native,
+};
 use serde_json::json;
 use std::{env, fs};
 
@@ -81,20 +85,15 @@ fn no_backup_brings_a_consent_back() {
     let device = Device::allowed();
     device.ok("backup copy", &[]);
     assert!(!device.place.path("copy/native").exists());
-    let file = device
-        .place
-        .path("data/native/allowed")
-        .join(text_of(&device.json("id")["peer"]));
+    assert!(!device.place.path("copy/grants").exists());
+    let me = text_of(&device.json("id")["peer"]);
+    let file = device.place.path(&format!("data/grants/{me}.native"));
     device
         .place
         .file("saved", fs::read_to_string(&file).expect("a consent"));
     device.ok("native deny self", &[]);
     fs::rename(device.place.path("saved"), file).expect("restored");
-    assert!(
-        native::allowed(&device.place.path("data"))
-            .read()
-            .is_empty()
-    );
+    assert!(Table::of(&device.place.home()).read().0.is_empty());
 }
 
 #[test]
@@ -187,7 +186,7 @@ fn denial_pause_and_removal_kill_all_processes() {
 fn a_laptop_that_is_removed_as_stolen_loses_its_command_its_job_and_its_way_back() {
     let founder = trust::entered("mesh create lab --closed --owner ana");
     let invite = || founder.ok("invite ben", &[]).trim().to_owned();
-    let [mut laptop, server] = ["laptop", "server"].map(|name| {
+    let [mut laptop, mut server] = ["laptop", "server"].map(|name| {
         let device = trust::entered(&format!("join {} --yes --name {name}", invite()));
         trust::connect(&device, &founder);
         device
@@ -208,8 +207,23 @@ fn a_laptop_that_is_removed_as_stolen_loses_its_command_its_job_and_its_way_back
     poll(LIMIT, "the job is paused", || {
         server.json("job list")[0]["paused"] == true
     });
-    assert!(native::allowed(&server.place.home()).read().is_empty());
+    assert!(Table::of(&server.place.home()).read().0.is_empty());
     assert_contains(&server.ok("fleet list", &[]), "removed from the mesh");
+
+    // What a crash between the removal and the pause leaves: a running job, and no mark.
+    let id = text_of(&laptop.json("id")["peer"]);
+    let mark = server.place.home().join(format!("custody-{id}.paused"));
+    poll(LIMIT, "the pause is noted", || mark.exists());
+    server.ok(
+        "job resume {}",
+        &[&text_of(&server.json("job list")[0]["id"])],
+    );
+    server.daemon = None;
+    fs::remove_file(mark).unwrap();
+    server.restart();
+    poll(LIMIT, "the job is paused again", || {
+        server.json("job list")[0]["paused"] == true
+    });
 
     laptop.daemon = None;
     let rejoined = laptop.run("-q join {} --yes --name laptop", &[&unused]);
@@ -258,7 +272,7 @@ fn a_task_gets_neither_the_variables_nor_the_folder_of_its_daemon() {
     for (command, name) in [
         ("cat", "data/identity.key"),
         ("rm", "data/native/log"),
-        ("touch", "data/native/allowed/new"),
+        ("touch", "data/grants/new"),
     ] {
         assert_contains(
             &device.fails("run --native -- {} {}", &[command, &path(name)]),
@@ -280,8 +294,8 @@ fn root_runs_no_native_task() {
     let me = text_of(&net.json(0, &["id"])["peer"])
         .parse()
         .expect("a peer");
-    native::allowed(&net.home(0))
-        .give(&me, &())
+    Table::of(&net.home(0))
+        .give(&Grant::new(me, Kind::Native), &Row::default())
         .expect("written");
     net.ok(0, &["provide", "auto"]);
     assert_eq!(net.json(0, &["native", "list"])["slots"], 0);

@@ -65,8 +65,10 @@ fn the_examples_of_the_readme_need_only_the_binary() {
     let _turn = Testnet::turn();
     let folder = tempfile::tempdir().expect("a folder");
     let _daemon = Detached(folder.path().join(".local/share/pocketmesh"));
-    // `dist/check-install` tries the ways to install, and the lab's `test_readme.py` the rest.
-    let (alone, _) = README.split_once("## Start a mesh").expect("a section");
+    // `dist/check-install` tries the ways to install, and the lab's `test_testnet.py` the rest.
+    let (_, alone) = README
+        .split_once("## Run your own work")
+        .expect("a section");
     let mut examples = blocks(alone);
     examples.retain(|block| block.starts_with("pocketmesh "));
     let output = shell(&examples.concat(), folder.path())

@@ -62,5 +62,5 @@ fn a_project_owes_nothing_and_sees_who_gave_what() {
         mesh.json(VOLUNTEER, &["earnings"])["credit"] != "0"
     });
     let page = text(VOLUNTEER, &["earnings"]);
-    assert_contains(&page, "credit buys only what the peers that owe it sell");
+    assert_contains(&page, "that peers owe you and can repay");
 }

@@ -207,6 +207,8 @@ impl Plan {
             fleet_only: None,
             trusted_only: false,
             check_trusted: false,
+            assume_independent: false,
+            answer_risk: None,
             require: Default::default(),
             deadline_ms: None,
         }

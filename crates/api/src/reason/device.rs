@@ -15,8 +15,8 @@ declare! {
         "this device's clock differs from those of other peers",
         "correct the clock";
     NO_OFFERS = "no_offers":
-        "this device has heard no offer lately",
-        "leave it running, or connect to peers that have jobs";
+        "nobody has had work for this device lately",
+        super::NOTHING;
     NEVER = "never":
         "you have switched sharing off",
         "`pocketmesh provide auto` switches sharing on again";

@@ -1,4 +1,4 @@
-//! Why a job waits.
+//! Why a job waits, and what else its owner is warned of.
 //!
 //! Numbers and names in the sentences are examples. The daemon reports the real ones.
 
@@ -51,6 +51,10 @@ declare! {
     CHECKS_TOO_DEAR = "checks_too_dear":
         "nobody is hired, because this device would have to check nearly every result",
         "use more and shorter tasks, or `pocketmesh trust NAME` for workers whom you know";
+    FEW_GROUPS = "few_groups":
+        "nobody is hired: each result of this job must run twice, and with peers at fewer than four \
+         addresses this device would have to repeat them all",
+        "connect to peers at more addresses, or `pocketmesh trust NAME` for workers whom you know";
     UPLOAD_TOO_SLOW = "upload_too_slow":
         "nobody is hired, because the upload would take longer than the job",
         "send less data, or submit the job from a device with a faster line";
@@ -78,5 +82,18 @@ declare! {
     AUDITS = "audits": "50 results here, and held until their audits agree", NOTHING;
     RESULTS = "results":
         "2 workers finished all tasks that can be given out: the last results are on their way",
+        NOTHING;
+    RUNS_AGAIN = "runs_again":
+        "tasks run again for 120 final results that only a refuted worker had computed",
+        "`pocketmesh job describe` lists those that prove wrong";
+    DEAR_WORKER = "dear_worker":
+        "nobody else took the job, so a worker was hired for 900 nano-credits per gigafuel, more \
+         than other prices justify",
+        "`--max-price` limits the price, and `--budget` the total";
+    ASSUMES_INDEPENDENT = "assumes_independent":
+        "workers at one address counted as independent, so their owner alone could change results",
+        "leave out `--assume-independent` for real work";
+    HIRED = "hired":
+        "it was invited, because it owes you work",
         NOTHING;
 }

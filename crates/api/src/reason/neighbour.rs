@@ -34,7 +34,7 @@ declare! {
         "lower `--timeout`, or ask them to raise `provide.max_task_time`";
     EXPIRED = "expired":
         "the offer is out of date by their clocks, which differ from this device's by 2 h 00 min",
-        "correct the clock that is wrong";
+        "correct the clock that is wrong; in a closed mesh, `pocketmesh mesh members` compares them";
     NO_CREDIT = "no_credit":
         "they have no trust left for this device",
         "it has to work for them first, or get their `pocketmesh support`";
@@ -51,8 +51,10 @@ declare! {
     BUSY = "busy": "they are busy with other jobs", "wait, or connect to more peers";
     NOT_DRAWN = "not_drawn": "others were drawn to bid", NOTHING;
     WON = "won": "they bid, and won a lease", NOTHING;
-    OUTBID = "outbid": "they bid, but others deliver for less", NOTHING;
-    LOST_DRAW = "lost_draw": "they bid, but the seats were drawn for others", NOTHING;
+    OUTBID = "outbid": "they asked more than the job pays by the prices of the other bidders", NOTHING;
+    LOST_DRAW = "lost_draw":
+        "their price was low enough, but the job needed fewer workers, and the lot fell on others",
+        NOTHING;
     ABOVE_CEILING = "above_ceiling": "they bid more than the job pays", "raise `--max-price`";
     LATE = "late":
         "they bid after the auction had closed; the next one waits longer for a slow line",

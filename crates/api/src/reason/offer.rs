@@ -54,15 +54,19 @@ declare! {
     NOT_DRAWN = "not_drawn": "others were drawn to bid", NOTHING;
     WON = "won": "this device won a lease", NOTHING;
     OUTBID = "outbid":
-        "this device bid, but others deliver for less",
+        "this device asked more than the job pays by the prices of the other bidders",
         "ask less with `pocketmesh config set provide.price PRICE`";
-    LOST_DRAW = "lost_draw": "this device bid, but the seats were drawn for others", NOTHING;
+    LOST_DRAW = "lost_draw":
+        "this device's price was low enough, but the job needed fewer workers, and the lot fell on \
+         others",
+        NOTHING;
     ABOVE_CEILING = "above_ceiling":
         "this device bid more than the job pays",
         "ask less with `pocketmesh config set provide.price PRICE`";
     LATE = "late": "the bid arrived after the auction had closed", NOTHING;
     SAME_PREFIX = "same_prefix":
-        "another device of your network or relay bid first, and no seat was left at your price",
+        "another device of your network or relay bid first, and the requester's older release took \
+         only that one",
         NOTHING;
     SECOND_BID = "second_bid":
         "the requester already had a bid with this identity",

@@ -13,6 +13,6 @@ declare! {
         "the list of the shared models that you use is damaged",
         "remove sharing/chosen.json, and run `pocketmesh model use NAME` again";
     HOLDER_REFUTED = "holder_refuted":
-        "a holder of a shared model gave a wrong answer, and is no longer asked",
-        "tell its owner; `pocketmesh model use NAME` drops the holder and this warning";
+        "a host of a shared model gave a wrong answer, and is no longer asked",
+        "tell its owner; `pocketmesh model use NAME` drops the host and this warning";
 }

@@ -75,9 +75,9 @@ declare! {
         "the data depends on strangers, who may all be one person",
         "name keepers that you know with `pocketmesh storage with`";
     NO_CUSTODIAN = "no_custodian":
-        "keepers are paid and replaced only while the writing device is online",
-        "if it is often off, name another device of your own fleet with `pocketmesh storage \
-         custodian MEMBER`";
+        "the copies are checked and repaired only while this device is on",
+        "that is enough if you use it every week; otherwise let a device of yours that is always \
+         on do it, with `pocketmesh fleet invite` and `pocketmesh storage custodian DEVICE`";
     CUSTODIAN_SILENT = "custodian_silent":
         "the custodian has not taken the storage",
         "check `pocketmesh fleet list` on both devices";

@@ -203,6 +203,8 @@ fn job(input: Input) -> SubmitJob {
         fleet_only: None,
         trusted_only: false,
         check_trusted: false,
+        assume_independent: false,
+        answer_risk: None,
         deadline_ms: Some(7_200_000),
         require: Default::default(),
     }

@@ -45,6 +45,7 @@ pub fn summary(n: u8) -> JobSummary {
         refused_for: None,
         uploaded: None,
         alone_ms: None,
+        native_ms: None,
         paused: false,
         ending: false,
         suspensions: Vec::new(),
@@ -83,6 +84,8 @@ pub fn promise() -> Promise {
         clique_error: None,
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         saboteurs: 0.2,
         auditors: Some(Auditors::Mesh),
         window: 1_000,
@@ -109,6 +112,8 @@ pub fn cost() -> Cost {
         windows_final: 2,
         windows_voided: 1,
         refuted: 1,
+        ran_once: Some(0),
+        reopened: 0,
         workers: 3,
         saboteurs_seen: 1.0 / 3.0,
         since_restart: false,
@@ -191,8 +196,10 @@ pub fn status() -> Status {
         payments_stopped: None,
         disk_full: None,
         clock_ahead_ms: None,
+        clocks: None,
         problems: Vec::new(),
         identity_elsewhere: false,
+        is_free: false,
         native: Default::default(),
         exit: Default::default(),
         working: Default::default(),
@@ -223,6 +230,7 @@ pub fn detail() -> JobDetail {
         not_kept: Vec::new(),
         native: None,
         unchecked: Vec::new(),
+        retracted: None,
     }
 }
 
@@ -321,7 +329,7 @@ pub fn report(job: JobSummary) -> Report {
         job: job.id,
         name: job.name,
         state: JobState::Complete,
-        message: "all tasks verified".into(),
+        message: "every task has a result".into(),
         requester: peer(1),
         program: BlobId::of(b"p"),
         args: vec!["{index}".into()],
@@ -355,6 +363,7 @@ pub fn report(job: JobSummary) -> Report {
         }],
         not_kept: Vec::new(),
         unchecked: Vec::new(),
+        retracted: None,
     }
 }
 

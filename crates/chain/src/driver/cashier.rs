@@ -1,11 +1,13 @@
-//! Reads the vault and cashes vouchers, each at its own pace. specs/protocol/chain.md §7, §8.
+//! Reads the vault, cashes vouchers and deposits, each at its own pace. specs/protocol/chain.md §7, §8.
 
 use super::book::Book;
 use super::cashing::{self, Batch};
+use super::deposits;
 use crate::chain::{Chain, ChainError, DEVNET, Sent};
 use crate::contracts::thaw_seconds;
 use crate::folder::Settings;
 use crate::key::PaymentKey;
+use crate::rpc::Header;
 use crate::vault::Vault;
 use crate::voucher::Lane;
 use std::collections::BTreeSet;
@@ -39,6 +41,11 @@ pub struct Cashier {
     pause: u64,
     cashed_at: u64,
     cashed_alone_at: u64,
+    /// Why the last step of a deposit has failed.
+    undeposited: Option<ChainError>,
+    deposited_at: u64,
+    /// The last block after which the wallet had nothing to deposit.
+    empty_at: Option<Header>,
 }
 
 impl Cashier {
@@ -57,6 +64,9 @@ impl Cashier {
             pause: 0,
             cashed_at: 0,
             cashed_alone_at: 0,
+            undeposited: None,
+            deposited_at: 0,
+            empty_at: None,
         }
     }
 
@@ -73,7 +83,9 @@ impl Cashier {
 
     /// What holds up reading or cashing, until a later attempt succeeds.
     pub fn problem(&self) -> Option<&ChainError> {
-        self.unread.as_ref().or(self.uncashed.as_ref())
+        [&self.unread, &self.uncashed, &self.undeposited]
+            .into_iter()
+            .find_map(Option::as_ref)
     }
 
     /// Does what is due. It reads these lanes, and those of the book's vouchers.
@@ -102,6 +114,24 @@ impl Cashier {
         if now.abs_diff(self.cashed_at) >= CASH_EVERY {
             self.uncashed = self.cash(book, now).err();
         }
+        if self.settings.auto_deposit && self.empty_at != self.vault.block() {
+            self.deposit(now);
+        }
+    }
+
+    fn deposit(&mut self, now: u64) {
+        // Two transactions that are pending at once would have the same nonce.
+        let is_instant = self.chain.id() == DEVNET && self.undeposited.is_none();
+        let is_recent = |at: u64| now.abs_diff(at) < CASH_EVERY;
+        if !is_instant && (is_recent(self.cashed_at) || is_recent(self.deposited_at)) {
+            return;
+        }
+        let sent = deposits::next_step(&self.chain, &self.settings, &self.key);
+        match &sent {
+            Ok(None) => self.empty_at = self.vault.block(),
+            Ok(Some(_)) | Err(_) => self.deposited_at = now,
+        }
+        self.undeposited = sent.err();
     }
 
     fn read(&mut self, lanes: &BTreeSet<Lane>) -> Result<(), ChainError> {

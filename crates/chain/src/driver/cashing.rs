@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 /// The gas for cashing one voucher alone, at most. Measured: tests/chain/gas.rs.
 const CASH_GAS: u128 = 110_000;
 /// A voucher is cashed at once when it is worth this many times its gas.
-const WORTH_FACTOR: u128 = 20;
+pub(super) const WORTH_FACTOR: u128 = 20;
 /// Below this many times its gas, it is never cashed: the fee and a first payment cost more. So no
 /// client can make us burn gas with dust.
 const LEAST_FACTOR: u128 = 2;

@@ -267,6 +267,9 @@ pub(super) fn release(it: &mut Acting<'_>, peer: PeerId) -> Result<String, Walle
 }
 
 pub(super) fn withdraw(it: &mut Acting<'_>, amount: Option<Tokens>) -> Result<String, WalletError> {
+    if it.wallet.settings.auto_deposit && amount != Some(Tokens(0)) {
+        return Err(WalletError::AutoDeposit);
+    }
     let vault = it.wallet.contracts().vault;
     let Some(amount) = amount else {
         it.call(vault, PaymentVault::withdrawCall)?;

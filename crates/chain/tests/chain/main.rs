@@ -8,6 +8,7 @@ mod endpoints;
 mod folders;
 mod gas;
 mod invariants;
+mod lasting;
 mod mesh;
 mod model;
 mod steps;

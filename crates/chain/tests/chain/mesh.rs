@@ -94,6 +94,7 @@ impl Mesh {
             chain_id,
             endpoints: Vec::new(),
             tokens_per_coin: 1.0,
+            auto_deposit: false,
             towers: Vec::new(),
             watch_for: Vec::new(),
             accept_regulated_features: false,

@@ -5,7 +5,7 @@ import { bytes, clock, count, number } from "../format";
 import { useAction, useDaemon } from "../hooks";
 import type { Mode, Status } from "../schema";
 import { Card, Figure, Page } from "../ui/layout";
-import { Badge, Foreign, PeerName, Problem, Reason, Sentence } from "../ui/text";
+import { Badge, Foreign, PeerName, Priced, Problem, Reason, Sentence } from "../ui/text";
 import { Settings } from "./device/Settings";
 import { Support } from "./device/Support";
 
@@ -38,11 +38,13 @@ export function Device() {
           value={`${Math.min(provide.running, provide.cores)} of ${provide.cores}`}
           note={`with up to ${bytes(provide.memory)} of memory`}
         />
-        <Figure
-          label="Bids"
-          value={number(offers.bid)}
-          note={`${count(offers.heard, "offer")} heard, ${number(offers.won)} won`}
-        />
+        <Priced>
+          <Figure
+            label="Bids"
+            value={number(offers.bid)}
+            note={`${count(offers.heard, "offer")} heard, ${number(offers.won)} won`}
+          />
+        </Priced>
         <Figure
           label="Tasks run"
           value={number(work.executed)}
@@ -55,7 +57,7 @@ export function Device() {
         />
       </dl>
       {working.length > 0 && (
-        <Card title="Working for" aside={<a href="#/earnings">Earnings</a>}>
+        <Card title="Working for" aside={<a href="#/earnings">Earlier work</a>}>
           <ul class="list">
             {working.map(({ client, what, since }) => (
               <li>
@@ -89,7 +91,7 @@ export function Device() {
 }
 
 function headline({ provide }: Status): string {
-  if (!provide.active) return "Not bidding";
+  if (!provide.active) return "Taking no tasks";
   return provide.running > 0 ? "Working for others" : "Ready for work";
 }
 

@@ -2,17 +2,28 @@
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../api";
-import { ago, bytes, clock, count, day, number, shortPeer } from "../format";
+import { ago, bytes, clock, count, number, shortPeer } from "../format";
 import { SELDOM_MS, usePoll } from "../hooks";
 import type { Keeper, KeeperState, Locker } from "../schema";
 import { Action } from "../ui/buttons";
 import { Card, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Badge, PeerName, Problem, Reasons, Sentence, type Tone } from "../ui/text";
+import {
+  Badge,
+  PeerName,
+  Priced,
+  Problem,
+  Reasons,
+  Sentence,
+  type Tone,
+  VerdictLine,
+} from "../ui/text";
 import { Backups } from "./files/Backups";
 import { Begin, Words } from "./files/Begin";
 import { Folders } from "./files/Folders";
+import { redundancy, safety } from "./files/safety";
 import { Snapshots } from "./files/Snapshots";
+import { Transfers } from "./files/Transfers";
 
 const TONES: Record<KeeperState, Tone> = {
   unasked: "plain",
@@ -51,7 +62,7 @@ export function Files() {
   return (
     <Page title="Files" about="Encrypted on this device, and kept by other peers." aside={checker}>
       {checked?.failed.map((peer) => (
-        <Problem text={`keeper ${shortPeer(peer)} had lost data, and is not paid for it`} />
+        <Problem text={`keeper ${shortPeer(peer)} had lost data`} />
       ))}
       <Loaded from={lockers}>
         {({ own, in_custody }) => (
@@ -62,13 +73,14 @@ export function Files() {
                 title="In custody"
                 about={
                   <>
-                    This device checks, pays and repairs for <PeerName peer={locker.writer} />. It
-                    cannot read the files.
+                    This device checks and repairs the copies for <PeerName peer={locker.writer} />.
+                    It cannot read the files.
                   </>
                 }
               >
-                <Health locker={locker} />
-                <Keepers keepers={locker.keepers} />
+                <VerdictLine {...redundancy(locker)} />
+                <Reasons findings={locker.findings} />
+                <Keepers locker={locker} />
               </Card>
             ))}
           </>
@@ -80,10 +92,13 @@ export function Files() {
 
 function Own({ locker, onChanged }: { locker: Locker; onChanged: () => void }) {
   const { files, changed, waiting_bytes, custodian, keepers } = locker;
+  const backups = usePoll(() => answer(api.GET("/v1/storage/backups")), SELDOM_MS).data ?? [];
   return (
     <>
       <Card title="Health">
-        <Health locker={locker} />
+        <VerdictLine {...safety(locker, backups)} />
+        <Transfers locker={locker} />
+        <Reasons findings={locker.findings} />
       </Card>
       <dl class="figures">
         <Figure
@@ -97,7 +112,7 @@ function Own({ locker, onChanged }: { locker: Locker; onChanged: () => void }) {
           note={waiting_bytes > 0 ? "not safe at the keepers yet" : "nothing waits to be sent"}
         />
       </dl>
-      <Backups />
+      <Backups backups={backups} />
       <Snapshots onChanged={onChanged} />
       <Folders changed={changed} onChanged={onChanged} />
       {keepers.length > 0 && (
@@ -105,55 +120,25 @@ function Own({ locker, onChanged }: { locker: Locker; onChanged: () => void }) {
           title="Keepers"
           about={
             <>
-              <PeerName peer={custodian} /> visits them every hour. Prices are nano-credits for a
-              GiB and an hour.
+              <PeerName peer={custodian} /> visits them every hour.{" "}
+              <Priced>Prices are nano-credits for a GiB and an hour.</Priced>
             </>
           }
         >
-          <Keepers keepers={keepers} />
+          <Keepers locker={locker} />
         </Card>
       )}
     </>
   );
 }
 
-function Health({ locker }: { locker: Locker }) {
-  const [tone, text] = verdict(locker);
-  return (
-    <>
-      <p>
-        <span class={`dot ${tone}`} />
-        <Sentence text={text} />
-      </p>
-      <Reasons findings={locker.findings} />
-    </>
-  );
-}
-
-/** The first line of `pocketmesh storage status`. */
-function verdict({ health, keepers, lost_files }: Locker): [Tone, string] {
-  if (!health) return ["warn", "no keepers are in use"];
-  const { places, whole, needed, kept_until, confirmed } = health;
-  // Otherwise every start of the daemon would look like a loss.
-  if (whole < needed && keepers.some(({ state }) => state === "unasked"))
-    return ["busy", "asking the keepers…"];
-  const share = `${whole} of ${count(places, "keeper")}`;
-  if (lost_files) return ["bad", `${share}; ${count(lost_files, "file")} lost`];
-  if (whole < needed) return ["bad", `${share}; not readable with fewer than ${needed}`];
-  const loss = whole > needed ? `the loss of ${whole - needed}` : "no further loss";
-  const kept = kept_until ? `until ${day(kept_until)} if you vanish` : "without an end";
-  const age = confirmed ? `confirmed ${ago(confirmed)}` : "not confirmed yet";
-  return [
-    whole === places && confirmed ? "good" : "warn",
-    `${share}; survives ${loss}; kept ${kept}; ${age}`,
-  ];
-}
-
 /** The figures of a keeper are unknown until it answers. */
 const ifKnown = ({ state }: Keeper, figure: string) =>
   state === "silent" || state === "unasked" ? "–" : figure;
 
-function Keepers({ keepers }: { keepers: Keeper[] }) {
+function Keepers({ locker: { keepers, waiting_bytes } }: { locker: Locker }) {
+  // A keeper is whole with all that was sent to it, which may be little so far.
+  const shown = (state: KeeperState) => (state === "whole" && waiting_bytes > 0 ? "behind" : state);
   return (
     <Table
       rows={keepers}
@@ -163,7 +148,7 @@ function Keepers({ keepers }: { keepers: Keeper[] }) {
           kind: "wide",
           cell: ({ peer, state, reason, lacking, confirmed }) => (
             <>
-              <PeerName peer={peer} /> <Badge tone={TONES[state]}>{state}</Badge>
+              <PeerName peer={peer} /> <Badge tone={TONES[shown(state)]}>{shown(state)}</Badge>
               <small>
                 {reason && <Sentence text={reason} />}{" "}
                 {lacking > 0 && `It lacks ${bytes(lacking)}.`}{" "}
@@ -174,7 +159,7 @@ function Keepers({ keepers }: { keepers: Keeper[] }) {
         },
         { title: "Holds", kind: "number", cell: (it) => ifKnown(it, bytes(it.held)) },
         { title: "Room", kind: "number", cell: (it) => ifKnown(it, bytes(it.room)) },
-        { title: "Price", kind: "number", cell: (it) => ifKnown(it, number(it.price)) },
+        { title: "Price", kind: "price", cell: (it) => ifKnown(it, number(it.price)) },
       ]}
     />
   );

@@ -4,21 +4,15 @@ import { useState } from "preact/hooks";
 import { answer, api, ofJob } from "../api";
 import { clock, count, credits, nano, number, percent, promised, span } from "../format";
 import { OFTEN_MS, useDaemon, usePoll } from "../hooks";
-import type { Explanation, JobDetail, WorkerRow, WorkerState } from "../schema";
+import type { Explanation, JobDetail, Retracted } from "../schema";
 import { Action } from "../ui/buttons";
 import { Card, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Badge, PeerName, Reason, Sentence, type Tone } from "../ui/text";
+import { Badge, Priced, Reason, Sentence } from "../ui/text";
 import { Failures, Result } from "./job/Result";
+import { Story } from "./job/Story";
 import { Tasks } from "./job/Tasks";
 import { StateBadge } from "./Jobs";
-
-const WORKER_TONES: Record<WorkerState, Tone> = {
-  active: "busy",
-  finished: "good",
-  gone: "plain",
-  caught: "bad",
-};
 
 export function Job({ id }: { id: string }) {
   // Describing a job that has ended can take long, and its description no longer changes.
@@ -66,11 +60,12 @@ function Details({ job }: { job: JobDetail }) {
       }
     >
       <Figures job={job} />
+      {job.retracted && <RetractedResults retracted={job.retracted} />}
       {waits_for && !paused && <Explain id={id} />}
       {finished && (state !== "stopped" || done > 0) && <Result job={job} />}
       <Tasks job={job.summary} claims={job.cost.claims} />
       {job.failed.length > 0 && <Failures job={job} />}
-      {job.workers.length > 0 && <Workers workers={job.workers} />}
+      {job.workers.length > 0 && <Story job={job.summary} />}
       {job.events.length > 0 && (
         <Card title="Events">
           <Table
@@ -93,7 +88,8 @@ function Details({ job }: { job: JobDetail }) {
 function timeNote(job: JobDetail["summary"]): string {
   if (job.alone_ms) {
     const repeated = Math.max(0, 1 - job.tasks / (job.executions + job.own_runs));
-    return `alone about ${span(job.alone_ms)}; ${percent(repeated)} checks or repeats`;
+    const native = job.native_ms ? `, or typically ${span(job.native_ms)} in native Python` : "";
+    return `alone about ${span(job.alone_ms)}${native}; ${percent(repeated)} checks or repeats`;
   }
   const expectedMs = job.estimate?.mesh_ms ?? job.estimate?.fleet_ms ?? job.estimate?.here_ms;
   return expectedMs ? `about ${span(expectedMs)} of work` : `from ${clock(job.created)}`;
@@ -106,7 +102,39 @@ function uncheckedNote(unchecked: JobDetail["unchecked"]) {
   return { note: `not checked: ${count(results, "result")} of ${names.join(", ")}` };
 }
 
-function Figures({ job: { summary, spending, promise, unchecked } }: { job: JobDetail }) {
+/** The bound, the results that ran only once, and what holds for the answer as a whole. */
+function wrongResults({ promise, unchecked, cost }: JobDetail) {
+  const { value, note } = { ...promised(promise), ...uncheckedNote(unchecked) };
+  const notes = [note];
+  if (cost.ran_once && !unchecked?.length) notes.push(`${number(cost.ran_once)} ran only once`);
+  if (promise.answer_risk)
+    notes.push(`at most ${percent(promise.answer_risk)} chance that colluders changed any`);
+  else if (promise.merged && promise.answer_risk == null && promise.error !== 0)
+    notes.push("one wrong result can change the merged answer");
+  return { value, note: notes.join("; ") };
+}
+
+function RetractedResults({ retracted }: { retracted: Retracted }) {
+  const named = (tasks: number[]) =>
+    tasks.slice(0, 20).join(", ") + (tasks.length > 20 ? ", …" : "");
+  return (
+    <Card title="Results that proved wrong">
+      <p>
+        {count(retracted.results, "final result")} proved wrong later. Tasks:{" "}
+        {named(retracted.tasks)}
+      </p>
+      {retracted.handed_out > 0 && (
+        <p>
+          You had fetched {number(retracted.handed_out)} of them while the job ran, so discard what
+          you made of these. Tasks: {named(retracted.handed_out_tasks)}
+        </p>
+      )}
+    </Card>
+  );
+}
+
+function Figures({ job }: { job: JobDetail }) {
+  const { summary, spending } = job;
   const { finished, created } = summary;
   return (
     <dl class="figures">
@@ -120,12 +148,14 @@ function Figures({ job: { summary, spending, promise, unchecked } }: { job: JobD
         value={span((finished ?? Date.now()) - created)}
         note={timeNote(summary)}
       />
-      <Figure
-        label="Cost"
-        value={number(nano(spending.owed) + nano(spending.levels))}
-        note={costNote(spending)}
-      />
-      <Figure label="Wrong results" {...promised(promise)} {...uncheckedNote(unchecked)} />
+      <Priced>
+        <Figure
+          label="Cost"
+          value={number(nano(spending.owed) + nano(spending.levels))}
+          note={costNote(spending)}
+        />
+      </Priced>
+      <Figure label="Wrong results" {...wrongResults(job)} />
     </dl>
   );
 }
@@ -156,40 +186,6 @@ function Explain({ id }: { id: string }) {
           ))}
         </ul>
       )}
-    </Card>
-  );
-}
-
-function Workers({ workers }: { workers: WorkerRow[] }) {
-  return (
-    <Card
-      title="Workers"
-      about="Besides these earnings, the job pays each a small fee for loading the program."
-      aside={<a href="#/market">How they were chosen</a>}
-    >
-      <Table
-        rows={workers}
-        columns={[
-          { title: "Worker", cell: ({ peer }) => <PeerName peer={peer} /> },
-          {
-            title: "State",
-            kind: "wide",
-            cell: ({ state, note }) => (
-              <>
-                <Badge tone={WORKER_TONES[state]}>{state}</Badge>
-                {note && (
-                  <small>
-                    <Sentence text={note} />
-                  </small>
-                )}
-              </>
-            ),
-          },
-          { title: "Delivered", kind: "number", cell: ({ done }) => number(done) },
-          { title: "Discarded", kind: "number", cell: ({ voided }) => number(voided) },
-          { title: "Earned", kind: "number", cell: ({ owed }) => credits(owed) },
-        ]}
-      />
     </Card>
   );
 }

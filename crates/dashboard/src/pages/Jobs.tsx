@@ -72,7 +72,7 @@ export function Jobs() {
   );
 }
 
-function TaskCounts({ job }: { job: JobSummary }) {
+export function TaskCounts({ job }: { job: JobSummary }) {
   const stages = { final: job.done, held: job.held, running: job.running };
   return (
     <>

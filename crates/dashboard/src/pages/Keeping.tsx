@@ -6,7 +6,7 @@ import { SELDOM_MS, usePoll } from "../hooks";
 import type { Rental } from "../schema";
 import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Badge, PeerName, Reasons } from "../ui/text";
+import { Badge, PeerName, Priced, Reasons } from "../ui/text";
 
 export function Keeping() {
   const keeping = usePoll(() => answer(api.GET("/v1/keep")), SELDOM_MS);
@@ -17,8 +17,7 @@ export function Keeping() {
           space === 0 && rentals.length === 0 ? (
             <div class="card">
               <Empty title="Keeping is off">
-                Give disk space with <code>pocketmesh keep space 50GiB</code>, and earn{" "}
-                <a href="#/credit">credit</a> for it.
+                Give disk space with <code>pocketmesh keep space 50GiB</code>.
               </Empty>
             </div>
           ) : (
@@ -55,8 +54,8 @@ function Rentals({ rentals }: { rentals: Rental[] }) {
       title="Lockers"
       about={
         <>
-          Prices are nano-credits for a GiB and an hour. To stop without harm to others, run{" "}
-          <code>pocketmesh keep leave</code>.
+          <Priced>Prices are nano-credits for a GiB and an hour.</Priced> To stop without harm to
+          others, run <code>pocketmesh keep leave</code>.
         </>
       }
     >
@@ -85,9 +84,9 @@ function Rentals({ rentals }: { rentals: Rental[] }) {
             ),
           },
           { title: "Size", kind: "number", cell: ({ used }) => bytes(used) },
-          { title: "Price", kind: "number", cell: ({ price }) => number(price) },
+          { title: "Price", kind: "price", cell: ({ price }) => number(price) },
           {
-            title: "If unpaid, until",
+            title: "Kept at least until",
             kind: "number",
             cell: ({ kept_until }) => (kept_until ? day(kept_until) : "no end"),
           },

@@ -2,16 +2,19 @@
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../api";
-import { count, number, span } from "../format";
+import { number, span } from "../format";
 import { OFTEN_MS, SELDOM_MS, useAction, useDaemon, usePoll } from "../hooks";
-import type { Mesh as MeshView, Nat, Peer, Status, Via } from "../schema";
+import type { Nat, Peer, Status, Via } from "../schema";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Foreign, PeerName, Problem, Sentence } from "../ui/text";
+import { Foreign, PeerName, Problem, Sentence, VerdictLine } from "../ui/text";
 import { Invite } from "./mesh/Invite";
 import { Invited } from "./mesh/Invited";
 import { Members } from "./mesh/Members";
 import { isRelayed, PeerMap } from "./mesh/PeerMap";
+import { Replies } from "./mesh/Replies";
+import { Undecided } from "./mesh/Undecided";
+import { connection } from "./overview/Devices";
 
 const REACH: Record<Nat, string> = {
   unknown: "On the local network only: no peer on the internet is connected.",
@@ -21,7 +24,7 @@ const REACH: Record<Nat, string> = {
   symmetric: "Behind a strict router, as is usual on mobile data. Most peers need a relay.",
 };
 
-const FOUND: Record<Via["how"], string> = {
+export const FOUND: Record<Via["how"], string> = {
   bootstrap: "Bootstrap list",
   kademlia: "Another peer",
   mdns: "Local network",
@@ -47,10 +50,14 @@ export function Mesh() {
   const peers = usePoll(() => answer(api.GET("/v1/peers")), OFTEN_MS);
   const addresses = status.reach.advertised.length > 0 ? status.reach.advertised : status.addresses;
   return (
-    <Page title={`Mesh “${status.network}”`} about={health(status, mesh.data)}>
+    <Page
+      title={`Mesh “${status.network}”`}
+      about={mesh.data && <VerdictLine {...connection(status, mesh.data)} />}
+    >
       <Loaded from={mesh}>
         {(data) => (
           <>
+            <Undecided mesh={data} onChanged={mesh.renew} />
             {data.is_closed && (
               <Members mesh={data} peers={peers.data ?? []} onChanged={mesh.renew} />
             )}
@@ -59,7 +66,9 @@ export function Mesh() {
               <Invite mesh={data} onInvited={mesh.renew} />
             )}
             <Invited mesh={data} onChanged={mesh.renew} />
-            {!data.is_closed && (
+            {data.is_closed ? (
+              <Replies />
+            ) : (
               <Loaded from={peers}>{(peers) => <Neighbours peers={peers} />}</Loaded>
             )}
           </>
@@ -75,17 +84,6 @@ export function Mesh() {
       </div>
     </Page>
   );
-}
-
-function health({ peers }: Status, mesh?: MeshView): string {
-  if (!mesh) return "";
-  if (!mesh.is_closed)
-    return `Open to anybody. This device is connected to ${count(peers, "peer")}.`;
-  if (peers === 0 && mesh.exclusion) return "The members do not let this device in.";
-  const others = mesh.members.length - 1;
-  if (others < 1) return "Nobody here yet.";
-  const verdict = mesh.warnings?.length ? "Needs attention" : "All is well";
-  return `${verdict}: connected to ${peers} of ${count(others, "other device")}.`;
 }
 
 /** An open mesh has no list of members. */

@@ -1,15 +1,15 @@
-// The pages for which a phone has no tab, and the services that this device does not use.
+// The pages that have no tab, and the services that this device does not use.
 
 import type { Routes } from "../routes";
 import { Icon } from "../ui/Icon";
 import { Card, Page } from "../ui/layout";
 import { Sentence } from "../ui/text";
 
-export function More({ routes: { others, unused } }: { routes: Routes }) {
+export function More({ routes: { others, rare, unused } }: { routes: Routes }) {
   return (
     <Page title="More">
       <div class="tiles">
-        {others.map(({ path, title }) => (
+        {[...others, ...rare].map(({ path, title }) => (
           <a key={path} class="button" href={`#/${path}`}>
             <Icon name={path} />
             {title}

@@ -7,7 +7,7 @@ import type { EdgeState, Site } from "../schema";
 import { Action } from "../ui/buttons";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Badge, Foreign, Outside, PeerName, Reasons, type Tone } from "../ui/text";
+import { Badge, Foreign, Outside, PeerName, Priced, Reasons, type Tone } from "../ui/text";
 
 const TONES: Record<EdgeState, Tone> = {
   unasked: "plain",
@@ -49,7 +49,12 @@ function OwnSite({ site }: { site: Site }) {
   return (
     <Card
       title={site.label}
-      about={`${what} ${ago(site.published)}. Fees are nano-credits an hour, and rents the same for each GiB.`}
+      about={
+        <>
+          {what} {ago(site.published)}.{" "}
+          <Priced>Fees are nano-credits an hour, and rents the same for each GiB.</Priced>
+        </>
+      }
     >
       <p class="id site-name">{site.name}</p>
       {site.findings.length > 0 && <Reasons findings={site.findings} />}
@@ -72,8 +77,8 @@ function OwnSite({ site }: { site: Site }) {
             ),
           },
           { title: "Link", cell: ({ url }) => <Outside url={url}>Open</Outside> },
-          { title: "Fee", kind: "number", cell: ({ prices }) => optional(prices?.fee) },
-          { title: "Rent", kind: "number", cell: ({ prices }) => optional(prices?.rent) },
+          { title: "Fee", kind: "price", cell: ({ prices }) => optional(prices?.fee) },
+          { title: "Rent", kind: "price", cell: ({ prices }) => optional(prices?.rent) },
         ]}
       />
       <div class="site-actions">

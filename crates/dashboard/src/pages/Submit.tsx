@@ -6,7 +6,7 @@ import { count, credits, number, promised, span } from "../format";
 import { useAction, usePoll } from "../hooks";
 import { Action } from "../ui/buttons";
 import { Card, Figure, Loaded, Page } from "../ui/layout";
-import { Problem } from "../ui/text";
+import { Priced, Problem } from "../ui/text";
 import { Files } from "./submit/Files";
 import { filesFor } from "./submit/parts";
 import { firstDraft, prepare, type Draft, type Quoted } from "./submit/request";
@@ -16,7 +16,7 @@ export function Submit() {
   return (
     <Page
       title="Submit"
-      about="Nothing leaves this device until you have seen the price and said yes."
+      about="Nothing leaves this device until you have seen the terms and said yes."
     >
       <Loaded from={first}>{(first) => <Form first={first} />}</Loaded>
     </Page>
@@ -67,7 +67,7 @@ function Form({ first }: { first: Draft }) {
           </small>
         </p>
         <button class={isQuoted ? "" : "primary"} aria-disabled={isBusy}>
-          {isBusy ? "Trying one task here…" : "Show the price"}
+          {isBusy ? "Trying one task here…" : "Show the terms"}
         </button>
         <Problem text={error?.message} />
         <div class="stack" aria-live="polite">
@@ -122,18 +122,20 @@ function Options({ draft, edit }: { draft: Draft; edit: (change: Partial<Draft>)
         </label>
         <input {...bind("args")} class="full id" autocapitalize="off" spellcheck={false} />
       </li>
-      <li>
-        <label for="maxPrice">
-          Highest price<small>Nano-credits per gigafuel</small>
-        </label>
-        <input {...bind("maxPrice")} class="short" type="number" min={1} placeholder="default" />
-      </li>
-      <li>
-        <label for="budget">
-          Budget<small>Nano-credits for the whole job</small>
-        </label>
-        <input {...bind("budget")} class="short" type="number" min={1} placeholder="none" />
-      </li>
+      <Priced>
+        <li>
+          <label for="maxPrice">
+            Highest price<small>Nano-credits per gigafuel</small>
+          </label>
+          <input {...bind("maxPrice")} class="short" type="number" min={1} placeholder="default" />
+        </li>
+        <li>
+          <label for="budget">
+            Budget<small>Nano-credits for the whole job</small>
+          </label>
+          <input {...bind("budget")} class="short" type="number" min={1} placeholder="none" />
+        </li>
+      </Priced>
       <li>
         <label for="fleetOnly">
           Only on my devices<small>No stranger sees the job</small>
@@ -181,20 +183,24 @@ function Terms({ job, quote, trial }: Quoted) {
   return (
     <>
       <dl class="figures">
-        <Figure
-          label={trial ? "Cost, a high estimate" : "Cost, at worst"}
-          value={credits(trial?.cost ?? quote.ceiling)}
-          note={`nano-credits, at your highest price of ${number(quote.max_price)}`}
-        />
+        <Priced>
+          <Figure
+            label={trial ? "Cost, a high estimate" : "Cost, at worst"}
+            value={credits(trial?.cost ?? quote.ceiling)}
+            note={`nano-credits, at your highest price of ${number(quote.max_price)}`}
+          />
+        </Priced>
         <Figure label="Wrong results" {...promised(quote.promise)} />
       </dl>
       <small>
         {trial
           ? `One task took ${span(trial.task_ms)} here. `
           : "A trial here failed or took too long, so this assumes the limits of every task. "}
-        {job.budget
-          ? `The job ends when it has used your budget of ${credits(job.budget)}.`
-          : "Set a budget if you want a firm limit."}
+        <Priced>
+          {job.budget
+            ? `The job ends when it has used your budget of ${credits(job.budget)}.`
+            : "Set a budget if you want a firm limit."}
+        </Priced>
         {quote.starts_here &&
           " If your own devices can finish within a minute, they do so alone and for free."}
       </small>

@@ -2,12 +2,12 @@
 
 import { answer, api, ofJob } from "../api";
 import { ago, bytes, count, number, optional, promised } from "../format";
-import { SELDOM_MS, usePoll } from "../hooks";
+import { SELDOM_MS, useDaemon, usePoll } from "../hooks";
 import type { JobSummary, Reputation } from "../schema";
 import { Download } from "../ui/buttons";
 import { Card, Empty, Figure, Loaded, Page } from "../ui/layout";
 import { Table } from "../ui/Table";
-import { Badge, JobName, PeerName } from "../ui/text";
+import { Badge, JobName, PeerName, Reason } from "../ui/text";
 
 /** The checks of this many jobs are shown. Each job takes a request. */
 const JOBS_MAX = 5;
@@ -22,6 +22,7 @@ export function Trust() {
       about="Tasks run again to check the workers. If two of them disagree, this device decides."
     >
       <Loaded from={peers}>{(peers) => <Totals peers={peers} />}</Loaded>
+      <Trusted />
       <Frauds jobs={jobs} />
       {shared.length > 0 && <Checks jobs={shared} />}
       <Peers peers={peers.data ?? []} />
@@ -51,6 +52,30 @@ function Totals({ peers }: { peers: Reputation[] }) {
         note="your results, wrongly rejected"
       />
     </dl>
+  );
+}
+
+function Trusted() {
+  const trusted = useDaemon().status.trust?.trusted ?? [];
+  if (trusted.length === 0) return null;
+  return (
+    <Card
+      title="Devices that you trust"
+      about="Their results are not checked."
+      aside={<a href="#/grants">Revoke</a>}
+    >
+      <ul class="list">
+        {trusted.map(({ peer, suspended }) => (
+          <li key={peer}>
+            <div>
+              <PeerName peer={peer} />
+              {suspended && <Reason finding={suspended} />}
+            </div>
+            {suspended && <Badge tone="bad">suspended</Badge>}
+          </li>
+        ))}
+      </ul>
+    </Card>
   );
 }
 

@@ -4,6 +4,7 @@ const ring = (x: number, y: number, r: number) =>
   `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0`;
 
 const PATHS = {
+  overview: "M4 11l8-7 8 7M6 9.5V20h4.5v-5.5h3V20H18V9.5",
   mesh: `${ring(5, 6, 2.5)}${ring(19, 6, 2.5)}${ring(12, 18, 2.5)}M8 6h8M6.5 8.5l4 7m7-7l-4 7`,
   device: "M8 3h8q2 0 2 2v14q0 2-2 2H8q-2 0-2-2V5q0-2 2-2zM11 17.5h2",
   jobs: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 17.5l2.5 2.5 4-5.5",

@@ -3,14 +3,18 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { number } from "../format";
+import { useDaemon } from "../hooks";
 
 export const ROWS_AT_FIRST = 10;
 
 export interface Column<Row> {
   title: string;
   cell: (row: Row) => ComponentChildren;
-  /** Numbers and actions align to the right. On a phone, actions and wide cells get a line each. */
-  kind?: "number" | "wide" | "actions";
+  /**
+   * Numbers and actions align to the right. On a phone, actions and wide cells get a line each.
+   * A price is a number that a mesh without prices hides.
+   */
+  kind?: "number" | "price" | "wide" | "actions";
 }
 
 interface Props<Row> {
@@ -32,7 +36,9 @@ export function useFirst<Row>(rows: Row[]) {
 }
 
 /** On a phone, each row becomes a block whose cells carry the titles of their columns. */
-export function Table<Row>({ rows, columns, empty }: Props<Row>) {
+export function Table<Row>({ rows, columns: all, empty }: Props<Row>) {
+  const { is_free } = useDaemon().status;
+  const columns = all.filter(({ kind }) => !is_free || kind !== "price");
   const { shown, more } = useFirst(rows);
   if (rows.length === 0) return <>{empty}</>;
   return (

@@ -9,6 +9,29 @@ import type { Finding, JobSummary } from "../schema";
 /** What a colour means: well, under way, worth a look, wrong, or nothing special. */
 export type Tone = "good" | "busy" | "warn" | "bad" | "plain";
 
+/** A judgement in one sentence. */
+export interface Verdict {
+  tone: Tone;
+  text: string;
+}
+
+/** With `isStatus`, screen readers announce each change. */
+export function VerdictLine({ tone, text, isStatus }: Verdict & { isStatus?: boolean }) {
+  return (
+    <span class="verdict" role={isStatus ? "status" : undefined}>
+      <span class={`dot ${tone}`} />
+      <span>
+        <Sentence text={text} />
+      </span>
+    </span>
+  );
+}
+
+/** Hides what is about prices and credit, while all members give to each other. */
+export function Priced({ children }: { children: ComponentChildren }) {
+  return useDaemon().status.is_free ? null : <>{children}</>;
+}
+
 /** Text that somebody else chose. It can neither reorder nor cover its surroundings. */
 export function Foreign({ text }: { text: string }) {
   return <bdi>{printable(text)}</bdi>;

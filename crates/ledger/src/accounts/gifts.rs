@@ -57,6 +57,7 @@ impl Accounts {
         self.post(peer, Series::Closing, debit, credit, added)?;
         self.gifts.insert((peer, debtor), total);
         self.net(peer);
+        self.shrink_favour(peer, debtor, &standing);
         Ok(Applied::Now)
     }
 }

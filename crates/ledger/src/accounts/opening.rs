@@ -1,7 +1,7 @@
 //! The accounts as a checkpoint states them, in place of all earlier records.
 //! specs/protocol/ledger.md §4.
 
-use super::{Accounts, Applied, Gift, Standing, Wrong};
+use super::{Accounts, Applied, Favours, Gift, Standing, Wrong};
 use crate::{
     agreements::PaidUntil,
     books::Sums,
@@ -41,6 +41,28 @@ pub struct Opening {
     /// By the side whose debts they have cancelled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gifts: Vec<(Debtor, Gift)>,
+    /// Releases up to 0.5.0 did not keep them. They then follow from the balance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub favours: Option<Favours>,
+}
+
+impl Opening {
+    /// The accounts with a peer with which nothing was posted.
+    pub fn empty(peer: PeerId) -> Self {
+        Self {
+            peer,
+            sums: Sums::default(),
+            given: Vec::new(),
+            received: Vec::new(),
+            newest: None,
+            newest_given: None,
+            unacknowledged: None,
+            agreements: Vec::new(),
+            debts: Vec::new(),
+            gifts: Vec::new(),
+            favours: None,
+        }
+    }
 }
 
 /// The state of one lane of vouchers.
@@ -107,7 +129,6 @@ impl Accounts {
         let given = self.given.get(&peer).into_iter().flatten();
         let received = self.received.get(&peer).into_iter().flatten();
         Opening {
-            peer,
             sums: self.books.sums(&peer),
             given: given
                 .map(|(number, (lane, known))| LaneState::new(*number, lane, *known))
@@ -115,12 +136,11 @@ impl Accounts {
             received: received
                 .map(|(number, lane)| LaneState::new(*number, lane, Credits::default()))
                 .collect(),
-            newest: None,
-            newest_given: None,
-            unacknowledged: None,
             agreements: self.agreements.with(&peer).to_vec(),
             debts: self.debts.of(&peer).collect(),
             gifts: self.gifts_with(peer).collect(),
+            favours: Some(self.favours(&peer)),
+            ..Opening::empty(peer)
         }
     }
 
@@ -147,6 +167,9 @@ impl Accounts {
         self.books.open(opening.peer, &opening.sums)?;
         self.agreements.set(opening.peer, &opening.agreements);
         self.debts.set(opening.peer, opening.debts.clone());
+        let of_balance = Favours::of_balance(&self.standing(&opening.peer));
+        self.favours
+            .insert(opening.peer, opening.favours.unwrap_or(of_balance));
         for &(debtor, gift) in &opening.gifts {
             self.gifts.insert((opening.peer, debtor), gift);
         }
@@ -197,6 +220,7 @@ impl Accounts {
         }
         self.books.close(peer)?;
         self.received.remove(peer);
+        self.favours.remove(peer);
         self.seats.forget(peer);
         self.agreements.set(*peer, &[]);
         Ok(Applied::Now)

@@ -3,10 +3,10 @@
 
 use pocketmesh_ledger::{
     Accounts, Entry,
-    accounts::{Applied, Gift, Wrong},
+    accounts::{Applied, Favours, Gift, Wrong},
     books::{Account, Book, Books, Posted, Refused, ReservationId, Series, Transfer},
     lanes::Broken,
-    record::{Debtor, Opened},
+    record::{Content, Debtor, Opened},
     seats::Taken,
 };
 use pocketmesh_types::{
@@ -401,6 +401,61 @@ fn mutual_debts_are_set_off_on_both_sides_alike() {
     assert!(matches!(beyond, Err(Wrong::Books(Refused::Short { .. }))));
     assert_eq!(b.apply(&settle(1, Debtor::Us, 60)), Ok(Applied::Now));
     assert!(a.books().are_balanced() && b.books().are_balanced());
+}
+
+/// Peer 1 pays peer 2 for this fuel, or the other way round. Returns the favours at peer 1.
+fn work(both: &mut [Accounts; 2], client: usize, task: u32, fuel: u64) -> [u64; 2] {
+    let [from, to] = [1 + client as u8, 2 - client as u8];
+    let paid = payment(
+        &both[client],
+        vec![receipt(from, to, from, vec![(task, task + 1)], fuel)],
+    );
+    both[client].apply(&Entry::Paid(paid.clone())).unwrap();
+    both[1 - client].apply(&Entry::Received(paid)).unwrap();
+    let [ours, theirs] = [both[0].favours(&peer(2)), both[1].favours(&peer(1))];
+    assert_eq!(
+        [ours.owed_by_us, ours.owes_us],
+        [theirs.owes_us, theirs.owed_by_us]
+    );
+    assert_eq!(checkpointed(&both[0]).favours(&peer(2)), ours);
+    [ours.owed_by_us.0, ours.owes_us.0]
+}
+
+#[test]
+fn work_earns_four_times_its_fuel_as_a_favour_and_uses_up_the_clients() {
+    let both = &mut [1, 2].map(|number| Accounts::new(peer(number)));
+    assert_eq!(work(both, 0, 0, 1_000), [4_000, 0]);
+    assert_eq!(work(both, 1, 0, 100), [3_900, 400]);
+    assert_eq!(work(both, 1, 1, 9_900), [0, 40_000]);
+
+    // What tokens have paid earns nothing more.
+    let half = Credits(both[0].standing(&peer(2)).owes_us.0 / 2);
+    both[0]
+        .apply(&Entry::Settled(peer(2), Debtor::Them, half))
+        .unwrap();
+    assert_eq!(both[0].favours(&peer(2)).owes_us, Fuel(20_000));
+}
+
+#[test]
+fn the_favours_of_an_older_checkpoint_follow_from_its_balance() {
+    let both = &mut [1, 2].map(|number| Accounts::new(peer(number)));
+    work(both, 0, 0, 1_000);
+    let Some(Content::Opening(mut opening)) = both[0].openings().into_iter().next() else {
+        panic!("a checkpoint begins with the accounts");
+    };
+    opening.favours = None;
+    let mut restored = Accounts::new(peer(1));
+    restored.apply(&Entry::Opening(opening)).unwrap();
+    assert_eq!(restored.standing(&peer(2)), both[0].standing(&peer(2)));
+    // 3,000 atto-credits buy 30 units of fuel at the default price.
+    let owed_by_us = Fuel(120);
+    assert_eq!(
+        restored.favours(&peer(2)),
+        Favours {
+            owed_by_us,
+            ..Favours::default()
+        }
+    );
 }
 
 /// Asserts that a second payment is refused after this change, and for which reason.

@@ -7,7 +7,7 @@ use super::{
     view::{self, ENVIRONMENT, HOME, INTERPRETERS, View},
 };
 use crate::{
-    files,
+    files, interpreters,
     loans::{self, Loan},
     process::Process,
     python::{self, Request},
@@ -64,8 +64,7 @@ impl Environment {
             loan,
         };
         installer.prepare()?;
-        let steps = [Step::Create, Step::Download, Step::Compile];
-        if let Err(fault) = steps.into_iter().try_for_each(|step| installer.run(step)) {
+        if let Err(fault) = installer.install() {
             files::remove(&installer.folder)?;
             return Err(fault);
         }
@@ -123,6 +122,13 @@ impl Installer<'_> {
         }
         evict(&self.folder)?;
         fs::create_dir(&self.folder)
+    }
+
+    fn install(&self) -> Result<(), Fault> {
+        let folder = interpreters_beside(&self.folder);
+        interpreters::add(&folder, || self.run(Step::Create))?;
+        self.run(Step::Download)?;
+        self.run(Step::Compile)
     }
 
     fn run(&self, step: Step) -> Result<(), Fault> {

@@ -248,18 +248,10 @@ pub fn the_daemon_survives_hostile_folders() {
     assert_eq!(fs::read(device.path("private")).unwrap(), b"kept");
 }
 
-pub fn a_copied_folder_lends_nothing() {
+pub fn private_and_missing_folders_are_not_lent() {
     let device = Device::new();
     let dir = device.path("original");
-    let peer = PeerId([1; 32]);
-    loans::of(&dir).give(&peer, &device.loan()).unwrap();
-    let copy = std::process::Command::new("cp")
-        .arg("-a")
-        .args([&dir, &device.path("copy")])
-        .status();
-    assert!(copy.unwrap().success());
-    assert_eq!(loans::of(&dir).read(), [(peer, device.loan())].into());
-    assert!(loans::of(&device.path("copy")).read().is_empty());
+    fs::create_dir_all(dir.join("native")).unwrap();
     for folder in [
         dir.join("native"),
         device.path(".."),
@@ -268,6 +260,4 @@ pub fn a_copied_folder_lends_nothing() {
     ] {
         loans::check_folder(&dir, &folder).unwrap_err();
     }
-    loans::of(&dir).withdraw(&peer).unwrap();
-    assert!(loans::of(&dir).read().is_empty());
 }

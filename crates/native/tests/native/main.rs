@@ -50,13 +50,14 @@ fn main() -> ExitCode {
         confinement::a_later_mount_is_never_writable,
         confinement::a_link_leads_only_to_the_folder_that_was_lent,
         confinement::the_daemon_survives_hostile_folders,
-        confinement::a_copied_folder_lends_nothing,
+        confinement::private_and_missing_folders_are_not_lent,
         limits::a_task_that_takes_too_much_ends_with_the_reason,
         limits::a_missing_command_sends_the_task_elsewhere,
         limits::a_task_occupies_its_cores,
         limits::signals_reach_a_process_in_another_session,
         packages::a_package_is_read_only_and_never_has_the_network,
         packages::a_cache_is_dropped_only_after_an_interrupted_installation,
+        packages::an_interpreter_is_dropped_only_after_an_interrupted_download,
         packages::a_requirement_names_only_a_package,
     ];
     libtest_mimic::run(&arguments, trials).exit_code()

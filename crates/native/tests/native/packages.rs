@@ -1,9 +1,17 @@
 //! A borrower's Python packages, from an index on the neighbour. specs/protocol/confinement.md §3.
 
 use crate::device::Device;
-use pocketmesh_native::{Task, loans};
+use pocketmesh_native::{
+    Task,
+    loans::{self, Loan},
+};
 use pocketmesh_types::{Hash, JobId, PeerId, PythonEnvironment};
-use std::{fs, process::Command};
+use std::{
+    env::consts::ARCH,
+    fs,
+    os::unix::fs::{PermissionsExt, symlink},
+    process::Command,
+};
 
 /// Publishes a wheel that records what it reaches whenever Python starts.
 const PUBLISH: &str = r#"
@@ -76,6 +84,46 @@ pub fn a_cache_is_dropped_only_after_an_interrupted_installation() {
     fs::write(cache.join("unsynced"), "").unwrap();
     install("# third").unwrap();
     assert!(!cache.join("package").exists());
+}
+
+pub fn an_interpreter_is_dropped_only_after_an_interrupted_download() {
+    let device = Device::new();
+    let own = device.path("lent/data/native/tasks/python/versions");
+    let lent = format!("lent/data/native/packages/{}/interpreters", PeerId([1; 32]));
+    let lent = device.path(&lent);
+    let old = format!("cpython-3.98.0-linux-{ARCH}-gnu");
+    for folder in [&own, &lent] {
+        fs::create_dir_all(folder.join(&old).join("bin")).unwrap();
+        symlink(&old, folder.join("newest")).unwrap();
+    }
+    // `uv` runs this interpreter, which saves the mark that a power cut would leave at that time.
+    let mark = own.with_file_name("saved");
+    let spy = own.join(&old).join("bin/python3.98");
+    let script = format!(
+        "#!/bin/sh\ncp {}.unsynced {}",
+        own.display(),
+        mark.display()
+    );
+    fs::write(&spy, script).unwrap();
+    fs::set_permissions(&spy, fs::Permissions::from_mode(0o755)).unwrap();
+    device
+        .run(with("3.98", "", device.task(":", None)))
+        .unwrap_err();
+    fs::remove_file(spy).unwrap();
+
+    for (folder, loan) in [(own, None), (lent, Some(Loan::default()))] {
+        let install = |comment| device.run(with("3", comment, device.task(":", loan.clone())));
+        fs::create_dir(folder.join("new")).unwrap();
+        fs::remove_file(folder.join("newest")).unwrap();
+        symlink("new", folder.join("newest")).unwrap();
+        install("# first").unwrap();
+        assert!(folder.join("new").exists());
+        fs::copy(&mark, folder.with_extension("unsynced")).unwrap();
+        install("# second").unwrap();
+        assert!(!folder.join("new").exists());
+        assert!(folder.join("newest/bin").exists());
+        assert!(!folder.with_extension("unsynced").exists());
+    }
 }
 
 pub fn a_requirement_names_only_a_package() {

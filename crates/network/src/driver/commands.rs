@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     config::Participation,
+    connectivity::Event,
     handle::{Command, DisconnectReason, PeerInfo},
     identity,
     peers::{Peer, Phase},
@@ -55,15 +56,22 @@ impl Driver {
                 self.on_tick();
             }
             Command::Locate { ip, reply } => {
-                self.reach.evidence.last_ip = Some(ip);
-                self.calls.retry();
-                self.on_tick();
+                self.steer_after(Event::Located(ip));
                 // The caller may have stopped waiting for the reply.
                 let _ = reply.send(());
             }
             Command::Call(addresses) => {
-                self.calls.add_reply(&addresses, Instant::now());
-                self.on_tick();
+                let peer = None;
+                self.steer_after(Event::Reply { peer, addresses });
+            }
+            Command::SetLookup(lookup) if lookup == self.config.lookup => {}
+            Command::SetLookup(lookup) => {
+                self.config.lookup = lookup;
+                self.steer(Instant::now());
+            }
+            Command::Reply { inviter, ticket } => {
+                self.lookups.ticket = Some(*ticket);
+                self.steer_after(Event::Invited { by: inviter });
             }
             Command::Relay(limits) => self.config.relay = limits,
             Command::Open {

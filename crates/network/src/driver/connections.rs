@@ -12,7 +12,7 @@ use crate::{
     liveness::Liveness,
     names,
     nat::assessment::Observation,
-    peers::{self, Acquaintance, Activity, Link, Peer, Phase, Purpose, Roles},
+    peers::{self, Activity, Link, Peer, Phase, Purpose, Roles},
     self_report::SelfReport,
     traffic::Pulse,
 };
@@ -211,10 +211,6 @@ impl Driver {
         };
         entry.answer(&Err(entry.dial_error.clone()));
         self.on_lost(peer, &entry, now);
-        if entry.acquaintance == Acquaintance::Kept || (entry.is_public() && self.relies_on_homes())
-        {
-            self.reach.rounds_of_homes.hurry();
-        }
         if matches!(entry.phase, Phase::Unidentified { .. }) {
             self.discovery.on_dial_failed(&peer, now);
         } else {
@@ -331,6 +327,7 @@ impl Driver {
 
     /// A connection works in both directions. If it is new, it may replace others.
     fn on_link_identified(&mut self, peer: PeerId, connection: ConnectionId, seen_at: &Multiaddr) {
+        let now = Instant::now();
         // Without a relay, only our own dial can have punched a hole.
         let may_be_punched = !self.relays_in_use(|_| true).is_empty();
         let Some(entry) = self.peers.get_mut(&peer) else {
@@ -349,22 +346,26 @@ impl Driver {
             self.on_circuit(relay, peer);
         } else if !link.is_relayed() {
             let seen_at = Socket::of(seen_at).filter(Socket::is_public);
+            let end = Socket::of(&link.address);
+            let has_hole = end.is_some_and(|it| self.connectivity.has_hole_for(&it, now));
             link.observation = link
                 .prefix
                 .zip(seen_at)
                 .map(|(observer, seen_at)| Observation {
                     observer,
                     seen_at,
-                    got_in: !may_be_punched
-                        && !self.calls.has_hole_for(&link.address)
-                        && link.direction == Direction::Inbound,
+                    got_in: !may_be_punched && !has_hole && link.direction == Direction::Inbound,
                 });
+            let has_observation = link.observation.is_some();
             for (&circuit, _) in entry.links.iter().filter(|(_, link)| link.is_relayed()) {
                 tracing::debug!(%peer, "a direct connection replaces the relay");
                 self.swarm.close_connection(circuit);
             }
             entry.end_wait_for_hole();
-            self.gather_evidence();
+            // A hole may be punched at once, at the address that this peer has just told us.
+            if has_observation {
+                self.steer(now);
+            }
         }
         // The peer may have dialled again because it has moved.
         self.doubt(peer, Some(connection));

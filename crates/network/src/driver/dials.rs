@@ -3,6 +3,7 @@
 use super::{Driver, Finished, relays};
 use crate::{
     address::{self, Socket, Transport},
+    connectivity::Event,
     dial::{self, DialError, Target},
     discovery::{ConnectionsByDepth, DIALLING_MAX, FEW_PEERS},
     identity,
@@ -67,9 +68,14 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    /// A member lists TCP only at addresses that anybody can dial.
+    pub(super) fn peer(&self) -> Option<PeerId> {
+        identity::ours_of(self.expected.as_ref()?)
+    }
+
+    /// On the internet, a member lists TCP only at addresses that anybody can dial.
     fn calls_reachable_member(&self) -> bool {
-        let mut sockets = self.at_once.iter().filter_map(Socket::of);
+        let sockets = self.at_once.iter().filter_map(Socket::of);
+        let mut sockets = sockets.filter(Socket::is_public);
         matches!(self.origin, Origin::Member) && sockets.any(|it| it.transport == Transport::Tcp)
     }
 }
@@ -127,8 +133,9 @@ impl Driver {
                 let filter = self.swarm.behaviour().kademlia.dial_filter();
                 addresses.retain(|address| !filter.is_own(address));
                 if matches!(attempt.origin, Origin::Member) {
-                    // Another peer has chosen the name, which may lead into our own network.
-                    addresses.retain(|address| address::prefix(address).is_some());
+                    // A member has chosen the name, which may lead into this machine.
+                    let is_allowed = |it: Socket| it.is_public() || it.is_routed_privately();
+                    addresses.retain(|address| Socket::of(address).is_some_and(is_allowed));
                 }
                 attempt.addresses = addresses.into();
                 let own = DialError::Own(attempt.given.clone());
@@ -161,8 +168,8 @@ impl Driver {
             .front()
             .into_iter()
             .chain(&attempt.at_once);
-        self.calls
-            .on_dial(addresses.filter_map(Socket::of), Instant::now());
+        let dialled = Event::Dialled(addresses.filter_map(Socket::of).collect());
+        self.connectivity.note(Instant::now(), dialled);
         self.dials.insert(connection, attempt);
         if let Err(error) = self.swarm.dial(opts) {
             self.on_dial_failed(connection, peer, &error);

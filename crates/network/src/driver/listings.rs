@@ -1,16 +1,14 @@
-//! Keeps this member's listing true, and exchanges listings with its neighbours.
-//! specs/protocol/nat.md §6.
+//! Exchanges listings with the neighbours. specs/protocol/nat.md §6.
 
 use super::{Driver, questions::Heard};
 use crate::{
-    address::{self, Socket, Transport},
+    address,
     address_book::{BOOK_BYTES_MAX, Listing, SignedListing},
-    event::Event,
-    peers::Peer,
+    connectivity::Event,
 };
 use futures::{AsyncReadExt, AsyncWriteExt};
-use libp2p::{Multiaddr, Stream};
-use pocketmesh_types::{Nat, PeerId};
+use libp2p::Stream;
+use pocketmesh_types::PeerId;
 use pocketmesh_wire::cbor;
 use std::{
     collections::BTreeMap,
@@ -20,18 +18,8 @@ use tokio::{sync::oneshot, time::timeout};
 
 /// The time for a whole book on a slow line.
 const EXCHANGE_WITHIN: Duration = Duration::from_secs(30);
-/// News leaves no more often, so that no member can make all others busy.
-const NEWS_EVERY: Duration = Duration::from_secs(2);
 /// A newcomer's listing may arrive before the statement that admits it. It waits this long.
 const ADMITTED_WITHIN: Duration = Duration::from_secs(5);
-
-/// Listings that the neighbours have yet to hear.
-#[derive(Default)]
-pub(super) struct News {
-    /// Whose listings, and from whom we have each.
-    sources: BTreeMap<PeerId, PeerId>,
-    sent: Option<Instant>,
-}
 
 impl Driver {
     /// Takes the book of an earlier run. Until we learn better, the router has the address of then.
@@ -43,8 +31,10 @@ impl Driver {
         let own = book
             .get(&self.shared.me)
             .into_iter()
-            .flat_map(Listing::addresses);
-        self.reach.evidence.last_ip = own.filter_map(address::ip_of).find(|ip| ip.is_ipv4());
+            .flat_map(Listing::on_internet);
+        if let Some(ip) = own.filter_map(address::ip_of).find(|ip| ip.is_ipv4()) {
+            self.connectivity.note(Instant::now(), Event::Located(ip));
+        }
     }
 
     /// The members have changed.
@@ -54,63 +44,7 @@ impl Driver {
             .book
             .lock()
             .retain(|peer| *peer == shared.me || shared.door.admits(peer));
-        self.review_listings(Instant::now());
-    }
-
-    /// Signs a new listing if anything has changed, and passes all news on.
-    pub(super) fn review_listings(&mut self, now: Instant) {
-        if !self.shared.door.is_small() {
-            return;
-        }
-        let me = self.shared.me;
-        let own = self.own_listing();
-        if self.shared.book.lock().publish(&self.key, &own) {
-            self.news.sources.insert(me, me);
-        }
-        if self.news.sources.is_empty() || self.news.sent.is_some_and(|at| now < at + NEWS_EVERY) {
-            return;
-        }
-        self.news.sent = Some(now);
-        self.notify(Event::Listings);
-        let sources = std::mem::take(&mut self.news.sources);
-        for peer in self.mixed(|_, entry| entry.is_live()) {
-            // A frugal device leaves it to others to pass listings on.
-            let is_frugal = self.config.frugal;
-            self.send_listings(peer, |of| {
-                sources
-                    .get(&of)
-                    .is_some_and(|&from| from != peer && of != peer && (of == me || !is_frugal))
-            });
-        }
-    }
-
-    fn own_listing(&self) -> Listing {
-        let evidence = &self.reach.evidence;
-        let mut listing = Listing {
-            name: self.config.name.clone(),
-            ..Listing::default()
-        };
-        // Others would keep connections with it, or dial it in vain.
-        if self.config.frugal
-            && (self.count(Peer::is_public) > 0 || evidence.nat() == Nat::Symmetric)
-        {
-            return listing;
-        }
-        let public = evidence.public();
-        let names = self
-            .config
-            .announce
-            .iter()
-            .filter(|it| address::ip_of(it).is_none());
-        let sockets = public.iter().copied().filter(Socket::is_public);
-        listing.public = names.cloned().chain(sockets.map(Multiaddr::from)).collect();
-        listing.is_tested = evidence.is_tested();
-        // Only in QUIC can two ends dial each other without agreeing on their roles.
-        let mut outer = evidence.punchable();
-        outer
-            .retain(|it| it.transport == Transport::Quic && it.is_public() && !public.contains(it));
-        listing.outer = outer.into_iter().map(Multiaddr::from).collect();
-        listing
+        self.steer(Instant::now());
     }
 
     /// Sends some of our listings to a neighbour. An older release refuses the stream.
@@ -169,13 +103,13 @@ impl Driver {
     }
 
     pub(super) fn on_listings(&mut self, from: PeerId, listings: Vec<SignedListing>) {
+        let now = Instant::now();
         // One of each member, so that a stream costs few checks of signatures.
         for (peer, signed) in BTreeMap::from_iter(listings.into_iter().map(|it| (it.peer(), it))) {
             if self.shared.door.admits(&peer) && self.shared.book.lock().add(signed) {
-                self.news.sources.insert(peer, from);
-                self.calls.forget(&peer);
+                self.connectivity.note(now, Event::Listed { peer, from });
             }
         }
-        self.review_listings(Instant::now());
+        self.steer(now);
     }
 }

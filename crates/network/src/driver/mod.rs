@@ -2,45 +2,45 @@
 //! caller, and runs all timers. It never waits for the caller or for a peer.
 //!
 //! Each concern has its own file: [`dials`], [`connections`], [`sessions`], [`gossiping`],
-//! [`reachability`], [`relays`], [`homes`], [`questions`], [`routes`], [`roaming`], [`eviction`],
-//! [`listings`], [`calls`], [`origins`], [`probes`], [`relay_limits`], [`commands`].
+//! [`steering`], [`relays`], [`introductions`], [`questions`], [`routes`], [`listeners`],
+//! [`eviction`], [`listings`], [`lookups`], [`origins`], [`probes`], [`relay_limits`], [`commands`].
 
-mod calls;
 mod commands;
 mod connections;
 mod dials;
 mod doubles;
 mod eviction;
 mod gossiping;
-mod homes;
+mod introductions;
+mod listeners;
 mod listings;
+mod lookups;
 mod origins;
 mod probes;
 mod questions;
-mod reachability;
 mod relay_limits;
 mod relays;
-mod roaming;
 mod routes;
 mod sessions;
+mod steering;
 
 use crate::{
     address::{self, Socket},
     behaviour::{Behaviour, BehaviourEvent},
     config::{Config, Rules},
+    connectivity::{self, Connectivity, FRUGAL_NEIGHBOURS},
     discovery::{BootstrapPeer, Discovery, FEW_PEERS, MANY_PEERS},
     event::{self, Event},
     gossip::Unsent,
     handle::{Command, Shared},
     identity, kademlia,
     names::Names,
-    nat::mapping::Mappings,
+    nat::mapping::Router,
     peers::{Peer, Reservation},
     position::Position,
     session::End,
     streams,
 };
-use calls::Calls;
 use dials::{Attempt, Awaited};
 use futures::{FutureExt, StreamExt};
 use libp2p::{
@@ -51,14 +51,13 @@ use libp2p::{
     mdns, ping,
     swarm::{ConnectionId, SwarmEvent},
 };
-use listings::News;
+use listeners::Listeners;
+use lookups::Lookups;
 use pocketmesh_types::{PeerId, Via, limits::OFFER_DEPTH_MAX};
 use questions::Questions;
-use reachability::Reach;
-use roaming::Roaming;
 use routes::Approach;
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -76,8 +75,6 @@ const TICK_WATCHFUL: Duration = Duration::from_millis(500);
 const TICK_ALERT: Duration = Duration::from_secs(1);
 /// Interval otherwise, and for a frugal peer. Each tick wakes the processor up.
 const TICK_IDLE: Duration = Duration::from_secs(5);
-/// The neighbours that a frugal peer chooses. It stays in the mesh while one of them fails.
-const FRUGAL_NEIGHBOURS: usize = 2;
 /// Time that peers get at shutdown to receive their queued messages.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Warnings remembered, so that each is logged once.
@@ -113,11 +110,12 @@ pub(crate) struct Driver {
     peers: BTreeMap<PeerId, Peer>,
     /// The peers that the caller has business with.
     partners: Vec<PeerId>,
-    reach: Reach,
-    mappings: Mappings,
-    news: News,
-    calls: Calls,
-    roaming: Roaming,
+    connectivity: Connectivity,
+    router: Router,
+    lookups: Lookups,
+    listeners: Listeners,
+    /// The relay and the other end of our latest circuits, open or not.
+    circuits: VecDeque<(PeerId, PeerId)>,
     discovery: Discovery,
     next_feeler: Instant,
     bootstrap_peers: Vec<BootstrapPeer>,
@@ -153,12 +151,12 @@ impl Driver {
             swarm,
             rules: shared.rules.subscribe(),
             partners: Vec::new(),
-            reach: Reach::default(),
+            connectivity: Connectivity::default(),
+            router: Router::start(blake3::derive_key("pocketmesh pcp nonce 1", &*config.seed)),
+            lookups: Lookups::new(&config.seed),
             key: identity::keypair(std::mem::take(&mut config.seed)),
-            news: News::default(),
-            calls: Calls::default(),
-            mappings: Mappings::new(),
-            roaming: Roaming::new(wildcards),
+            listeners: Listeners::new(wildcards),
+            circuits: VecDeque::new(),
             next_feeler: now + dials::FEELER_INTERVAL,
             discovery: Discovery::new(shared.me),
             shared,
@@ -202,7 +200,7 @@ impl Driver {
     /// the addresses of this peer.
     pub(crate) fn prepare(&mut self, early: Vec<SwarmEvent<BehaviourEvent>>) {
         self.apply_rules();
-        self.watch_network();
+        self.watch_network(Instant::now());
         early
             .into_iter()
             .for_each(|event| self.on_swarm_event(event));
@@ -240,7 +238,10 @@ impl Driver {
                     self.expel_outsiders();
                     self.prune_listings();
                 }
-                Some(report) = self.mappings.next() => self.on_router(report),
+                Some(answer) = self.router.answers.recv() => {
+                    self.steer_after(connectivity::Event::Router(answer));
+                }
+                Some(report) = self.lookups.client.reports.recv() => self.on_lookup(report),
                 () = meters.relayed.due.notified() => {
                     self.note_use(meters.relayed.unread_peers());
                     self.notify(Event::Relayed);
@@ -263,6 +264,7 @@ impl Driver {
     /// connection.
     async fn finish(mut self, reply: Option<oneshot::Sender<()>>) {
         self.shared.outboxes.clear();
+        let release = self.router.release();
         let sessions_end = async {
             while !self.tasks.is_empty() {
                 tokio::select! {
@@ -282,6 +284,10 @@ impl Driver {
         };
         let _ = timeout(TICK_BUSY, all_closed).await;
         drop(self);
+        if let Some(release) = release {
+            // It has its own limit of time.
+            let _ = release.await;
+        }
         if let Some(reply) = reply {
             let _ = reply.send(());
         }
@@ -330,7 +336,7 @@ impl Driver {
             SwarmEvent::NewListenAddr { address, .. } => self.shared.listen(&address),
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.shared.unlisten(&address);
-                self.doubt_connections();
+                self.steer_after(connectivity::Event::AddressExpired);
             }
             SwarmEvent::ListenerClosed {
                 listener_id,
@@ -367,7 +373,12 @@ impl Driver {
             }
             BehaviourEvent::Gossip(event) => self.on_gossip(event),
             BehaviourEvent::Mdns(mdns::Event::Discovered(peers)) => self.on_announced(peers),
-            BehaviourEvent::Autonat(test) => self.on_tested(&test.tested_addr, test.result.is_ok()),
+            BehaviourEvent::Autonat(test) => {
+                if let Some(socket) = Socket::of(&test.tested_addr) {
+                    let tested = connectivity::Event::Tested(socket, test.result.is_ok());
+                    self.connectivity.note(Instant::now(), tested);
+                }
+            }
             BehaviourEvent::HolePunching(event) => tracing::debug!(?event, "hole punching"),
             BehaviourEvent::Circuits(event) => self.on_circuit_event(event),
             BehaviourEvent::Relay(event) => self.on_relay_event(&event),
@@ -391,27 +402,23 @@ impl Driver {
 
     fn on_tick(&mut self) {
         let now = Instant::now();
-        self.watch_network();
+        self.watch_network(now);
         self.watch_connections(now);
-        self.review_outages(now);
+        self.report_silent(now);
         self.review_limits(now);
         self.end_forbidden_reservations();
-        self.update_reachability(now);
-        self.review_listings(now);
+        // A call of a member may make the bootstrap addresses unnecessary, so this comes first.
+        self.steer(now);
         self.measure_line();
         self.follow_routes(now);
         self.report_reached();
         if self.swarm.behaviour().gate.is_closed {
             return;
         }
-        // A call may make the bootstrap addresses unnecessary.
-        self.call_members(now);
         self.dial_bootstrap_peers(now);
-        self.redial_lost(now);
         self.dial_partners(now);
         self.dial_candidates(now);
         self.dial_feeler(now);
-        self.seek_homes(now);
         self.advance_all(now);
         self.apply_self_reports(now);
         self.close_idle(now);
@@ -458,7 +465,7 @@ impl Driver {
             |peer: &Peer| !peer.is_live() || matches!(peer.reservation, Reservation::Requested(_));
         !self.swarm.behaviour().gate.is_closed
             && (self.peers.values().any(is_in_progress)
-                || self.reach.is_unannounced
+                || self.connectivity.has_news()
                 || !self.approaches.is_empty()
                 || !self.awaited.is_empty()
                 || self.unsent.is_searching()

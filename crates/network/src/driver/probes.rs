@@ -3,6 +3,7 @@
 use super::{Driver, Finished};
 use crate::{
     address::{Socket, Transport},
+    connectivity::Event,
     identity,
     line::Window,
     liveness::Step,
@@ -64,6 +65,24 @@ impl Driver {
         }
     }
 
+    /// Tells handles who does not answer.
+    pub(super) fn report_silent(&mut self, now: Instant) {
+        let transfers = &self.shared.meters.transfers;
+        transfers.retain(|peer| self.peers.contains_key(peer));
+        let silent = self.peers.iter().filter(|(_, entry)| entry.is_silent(now));
+        self.shared.outages.lock().silent = silent.map(|(peer, _)| *peer).collect();
+    }
+
+    /// Whether a transfer, a probe or a lost peer needs frequent ticks.
+    pub(super) fn is_watchful(&self) -> bool {
+        let now = Instant::now();
+        self.connectivity.is_redialling()
+            || self.peers.values().any(|entry| {
+                entry.is_transferring(now)
+                    || entry.links.values().any(|link| link.liveness.is_probing())
+            })
+    }
+
     /// Probes the connections with a peer, except one that has just proved itself.
     pub(super) fn doubt(&mut self, peer: PeerId, except: Option<ConnectionId>) {
         let Some(entry) = self.peers.get_mut(&peer) else {
@@ -98,7 +117,7 @@ impl Driver {
         if self.peers.get(&silent).and_then(Peer::prefix).is_none() {
             return;
         }
-        self.roaming.unheard_since.get_or_insert(now);
+        self.connectivity.note(now, Event::Overdue);
         let relays = self.relays_in_use(|relay| !relay.roles.is_home);
         let mut witnesses = self.mixed(|peer, entry| peer != silent && entry.prefix().is_some());
         witnesses.sort_by_key(|peer| !relays.contains(peer));

@@ -112,13 +112,13 @@ impl Driver {
     pub(super) fn on_circuit(&mut self, relay: PeerId, peer: PeerId) {
         self.forget_limit(relay, peer);
         self.forget_limit(relay, self.shared.me);
-        self.roaming.circuits.push_front((relay, peer));
-        self.roaming.circuits.truncate(CIRCUITS_MAX);
+        self.circuits.push_front((relay, peer));
+        self.circuits.truncate(CIRCUITS_MAX);
     }
 
     /// The peers that advertise a relay, and those that have come through it without doing so.
     fn behind(&self, relay: PeerId) -> impl Iterator<Item = PeerId> {
-        let circuits = self.roaming.circuits.iter();
+        let circuits = self.circuits.iter();
         let carried = circuits.filter_map(move |&(via, peer)| (via == relay).then_some(peer));
         self.discovery.behind(relay).chain(carried)
     }

@@ -202,7 +202,8 @@ impl Driver {
             self.on_direct_inbound(peer, stream);
         }
         self.report_reached();
-        self.roaming.redials.remove(&peer);
+        let connected = crate::connectivity::Event::Connected(peer);
+        self.connectivity.note(Instant::now(), connected);
         self.tell_limit(peer, peer);
         self.send_listings(peer, |_| true);
     }

@@ -1,7 +1,7 @@
 //! Concludes from the evidence whether this peer can be reached. specs/protocol/nat.md §1.
 
 use super::mapping::Forwarding;
-use crate::address::{Socket, is_public};
+use crate::address::{Socket, is_public, prefix_of};
 use pocketmesh_types::{Nat, Prefix};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -64,12 +64,16 @@ impl Evidence {
 
     /// The outer side of the ports that the router forwards.
     fn forwarded(&self) -> impl Iterator<Item = Socket> {
-        self.router.iter().flat_map(Forwarding::sockets)
+        self.router.iter().flat_map(|it| it.sockets.iter().copied())
     }
 
     /// Our address of one family on the internet.
     pub(crate) fn outer_ip(&self, is_v4: bool) -> Option<IpAddr> {
-        let told = self.router.iter().map(|it| it.ip).chain(self.last_ip);
+        let told = self
+            .router
+            .iter()
+            .filter_map(|it| it.ip)
+            .chain(self.last_ip);
         let mut told = told.filter(|&ip| ip.is_ipv4() == is_v4 && is_public(ip));
         self.seen_ip(is_v4).or(told.next())
     }
@@ -113,11 +117,32 @@ impl Evidence {
         public
     }
 
-    /// Whether a dial from outside has arrived at one of them. Without a neighbour, nobody would
-    /// tell us that the router has another address by now.
-    pub(crate) fn is_tested(&self) -> bool {
+    /// Those at which a dial from outside has arrived. Without a neighbour, nobody would tell us
+    /// that the router has another address by now.
+    pub(crate) fn tested_public(&self) -> impl Iterator<Item = Socket> {
         let has_arrived = |it: &Socket| self.tested.get(it) == Some(&true) || self.has_let_in(it);
-        !self.observations.is_empty() && self.public().iter().any(has_arrived)
+        // A neighbour in our own home reaches our IPv6 without passing the router.
+        let is_outside = |it: &Observation| {
+            it.seen_at.ip.is_ipv4() || prefix_of(it.seen_at.ip) != Some(it.observer)
+        };
+        let has_witness = self.observations.iter().any(is_outside);
+        let public = self.public().into_iter();
+        public.filter(move |it| has_witness && has_arrived(it))
+    }
+
+    pub(crate) fn is_tested(&self) -> bool {
+        self.tested_public().next().is_some()
+    }
+
+    /// Many peers have no IPv6, so a public address of that family is not enough.
+    pub(crate) fn needs_relay(&self) -> bool {
+        !self.public().iter().any(|socket| socket.ip.is_ipv4())
+    }
+
+    /// Whether the router has no public address, so that its ports lead only to the next.
+    pub(crate) fn is_behind_two_routers(&self) -> bool {
+        let outer = self.router.as_ref().and_then(|it| it.ip);
+        outer.is_some_and(|ip| !is_public(ip))
     }
 
     fn has_let_in(&self, socket: &Socket) -> bool {

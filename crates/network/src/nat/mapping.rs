@@ -1,210 +1,162 @@
-//! Asks the router to forward our ports, by UPnP and by PCP or NAT-PMP. specs/protocol/nat.md §2.
+//! Asks the router to forward our ports, and gives them back. specs/protocol/nat.md §2.
+//!
+//! `connectivity` decides when. `upnp` and `pcp` speak the protocols.
 
-use crate::{
-    address::{Socket, Transport},
-    discovery::backoff,
-};
-use crab_nat::{InternetProtocol, PortMapping, PortMappingOptions, PortMappingType, natpmp};
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream, SelectAll},
-};
-use igd_next::{
-    AddPortError, PortMappingProtocol, SearchOptions,
-    aio::{
-        Gateway,
-        tokio::{Tokio, search_gateway},
-    },
-};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    net::{IpAddr, Ipv4Addr},
-    num::NonZeroU16,
-    time::Duration,
-};
-use tokio::time::{sleep, timeout};
+mod pcp;
+mod upnp;
 
-/// Each renewal also shows a new address, and brings back what a restart of the router has lost.
-const RENEW_EVERY: Duration = Duration::from_secs(30);
-/// The same for a frugal device, and the longest pause for a router that does not answer.
-const RENEW_SELDOM: Duration = Duration::from_secs(900);
-/// How long a mapping outlasts its last renewal, in seconds.
-const LIFE_S: u32 = 3600;
-const ROUND_WITHIN: Duration = Duration::from_secs(10);
+use crate::address::Socket;
+use pcp::Pcp;
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+use upnp::Upnp;
 
-/// What the router forwards to us.
+/// The life that we ask for. Source: RFC 6886 §3.3.
+const LIFE: Duration = Duration::from_secs(7200);
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// A router with both protocols may refuse one the port that it has given to the other.
+const HEAD_START_OF_PCP: Duration = Duration::from_millis(500);
+/// How long the end of the daemon waits for the router.
+const RELEASE_WITHIN: Duration = Duration::from_millis(1500);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Forwarding {
-    /// Its outer address, which is private if it is behind another router.
-    pub(crate) ip: IpAddr,
-    ports: BTreeSet<(Transport, u16)>,
+pub(crate) enum Request {
+    /// Forward a port to each of these sockets of IPv4, and let others reach those of IPv6.
+    Map(Vec<Socket>),
+    /// Is all as it was?
+    Check,
 }
 
-impl Forwarding {
-    pub(crate) fn sockets(&self) -> impl Iterator<Item = Socket> {
-        let ip = self.ip;
-        self.ports.iter().map(move |&(transport, port)| Socket {
-            transport,
-            ip,
-            port,
-        })
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Mapped {
+        forwarding: Forwarding,
+        life: Duration,
+    },
+    /// The router speaks none of the protocols, or is off.
+    Silent,
+    Intact,
+    Changed,
+}
+
+/// What the router forwards to us.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Forwarding {
+    /// Its outer address of IPv4, which is private if it is behind another router.
+    pub(crate) ip: Option<IpAddr>,
+    /// The outer sides of our sockets.
+    pub(crate) sockets: BTreeSet<Socket>,
+}
+
+/// What one protocol has got.
+struct Grant {
+    forwarding: Forwarding,
+    life: Duration,
+}
+
+/// A task that talks to the router. Each request gets one answer, which the next waits for.
+pub(crate) struct Router {
+    requests: mpsc::Sender<Request>,
+    pub(crate) answers: mpsc::Receiver<Answer>,
+    end: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+impl Router {
+    /// `secret` has to be the same after a restart, because PCP knows a client by it.
+    pub(crate) fn start(secret: [u8; 32]) -> Self {
+        let (requests, mut received) = mpsc::channel(1);
+        let (sender, answers) = mpsc::channel(1);
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            let mut client = Client {
+                pcp: Pcp::new(secret),
+                upnp: Upnp::default(),
+            };
+            let serving = async {
+                while let Some(request) = received.recv().await {
+                    // The driver may have ended.
+                    let _ = sender.send(client.answer(request).await).await;
+                }
+            };
+            tokio::select! {
+                () = serving => {}
+                _ = stopped => {}
+            }
+            let releasing = async { tokio::join!(client.pcp.release(), client.upnp.release()) };
+            // What is left expires by itself.
+            let _ = timeout(RELEASE_WITHIN, releasing).await;
+        });
+        Self {
+            requests,
+            answers,
+            end: Some((stop, task)),
+        }
+    }
+
+    pub(crate) fn ask(&self, request: Request) {
+        // The task ends only with the network.
+        let _ = self.requests.try_send(request);
+    }
+
+    /// Begins to give all ports back. The returned task ends when that is done.
+    pub(crate) fn release(&mut self) -> Option<JoinHandle<()>> {
+        self.end.take().map(|(_stop, task)| task)
     }
 }
 
-/// Yields the router's answer to each renewal, for as long as it is polled.
-pub(crate) type Mappings = SelectAll<BoxStream<'static, Option<Forwarding>>>;
-
-/// Keeps a mapping to each of `sockets`.
-pub(crate) fn keep(sockets: Vec<Socket>, is_frugal: bool) -> Mappings {
-    let client = Client {
-        sockets,
-        is_frugal,
-        ..Client::default()
-    };
-    let rounds = stream::unfold(client, |mut client| async {
-        Some((client.round().await, client))
-    });
-    stream::select_all([rounds.boxed()])
-}
-
-#[derive(Default)]
 struct Client {
-    sockets: Vec<Socket>,
-    is_frugal: bool,
-    pause: Duration,
-    failures: u32,
-    /// Kept because a PCP renewal must repeat the nonce of the first request.
-    held: BTreeMap<Socket, PortMapping>,
-    upnp: Option<Gateway<Tokio>>,
+    pcp: Pcp,
+    upnp: Upnp,
 }
 
 impl Client {
-    async fn round(&mut self) -> Option<Forwarding> {
-        sleep(self.pause).await;
-        let answer = timeout(ROUND_WITHIN, self.ask()).await.ok().flatten();
-        self.pause = match answer {
-            Some(_) if self.is_frugal => RENEW_SELDOM,
-            None if self.is_frugal => 4 * RENEW_SELDOM,
-            Some(_) => RENEW_EVERY,
-            // After a power cut, the router may need minutes longer than this device.
-            None => backoff(RENEW_EVERY, self.failures / 8, RENEW_SELDOM),
-        };
-        self.failures = if answer.is_some() {
-            0
-        } else {
-            self.failures + 1
-        };
-        answer
-    }
-
-    async fn ask(&mut self) -> Option<Forwarding> {
-        let by_upnp = by_upnp(&self.sockets, &mut self.upnp);
-        let by_pcp = by_pcp(&self.sockets, &mut self.held);
-        // A router with both may refuse one the port that it has given to the other.
-        let delayed = async {
-            sleep(Duration::from_millis(500)).await;
-            by_upnp.await
-        };
-        tokio::select! {
-            Some(answer) = by_pcp => Some(answer),
-            Some(answer) = delayed => Some(answer),
-            else => None,
+    async fn answer(&mut self, request: Request) -> Answer {
+        match request {
+            Request::Map(sockets) => match self.map(sockets).await {
+                Some(Grant { forwarding, life }) => Answer::Mapped { forwarding, life },
+                None => Answer::Silent,
+            },
+            Request::Check => {
+                let both = async { tokio::join!(self.pcp.is_intact(), self.upnp.is_intact()) };
+                match timeout(ANSWER_WITHIN, both).await {
+                    Ok((true, true)) => Answer::Intact,
+                    _ => Answer::Changed,
+                }
+            }
         }
     }
-}
 
-/// Many routers tell their address even if they forward nothing.
-async fn by_upnp(sockets: &[Socket], known: &mut Option<Gateway<Tokio>>) -> Option<Forwarding> {
-    let gateway = match known.take() {
-        Some(gateway) => gateway,
-        None => search_gateway(SearchOptions::default()).await.ok()?,
-    };
-    let ip = gateway.get_external_ip().await.ok()?;
-    let mut ports = BTreeSet::new();
-    for own in sockets {
-        let protocol = match own.transport {
-            Transport::Tcp => PortMappingProtocol::TCP,
-            Transport::Quic => PortMappingProtocol::UDP,
+    async fn map(&mut self, sockets: Vec<Socket>) -> Option<Grant> {
+        let (ipv4, ipv6): (Vec<_>, Vec<_>) = sockets.into_iter().partition(|it| it.ip.is_ipv4());
+        let Pcp { ports, pinholes } = &mut self.pcp;
+        let upnp = &mut self.upnp;
+        let either = async {
+            let by_upnp = async {
+                sleep(HEAD_START_OF_PCP).await;
+                upnp.map(&ipv4).await
+            };
+            let (grant, is_pcp) = tokio::select! {
+                Some(grant) = ports.map(&ipv4) => (grant, true),
+                Some(grant) = by_upnp => (grant, false),
+                else => return None,
+            };
+            // The other protocol is not renewed, so it must not be checked.
+            match is_pcp {
+                true => upnp.stop_checking(),
+                false => ports.stop_checking(),
+            }
+            Some(grant)
         };
-        let add = |life| {
-            gateway.add_port(
-                protocol,
-                own.port,
-                (own.ip, own.port).into(),
-                life,
-                "pocketmesh",
-            )
-        };
-        let added = match add(LIFE_S).await {
-            Err(AddPortError::OnlyPermanentLeasesSupported) => add(0).await,
-            added => added,
-        };
-        ports.extend(added.ok().map(|()| (own.transport, own.port)));
+        let (ipv4, ipv6) = tokio::join!(timeout(ANSWER_WITHIN, either), pinholes.open(&ipv6));
+        let grants = ipv4.ok().flatten().into_iter().chain(ipv6);
+        grants.reduce(|mut both, other| {
+            both.forwarding.sockets.extend(other.forwarding.sockets);
+            both.life = both.life.min(other.life);
+            both
+        })
     }
-    *known = Some(gateway);
-    Some(Forwarding { ip, ports })
-}
-
-async fn by_pcp(
-    sockets: &[Socket],
-    held: &mut BTreeMap<Socket, PortMapping>,
-) -> Option<Forwarding> {
-    let router = router(&fs::read_to_string("/proc/net/route").ok()?)?;
-    let mut ports = BTreeSet::new();
-    for &own in sockets {
-        let is_renewed = match held.get_mut(&own) {
-            Some(mapping) => mapping.renew().await.is_ok(),
-            None => false,
-        };
-        if !is_renewed {
-            held.insert(own, map(router, own).await?);
-        }
-        ports.insert((own.transport, held[&own].external_port().get()));
-    }
-    let ip = match held.values().next()?.mapping_type() {
-        PortMappingType::Pcp { external_ip, .. } => external_ip.to_canonical(),
-        PortMappingType::NatPmp => natpmp::external_address(router.into(), None)
-            .await
-            .ok()?
-            .into(),
-    };
-    Some(Forwarding { ip, ports })
-}
-
-async fn map(router: Ipv4Addr, own: Socket) -> Option<PortMapping> {
-    let protocol = match own.transport {
-        Transport::Tcp => InternetProtocol::Tcp,
-        Transport::Quic => InternetProtocol::Udp,
-    };
-    let port = NonZeroU16::new(own.port)?;
-    let options = PortMappingOptions {
-        external_port: Some(port),
-        lifetime_seconds: Some(LIFE_S),
-        ..PortMappingOptions::default()
-    };
-    let mapping = match PortMapping::new(router.into(), own.ip, protocol, port, options).await {
-        Ok(mapping) => Ok(mapping),
-        // After our restart, PCP misses the nonce of the mapping that is left. NAT-PMP has none.
-        Err(_) => natpmp::port_mapping(router.into(), protocol, port, options).await,
-    };
-    mapping
-        .inspect_err(|error| tracing::debug!(%error, "no port mapping"))
-        .ok()
-}
-
-/// The gateway of the default route in the kernel's table. Source: route(8).
-fn router(table: &str) -> Option<Ipv4Addr> {
-    table.lines().find_map(|line| {
-        let mut columns = line.split_whitespace();
-        columns
-            .nth(1)
-            .filter(|destination| *destination == "00000000")?;
-        Some(
-            u32::from_str_radix(columns.next()?, 16)
-                .ok()?
-                .to_ne_bytes()
-                .into(),
-        )
-    })
 }

@@ -133,12 +133,22 @@ pub fn describe(event: &Event, jobs: &Jobs) -> Option<(JobId, String)> {
             worker,
             price: Price(0),
         } => (job, format!("{} works for free", worker.short())),
-        Event::Leased { job, worker, price } => (
+        Event::Leased { job, worker, .. } => (job, format!("{} is hired", worker.short())),
+        Event::HiredDear { job, worker, price } => (
             job,
             format!(
-                "{} works for {} nano-credits per gigafuel",
+                "nobody else takes the job, so {} gets {} nano-credits per gigafuel, more than \
+                 other prices justify",
                 worker.short(),
                 price.0
+            ),
+        ),
+        Event::Reopened { job, worker, tasks } => (
+            job,
+            format!(
+                "tasks run again for {} that only the refuted {} had computed",
+                count((*tasks).into(), "final result"),
+                worker.short()
             ),
         ),
         Event::LeaseEnded {

@@ -1,5 +1,5 @@
 //! Finds the large file of an own job, and the one that a neighbour asks for.
-//! specs/protocol/holders.md.
+//! specs/protocol/sources.md.
 //!
 //! Both block on the store.
 

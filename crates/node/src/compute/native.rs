@@ -4,14 +4,13 @@ use super::input_paths::Namer;
 use super::runner::{Fault, Finished, not_stored};
 use crate::{blobs::trees, home::MEMORY};
 use pocketmesh_blobs::{Durability, Store};
-use pocketmesh_native::{self as native, Blobs, Ended, Lane, Runner, Setup, Task, loans::Loan};
+use pocketmesh_native::{Blobs, Ended, Lane, Runner, Setup, Task, loans::Loan};
 use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};
 use pocketmesh_sandbox::{Failure, Tap};
 use pocketmesh_types::{BlobId, Output, PeerId, TaskIndex, Tree};
 use std::{
-    collections::BTreeSet,
     io::{self, Read},
-    path::{Path, PathBuf},
+    path::Path,
     sync::LazyLock,
     thread,
 };
@@ -29,7 +28,6 @@ pub struct Saved {
 
 /// The native tasks on this device. Their ends arrive among those of the sandbox.
 pub struct NativeRuns {
-    dir: PathBuf,
     me: PeerId,
     runner: Runner,
     saved: mpsc::Sender<Saved>,
@@ -53,7 +51,6 @@ impl NativeRuns {
         };
         let (saved, receiver) = mpsc::channel(SAVED_MAX);
         let runs = Self {
-            dir: dir.into(),
             me,
             runner: Runner::new(dir, me, Stored(store, Namer::default()), on_done),
             saved,
@@ -63,19 +60,6 @@ impl NativeRuns {
 
     pub fn runner(&self) -> &Runner {
         &self.runner
-    }
-
-    /// The peers that the owner allows, if the protocol does not know them yet.
-    pub fn changed_consent(&self, peer: &Peer) -> Option<BTreeSet<PeerId>> {
-        let named = BTreeSet::from_iter(native::allowed(&self.dir).read().into_keys());
-        (!native::is_root() && named != *peer.consent().named()).then_some(named)
-    }
-
-    pub fn forget_consent(&self, peer: PeerId) {
-        // If the file stays, the next look finds it, and the protocol asks again.
-        if let Err(error) = native::allowed(&self.dir).withdraw(&peer) {
-            tracing::warn!(%error, %peer, "failed to delete the consent for a former member");
-        }
     }
 
     /// Without a `loan`, a confined task gets only the system's programs.

@@ -4,20 +4,24 @@
 //! compacted, the journal has them too, and a start restores what a crash has lost here.
 
 pub mod batch;
+pub mod inherited;
 pub mod loss;
 mod reader;
+pub mod retractions;
 mod salvage;
 
 use crate::blobs::trees;
+use inherited::{INHERITED, Inheritances};
 use loss::Losses;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_io::atomic_file::{self, Access};
-use pocketmesh_protocol::FinalTask;
+use pocketmesh_protocol::{FinalTask, compute::Record};
 use pocketmesh_store::batches::Batches;
 use pocketmesh_types::{BlobId, JobId, Outcome, RangeSet, TaskIndex};
 use pocketmesh_wire::cbor;
 use reader::Reader;
+use retractions::{HANDED_OUT, RETRACTED, Retractions};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -40,6 +44,8 @@ pub struct Results {
     /// The jobs whose files lack a batch, because it could not be written.
     incomplete: Arc<Mutex<BTreeSet<JobId>>>,
     losses: Losses,
+    retractions: Retractions,
+    inheritances: Inheritances,
 }
 
 /// Encoded results, and the range in which their tasks lie.
@@ -107,9 +113,11 @@ const MERGED: &str = "merged";
 /// The file whose presence makes each start look for damage in the job's results.
 const SUSPECT: &str = "suspect";
 /// The files that hold results, with the two of version 3. No file of another name is removed.
-const CONTENTS: [&str; 8] = [
-    MANIFEST, "batches", "ranges", RECEIPTS, MERGED, SUSPECT, "slots", "rows",
+const CONTENTS: [&str; 9] = [
+    MANIFEST, "batches", "ranges", RECEIPTS, MERGED, SUSPECT, RETRACTED, "slots", "rows",
 ];
+/// The files that no start can write again from the journal. They stay until the job is forgotten.
+pub const NOTES: [&str; 2] = [HANDED_OUT, INHERITED];
 
 /// Written when all results of a job are on disk. It spares a start from reading them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -123,8 +131,11 @@ struct Manifest {
 impl Results {
     /// The results in this folder, which need not exist.
     pub fn new(folder: PathBuf) -> Self {
+        let folder = Arc::from(folder);
         Self {
-            folder: folder.into(),
+            retractions: Retractions::new(Arc::clone(&folder)),
+            inheritances: Inheritances::new(Arc::clone(&folder)),
+            folder,
             unwritten: Arc::default(),
             writers: Arc::default(),
             incomplete: Arc::default(),
@@ -137,6 +148,37 @@ impl Results {
         &self.losses
     }
 
+    /// The results that had been final, and proved wrong.
+    pub fn retractions(&self) -> &Retractions {
+        &self.retractions
+    }
+
+    /// What holds for the results that jobs have taken over.
+    pub fn inheritances(&self) -> &Inheritances {
+        &self.inheritances
+    }
+
+    /// Remembers the final results that a record takes back or replaces. Call this before its own
+    /// results are put, and before they count among the job's `finals`.
+    pub fn doubt<'a>(&self, record: &Record, finals: impl FnOnce(&JobId) -> Option<&'a RangeSet>) {
+        let (job, tasks) = match record {
+            Record::Reopened { job, tasks, .. } => (job, RangeSet::from_ranges(tasks)),
+            Record::Final { job, tasks } => {
+                let finals = finals(job);
+                let is_final = |&task: &TaskIndex| finals.is_some_and(|it| it.contains(task));
+                (
+                    job,
+                    tasks.iter().map(|it| it.task).filter(is_final).collect(),
+                )
+            }
+            _ => return,
+        };
+        if !tasks.is_empty() {
+            let former = self.filtered(ResultFilter::finals(&tasks)).of_job(job);
+            self.retractions.doubt(job, &tasks, former.flatten());
+        }
+    }
+
     /// Where the files of a job are.
     pub fn folder_of(&self, job: &JobId) -> PathBuf {
         self.folder.join(job.to_string())
@@ -145,6 +187,7 @@ impl Results {
     /// Adds results, or replaces them. If that fails, a wrong result may have missed its
     /// correction. So none of the job's results can be read or synced until a start restores them.
     pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
+        self.retractions.compare(job, tasks);
         self.append(job, tasks)
             .inspect_err(|_| _ = self.incomplete.lock().insert(*job))
     }
@@ -214,6 +257,7 @@ impl Results {
             }
         }
         batches.sync()?;
+        self.retractions.sync(job, finals)?;
         let bytes = batches.bytes()?;
         self.write(
             job,
@@ -342,15 +386,18 @@ impl Results {
     /// Removes everything about a job. Its folder stays if it has files of somebody else.
     pub fn forget(&self, job: &JobId) -> io::Result<()> {
         self.clear(job)?;
+        self.inheritances.forget(job);
         let folder = self.folder_of(job);
-        unless_absent(fs::remove_file(folder.join(RELEASED)))?;
+        for name in NOTES.into_iter().chain([RELEASED]) {
+            unless_absent(fs::remove_file(folder.join(name)))?;
+        }
         match fs::remove_dir(folder) {
             Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
             removed => unless_absent(removed),
         }
     }
 
-    /// Removes the results of a job. A note on its release remains.
+    /// Removes the results of a job. Its [`NOTES`] remain, and so does that on its release.
     pub fn clear(&self, job: &JobId) -> io::Result<()> {
         self.close(job);
         let folder = self.folder_of(job);
@@ -362,6 +409,7 @@ impl Results {
         self.unwritten.lock().remove(job);
         self.writers.lock().remove(job);
         self.losses.all().remove(job);
+        self.retractions.close(job);
     }
 
     /// Hides the results that `filter` does not accept.

@@ -2,7 +2,7 @@
 
 use super::ControlServer;
 use pocketmesh_api::{Answer, Code, Failure, RerunJob, SubmitJob};
-use pocketmesh_protocol::{JobOptions, TrustOptions};
+use pocketmesh_protocol::{AnswerRisk, JobOptions, TrustOptions};
 use pocketmesh_types::{Policy, Target};
 
 /// The options that follow from a request and the owner's settings.
@@ -10,9 +10,17 @@ pub fn of_new(server: &ControlServer, request: &SubmitJob) -> Answer<JobOptions>
     let home = server.home();
     let config = home.config();
     let is_native = request.native.is_some();
+    let answer_risk = request.answer_risk.map(|risk| AnswerRisk(risk.ppb()));
+    if answer_risk.is_some() && (is_native || request.verification.target().is_none()) {
+        let message =
+            "`answer_risk` needs audits: leave it out of a native job, or one with replicas";
+        return Err(Failure::new(Code::Invalid, message));
+    }
     let wants_checks = match request.verification {
         Policy::Replicas(seats) => seats > 1,
-        Policy::Audited(target) => target != Target::default() || request.check.is_some(),
+        Policy::Audited(target) => {
+            target != Target::default() || request.check.is_some() || answer_risk.is_some()
+        }
     };
     let options = JobOptions {
         own_slots: match &request.native {
@@ -24,8 +32,10 @@ pub fn of_new(server: &ControlServer, request: &SubmitJob) -> Answer<JobOptions>
         trust: TrustOptions {
             only: request.trusted_only,
             checks: request.check_trusted || (wants_checks && !is_native),
+            assumes_independent: request.assume_independent,
         },
         require: request.require,
+        answer_risk,
         ..JobOptions::default()
     };
     resolve(options, request.fleet_only, is_native)
@@ -44,6 +54,7 @@ pub fn of_rerun(
         trust: TrustOptions {
             only: request.trusted_only.unwrap_or(stays_trusted),
             checks: request.check_trusted.unwrap_or(earlier.trust.checks),
+            ..earlier.trust
         },
         ..earlier
     };

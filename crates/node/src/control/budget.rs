@@ -5,7 +5,10 @@
 use super::{ControlServer, submit::PreparedJob};
 use crate::{credit, driver::Driver, home::Provide, views::wallet};
 use pocketmesh_api::{Answer, Code, Failure};
-use pocketmesh_protocol::{Inputs, compute::jobs::budget::Budget};
+use pocketmesh_protocol::{
+    Inputs,
+    compute::{auction::with_margin, jobs::budget::Budget},
+};
 use pocketmesh_types::{Credits, JobId, JobSpec, Price};
 
 /// The advice is higher than the least amount by this part of it. That covers a premium, and the
@@ -81,12 +84,18 @@ fn shortfall(
 ) -> Option<String> {
     // Only an auction shows the price. The lowest likely one refuses few jobs that could run.
     let price = Provide::default().price.min(ask).min(job.max_price);
-    let reserved = Budget::new(job, inputs.longest()).most_for(price);
-    let seat = reserved.saturating_add(price.fee(job.programs_len()).0);
-    let task = seat.saturating_mul(job.policy.seats().into());
-    if budget.0.saturating_sub(spent.0) >= task {
+    let reserved_at = |price| Budget::new(job, inputs.longest()).most_for(price);
+    let seat_at = |price: Price| reserved_at(price).saturating_add(price.fee(job.programs_len()).0);
+    let seats = u128::from(job.policy.seats());
+    // If only the auction's margin is lacking, this device runs what the budget would have covered.
+    if budget.0.saturating_sub(spent.0) >= seat_at(price).saturating_mul(seats) {
         return None;
     }
+    // The advice is for a job that workers run.
+    let price = with_margin(price).min(job.max_price);
+    let reserved = reserved_at(price);
+    let seat = seat_at(price);
+    let task = seat.saturating_mul(seats);
     // An audited job may give a task a second seat.
     let second = job.policy.target().map_or(0, |_| seat);
     let advice = credit::sum(

@@ -36,7 +36,7 @@ async fn invite(server: &ControlServer, request: InviteDevice) -> Answer<FleetCo
     }
 }
 
-async fn change_fleet(server: &ControlServer, change: FleetChange) -> Answer<Fleet> {
+pub(super) async fn change_fleet(server: &ControlServer, change: FleetChange) -> Answer<Fleet> {
     let command = match change {
         FleetChange::Join { code, name } => FleetCommand::Join {
             invitation: code.trim().parse().map_err(invalid)?,

@@ -20,8 +20,9 @@ use std::{io, ops::Range, sync::Arc};
 pub(super) enum Step {
     /// The next tasks are final.
     Finals(Range<TaskIndex>),
-    /// The job is over, so no result will be corrected any more.
-    End,
+    /// The job is over, so no result will be corrected any more. The first task without a final
+    /// result is `gap`.
+    End { gap: TaskIndex },
 }
 
 /// Reads the output of one job for one stream.
@@ -38,16 +39,16 @@ pub(super) struct Follower {
 
 impl Follower {
     pub fn stream(self, steps: impl Stream<Item = Step> + Send + 'static) -> Chunks {
-        let mut is_over = false;
+        let mut end = None;
         let take = move |step| {
             *self.followed.lock() = self.sent.lock().clone();
             match step {
                 Some(Step::Finals(tasks)) => self.read(tasks),
-                Some(Step::End) => {
-                    is_over = true;
+                Some(Step::End { gap }) => {
+                    end = Some(gap);
                     stream::empty().boxed()
                 }
-                None => stream::once(self.clone().confirm(is_over))
+                None => stream::once(self.clone().confirm(end))
                     .try_filter_map(|()| future::ok(None))
                     .boxed(),
             }
@@ -69,14 +70,20 @@ impl Follower {
             .boxed()
     }
 
-    /// Fails unless what was sent is the beginning of the job's output, and will remain so.
-    async fn confirm(self, is_over: bool) -> io::Result<()> {
+    /// Fails unless what was sent is the beginning of the job's output, and will remain so. `end`
+    /// is the job's first gap, if it is over.
+    async fn confirm(self, end: Option<TaskIndex>) -> io::Result<()> {
         let sent = self.sent.lock().clone();
         if sent.tasks == 0 {
             return Ok(());
         }
-        if !is_over {
+        let Some(gap) = end else {
             return Err(io::Error::other("the job cannot be followed to its end"));
+        };
+        if (gap as usize) < sent.tasks {
+            return Err(io::Error::other(
+                "a result was taken back after it was sent",
+            ));
         }
         let results = self.results.filtered(ResultFilter::all());
         if !spawn_blocking(move || sent.begins(&results, &self.job)).await?? {
@@ -123,13 +130,19 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_ends_well_if_what_it_has_sent_stays_true() {
-        assert_eq!(end_after(2, Some(Step::End)).await, Ok(()));
+        assert_eq!(end_after(2, Some(Step::End { gap: 3 })).await, Ok(()));
     }
 
     #[tokio::test]
     async fn a_stream_fails_if_a_result_that_it_has_sent_is_corrected() {
-        let error = end_after(0, Some(Step::End)).await.unwrap_err();
+        let error = end_after(0, Some(Step::End { gap: 2 })).await.unwrap_err();
         assert!(error.contains("corrected"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_stream_fails_if_a_result_that_it_has_sent_ends_without_being_final() {
+        let error = end_after(2, Some(Step::End { gap: 1 })).await.unwrap_err();
+        assert!(error.contains("taken back"), "{error}");
     }
 
     #[tokio::test]

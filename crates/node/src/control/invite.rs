@@ -8,13 +8,17 @@ use crate::{
     home::{
         self,
         address::{outer_ip, port, scope},
-        owner_name,
+        in_ascii, owner_name,
     },
+    views::members,
 };
 use pocketmesh_api::mesh::{Invite, Meeting, MeshInvitation, MeshReply, Scope};
 use pocketmesh_api::{Answer, Code, Failure};
-use pocketmesh_network::{Listing, Multiaddr, direct_ip};
-use pocketmesh_protocol::{Reply, membership::Command};
+use pocketmesh_network::{Listing, Multiaddr, direct_ip, lookup_address};
+use pocketmesh_protocol::{
+    Reply,
+    membership::{Command, Person},
+};
 use pocketmesh_types::{Bytes, Direction, Nat, Via, limits};
 use pocketmesh_wire::invitation::{Invitation, Right, Terms};
 use std::{collections::BTreeSet, time::Duration};
@@ -31,30 +35,49 @@ pub(super) async fn invite(server: &ControlServer, request: Invite) -> Answer<Me
         return Err(invalid("an invitation is valid for a second to ten years"));
     }
     let is_closed = is_closed(server).await?;
+    let has_lookup = update_lookup(server).await?;
     let addresses = addresses(server, is_closed).await?;
     let best = addresses.iter().map(|it| scope(&it.to_string())).min();
     let best = best.ok_or_else(|| {
         invalid("nobody could reach this device: set `listen` or `announce`, or connect it first")
     })?;
-    let (right, terms) = if is_closed {
-        let terms = terms(request, valid_for)?;
-        match command_mesh(server, Command::Invite(terms.clone())).await? {
-            Reply::Ticket(ticket) => (Right::Closed(ticket), Some(terms)),
+    let is_for_anybody = Invite {
+        valid_for_s: request.valid_for_s,
+        ..Invite::default()
+    } == request;
+    let (right, guest) = if is_closed {
+        let command = Command::Invite(terms(&request, valid_for)?, person(&request)?);
+        let ticket = match command_mesh(server, command).await? {
+            Reply::Ticket(ticket) => ticket,
             other => return Err(Failure::internal(format!("an unexpected reply: {other:?}"))),
-        }
-    } else if request.owner.is_none() && request.devices.is_none() {
-        (Right::Open(valid_for.map(|span| wall() + span)), None)
+        };
+        let named = ticket.clone();
+        let guest = server.with_driver(move |driver| members::guest(driver.peer(), &named));
+        (Right::Closed(ticket), guest.await?)
+    } else if is_for_anybody {
+        let expires = valid_for.map(|span| wall() + span);
+        (Right::Open(expires), members::Guest::default())
     } else {
         return Err(invalid(
             "this mesh is open to anybody, so it counts neither owners nor devices: leave them \
              out, or start a mesh with `pocketmesh mesh create NAME --closed`",
         ));
     };
-    let invitation = compose(server, &addresses, right);
+    update_lookup(server).await?;
+    let mut invitation = compose(server, &addresses, right);
+    let inviter = has_lookup.then(|| lookup_address(server.network.peer_id()));
+    invitation
+        .addresses
+        .extend(inviter.map(|it| Bytes(it.to_vec())));
     Ok(MeshInvitation {
+        has_lookup,
         code: invitation.to_string(),
-        devices: terms.as_ref().map(|terms| terms.devices),
-        owner: terms.map(|terms| terms.owner),
+        devices: guest.devices,
+        owner: guest.name,
+        owner_id: guest.id,
+        is_new_person: guest.is_new,
+        has_namesake: guest.has_namesake,
+        replaces: guest.replaces,
         expires: invitation.expires(),
         addresses: addresses.iter().map(Multiaddr::to_string).collect(),
         scope: best,
@@ -72,6 +95,7 @@ pub(super) async fn exchange_replies(
         ));
     }
     let network = &server.network;
+    update_lookup(server).await?;
     if let Some(text) = request.address {
         let ip = outer_ip(&text).map_err(invalid)?;
         network
@@ -92,22 +116,32 @@ pub(super) async fn exchange_replies(
             .call(addresses.collect())
             .await
             .map_err(|_| stopping())?;
+        if let Some((inviter, ticket)) = theirs.inviter.zip(theirs.ticket) {
+            let replied = network.reply_by_lookup(inviter, ticket.secret()).await;
+            replied.map_err(|_| stopping())?;
+        }
     }
-    network
-        .router_has_answered()
-        .await
-        .map_err(|_| stopping())?;
+    network.await_address().await.map_err(|_| stopping())?;
     let book = network.address_book();
     let own = book
         .get(&network.peer_id())
         .into_iter()
-        .flat_map(Listing::addresses);
+        .flat_map(Listing::on_internet);
     let own = Vec::from_iter(own.map(Multiaddr::to_string));
     let addresses = choose(own.iter().map(String::as_str).collect());
     Ok(MeshReply {
         code: (!addresses.is_empty())
             .then(|| compose(server, &addresses, Right::Reply).to_string()),
     })
+}
+
+/// Tells the network of new invitations without delay. Returns whether the lookup is on.
+async fn update_lookup(server: &ControlServer) -> Answer<bool> {
+    let lookup = server.with_driver(|driver| members::lookup(driver.peer(), driver.config()));
+    let lookup = lookup.await?;
+    let is_on = lookup.is_some();
+    let updated = server.network.set_lookup(lookup).await;
+    updated.map(|()| is_on).map_err(|_| stopping())
 }
 
 async fn is_closed(server: &ControlServer) -> Answer<bool> {
@@ -144,13 +178,23 @@ async fn is_tested(server: &ControlServer, named: &[Multiaddr]) -> Answer<bool> 
     Ok(has_other || network.reachability().is_tested)
 }
 
-fn terms(request: Invite, valid_for: Option<Duration>) -> Answer<Terms> {
+fn person(request: &Invite) -> Answer<Person> {
+    match (&request.replaces, request.is_new_person) {
+        (Some(_), Some(true)) => Err(invalid("a new person has no device to replace")),
+        (Some(device), _) => Ok(Person::Replacing(in_ascii(device))),
+        (None, Some(true)) => Ok(Person::New),
+        (None, Some(false)) => Ok(Person::Known),
+        (None, None) => Ok(Person::Unstated),
+    }
+}
+
+fn terms(request: &Invite, valid_for: Option<Duration>) -> Answer<Terms> {
     let devices = request.devices.unwrap_or(1);
     if !(1..=limits::INVITED_DEVICES_MAX).contains(&devices) {
         let most = limits::INVITED_DEVICES_MAX;
         return Err(invalid(format!("an invitation is for 1 to {most} devices")));
     }
-    let owner = match request.owner {
+    let owner = match request.owner.clone() {
         Some(owner) => owner_name(owner).map_err(invalid)?,
         None => format!("guest-{:08x}", getrandom::u32().map_err(Failure::internal)?),
     };
@@ -164,10 +208,7 @@ fn terms(request: Invite, valid_for: Option<Duration>) -> Answer<Terms> {
 /// One address for each of a few members, so that the invitation works while this device is off.
 async fn addresses(server: &ControlServer, is_closed: bool) -> Answer<Vec<Multiaddr>> {
     let network = &server.network;
-    network
-        .router_has_answered()
-        .await
-        .map_err(|_| stopping())?;
+    network.await_address().await.map_err(|_| stopping())?;
     let found = network.reachability();
     let is_behind_router = !matches!(found.nat, Nat::Open | Nat::Unknown);
     let (announced, bootstrap) = {
@@ -201,7 +242,7 @@ async fn addresses(server: &ControlServer, is_closed: bool) -> Answer<Vec<Multia
     let outer = book
         .get(&network.peer_id())
         .into_iter()
-        .flat_map(|it| &it.outer);
+        .flat_map(|it| &it.others);
     all.extend(outer.map(Multiaddr::to_string));
     all.extend(neighbours.iter().map(|it| it.address.to_string()));
     all.extend(bootstrap);

@@ -66,10 +66,15 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> 
     let look = move |driver: &Driver| {
         let jobs = driver.peer().jobs();
         let job = jobs.get(&id).filter(|_| jobs.reduction(&id).is_none())?;
-        let first = std::mem::replace(&mut next, job.finals().first_gap(0));
+        // Results that were sent may have to run again. They must not be sent twice.
+        let gap = job.finals().first_gap(0);
+        let first = next;
+        next = gap.max(first);
         let is_last = job.is_over();
         let fresh = (first < next).then_some(Step::Finals(first..next));
-        let items = fresh.into_iter().chain(is_last.then_some(Step::End));
+        let items = fresh
+            .into_iter()
+            .chain(is_last.then_some(Step::End { gap }));
         Some(News {
             items: items.collect(),
             is_last,

@@ -1,6 +1,6 @@
 //! The standard output of each task by itself, in one stream for any number of tasks.
 
-use super::{ControlServer, pieces};
+use super::{ControlServer, handing_out, pieces};
 use crate::{
     answers::on_disk,
     compute::{
@@ -29,7 +29,7 @@ pub(super) async fn outputs(
         let is_merged = super::results::reduced_output(driver, &id).is_some();
         Some((spec, names.unwrap_or_default(), is_merged))
     };
-    let (results, (spec, names, is_merged)) = server.with_result(id, scope, look).await?;
+    let (results, (spec, names, is_merged)) = handing_out::outputs(server, id, scope, look).await?;
     if is_merged {
         return Err(refusal(
             Code::Invalid,

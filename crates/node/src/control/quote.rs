@@ -12,7 +12,7 @@ use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Inputs, Run, RunId};
 use pocketmesh_sandbox::{Priority, Submission};
-use pocketmesh_types::{Credits, JobId, JobSpec, Regime, TaskIndex, TaskInput, Work, limits};
+use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limits};
 use std::{io::Read, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, time::timeout};
 
@@ -46,15 +46,17 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
     })
 }
 
-/// Makes `jobs.ask_above` the budget of a job that only its cross-checks would take above it. This
+/// Makes `jobs.ask_above` the budget of a job that only its checks would take above it. This
 /// device then runs the checks that the budget does not cover, and no script has to answer.
+///
+/// An auction's margin needs no allowance: a ceiling assumes the highest price, and no seat pays more.
 pub async fn fit_checks(server: &ControlServer, mut prepared: PreparedJob) -> Answer<PreparedJob> {
     let Some(limit) = ask_above(server).filter(|_| !prepared.is_free()) else {
         return Ok(prepared);
     };
     let promise = assess(server, &prepared).await?;
     let for_checks = ceiling(&prepared, 1.0)..ceiling(&prepared, promise.executions);
-    if promise.regime == CheckedBy::Audits(Regime::Middle) && for_checks.contains(&limit) {
+    if promise.regime != CheckedBy::Replicas && for_checks.contains(&limit) {
         prepared.job.budget = Some(limit);
     }
     Ok(prepared)
@@ -96,11 +98,11 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
 
 async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promise> {
     prepared.check()?;
-    let JobSpec { tasks, policy, .. } = prepared.job;
-    let has_check = prepared.job.check.is_some();
+    let job = prepared.job.clone();
+    let merged = prepared.reduce.is_some();
     let options = prepared.options;
     let promise = server.with_driver(move |driver| {
-        let of_checks = promise::beforehand(driver.peer(), tasks, policy, has_check);
+        let of_checks = promise::beforehand(driver.peer(), &job, options.answer_risk, merged);
         if promise::will_trust(driver.peer(), options.fleet_only, options.trust) {
             promise::on_trust(of_checks)
         } else {

@@ -13,8 +13,12 @@ use super::{
 use crate::{
     blobs::trees,
     clock,
-    compute::{parts, results::ResultFilter},
+    compute::{
+        parts,
+        results::{ResultFilter, inherited::Inherited},
+    },
     driver::Driver,
+    views::answer,
 };
 use pocketmesh_api::{Answer, Code, Failure, JobPrograms, Limits, RerunJob, Submitted};
 use pocketmesh_io::{spawn, spawn_blocking};
@@ -30,6 +34,7 @@ struct Earlier {
     reduce: Option<ReduceSpec>,
     options: JobOptions,
     finals: ResultFilter,
+    bequest: Inherited,
 }
 
 /// Runs a job again. When this returns, the new job survives a restart.
@@ -85,7 +90,7 @@ async fn prepare(
         submit::prepare(server, &programs).await?
     };
     let successes = if request.failed {
-        Some(Successes::open(server, id, &earlier.spec, earlier.finals).await?)
+        Some(Successes::open(server, id, &earlier.spec, earlier.finals, earlier.bequest).await?)
     } else {
         None
     };
@@ -168,11 +173,13 @@ impl Earlier {
                 fleet_only: job.is_fleet_only(),
                 trust: job.trust(),
                 require: job.requirements(),
+                answer_risk: job.plan().answer_risk(),
                 // The deadline of the old job may have passed.
                 deadline: None,
                 ..JobOptions::default()
             },
             finals: ResultFilter::finals(job.finals()),
+            bequest: answer::bequest(driver.peer(), driver.compute().results(), job),
         }))
     }
 }

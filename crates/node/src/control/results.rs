@@ -1,6 +1,8 @@
 //! The requests for what a job has produced.
 
-use super::{ControlServer, blobs, damage, files, live, pieces, provisional, receipts};
+use super::{
+    ControlServer, blobs, damage, files, handing_out, live, pieces, provisional, receipts,
+};
 use crate::{
     compute::results::FilteredResults,
     driver::Driver,
@@ -32,7 +34,7 @@ pub(super) async fn stdout(
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Chunks> {
     let look = move |driver: &Driver| Some(reduced_output(driver, &id));
-    let found = server.with_result(id, scope, look).await;
+    let found = handing_out::outputs(server, id, scope, look).await;
     let (results, reduced) = if found.is_err() && damage::is_set_aside(server, id).await? {
         let merged = server.results.merged(&id).map(|outcome| outcome.stdout);
         (damage::salvage(server, id).await?, merged)
@@ -50,7 +52,7 @@ async fn list_files(
     (id, scope): (JobId, ResultScope),
 ) -> Answer<Items<TaskFiles>> {
     let look = move |driver: &Driver| Some(driver.peer().jobs().get(&id)?.spec().first_index);
-    let found = server.with_result(id, scope, look).await;
+    let found = handing_out::outputs(server, id, scope, look).await;
     let (results, first_index) = if found.is_err() && damage::is_set_aside(server, id).await? {
         (damage::salvage(server, id).await?, 0)
     } else {

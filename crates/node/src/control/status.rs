@@ -4,7 +4,7 @@ use super::{damage, jobs, server::ControlServer};
 use crate::{
     answers::stopping,
     driver::{Driver, Request},
-    views::{detail, earnings, members, reasons::debt, trust, why::earning},
+    views::{detail, earnings, health, members, reasons::debt, trust, why::earning},
 };
 use pocketmesh_api::{
     Answer, Api, JobCounts, JobSpace, JobState, Offers, Provide, Reach, Rules, Status, Storage,
@@ -138,18 +138,26 @@ fn status_of(driver: &Driver, network: String) -> Status {
         payments_stopped: stopped,
         disk_full,
         clock_ahead_ms: driver.peer().clock_ahead_ms(),
+        clocks: health::clock_warning(driver.peer()),
         native: super::native::status_of(driver),
         exit: driver.services().running.exit.status(),
         working: engagements(driver),
         trust: trust::status(driver.peer(), driver.grants()),
         problems: problems(driver),
         identity_elsewhere: driver.peer().has_double(),
+        is_free: members::is_free(driver.peer()),
     }
 }
 
 fn problems(driver: &Driver) -> Vec<ServiceProblem> {
     let mut all = debt::problems(driver.peer().settlement().debt_limits());
     all.extend(trust::problems(driver.peer(), driver.grants()));
+    let questions = members::questions(driver.peer(), driver.offers());
+    all.extend(questions.map(|finding| ServiceProblem {
+        service: "members".into(),
+        is_failure: false,
+        finding,
+    }));
     all
 }
 
@@ -177,7 +185,8 @@ fn reach_of(driver: &Driver) -> Reach {
     Reach {
         nat: found.nat,
         is_tested: found.is_tested,
-        warning: members::reach_warning(driver.peer(), driver.config(), driver.network()),
+        is_behind_two_routers: found.is_behind_two_routers,
+        warning: health::reach_warning(driver.peer(), driver.config(), driver.network()),
         advertised: found.addresses.iter().map(full).collect(),
         relays: found.relays,
         is_relay: found.is_relay,

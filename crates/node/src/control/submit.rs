@@ -13,7 +13,7 @@ use crate::{
         results::pin_outputs,
         split::{self, Described, SplitError, SplitInput},
     },
-    views::{detail, promise, reasons, trust},
+    views::{answer, detail, reasons, trust},
 };
 use pocketmesh_api::{
     Answer, Attached, Code, Failure, Input, JobPrograms, Limits, Refusal, RunJob, Start, SubmitJob,
@@ -321,7 +321,7 @@ pub async fn submitted(
         Some(Submitted {
             id,
             tasks,
-            promise: promise::promise(driver.peer(), view),
+            promise: answer::promise(driver.peer(), driver.compute().results(), view),
             spending: detail::spending(driver.job_facts(), view),
             notes,
         })

@@ -1,6 +1,6 @@
 //! Single tasks of a job: what they read and wrote. Also how a job is released or removed.
 
-use super::{ControlServer, damage, pieces};
+use super::{ControlServer, damage, handing_out, pieces};
 use crate::{
     compute::{
         parts::InputReader,
@@ -58,6 +58,9 @@ async fn read(
     ((id, index), stream): ((JobId, u64), TaskStream),
 ) -> Answer<Chunks> {
     let (spec, task) = task_of(server, id, index).await?;
+    if stream != TaskStream::Input {
+        handing_out::task(server, id, task).await?;
+    }
     let store = server.store.clone();
     let results = server.results.filtered(ResultFilter::all());
     let open = move || -> io::Result<Box<dyn Read + Send>> {

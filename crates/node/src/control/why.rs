@@ -14,6 +14,7 @@ use crate::{
     },
 };
 use futures::future::try_join_all;
+use pocketmesh_api::story::{GET_STORY, Story};
 use pocketmesh_api::why::{EXPLAIN_JOB, GET_GRID, GET_MARKET, GET_SEATS, PING};
 use pocketmesh_api::{
     Answer, Api, Code, Explanation, Failure, Finding, Grid, GridRange, Market, Neighbours, Ping,
@@ -36,6 +37,7 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     api.on(GET_MARKET, server, market);
     api.on(GET_GRID, server, job_grid);
     api.on(GET_SEATS, server, job_seats);
+    api.on(GET_STORY, server, job_story);
     api.on(EXPLAIN_JOB, server, job_explain);
     api.on(PING, server, ping);
 }
@@ -62,6 +64,15 @@ async fn job_seats(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<
     with_job(server, id, move |driver, job| {
         let seats = &driver.observer().seats;
         seats.of(driver.peer().me(), job, task, stage, stored)
+    })
+    .await
+}
+
+async fn job_story(server: &ControlServer, id: JobId) -> Answer<Story> {
+    let peers = server.network.peers().await.map_err(|_| stopping())?;
+    let connected = Vec::from_iter(peers.iter().map(|it| (it.peer, it.via)));
+    with_job(server, id, move |driver, job| {
+        crate::views::why::story::story(driver.observer(), driver.peer().me(), job, &connected)
     })
     .await
 }

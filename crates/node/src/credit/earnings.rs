@@ -5,8 +5,8 @@ use crate::{credit::sum, home::Home};
 use pocketmesh_exit::log::day_of;
 use pocketmesh_ledger::Entry;
 use pocketmesh_protocol::support::GIFT_PRICE;
-use pocketmesh_types::{Charge, Credits, Service, UnitPrice};
-use std::collections::BTreeMap;
+use pocketmesh_types::{Charge, Credits, PeerId, Service, UnitPrice};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub const GIGAFUEL: u64 = 1_000_000_000;
 
@@ -17,6 +17,8 @@ pub struct Receipts {
     pub days: BTreeMap<(u64, Option<Service>), Sum>,
     /// Those of the last receipts, paid or received.
     pub prices: BTreeMap<Option<Service>, UnitPrice>,
+    /// The peers that this device has paid, and for what.
+    pub sellers: BTreeSet<(Option<Service>, PeerId)>,
 }
 
 #[derive(Default)]
@@ -58,6 +60,8 @@ pub fn read(home: &Home, first_day: u64) -> Result<Receipts, ReadError> {
                     let row = all.days.entry((day, service)).or_default();
                     row.units += units as f64;
                     row.earned = sum(receipt.total().into_iter().chain([row.earned]));
+                } else {
+                    all.sellers.insert((service, receipt.payee));
                 }
             }
         }

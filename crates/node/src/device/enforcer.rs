@@ -70,10 +70,7 @@ impl Enforcer {
     }
 
     /// Returns the folder with its new configuration, if the file has changed and is valid.
-    pub fn reload_settings(&mut self, peer: &Peer) -> Option<Home> {
-        if let Some(membership) = peer.membership() {
-            self.settings.pass_on(membership.members().heirs());
-        }
+    pub fn reload_settings(&mut self) -> Option<Home> {
         let home = self.settings.reload()?;
         self.executor
             .set_cpu_share(home.config().rules.cpu_usage_limit);

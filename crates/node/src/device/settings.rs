@@ -1,9 +1,8 @@
 //! Follows the changes to `config.toml` while the daemon runs. specs/protocol/device.md §6.
 
-use crate::home::{Config, Home, pass_on};
+use crate::home::{Config, Home};
 use parking_lot::Mutex;
-use pocketmesh_types::PeerId;
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 /// Notices changes to the configuration, and knows which of them are not in force.
 pub struct Settings {
@@ -47,20 +46,6 @@ impl Settings {
         Some(home.clone())
     }
 
-    /// Writes the new devices of members in place of their removed ones.
-    pub fn pass_on(&self, heirs: &BTreeMap<PeerId, PeerId>) {
-        if heirs.is_empty() {
-            return;
-        }
-        let mut home = self.home.lock();
-        // An edit that is not loaded yet must not be overwritten.
-        if home.config_text().ok() == self.text
-            && let Err(error) = pass_on(&mut home, heirs)
-        {
-            tracing::debug!(%error, "failed to pass the grants of a removed device on");
-        }
-    }
-
     /// The number of tasks to run for others while the rules allow it.
     pub fn slots(&self) -> u16 {
         self.slots
@@ -84,7 +69,7 @@ impl Settings {
                 }
             )+};
         }
-        compare!(listen, announce, port_mapping, mdns, frugal);
+        compare!(listen, announce, port_mapping, mdns, dial_private, frugal);
         compare!(api.http, api.port);
         compare!(sandbox.executor, sandbox.backend);
         compare!(storage.uplink, storage.uplink_per_peer);

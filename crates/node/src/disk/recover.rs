@@ -286,6 +286,7 @@ impl<'a> Replay<'a> {
             self.job_notes.of_mut(id).origins = *origins;
             self.blobs.push((id, blobs.clone()));
         }
+        self.restorer.doubt(record, self.peer.jobs());
         if let Err(error) = keep(record, &mut self.restorer, self.store) {
             // Later errors may only follow from the first one.
             self.unwritten.get_or_insert(error);
@@ -361,6 +362,7 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         | Record::WindowFinal { .. }
         | Record::Refuted { .. }
         | Record::BrokeOff { .. }
+        | Record::Reopened { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
         | Record::Steered { .. }

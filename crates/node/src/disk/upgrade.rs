@@ -3,7 +3,10 @@
 //! A step can be repeated, and the version changes after it. So a crash only makes the next start
 //! take the step again.
 
+mod grants;
 pub mod jobs;
+
+pub use grants::move_consents;
 
 use crate::{
     compute::results::Results,
@@ -72,6 +75,11 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
     Step {
         change: "the journal may get cross-checks, which older releases would leave unfinished",
         run: |_, _| Ok(()),
+    },
+    Step {
+        change: "consents move into the folder `grants`, and the journal may take back final \
+                 results, which older releases cannot read",
+        run: |home, _| Ok(move_consents(home.dir())?),
     },
 ];
 

@@ -13,7 +13,7 @@ use crate::{
     device::{Device, Enforcer, settings::Settings},
     disk::{Disk, recover::Recovered, space::DiskMonitor},
     folder,
-    grants::GrantFiles,
+    grants::{GrantFiles, removals::Removals},
     home::{Home, Size},
     measures::Measuring,
     services::{EventLoop, Services, Shared, chain::Plugin},
@@ -70,8 +70,6 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         store,
         executor,
         recovered,
-        device,
-        ahead,
         ..
     } = opened;
     let key = Arc::new(opened.key);
@@ -110,9 +108,11 @@ pub fn assemble(opened: Opened) -> (Driver, EventSources, Handles) {
         runner: direct,
     };
     let settings = Settings::new(Arc::clone(&handles.home));
+    let (device, ahead) = (opened.device, opened.ahead);
     let driver = Driver {
         measuring: Measuring::new(&home),
         grants: GrantFiles::new(home.dir()),
+        removals: Removals::new(Arc::clone(&handles.home)),
         home,
         clock: Clock::start(),
         peer,

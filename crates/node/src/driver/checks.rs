@@ -12,7 +12,7 @@ use crate::{
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{
-    Effect, Input,
+    self as protocol, Effect, FleetCommand, Input,
     capacity::Equipment,
     compute::{self, Command},
     measures, membership,
@@ -36,11 +36,7 @@ impl Driver {
         for report in reports {
             self.tell(report).await;
         }
-        let mut effects = self.reload_settings();
-        self.rules.read_if_due(&self.peer, self.home.config());
-        effects.extend(self.enforce_rules());
-        self.perform(effects).await;
-        self.show_card().await;
+        self.follow_settings().await;
         self.locate_all().await;
         self.check_folder().await;
         self.check_disk().await?;
@@ -49,13 +45,31 @@ impl Driver {
         Ok(())
     }
 
+    /// Puts the settings, the grants and the rules in force, as they are now.
+    pub(super) async fn follow_settings(&mut self) {
+        let mut effects = self.reload_settings();
+        self.rules.read_if_due(&self.peer, self.home.config());
+        effects.extend(self.enforce_rules());
+        self.perform(effects).await;
+        self.show_card().await;
+        let questions = members::questions(&self.peer, self.removals.offers());
+        self.owner_log.on_questions(questions);
+    }
+
     /// Lets the other members of a closed mesh see what this device gives.
     async fn show_card(&mut self) {
         if self.peer.membership().is_some() {
             let has_exit = self.services.running.exit.status().is_on;
             let card = members::card(&self.peer, self.config(), self.network(), has_exit);
+            // The card goes out with our time, and a phone's connections outlast its sleep.
+            if self.config().frugal {
+                self.tell(Input::WallClock(wall())).await;
+            }
             self.tell(membership::Input::Card(card)).await;
             self.mesh.rename(&self.home.config().name).await;
+            let lookup = members::lookup(&self.peer, self.config());
+            // The loop notices by itself if the network has stopped.
+            let _ = self.network().set_lookup(lookup).await;
         }
     }
 
@@ -80,17 +94,35 @@ impl Driver {
 
     /// The caller has to carry out the returned effects.
     pub(super) fn reload_settings(&mut self) -> Vec<Effect> {
-        let mut effects = match self.compute.native().changed_consent(&self.peer) {
-            Some(named) => self.handle(Input::ConsentChanged(named)),
-            None => Vec::new(),
-        };
-        for input in self
-            .grants
-            .reload(&self.peer, self.compute.native().runner())
-        {
+        let mut effects = self.reload_config();
+        self.grants.read();
+        let (config, rows) = (self.home.config(), self.grants.rows());
+        if let Some(aftermath) = self.removals.review(&self.peer, config, rows) {
+            self.services.on_removed(&aftermath.removed);
+            for device in aftermath.strangers {
+                let command = FleetCommand::Remove(device.to_string());
+                let input = self.commands.open(protocol::Command::Fleet(command), None);
+                effects.extend(self.handle(input));
+            }
+            effects.extend(self.reload_config());
+            self.grants.read();
+        }
+        self.removals.read_offers(&self.peer, self.grants.rows());
+        for input in self.grants.news(&self.peer, self.compute.native().runner()) {
             effects.extend(self.handle(input));
         }
-        if let Some(home) = self.rules.reload_settings(&self.peer) {
+        // Joining a chain changes the lists, but no setting.
+        let mut admission = self.home.admission(self.peer.me());
+        admission.deny.requesters.extend(self.removals.unsaved());
+        if admission != *self.peer.admission() {
+            effects.extend(self.handle(Input::AdmissionChanged(admission)));
+        }
+        effects
+    }
+
+    fn reload_config(&mut self) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        if let Some(home) = self.rules.reload_settings() {
             self.home = home;
             let config = self.home.config();
             self.disk.set_keep_free(config.storage.keep_free);
@@ -101,11 +133,6 @@ impl Driver {
             });
             effects.extend(self.handle(terms));
             effects.extend(self.handle(equipment));
-        }
-        // Joining a chain changes the lists, but no setting.
-        let admission = self.home.admission(self.peer.me());
-        if admission != *self.peer.admission() {
-            effects.extend(self.handle(Input::AdmissionChanged(admission)));
         }
         effects
     }
@@ -124,7 +151,8 @@ impl Driver {
         // Services read the slots from the protocol, so that learns of them first.
         let mut effects = self.apply_rules(changes);
         let pause = self.rules.device().verdict().pause;
-        let changes = self.services.enforce(&self.peer, self.home.config(), pause);
+        let owners_word = (self.home.config(), self.grants.rows());
+        let changes = self.services.enforce(&self.peer, owners_word, pause);
         effects.extend(self.apply_rules(changes));
         effects
     }
@@ -238,6 +266,9 @@ impl Driver {
         }
         self.compute.stop_needless_fetches(&self.peer);
         self.owner_log.look(&self.peer);
+        for peer in Vec::from_iter(self.peer.peers().copied()) {
+            self.ask_debtor(peer);
+        }
         self.measuring.save_if_due(&self.peer);
         self.grants
             .save_hours(&self.peer, self.compute.native().runner());

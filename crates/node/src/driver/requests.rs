@@ -10,7 +10,7 @@ use crate::{
     credit::payments::Payments,
     device::{Enforcer, RulesReply},
     disk::Disk,
-    grants::GrantFiles,
+    grants::{GrantFiles, removals::Offer},
     home::Config,
     services::{self, Services, View},
     views::{detail::JobFacts, earnings, why::Observer},
@@ -177,8 +177,13 @@ impl Driver {
         &self.compute
     }
 
-    pub fn grants(&self) -> &GrantFiles {
+    pub(crate) fn grants(&self) -> &GrantFiles {
         &self.grants
+    }
+
+    /// The consents that await the owner's confirmation.
+    pub fn offers(&self) -> &[Offer] {
+        self.removals.offers()
     }
 
     pub fn rules(&self) -> &Enforcer {
@@ -197,6 +202,7 @@ impl Driver {
             observer: &self.observer,
             device: self.rules.device(),
             network: self.network(),
+            hours: self.grants.hours(),
         }
     }
 

@@ -7,7 +7,7 @@ mod check;
 
 use super::{entries, entry_of};
 use crate::{
-    compute::results::Results,
+    compute::results::{NOTES, Results},
     home::{
         Home, KeyError, journal_context,
         layout::{self, Backup, Pattern},
@@ -141,6 +141,9 @@ pub fn copy(
         for job in &promised.ended {
             copier.tree(&results.folder_of(job))?;
         }
+        for job in results.jobs().filter(|job| !promised.ended.contains(job)) {
+            copier.some_files(&results.folder_of(&job), &NOTES)?;
+        }
     }
     copier.tree(&home.blobs())?;
     let mut faults = promised.faults(home, to, || (copier.progress)(copier.copied))?;
@@ -169,6 +172,24 @@ struct Copier<'a, P> {
 }
 
 impl<P: FnMut(Copied) -> ControlFlow<()>> Copier<'_, P> {
+    /// Copies the files with these names, if the folder has any.
+    fn some_files(&mut self, folder: &Path, names: &[&str]) -> Result<(), BackupError> {
+        let paths = names.iter().map(|name| folder.join(name));
+        for path in paths.filter(|path| path.exists()) {
+            self.make_folder(folder)?;
+            self.tree(&path)?;
+        }
+        Ok(())
+    }
+
+    fn make_folder(&self, path: &Path) -> Result<(), BackupError> {
+        let mut folder = DirBuilder::new();
+        let folder = folder.recursive(true).mode(0o700);
+        folder
+            .create(self.to.join(self.name_of(path)))
+            .map_err(at(path))
+    }
+
     /// Copies a file or a folder, as far as it still exists. Follows links.
     fn tree(&mut self, path: &Path) -> Result<(), BackupError> {
         let name = self.name_of(path);
@@ -179,12 +200,7 @@ impl<P: FnMut(Copied) -> ControlFlow<()>> Copier<'_, P> {
             return Ok(());
         };
         if about.is_dir() {
-            let mut folder = DirBuilder::new();
-            let made = folder
-                .recursive(true)
-                .mode(0o700)
-                .create(self.to.join(name));
-            made.map_err(at(path))?;
+            self.make_folder(path)?;
             let entries = unless_absent(fs::read_dir(path)).map_err(at(path))?;
             for entry in entries.into_iter().flatten() {
                 self.tree(&entry.map_err(at(path))?.path())?;

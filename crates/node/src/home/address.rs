@@ -45,12 +45,15 @@ pub fn port(address: &str) -> Option<u16> {
 
 /// Reads the address that a person has looked up for the router.
 pub fn outer_ip(text: &str) -> Result<Ipv4Addr, &'static str> {
-    let ip = text
-        .trim()
-        .parse()
-        .ok()
-        .filter(|&ip| is_public(IpAddr::V4(ip)));
-    ip.ok_or("write the IPv4 address that your router has on the internet, without a port")
+    match text.trim().parse() {
+        Ok(ip) if is_public(IpAddr::V4(ip)) => Ok(ip),
+        Ok(ip) if !ip.is_loopback() && !ip.is_unspecified() => Err(
+            "this is a private address. If your router's page shows it, the router is behind \
+             another one, perhaps your provider's: take the address that a web search for \
+             \"my IP\" shows",
+        ),
+        _ => Err("write the IPv4 address that your router has on the internet, without a port"),
+    }
 }
 
 /// Checks an address to dial or to listen on.

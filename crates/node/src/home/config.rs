@@ -59,6 +59,16 @@ const DEFAULT_QUOTA: Size = Size(10 << 30);
 const DEFAULT_STRANGERS: Size = Size(8 << 20);
 /// Two of the largest blobs, because one stranger gets at most half of it. *Guess*.
 const DEFAULT_STRANGERS_PER_DAY: Size = Size(2 << 30);
+/// The tables and keys of all that a device can ask for its services.
+const PRICES: [(&str, &str); 7] = [
+    ("provide", "price"),
+    ("provide", "floor_per_gib"),
+    ("provide", "relay_price"),
+    ("keep", "price"),
+    ("edge", "rent"),
+    ("edge", "fee"),
+    ("exit", "price"),
+];
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Assumed if the device does not tell how much memory it has.
 const MEMORY_IF_UNKNOWN: u64 = 512 << 20;
@@ -84,6 +94,15 @@ pub struct Config {
     /// Whether to look for peers by multicast.
     #[serde(default = "yes")]
     pub mdns: bool,
+    /// Whether to dial the private addresses that peers in other subnets name.
+    #[serde(default)]
+    pub dial_private: bool,
+    /// Whether a member of a closed mesh uses BitTorrent's hash table.
+    #[serde(default)]
+    pub lookup: bool,
+    /// The nodes of that table which are asked first.
+    #[serde(default = "lookup_nodes")]
+    pub lookup_nodes: Vec<String>,
     /// Whether to save power and data with few connections and slow timers.
     #[serde(default)]
     pub frugal: bool,
@@ -117,6 +136,9 @@ pub struct Config {
     pub sandbox: Sandbox,
     #[serde(default)]
     pub api: Api,
+    /// Whether the file sets any of the [`PRICES`], even to its default.
+    #[serde(skip)]
+    pub has_price: bool,
 }
 
 /// The files from which the places of peers are read.
@@ -408,6 +430,7 @@ impl Config {
             deny: with_all_versions(&self.deny),
             support,
             welcomes_members: self.provide.members,
+            has_no_price: !self.has_price,
         }
     }
 
@@ -468,6 +491,9 @@ impl Config {
                 message: Vec::from_iter(error.message().lines().chain(cause)).join("; "),
             }
         })?;
+        let file = text.parse::<DocumentMut>().unwrap_or_default();
+        let is_set = |(table, key)| file.get(table).and_then(|it| it.get(key)).is_some();
+        config.has_price = PRICES.into_iter().any(is_set);
         config.rules.sysroot = expand_home(&config.rules.sysroot);
         config.announce = config
             .announce
@@ -486,6 +512,18 @@ impl Config {
         if self.announce.iter().any(|it| !it.starts_with('/')) {
             return Err(ConfigError::Range(
                 "announce: write HOST:PORT, as in 203.0.113.7:24001",
+            ));
+        }
+        let is_node = |text: &String| {
+            let addresses = address::expand(text);
+            addresses.len() > 1
+                && address::check(&addresses[0]).is_ok()
+                && address::port(&addresses[0]) != Some(0)
+        };
+        let nodes = &self.lookup_nodes;
+        if !(1..=ADDRESSES_MAX).contains(&nodes.len()) || !nodes.iter().all(is_node) {
+            return Err(ConfigError::Range(
+                "lookup_nodes: write each as HOST:PORT, with a port from 1 to 65535, as in dht.example.org:6881",
             ));
         }
         for (name, list) in [
@@ -539,6 +577,16 @@ fn is_cut_off(text: &str) -> bool {
 }
 
 /// Checks a network's name.
+/// Those of Transmission, libtorrent and BitTorrent.
+fn lookup_nodes() -> Vec<String> {
+    let nodes = [
+        "dht.transmissionbt.com:6881",
+        "dht.libtorrent.org:25401",
+        "router.bittorrent.com:6881",
+    ];
+    nodes.map(String::from).into()
+}
+
 pub(super) fn check_network(name: &str) -> Result<(), ConfigError> {
     check_network_name(name).map_err(|_| ConfigError::Network(excerpt(name, 64)))
 }

@@ -1,6 +1,8 @@
 //! Changes the configuration file of a data folder: settings, profiles, support and bootstrap peers.
 
-use super::{Config, Home, OpenError, Profile, Support, address, config, manual, support};
+use super::{
+    Config, Home, OpenError, Profile, Support, Supported, address, config, manual, support,
+};
 use pocketmesh_api::Setting;
 use pocketmesh_io::atomic_file;
 use pocketmesh_protocol::support::WHOLE;
@@ -120,6 +122,10 @@ impl Home {
             }
             all.projects.push(support);
         }
+        self.set_projects(&all)
+    }
+
+    pub(crate) fn set_projects(&mut self, all: &Supported) -> Result<(), EditError> {
         self.change_setting(support::KEY, all.value().as_deref())
     }
 
@@ -151,7 +157,7 @@ impl Home {
     }
 
     /// Reads the configuration again, because a person may have edited it meanwhile.
-    fn reread(&self) -> Result<Config, OpenError> {
+    pub(crate) fn reread(&self) -> Result<Config, OpenError> {
         self.folder().config()
     }
 

@@ -17,7 +17,7 @@ pub(super) const FIRST_NETWORK: &str = layout::FIRST_NETWORK.name;
 /// Holds the version of the folder's layout, on one line.
 pub(super) const VERSION: &str = layout::VERSION.name;
 /// The version that this release writes.
-pub const LAYOUT: u32 = 10;
+pub const LAYOUT: u32 = 11;
 /// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
 pub const OLDEST_LAYOUT: u32 = 1;
 /// What every data folder has.
@@ -244,12 +244,12 @@ mod tests {
     fn a_folder_of_another_version_is_refused() {
         let (_root, home) = fresh();
         let version = home.dir().join(VERSION);
-        fs::write(&version, "11\n").expect("written");
+        fs::write(&version, "12\n").expect("written");
         fs::write(home.config_path(), "[what a later release may write]").expect("written");
         let error = Home::open(home.dir()).expect_err("later").to_string();
         assert!(
             error.contains(
-                "has version 11, and this release opens 1 to 10: use the release that made it"
+                "has version 12, and this release opens 1 to 11: use the release that made it"
             ),
             "{error}"
         );

@@ -1,8 +1,8 @@
 //! Reads the string that somebody has sent to this device's owner. specs/protocol/membership.md §2.
 
 use super::{address, config};
-use pocketmesh_network::Multiaddr;
-use pocketmesh_types::Exclusion;
+use pocketmesh_network::{Multiaddr, peer_to_look_up};
+use pocketmesh_types::{Exclusion, PeerId};
 use pocketmesh_wire::{
     Strict, fleet,
     invitation::{self, ParseError, Right, Ticket},
@@ -15,6 +15,8 @@ pub struct Invitation {
     pub addresses: Vec<String>,
     /// `None` for an open mesh.
     pub ticket: Option<Ticket>,
+    /// The device that has made it, if that waits for a reply through the lookup.
+    pub inviter: Option<PeerId>,
     /// Whether it invites nobody, and only says where another device waits.
     pub is_reply: bool,
 }
@@ -46,12 +48,18 @@ impl Invitation {
         }
         // A later release may name kinds of addresses that this one cannot dial.
         let addresses = invitation.addresses.into_iter();
-        let addresses = addresses
-            .filter_map(|bytes| Some(Multiaddr::try_from(bytes.0).ok()?.to_string()))
+        let all = Vec::from_iter(addresses.filter_map(|bytes| Multiaddr::try_from(bytes.0).ok()));
+        let addresses = all
+            .iter()
+            .map(Multiaddr::to_string)
             .filter(|text| address::check(text).is_ok());
         Ok(Self {
             network: invitation.network,
             addresses: addresses.collect(),
+            inviter: all
+                .iter()
+                .find_map(peer_to_look_up)
+                .filter(|_| ticket.is_some()),
             ticket,
             is_reply,
         })

@@ -40,7 +40,9 @@ pub const ALL: &[Entry] = &[
     PROOFS,
     BATCHES,
     NATIVE,
-    TRUST,
+    GRANTS,
+    KNOWN_MEMBERS,
+    OLD_TRUST,
     LENT_TIME,
     MEASURES,
     ADDRESSES,
@@ -276,26 +278,51 @@ pub const BATCHES: Entry = Entry {
 
 pub const NATIVE: Entry = Entry {
     name: "native/",
-    contents: "the consents, loans, log, folders and Python environments of native tasks",
+    contents: "the log, folders and Python environments of native tasks",
     bound: "32 MiB of [log](native.md)",
     quota: Quota::Own,
     backup: Backup::LeftOut {
-        remedy: "`pocketmesh native allow` and `lend` give a consent again",
+        remedy: "each Python environment is installed again when a task needs it",
     },
     restore: Restore::Kept,
     checks: &[],
 };
 
-pub const TRUST: Entry = Entry {
-    name: "trust/",
-    contents: "the devices that the owner trusts, and notes on suspended trust",
-    bound: "a file for each device ([trust](trust.md))",
+/// The owner may withdraw a consent after a backup.
+pub const GRANTS: Entry = Entry {
+    name: "grants/",
+    contents: "your consents for single devices",
+    bound: "a file for each ([grants](grants.md))",
     quota: Quota::Shared,
     backup: Backup::LeftOut {
-        remedy: "`pocketmesh trust` gives it again",
+        remedy: "`pocketmesh trust`, `lend` and `native allow` give a consent again",
     },
     restore: Restore::Kept,
     checks: &[],
+};
+
+pub const KNOWN_MEMBERS: Entry = Entry {
+    name: "members.json",
+    contents: "the owner of each device of a closed mesh, when the grants were last reviewed",
+    bound: "about 200 bytes for each device",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Repaired,
+    checks: &[Check {
+        files: "members.json",
+        read: read_json::<pocketmesh_protocol::grants::Known>,
+        remedy: "remove it, and check `pocketmesh grants table`",
+    }],
+};
+
+pub const OLD_TRUST: Entry = Entry {
+    name: "trust/",
+    contents: "the trusted devices, until a folder of version 10 is upgraded",
+    bound: "",
+    backup: Backup::LeftOut {
+        remedy: "`pocketmesh trust` gives it again",
+    },
+    ..GRANTS
 };
 
 pub const LENT_TIME: Entry = Entry {

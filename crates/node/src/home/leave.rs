@@ -8,11 +8,12 @@ use pocketmesh_io::atomic_file;
 use std::{io, path::PathBuf};
 
 /// The settings, or their tables, that describe the device and protect it.
-const OF_THE_DEVICE: [&str; 12] = [
+const OF_THE_DEVICE: [&str; 13] = [
     "listen",
     "announce",
     "port_mapping",
     "mdns",
+    "lookup_nodes",
     "frugal",
     "jobs",
     "provide",

@@ -196,7 +196,11 @@ fn read_manual() -> Vec<Entry> {
                 help: help.join(" "),
             };
             let alone = format!("{BARE}{} = {}", entry.key(), entry.example);
-            entry.is_default = Config::parse(&alone) == Config::parse(BARE);
+            let values = Config::parse(&alone).map(|it| Config {
+                has_price: false,
+                ..it
+            });
+            entry.is_default = values == Config::parse(BARE);
             entries.push(entry);
             follows_setting = true;
             continue;

@@ -13,7 +13,7 @@ use pocketmesh_types::{Hash, PeerId, limits};
 use pocketmesh_wire::{
     Key, Signer, Strict,
     invitation::Ticket,
-    membership::{Fact, Pass, Statement},
+    membership::{Fact, Note, Pass, Statement},
 };
 use std::{
     fs::{self, File},
@@ -44,11 +44,13 @@ pub enum MeshError {
     Io(PathBuf, #[source] io::Error),
 }
 
-/// The names of a founder's device.
+/// How the device of a founder begins.
 #[derive(Debug)]
 pub struct Founder {
     pub owner: String,
     pub device: String,
+    /// Whether the mesh is new, and its members give to each other.
+    pub has_gifts: bool,
 }
 
 /// The pass in the data folder `dir`. `None` if that is in an open mesh, or does not exist.
@@ -108,7 +110,13 @@ pub fn found(home: &Home, seed: &[u8; 32], names: Founder) -> Result<(), MeshErr
             owner: names.owner,
         },
     ];
-    let statements = facts.map(|fact| Statement::sign(&mesh, fact, &key)).into();
+    let had_gifts = pass_in(home.dir())?.is_some_and(|earlier| {
+        let mut statements = earlier.statements.iter();
+        statements.any(|it| it.fact == Note::Gifts.fact())
+    });
+    let gifts = (names.has_gifts || had_gifts).then(|| Note::Gifts.fact());
+    let facts = gifts.into_iter().chain(facts);
+    let statements = Vec::from_iter(facts.map(|fact| Statement::sign(&mesh, fact, &key)));
     set_pass(home.dir(), Some(&Pass { mesh, statements }))
 }
 

@@ -79,19 +79,19 @@ impl Profile {
             set(
                 "rules.daily_xfer_limit",
                 "\"1 GiB\"",
-                "the most data in a day",
+                "up to 1 GiB of data in a day",
             ),
             // Android kills apps with many child processes.
             set("provide.cores", 1, "one task of others at a time"),
             set("jobs.cores", 1, "one task of yours at a time"),
-            set("provide.memory", phone_memory(), "the most memory"),
+            set("provide.memory", phone_memory(), "at most 1 GiB of memory"),
             // Jobs ask for this limit by default. With less, the phone would bid for hardly any.
             set(
                 "provide.max_task_time",
                 "\"10m\"",
                 "no long tasks of strangers",
             ),
-            set("storage.quota", "\"2 GiB\"", "the most storage"),
+            set("storage.quota", "\"2 GiB\"", "up to 2 GiB of disk"),
             set("frugal", true, "few connections, to save power"),
         ];
         match self {
@@ -105,7 +105,7 @@ impl Profile {
                     "all cores that have enough memory",
                 ),
                 set("provide.max_task_time", "\"1h\"", "long tasks too"),
-                set("storage.quota", "\"100 GiB\"", "the most storage"),
+                set("storage.quota", "\"100 GiB\"", "up to 100 GiB of disk"),
             ],
         }
     }

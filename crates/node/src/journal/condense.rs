@@ -3,8 +3,8 @@
 //! A checkpoint follows from the records before it, and from nothing else. It describes the peer
 //! that a restart would restore from them. So anybody who has these records can compute the
 //! checkpoint again, and `ledger audit` does. Earlier releases also dropped old jobs that had
-//! finished, and did not say which service a debt is for. So the audit takes from the checkpoint
-//! which of those jobs it has kept, and whether it says that.
+//! finished, and stated less about each account. So the audit takes from the checkpoint which of
+//! those jobs it has kept, and what it states.
 //!
 //! A checkpoint has four parts, in this order:
 //!
@@ -36,6 +36,13 @@ use std::{
 /// Results of this size count as one record of credit. So a short journal keeps at most 8 MiB of
 /// compacted results, which the smallest quota has room for.
 const RESULT_BYTES_PER_RECORD: u64 = 2 << 10;
+
+/// What a checkpoint states about accounts, beyond those of the first release.
+#[derive(Debug, Clone, Copy, Default)]
+struct Details {
+    debts: bool,
+    favours: bool,
+}
 
 /// Jobs that a checkpoint has dropped, and that the daemon still has to forget.
 #[derive(Debug, Clone, Default)]
@@ -100,7 +107,11 @@ pub fn condense(
     records: &mut Records<'_>,
     put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
 ) -> Result<(Content, Vec<JobId>), BoxError> {
-    condense_among(me, records, put, |_| true, true)
+    let all = Details {
+        debts: true,
+        favours: true,
+    };
+    condense_among(me, records, put, |_| true, all)
 }
 
 /// The hash that the checkpoint of `records` must have, with which the segment `next` begins.
@@ -110,14 +121,15 @@ pub fn recompute(
     next: &mut Records<'_>,
 ) -> Result<Content, BoxError> {
     let mut named = BTreeSet::new();
-    let mut splits_debts = false;
+    let mut details = Details::default();
     // The audit of that segment reports any damage in it, with its place.
     let _ = next(&mut |_, payload| {
         if Entry::is_credit(payload) {
             if let Ok(Entry::Credit { record, .. }) = Entry::decode(payload)
                 && let ledger::record::Content::Opening(opening) = &record.content
             {
-                splits_debts |= !opening.debts.is_empty();
+                details.debts |= !opening.debts.is_empty();
+                details.favours |= opening.favours.is_some();
             }
         } else if let Ok(Entry::Protocol(record)) = Entry::decode_without_batch(payload)
             && let Some(Record::Submitted { job, .. }) = record.as_compute()
@@ -127,7 +139,7 @@ pub fn recompute(
         Ok(())
     });
     let stays = |job: &JobId| named.contains(job);
-    let (content, _) = condense_among(me, records, &mut |_| Ok(()), stays, splits_debts)?;
+    let (content, _) = condense_among(me, records, &mut |_| Ok(()), stays, details)?;
     Ok(content)
 }
 
@@ -136,7 +148,7 @@ fn condense_among(
     records: &mut Records<'_>,
     put: &mut dyn FnMut(&[u8]) -> Result<(), BoxError>,
     stays: impl Fn(&JobId) -> bool,
-    splits_debts: bool,
+    details: Details,
 ) -> Result<(Content, Vec<JobId>), BoxError> {
     let mut records = |look: &mut Visitor<'_>| records(&mut translating(look));
     let mut restored = Restored::new(me);
@@ -152,8 +164,9 @@ fn condense_among(
         put(payload)
     };
     for mut statement in credit {
-        if !splits_debts && let ledger::record::Content::Opening(opening) = &mut statement {
-            opening.debts.clear();
+        if let ledger::record::Content::Opening(opening) = &mut statement {
+            opening.debts.retain(|_| details.debts);
+            opening.favours = opening.favours.filter(|_| details.favours);
         }
         put(&cbor::encode(&Entry::Credit {
             at: restored.at,
@@ -195,6 +208,7 @@ impl Restored {
             slots: 0,
             suspends: false,
             task_time_max: Duration::ZERO,
+            leases_per_job_max: 0,
             arch: Arch::Other,
             memory_max: 0,
             seed: [0; 32],
@@ -275,7 +289,7 @@ mod tests {
             &mut replay(&journal),
             &mut put,
             |job| *job != old,
-            false,
+            Details::default(),
         );
         let (content, dropped) = condensed.expect("condensed");
         assert_eq!(dropped, [old]);

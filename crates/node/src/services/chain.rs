@@ -176,4 +176,6 @@ impl Service for Chain {
         };
         on_disk(read).boxed()
     }
+
+    fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
 }

@@ -72,6 +72,24 @@ impl Context {
         self.declared(entry).member(self.home.lock().dir(), peer)
     }
 
+    /// The peers for which such an entry has a file, in the order of the files' names. It blocks.
+    pub fn peers_of(&self, entry: Entry) -> Vec<PeerId> {
+        let dir = self.home.lock().dir().to_owned();
+        let paths = self.declared(entry).find(&dir);
+        let (prefix, suffix) = entry.name.split_once('*').unwrap_or_default();
+        let names = paths
+            .iter()
+            .filter_map(|path| path.strip_prefix(&dir).ok()?.to_str());
+        names
+            .filter_map(|name| {
+                name.strip_prefix(prefix)?
+                    .strip_suffix(suffix)?
+                    .parse()
+                    .ok()
+            })
+            .collect()
+    }
+
     fn declared(&self, entry: Entry) -> Entry {
         let is_declared = self.entries.iter().any(|own| own.name == entry.name);
         assert!(is_declared, "a service uses only its own entries");

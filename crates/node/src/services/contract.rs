@@ -4,12 +4,14 @@
 
 use crate::{
     admission::Admitted,
+    grants::Rows,
     home::{Config, layout::Entry},
 };
 use futures::future::BoxFuture;
 use pocketmesh_api::{Answer, Api, Finding, Grant, Reason, earnings::Engagement};
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::PeerId;
+use std::collections::BTreeSet;
 
 /// One thing that the daemon does with other peers beside batch computing.
 ///
@@ -39,6 +41,10 @@ pub trait Service: Send + Sync {
 
     /// All that the owner lets others do through this service, even while a rule suspends it.
     fn grants(&self, peer: &Peer, config: &Config) -> Grants;
+
+    /// A closed mesh has removed these devices, now or earlier. The service ends each consent that
+    /// names one of them outside the table of grants, or else it would hold again after a return.
+    fn on_removed(&mut self, devices: &BTreeSet<PeerId>);
 }
 
 /// The answer of [`Service::grants`]. It may read the disk, and asks no other peer.
@@ -80,6 +86,8 @@ impl StreamLimits {
 #[derive(Clone, Copy)]
 pub struct Rules<'a> {
     pub config: &'a Config,
+    /// The consents for single devices. A service keeps no list of its own for these.
+    pub grants: &'a Rows,
     /// It knows the fleet, the denied peers, and whether the disk is full.
     pub peer: &'a Peer,
     /// Whether the device gives nothing to others, because of `provide never` or of a rule.

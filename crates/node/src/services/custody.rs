@@ -17,6 +17,7 @@ use pocketmesh_api::{
 use pocketmesh_io::spawn;
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_types::{JobId, PeerId};
+use std::collections::BTreeSet;
 use std::{
     io,
     sync::{Arc, OnceLock},
@@ -73,9 +74,18 @@ impl Custody {
         let Some(custodian) = self.custodian.get().cloned() else {
             return;
         };
+        spawn(async move { custodian.pause_jobs_of(member).await });
+    }
+
+    /// Catches up, in the background, on the pauses that a crash has prevented. The protocol
+    /// reports a former member only once.
+    pub fn resume(&self) {
+        let Some(custodian) = self.custodian.get().cloned() else {
+            return;
+        };
         spawn(async move {
-            if let Err(error) = custodian.pause_jobs_of(member).await {
-                tracing::warn!(%error, %member, "failed to find the jobs of a former member");
+            if let Err(error) = custodian.pause_missed_jobs().await {
+                tracing::warn!(%error, "failed to look for the jobs of former members");
             }
         });
     }
@@ -125,6 +135,9 @@ impl Service for Custody {
         // It serves exactly the members of the fleet, whose grants include it.
         future::ok(Vec::new()).boxed()
     }
+
+    /// Only members of the fleet hand jobs over.
+    fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
 }
 
 /// Whether the fleet lists a peer. An expired list counts too, so that results are available while

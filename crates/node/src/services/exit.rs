@@ -1,6 +1,7 @@
 //! Exits: carries counts between `pocketmesh-exit`, which moves the bytes, and the protocol, which
 //! bills and pays them. specs/protocol/exit.md.
 
+pub mod consent;
 pub mod entries;
 mod grants;
 mod handlers;
@@ -18,8 +19,10 @@ use host::Host;
 use pocketmesh_api::{Answer, Api, earnings::Engagement, exit::ExitStatus, reason};
 use pocketmesh_exit::{Consent, Exit, Policy, log};
 use pocketmesh_protocol::{Peer, services::exit::Effect};
+use pocketmesh_types::PeerId;
 use pocketmesh_types::{Service as Metered, text::count};
 use proxies::Proxies;
+use std::collections::BTreeSet;
 use std::{path::PathBuf, sync::Arc};
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
@@ -92,7 +95,7 @@ impl Service for Exits {
         {
             tracing::warn!(%error, "failed to delete an old log of the exit");
         }
-        let consent = Consent::read(&self.folder);
+        let consent = consent::with_friends(&self.folder, rules.grants);
         let is_sought = consent.is_on || !consent.exposed.is_empty();
         let is_public = consent.is_on && !consent.domains.is_empty();
         let settings = &rules.config.exit;
@@ -157,4 +160,6 @@ impl Service for Exits {
     fn grants(&self, _: &Peer, _: &Config) -> Grants {
         future::ok(grants::all(&self.status(), &self.proxies.list())).boxed()
     }
+
+    fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
 }

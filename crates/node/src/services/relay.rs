@@ -228,7 +228,9 @@ impl Service for Relay {
         };
         let limit = config.provide.relay_per_day;
         let may = format!("relay traffic through this device, up to {limit} a day in total");
-        let grant = Grant::new(who, may, "config set provide.relay false");
+        let grant = Grant::by_setting(who, may, "provide.relay", false);
         future::ok(Vec::from_iter(config.provide.relay.then_some(grant))).boxed()
     }
+
+    fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
 }

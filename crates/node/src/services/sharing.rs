@@ -4,6 +4,7 @@ pub mod entries;
 mod grants;
 mod handlers;
 mod host;
+pub mod shares;
 
 use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
 use crate::{admission::Admitted, answers::on_disk, compute::direct::DirectRunner, home::Config};
@@ -13,8 +14,8 @@ use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_device::Reason;
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_sharing::{Asker, Holder, Permission, Policy, Shares};
-use pocketmesh_types::Service as Metered;
-use std::{path::Path, sync::Arc};
+use pocketmesh_types::{PeerId, Service as Metered};
+use std::{collections::BTreeSet, sync::Arc};
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
@@ -23,11 +24,6 @@ const STREAMS: StreamLimits = StreamLimits {
     per_peer: 48,
     total: 256,
 };
-
-/// The consents in a data folder. Only the command line writes them.
-pub fn model_shares(data_folder: &Path) -> Shares {
-    Shares::new(&entries::FOLDER.path(data_folder))
-}
 
 /// This device as a holder of models, and as an asker.
 pub struct Sharing {
@@ -86,7 +82,7 @@ impl Service for Sharing {
             Some(_) => Permission::Paused,
         };
         let policy = Policy {
-            shares: self.shares.read(),
+            shares: shares::with_devices(&self.shares, rules.grants),
             sandbox: if slots > 0 {
                 permission
             } else {
@@ -147,5 +143,12 @@ impl Service for Sharing {
 
     fn grants(&self, _: &Peer, _: &Config) -> Grants {
         grants::all(Arc::clone(&self.sides)).boxed()
+    }
+
+    fn on_removed(&mut self, devices: &BTreeSet<PeerId>) {
+        let (asker, devices) = (Arc::clone(&self.sides.asker), devices.clone());
+        while self.tasks.try_join_next().is_some() {}
+        self.tasks
+            .spawn(async move { asker.forget_holders(devices).await });
     }
 }

@@ -22,7 +22,9 @@ use pocketmesh_protocol::{
     Peer,
     services::sites::{Effect, Input, Terms},
 };
+use pocketmesh_types::PeerId;
 use pocketmesh_types::{Service as Metered, site::Verdict};
+use std::collections::BTreeSet;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
@@ -115,6 +117,8 @@ impl Service for Sites {
     fn grants(&self, _: &Peer, config: &Config) -> Grants {
         future::ok(grants::all(&config.edge)).boxed()
     }
+
+    fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
 }
 
 impl Drop for Sites {

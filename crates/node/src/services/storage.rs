@@ -30,7 +30,9 @@ use pocketmesh_protocol::{
     services::storage::{Effect, Input, KeepTerms, RentTerms},
 };
 use pocketmesh_storage::{Error, Result};
+use pocketmesh_types::PeerId;
 use pocketmesh_types::{Service as Metered, limits::SHARD_BYTES_MAX, rental::Candidate};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
@@ -157,6 +159,9 @@ impl Service for Storage {
     fn grants(&self, peer: &Peer, config: &Config) -> Grants {
         future::ok(grants::all(&self.host, peer, config)).boxed()
     }
+
+    /// A custodian counts only while it is in the fleet.
+    fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
 }
 
 impl Drop for Storage {

@@ -19,7 +19,9 @@ use parking_lot::Mutex;
 use pocketmesh_api::{Answer, Api, reason};
 use pocketmesh_protocol::{Input, Peer, services::studies::Effect};
 use pocketmesh_study::{coordinator, folder::StudyFolder, holder::Stage};
+use pocketmesh_types::PeerId;
 use pocketmesh_types::Service as Metered;
+use std::collections::BTreeSet;
 use std::{
     io,
     path::Path,
@@ -153,6 +155,17 @@ impl Service for Studies {
     fn grants(&self, _: &Peer, _: &Config) -> Grants {
         let state = Arc::clone(&self.state);
         on_disk(move || grants::all(&state.folder)).boxed()
+    }
+
+    fn on_removed(&mut self, devices: &BTreeSet<PeerId>) {
+        let folder = &self.state.folder;
+        for (study, consent) in folder.consents() {
+            if devices.contains(&consent.invitation.researcher)
+                && let Err(error) = folder.leave(study)
+            {
+                tracing::warn!(%error, %study, "failed to leave the study of a removed device");
+            }
+        }
     }
 }
 

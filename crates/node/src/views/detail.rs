@@ -7,7 +7,11 @@ use crate::{
     disk::space::DiskMonitor,
     grants::GrantFiles,
     transfer,
-    views::{estimate::estimate, job_transfer, promise, reasons, trust, wallet},
+    views::{
+        answer,
+        estimate::{estimate, native_ms},
+        job_transfer, promise, reasons, trust, wallet, warnings,
+    },
 };
 use pocketmesh_api::{
     Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
@@ -18,15 +22,20 @@ use pocketmesh_network::{DialError, Handle};
 use pocketmesh_protocol::{
     End, Peer, ReduceError,
     compute::{
-        jobs::{Jobs, lease::Relation, reduction::Reduction, view::JobView},
+        jobs::{
+            Jobs, estimate::Bottleneck, groups::Census, lease::Relation, reduction::Reduction,
+            view::JobView,
+        },
         status::{Phase, Summary, WaitReason, WorkerView},
     },
 };
-use pocketmesh_types::{Fuel, JobId, TaskIndex, outcome::Output, text};
+use pocketmesh_types::{Auditors, Fuel, JobId, TaskIndex, outcome::Output, text};
 use std::time::Duration;
 
 /// How long nobody works on a job that has workers, before its owner is told why.
 const PAUSE: Duration = Duration::from_secs(5);
+/// Fewer groups do not check each other. specs/protocol/verification.md §1.
+const CHECKING_GROUPS_MIN: usize = 4;
 /// The most tasks of a job whose results are listed one by one.
 const LISTED_MAX: TaskIndex = 1000;
 
@@ -74,7 +83,6 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     let wait = wait_of(facts, current);
     let refusal = refusal_of(facts, view).filter(|_| wait.is_none() && loss.is_none());
     let flows = facts.flows.of(&current.id());
-    let has_lagged = view.checkpoints().has_lagged();
     Some(JobSummary {
         id: *id,
         name: view.spec().name.clone(),
@@ -100,6 +108,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         disk: None,
         waits_for: wait.map(|wait| wait.code),
         alone_ms: view.alone_ms(),
+        native_ms: native_ms(view),
         refused_for: refusal.map(|why| why.code),
         estimate: estimate(facts.peer, view, facts.cores),
         transfer: flows
@@ -107,7 +116,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
             .and_then(|flows| job_transfer::current(facts.network, current, flows)),
         uploaded: flows.and_then(|flows| flows.uploaded()),
         suspensions: trust::suspensions_in(facts.peer, facts.grants, view),
-        warnings: Vec::from_iter(has_lagged.then(|| reason::trust::CHECKPOINTS_LAG.finding())),
+        warnings: warnings::of_job(facts.peer, view),
         paused: current.is_running() && current.is_paused(),
         ending: !current.is_over() && (current.is_ending() || !current.is_running()),
     })
@@ -204,10 +213,7 @@ fn message_of(
             None => standing(facts.peer, view),
         },
         JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
-        JobState::Complete if view.spec().is_native() || !view.unchecked().is_empty() => {
-            "every task has a result".into()
-        }
-        JobState::Complete => "every task has a verified result".into(),
+        JobState::Complete => "every task has a result".into(),
         JobState::Partial => partial(view, reduction),
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
             Some(Err(error)) => format!("the reduce program failed: {error}"),
@@ -248,9 +254,19 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
     if *reason == WaitReason::DiskFull {
         return lack_of_room(facts, view);
     }
+    if *reason == WaitReason::NoGain(Bottleneck::Checks) && lacks_groups(facts.peer, view) {
+        return if view.trust().checks {
+            // Trust would spare it no check.
+            reason::job::FEW_GROUPS.advising("connect to peers at more addresses")
+        } else {
+            reason::job::FEW_GROUPS.finding()
+        };
+    }
     let mut finding = reasons::of_job(reason, &view.needs(wall()));
     if *reason == WaitReason::NoPeers && facts.network.is_offline() {
         finding = transfer::offline(reason::job::NO_PEERS);
+    } else if *reason == WaitReason::NoPeers && facts.peer.membership().is_some() {
+        finding.remedy = "`pocketmesh mesh members` says how to reach the other members".into();
     }
     if let Some(error) = unreached(facts.network).filter(|_| *reason == WaitReason::NoPeers) {
         finding.remedy += &format!("; the last attempt failed: {error}");
@@ -271,6 +287,18 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
         }
     }
     finding
+}
+
+/// Whether a job is checked as a whole, and its workers would be too few to check each other.
+fn lacks_groups(peer: &Peer, view: JobView<'_>) -> bool {
+    let plan = view.plan();
+    let connected = Census::of(
+        peer.peers()
+            .map(|id| view.trust().group_by(peer.prefix_of(id))),
+    );
+    plan.answer_risk().is_some()
+        && plan.target().is_some_and(|it| it.by == Auditors::Auto)
+        && connected.groups.max(plan.census().groups) < CHECKING_GROUPS_MIN
 }
 
 /// Who works on a job.
@@ -396,8 +424,9 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
     Some(JobDetail {
         summary: summary(facts, id)?,
         files: None,
-        promise: promise::promise(facts.peer, view),
+        promise: answer::promise(facts.peer, facts.compute.results(), view),
         unchecked: trust::unchecked(facts.peer, facts.grants, view),
+        retracted: warnings::retracted(facts.compute.results(), view),
         cost: cost(facts, view),
         spending: spending(facts, view),
         workers: view.workers().into_iter().map(row_of).collect(),
@@ -428,7 +457,7 @@ pub fn spending(facts: JobFacts<'_>, view: JobView<'_>) -> Spending {
 }
 
 fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {
-    promise::cost(facts.peer, view, facts.compute.notes(&view.id()))
+    promise::cost(facts.peer, view, facts.compute)
 }
 
 /// The fields that lack what happened before the daemon's last start: those of every description,
@@ -444,7 +473,7 @@ fn not_kept(peer: &Peer, view: JobView<'_>, others: &[(&str, bool)]) -> Vec<Stri
     lacking.map(|&(name, _)| name.into()).collect()
 }
 
-fn row_of(worker: WorkerView) -> WorkerRow {
+pub fn row_of(worker: WorkerView) -> WorkerRow {
     let state = match (worker.voided > 0, worker.leased) {
         (true, _) => WorkerState::Caught,
         (false, true) => WorkerState::Active,
@@ -500,8 +529,9 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         reduce: reduction.map(|reduction| reduction.spec().program),
         profile: view.spec().profile,
         provisional: !summary.state.is_final(),
-        promise: promise::promise(facts.peer, view),
+        promise: answer::promise(facts.peer, facts.compute.results(), view),
         unchecked: trust::unchecked(facts.peer, facts.grants, view),
+        retracted: warnings::retracted(facts.compute.results(), view),
         cost: cost(facts, view),
         spending: spending(facts, view),
         tasks: summary.tasks,

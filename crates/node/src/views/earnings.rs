@@ -12,17 +12,18 @@ use crate::{
         sum,
     },
     device::Device,
+    grants::hours::Totals,
     home::Config,
     measures::Measuring,
 };
 use pocketmesh_api::{
     Finding,
-    earnings::{Earned, Earnings, Engagement, Purchase, Quantity},
+    earnings::{Earned, Earnings, Engagement, LentTime, Purchase, Quantity},
     reason,
 };
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::Peer;
-use pocketmesh_types::{Credits, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY};
+use pocketmesh_types::{Credits, PeerId, PerGib, Service, Unit, UnitPrice, UnixTime, rental::DAY};
 
 const GIB: f64 = (1 << 30) as f64;
 
@@ -35,6 +36,7 @@ pub struct Facts<'a> {
     pub observer: &'a Observer,
     pub device: &'a Device,
     pub network: &'a Handle,
+    pub hours: &'a Totals,
 }
 
 /// `receipts` were read before the accounts are, so they are never more.
@@ -68,8 +70,14 @@ pub fn earnings(facts: Facts<'_>, mut receipts: Receipts, first_day: u64) -> Ear
         total,
         credit,
         covered: sum(peers().map(|peer| settlement.covered(peer))),
-        buys: buys(facts, &receipts, credit),
+        donated: Credits(credit.0 - usable(facts, |peer| sells_any(facts, &receipts, peer)).0),
+        precedence: precedence(facts),
+        buys: buys(facts, &receipts),
         gifts: support::gifts(accounts),
+        lent: Vec::from_iter(facts.hours.lent.iter().map(|(&peer, time)| LentTime {
+            peer,
+            core_hours: time.as_secs_f64() / 3600.0,
+        })),
         advice: advice(facts),
     }
 }
@@ -96,11 +104,54 @@ fn quantity(service: Option<Service>, units: f64) -> Quantity {
     }
 }
 
-fn buys(facts: Facts<'_>, receipts: &Receipts, credit: Credits) -> Vec<Purchase> {
-    let config = facts.config;
+/// Whether a peer is known to sell a service. Computing is `None`.
+fn sells(facts: Facts<'_>, receipts: &Receipts, peer: PeerId, service: Option<Service>) -> bool {
+    match service {
+        None => facts.measuring.sellers.willing.contains(&peer),
+        Some(_) => receipts.sellers.contains(&(service, peer)),
+    }
+}
+
+fn sells_any(facts: Facts<'_>, receipts: &Receipts, peer: PeerId) -> bool {
+    let mut services = Service::ALL.iter().copied().map(Some).chain([None]);
+    services.any(|service| sells(facts, receipts, peer, service))
+}
+
+/// The credit that is covered, or that can be spent at a debtor for which `sells` holds. A debtor can
+/// promise any sum, but lets us go first only for some times the work that it has had.
+fn usable(facts: Facts<'_>, sells: impl Fn(PeerId) -> bool) -> Credits {
+    let settlement = facts.peer.settlement();
+    let accounts = settlement.accounts();
+    let price = u128::from(facts.config.provide.price.0);
+    sum(accounts.books().peers().map(|peer| {
+        let favour = Credits(u128::from(accounts.favours(peer).owes_us.0) * price);
+        let deliverable = if sells(*peer) { favour } else { Credits(0) };
+        let debt = accounts.standing(peer).owes_us;
+        debt.min(deliverable).max(settlement.covered(peer))
+    }))
+}
+
+/// This much fuel, in hours of a core of this device if its speed is known.
+fn computing(facts: Facts<'_>, fuel: f64) -> Quantity {
     let computed = facts.measuring.computed().values();
     let seconds_per_fuel = computed.clone().map(|it| it.seconds).sum::<f64>()
         / computed.map(|it| it.fuel).sum::<f64>();
+    if seconds_per_fuel.is_normal() {
+        core_hours(fuel * seconds_per_fuel)
+    } else {
+        quantity(None, fuel)
+    }
+}
+
+fn precedence(facts: Facts<'_>) -> Option<Quantity> {
+    let favours = facts.peer.settlement().accounts().favours_owed_to_us();
+    let usable = favours.filter(|(peer, _)| facts.measuring.sellers.willing.contains(peer));
+    let fuel: f64 = usable.map(|(_, fuel)| fuel.0 as f64).sum();
+    fuel.is_normal().then(|| computing(facts, fuel))
+}
+
+fn buys(facts: Facts<'_>, receipts: &Receipts) -> Vec<Purchase> {
+    let config = facts.config;
     let asked = [
         (
             None,
@@ -115,10 +166,11 @@ fn buys(facts: Facts<'_>, receipts: &Receipts, credit: Credits) -> Vec<Purchase>
     let purchase = |(service, asked)| {
         let last = receipts.prices.get(&service).filter(|it| it.nano > 0);
         let UnitPrice { nano, per } = *last.unwrap_or(&asked);
+        let credit = usable(facts, |peer| sells(facts, receipts, peer, service));
         let units = credit.0 as f64 / Credits::NANO.0 as f64 / nano as f64 * per as f64;
         let quantity = match service {
-            None if seconds_per_fuel.is_normal() => core_hours(units * seconds_per_fuel),
-            _ => quantity(service, units),
+            None => computing(facts, units),
+            Some(_) => quantity(service, units),
         };
         units.is_normal().then_some(Purchase {
             service,

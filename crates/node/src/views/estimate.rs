@@ -1,7 +1,7 @@
 //! The forecast for a job's owner. specs/protocol/jobs.md §12.
 
 use crate::clock::wall;
-use pocketmesh_api::Estimate;
+use pocketmesh_api::{Estimate, builtin::Runtime};
 use pocketmesh_protocol::{
     Peer,
     compute::jobs::{estimate::Figures, lease::Relation, view::JobView},
@@ -11,6 +11,17 @@ use std::time::Duration;
 /// A younger job gets no estimate: few of its tasks have ended, and it is not known yet whether it
 /// needs the help of strangers. Guess.
 const AGE_MIN: Duration = Duration::from_secs(1);
+
+/// How many times as long as CPython the sandbox's Python takes. *Measured*: the geometric mean in
+/// specs/protocol/python.md §5. A job's own code cannot be timed, because it must stay in the sandbox.
+const PYTHON_SLOWDOWN: f64 = 2.7;
+
+/// The milliseconds that native Python would have taken on this device, if the job ran in Python.
+pub fn native_ms(view: JobView<'_>) -> Option<u64> {
+    let alone_ms = view.alone_ms()?;
+    Runtime::with_any_id(view.spec().program)?;
+    Some(millis(alone_ms as f64 / 1e3 / PYTHON_SLOWDOWN).max(1))
+}
 
 /// How long a job takes. `None` while that is unknown, and when the job has ended. `cores` are
 /// those that the owner allows for own jobs.

@@ -1,10 +1,12 @@
 //! The grants of computing, of the fleet and of the mesh. Each service lists its own.
 
+pub mod may;
+pub mod table;
+
 use crate::home::Config;
 use pocketmesh_api::{
     Fleet, Grant, NativeStatus, TrustStatus,
     mesh::{Mesh, MeshRole},
-    trust::LoanTerms,
 };
 use pocketmesh_protocol::Peer;
 use pocketmesh_types::text::{count, quoted};
@@ -45,38 +47,38 @@ pub fn of_settings(peer: &Peer, config: &Config) -> Vec<Grant> {
     if provide.enabled {
         let cores = count(provide.cores().into(), "core");
         let may = format!("run sandboxed tasks on {cores}");
-        grants.push(Grant::new(&who, may, "config set provide.enabled false"));
+        grants.push(Grant::by_setting(&who, may, "provide.enabled", false));
     }
     if !provide.private {
         let may = "use any cores and disk space that you share, and fetch job data by its hash";
-        grants.push(Grant::new(&who, may, "config set provide.private true"));
+        grants.push(Grant::by_setting(&who, may, "provide.private", true));
     }
     if provide.members && peer.membership().is_some() {
         let may = if provide.private {
             "connect to each other through this device"
         } else {
-            "send tasks that exceed `provide.max_task_time`, and use all the space that you give"
+            "send long tasks, and use all the space that you give"
         };
-        grants.push(Grant::new(
+        grants.push(Grant::by_setting(
             "all members",
             may,
-            "config set provide.members false",
+            "provide.members",
+            false,
         ));
     }
     for support in &config.support.projects {
-        let may = format!("use {}% of this device without debt", support.share);
+        let may = may::support(support.share);
         let revoke = format!("support {} --share 0", support.project);
-        grants.push(Grant::to_peer(support.project, may, revoke));
+        grants.push(Grant::of_row(support.project, may, revoke));
     }
     grants
 }
 
 /// The grants of `native allow`.
 pub fn of_native(native: &NativeStatus) -> Vec<Grant> {
-    let may = "run any command here as you, outside the sandbox";
     let allowed = native.devices.iter().filter(|it| it.is_allowed);
     allowed
-        .map(|it| Grant::to_peer(it.peer, may, format!("native deny {}", it.peer)))
+        .map(|it| Grant::of_row(it.peer, may::NATIVE, format!("native deny {}", it.peer)))
         .collect()
 }
 
@@ -84,41 +86,31 @@ pub fn of_native(native: &NativeStatus) -> Vec<Grant> {
 pub fn of_trust(trust: &TrustStatus) -> Vec<Grant> {
     let mut grants = Vec::new();
     for device in trust.trusted.iter().filter(|it| it.suspended.is_none()) {
-        let may = "deliver results for your jobs without checks";
         let revoke = format!("trust --remove {}", device.peer);
-        grants.push(Grant::to_peer(device.peer, may, revoke));
+        grants.push(Grant::of_row(device.peer, may::TRUST, revoke));
     }
     for borrower in &trust.borrowers {
         if let Some(loan) = &borrower.loan {
             let revoke = format!("lend --remove {}", borrower.peer);
-            grants.push(Grant::to_peer(borrower.peer, rights_of(loan), revoke));
+            grants.push(Grant::of_row(borrower.peer, may::loan(loan), revoke));
         }
     }
     grants
 }
 
-fn rights_of(loan: &LoanTerms) -> String {
-    let mut rights = vec!["run confined native commands".to_owned()];
-    rights.extend(loan.folders.iter().map(|folder| format!("read {folder}")));
-    rights.extend(loan.network.then(|| "use the network".into()));
-    rights.extend(loan.gpu.then(|| "use the GPU".into()));
-    rights.join(", ")
-}
-
 /// Only the owner's device can remove a member. Any other device can only leave.
 pub fn of_fleet(fleet: &Fleet) -> Vec<Grant> {
-    let may = "use this device for free, hand jobs over to it, and deliver unchecked results";
     let others = fleet
         .members
         .iter()
         .filter(|it| !it.is_here && !it.is_removed);
     let others = Vec::from_iter(others.map(|it| it.peer));
     if !fleet.members.iter().any(|it| it.is_here && it.is_owner) {
-        return Vec::from_iter(Grant::to_peers(&others, may, "fleet leave"));
+        return Vec::from_iter(Grant::to_peers(&others, may::FLEET, "fleet leave"));
     }
     others
         .into_iter()
-        .map(|peer| Grant::to_peer(peer, may, format!("fleet remove {peer}")))
+        .map(|peer| Grant::of_row(peer, may::FLEET, format!("fleet remove {peer}")))
         .collect()
 }
 

@@ -1,16 +1,36 @@
 //! The members of the mesh, as its owner is shown them. specs/protocol/membership.md §6.
 
-use crate::{clock::wall, home::Config};
-use pocketmesh_api::mesh::{Gives, Invited, MemberNames, Mesh, MeshMember, MeshRole};
-use pocketmesh_api::{Finding, reason};
-use pocketmesh_network::{AddressBook, Handle, PeerInfo, direct_ip};
-use pocketmesh_protocol::{Peer, membership::Membership};
+use super::{grants, health};
+use crate::{clock::wall, grants::removals::Offer, home::Config};
+use pocketmesh_api::Finding;
+use pocketmesh_api::mesh::{
+    Gives, Invited, MemberNames, Mesh, MeshMember, MeshRole, NamedDevice, RemovedDevice,
+};
+use pocketmesh_network::{Handle, Lookup, PeerInfo};
+use pocketmesh_protocol::{
+    Peer,
+    membership::{Member, Membership},
+};
 use pocketmesh_types::{PeerId, Service};
-use pocketmesh_wire::message::Card;
+use pocketmesh_wire::{invitation::Ticket, membership::name_of_owner, message::Card};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What precedes the version in the name of our software.
 const AGENT: &str = "pocketmesh/";
+
+/// Among the services of a card, it says that all of them are gifts.
+const FOR_FREE: &str = "gifts";
+
+/// Whom an invitation is for. All is empty in an open mesh.
+#[derive(Debug, Default)]
+pub struct Guest {
+    pub name: Option<String>,
+    pub id: Option<String>,
+    pub devices: Option<u16>,
+    pub is_new: bool,
+    pub has_namesake: bool,
+    pub replaces: Vec<NamedDevice>,
+}
 
 /// What this device says about itself.
 pub fn card(peer: &Peer, config: &Config, network: &Handle, has_exit: bool) -> Card {
@@ -24,6 +44,8 @@ pub fn card(peer: &Peer, config: &Config, network: &Handle, has_exit: bool) -> C
         (Service::Exit, has_exit),
     ];
     let given = services.into_iter().filter(|(_, is_given)| *is_given);
+    let names = given.map(|(service, _)| service.name());
+    let gifts = peer.settlement().is_giving().then_some(FOR_FREE);
     Card {
         version: env!("CARGO_PKG_VERSION").into(),
         // A private device has slots only for its fleet.
@@ -32,17 +54,78 @@ pub fn card(peer: &Peer, config: &Config, network: &Handle, has_exit: bool) -> C
         } else {
             peer.capacity().open_slots()
         },
-        services: given.map(|(service, _)| service.name().into()).collect(),
+        services: names.chain(gifts).map(Into::into).collect(),
     }
 }
 
+/// How this device uses the lookup outside its mesh, if its owner has switched that on.
+pub fn lookup(peer: &Peer, config: &Config) -> Option<Lookup> {
+    let membership = peer.membership().filter(|_| config.lookup)?;
+    let vacancies = membership.roll().vacancies();
+    let open = vacancies.filter(|it| membership.is_officer() && it.expires >= wall());
+    Some(Lookup {
+        mesh: membership.roll().mesh(),
+        nodes: config.lookup_nodes.clone(),
+        invitations: open.map(|it| it.ticket).collect(),
+    })
+}
+
+/// Whether this device gives to the members, and none of them is known to ask a price.
+pub fn is_free(peer: &Peer) -> bool {
+    peer.settlement().is_giving() && {
+        let members = peer.membership().map(Membership::members);
+        let mut others = peer.sightings();
+        others.retain(|it| {
+            it.peer != peer.me() && members.and_then(|all| all.get(&it.peer)).is_some()
+        });
+        others
+            .iter()
+            .all(|it| it.card.services.iter().any(|it| it == FOR_FREE))
+    }
+}
+
+/// What the owner has to decide about other members.
+pub fn questions(peer: &Peer, offers: &[Offer]) -> impl Iterator<Item = Finding> {
+    health::undecided(peer).chain(grants::table::warnings(peer, offers))
+}
+
 pub fn names(peer: &Peer) -> MemberNames {
-    let members = peer
-        .membership()
-        .into_iter()
-        .flat_map(|it| it.members().iter());
+    let Some(members) = peer.membership().map(Membership::members) else {
+        return MemberNames::default();
+    };
+    let named = |(id, member): (&PeerId, &Member)| (*id, member.name.clone());
     MemberNames {
-        names: members.map(|(id, it)| (*id, it.name.clone())).collect(),
+        names: members.iter().map(named).collect(),
+        removed: members.removed().iter().map(named).collect(),
+        is_free: is_free(peer),
+    }
+}
+
+/// Describes an invitation that this device has just signed.
+pub fn guest(peer: &Peer, ticket: &Ticket) -> Guest {
+    let Some(membership) = peer.membership() else {
+        return Guest::default();
+    };
+    let (roll, members) = (membership.roll(), membership.members());
+    let places = Vec::from_iter(roll.places().filter(|it| it.owner == ticket.owner));
+    let ids = BTreeSet::from_iter(roll.replaced_by(ticket.id()).map(|(place, _)| place));
+    let replaced = places.iter().filter(|it| ids.contains(&it.id()));
+    let replaced = BTreeSet::from_iter(replaced.map(|it| it.peer)).into_iter();
+    let replaced = replaced.filter_map(|it| members.get(&it).or(members.removed().get(&it)));
+    Guest {
+        name: Some(members.owners().label(&ticket.owner).into()),
+        id: Some(ticket.owner.clone()),
+        devices: Some(ticket.devices),
+        is_new: places.is_empty(),
+        has_namesake: places.is_empty() && name_of_owner(&ticket.owner) != ticket.owner,
+        replaces: replaced.map(named_device).collect(),
+    }
+}
+
+fn named_device(member: &Member) -> NamedDevice {
+    NamedDevice {
+        peer: member.place.peer,
+        name: member.name.clone(),
     }
 }
 
@@ -53,68 +136,53 @@ pub fn mesh(peer: &Peer, config: &Config, network: &Handle, neighbours: Vec<Peer
         Some(it) if it.roll().is_deputy(&peer.me()) => MeshRole::Deputy,
         _ => MeshRole::Member,
     };
-    let vacancies = membership.into_iter().flat_map(|it| it.roll().vacancies());
-    let invited = vacancies
-        .filter(|vacancy| vacancy.expires >= wall())
-        .map(|vacancy| Invited {
-            owner: vacancy.owner,
-            devices: vacancy.devices,
-            expires: vacancy.expires,
-        });
-    let mut invited = Vec::from_iter(invited);
-    invited.sort_by(|one, other| one.owner.cmp(&other.owner));
+    let members = membership.map(Membership::members);
+    let undecided = members.into_iter().flat_map(|it| it.undecided().values());
     Mesh {
         network: config.network.clone(),
         is_closed: membership.is_some(),
         role,
         members: match membership {
-            Some(membership) => of_closed(peer, membership, &network.address_book()),
+            Some(membership) => of_closed(peer, membership, network),
             None => of_open(peer, neighbours),
         },
-        invited,
+        invited: membership.map(invited).unwrap_or_default(),
+        undecided: undecided.map(named_device).collect(),
+        removed: membership.map(removed).unwrap_or_default(),
         exclusion: network.exclusion(),
-        warnings: warnings(peer, config, network),
+        warnings: health::warnings(peer, config, network),
     }
 }
 
-fn warnings(peer: &Peer, config: &Config, network: &Handle) -> Vec<Finding> {
-    let is_wary = peer.membership().is_some() && !config.provide.members;
-    let hint = is_wary.then(|| reason::mesh::MEMBERS_AS_STRANGERS.finding());
-    reach_warning(peer, config, network)
-        .into_iter()
-        .chain(hint)
-        .collect()
+fn invited(membership: &Membership) -> Vec<Invited> {
+    let owners = membership.members().owners();
+    let open = membership
+        .roll()
+        .vacancies()
+        .filter(|it| it.expires >= wall());
+    let mut invited = Vec::from_iter(open.map(|vacancy| Invited {
+        owner: owners.label(&vacancy.owner).into(),
+        devices: vacancy.devices,
+        expires: vacancy.expires,
+    }));
+    invited.sort_by(|one, other| one.owner.cmp(&other.owner));
+    invited
 }
 
-/// Says that a closed mesh is split, or hangs on one device or none. One within a home needs none.
-pub fn reach_warning(peer: &Peer, config: &Config, network: &Handle) -> Option<Finding> {
-    let membership = peer.membership()?;
+fn removed(membership: &Membership) -> Vec<RemovedDevice> {
     let members = membership.members();
-    if peer.peers().next().is_none() {
-        let has_others = !membership.is_founder() || members.iter().nth(1).is_some();
-        let is_apart = has_others && network.exclusion().is_none() && !network.is_offline();
-        return is_apart.then(|| reason::mesh::MESH_APART.finding());
-    }
-    let book = network.address_book();
-    // Any other device keeps connections with the reachable members that are on.
-    let is_on = |id| config.frugal || id == peer.me() || peer.peers().any(|it| *it == id);
-    let is_reachable = |id| book.get(id).is_some_and(|it| it.is_tested && is_on(*id));
-    let ips = book
-        .iter()
-        .flat_map(|(_, it)| it.addresses())
-        .filter_map(direct_ip);
-    let homes = BTreeSet::from_iter(ips.filter(|ip| ip.is_ipv4()));
-    match Vec::from_iter(members.iter().filter(|(id, _)| is_reachable(*id)))[..] {
-        [] if homes.len() > 1 => Some(reason::mesh::NONE_REACHABLE.finding()),
-        [(_, only)] => Some(reason::mesh::ONE_REACHABLE.saying(format!(
-            "only {} is reachable from the internet, so newcomers and phones depend on it",
-            only.name
-        ))),
-        _ => None,
-    }
+    let removed = members.removed().iter().map(|(&peer, it)| RemovedDevice {
+        peer,
+        name: it.name.clone(),
+        owner_id: it.place.owner.clone(),
+        heir: members.heirs().get(&peer).copied(),
+    });
+    removed.collect()
 }
 
-fn of_closed(peer: &Peer, membership: &Membership, book: &AddressBook) -> Vec<MeshMember> {
+fn of_closed(peer: &Peer, membership: &Membership, network: &Handle) -> Vec<MeshMember> {
+    let book = network.address_book();
+    let unreached = health::unreached(peer, network);
     let sightings = peer.sightings().into_iter().map(|it| (it.peer, it));
     let mut sightings = BTreeMap::from_iter(sightings);
     let members = membership.members().iter().map(|(&id, member)| {
@@ -122,18 +190,18 @@ fn of_closed(peer: &Peer, membership: &Membership, book: &AddressBook) -> Vec<Me
         MeshMember {
             peer: id,
             name: Some(member.name.clone()),
-            owner: Some(member.place.owner.clone()),
+            owner: Some(member.owner_name().into()),
+            owner_id: Some(member.place.owner.clone()),
             is_deputy: membership.roll().is_deputy(&id),
             is_founder: member.place.ticket == membership.roll().mesh(),
             is_reachable: book.get(&id).is_some_and(|it| it.is_tested),
             is_here: id == peer.me(),
             is_connected: peer.peers().any(|other| *other == id),
+            is_unreached: unreached.contains(&id),
+            clock_ahead_ms: peer.member_clock_ahead_ms(&id),
             version: sighting.as_ref().map(|it| it.card.version.clone()),
             last_seen: sighting.as_ref().map(|it| it.at),
-            gives: sighting.map(|it| Gives {
-                cores: it.card.cores,
-                services: it.card.services,
-            }),
+            gives: sighting.map(|it| gives(it.card)),
         }
     });
     let mut members = Vec::from_iter(members);
@@ -141,16 +209,28 @@ fn of_closed(peer: &Peer, membership: &Membership, book: &AddressBook) -> Vec<Me
     members
 }
 
+fn gives(mut card: Card) -> Gives {
+    let is_free = card.services.extract_if(.., |it| it == FOR_FREE).count() > 0;
+    Gives {
+        cores: card.cores,
+        services: card.services,
+        is_free,
+    }
+}
+
 fn of_open(peer: &Peer, neighbours: Vec<PeerInfo>) -> Vec<MeshMember> {
     let member = |id: PeerId, version: Option<&str>| MeshMember {
         peer: id,
         name: None,
         owner: None,
+        owner_id: None,
         is_deputy: false,
         is_founder: false,
         is_reachable: false,
         is_here: id == peer.me(),
         is_connected: id != peer.me(),
+        is_unreached: false,
+        clock_ahead_ms: None,
         version: version.map(Into::into),
         gives: None,
         last_seen: Some(wall()),

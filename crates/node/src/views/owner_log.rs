@@ -18,6 +18,8 @@ pub struct OwnerLog {
     clients: BTreeSet<PeerId>,
     /// The code of the reason for which sharing is paused.
     pause: Option<String>,
+    /// The questions about members that are open.
+    questions: BTreeSet<String>,
 }
 
 impl OwnerLog {
@@ -65,6 +67,15 @@ impl OwnerLog {
             None => tracing::info!("your rules allow sharing again"),
         }
         self.pause = pause.map(|pause| pause.code);
+    }
+
+    /// Logs those of the open questions about members that are new.
+    pub fn on_questions(&mut self, open: impl Iterator<Item = Finding>) {
+        let open = BTreeSet::from_iter(open.map(|it| format!("{}: {}", it.text, it.remedy)));
+        for question in open.difference(&self.questions) {
+            tracing::warn!("{question}");
+        }
+        self.questions = open;
     }
 
     fn on_client(&mut self, requester: PeerId) -> Option<String> {

@@ -2,11 +2,11 @@
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
-use super::{trust, wallet::levels_of};
-use crate::compute::job_notes::JobNotes;
+use super::{answer, trust, wallet::levels_of, warnings};
+use crate::compute::Compute;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
 use pocketmesh_protocol::{
-    Peer, TrustOptions,
+    AnswerRisk, Peer, TrustOptions,
     compute::{
         jobs::{
             groups::Census,
@@ -21,7 +21,7 @@ use pocketmesh_protocol::{
     },
     reputation::Windows,
 };
-use pocketmesh_types::{Auditors, Policy, Regime, Target};
+use pocketmesh_types::{Auditors, JobSpec, Policy, Regime, Target};
 
 /// The most refuted claims that are listed.
 const CLAIMS_LISTED_MAX: usize = 100;
@@ -36,8 +36,8 @@ pub fn regime_of(view: JobView<'_>) -> CheckedBy {
     }
 }
 
-/// The error rate that the owner of a job may rely on.
-pub fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
+/// The error rate that the owner of a job may rely on. [`answer::promise`] completes it.
+pub(super) fn promise(peer: &Peer, view: JobView<'_>) -> Promise {
     let may_trust = view.is_running() && will_trust(peer, view.is_fleet_only(), view.trust());
     if may_trust || !trust::counts(peer, view).is_empty() {
         on_trust(of_checks(peer, view))
@@ -57,6 +57,7 @@ pub fn on_trust(promise: Promise) -> Promise {
         on_trust: true,
         error: None,
         clique_error: None,
+        answer_risk: None,
         ..promise
     }
 }
@@ -65,7 +66,11 @@ pub fn on_trust(promise: Promise) -> Promise {
 fn of_checks(peer: &Peer, view: JobView<'_>) -> Promise {
     // Strangers may have merged the outputs of a job that ran here.
     let level = levels_of(peer, view).find(|&level| level.hired() > 0 && !has_run_here(level));
-    let view = level.filter(|_| has_run_here(view)).unwrap_or(view);
+    of_tasks(peer, level.filter(|_| has_run_here(view)).unwrap_or(view))
+}
+
+/// The same for the tasks of one job, without its reduction.
+pub(super) fn of_tasks(peer: &Peer, view: JobView<'_>) -> Promise {
     let summary = view.summary(peer.reputation());
     let (seen, fastest) = (summary.seen, share(Ppm(summary.fastest_ppm)));
     // Leases end one by one after the job, which must not change its bound.
@@ -115,24 +120,30 @@ fn of_checks(peer: &Peer, view: JobView<'_>) -> Promise {
 
 /// The error rate of a job that is not submitted yet, if it is too long for this device, and all
 /// connected peers work for it at the same pace.
-pub fn beforehand(peer: &Peer, tasks: u32, policy: Policy, has_check: bool) -> Promise {
-    let target = match policy {
-        Policy::Replicas(seats) => return of_replicas(seats, assumed(Target::default())),
-        Policy::Audited(target) => target,
+pub fn beforehand(peer: &Peer, job: &JobSpec, asked: Option<AnswerRisk>, merged: bool) -> Promise {
+    let has_check = job.check.is_some();
+    let risk = AnswerRisk::of(job.policy, asked, merged);
+    let mut plan = AuditPlan::new(job.tasks, job.policy, has_check).with_answer_risk(risk);
+    let promise = match job.policy {
+        Policy::Replicas(seats) => of_replicas(seats, assumed(Target::default())),
+        Policy::Audited(target) => Promise {
+            by_check: has_check,
+            ..with_all_peers(peer, &mut plan, target)
+        },
     };
+    answer::beforehand(&plan, promise, merged)
+}
+
+fn with_all_peers(peer: &Peer, plan: &mut AuditPlan, target: Target) -> Promise {
     let seen = peer.reputation().windows();
-    let mut plan = AuditPlan::new(tasks, policy, has_check);
     plan.regroup(seen, Census::of(peer.peers().map(|id| peer.prefix_of(id))));
     plan.share_out(seen);
     let workers = peer.peers().count().clamp(1, plan.leases_max());
     plan.outgrow(seen, workers);
     if plan.regime() == Regime::Big {
-        Promise {
-            by_check: has_check,
-            ..of_big(&plan, target, seen, workers)
-        }
+        of_big(plan, target, seen, workers)
     } else {
-        of_middle(&plan, target, seen, workers, Level::first(tasks))
+        of_middle(plan, target, seen, workers, Level::first(plan.tasks()))
     }
 }
 
@@ -156,6 +167,8 @@ fn of_replicas(seats: u8, share: f64) -> Promise {
         error: None,
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error: Some(share.powi(i32::from(seats))),
         saboteurs: assumed(Target::default()),
         auditors: None,
@@ -172,6 +185,8 @@ fn of_own(target: Target) -> Promise {
         error: Some(0.0),
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error: None,
         saboteurs: assumed(target),
         auditors: None,
@@ -213,6 +228,8 @@ fn of_middle(
         error: clique_error.is_none().then(|| error_of(target)),
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error,
         saboteurs: share(saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
@@ -264,6 +281,8 @@ fn of_pairs(
         error: None,
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error: Some(clique.max(of_single_seats)),
         saboteurs: share(saboteurs),
         auditors: Some(auditors),
@@ -287,6 +306,8 @@ fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Pr
         error: clique_error.is_none().then(|| error_of(target)),
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error,
         saboteurs: share(saboteurs),
         auditors: Some(if own { Auditors::Own } else { Auditors::Mesh }),
@@ -300,7 +321,8 @@ fn of_big(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> Pr
 fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) -> Promise {
     let regime = CheckedBy::Audits(Regime::Unknown);
     let auditors = Some(target.by);
-    if view.spec().tasks as usize / workers >= BIG_TASKS_PER_WORKER {
+    let is_big = view.spec().tasks as usize / workers >= BIG_TASKS_PER_WORKER;
+    if is_big && !view.plan().is_cross_checked() {
         return Promise {
             regime,
             auditors,
@@ -313,6 +335,8 @@ fn of_unknown(view: JobView<'_>, target: Target, seen: Windows, workers: usize) 
         error: Some(error_of(target)),
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error: None,
         saboteurs: share(aim(seen, target).saboteurs),
         auditors,
@@ -332,7 +356,8 @@ fn expected(plan: &AuditPlan, target: Target, seen: Windows, workers: usize) -> 
 }
 
 /// The effort that a job has taken so far.
-pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>) -> Cost {
+pub fn cost(peer: &Peer, view: JobView<'_>, compute: &Compute) -> Cost {
+    let notes = compute.notes(&view.id());
     let (counts, done) = (view.counts(), f64::from(view.finals().len().max(1)));
     let Summary {
         paid,
@@ -354,6 +379,8 @@ pub fn cost(peer: &Peer, view: JobView<'_>, notes: Option<&JobNotes>) -> Cost {
         windows_final: counts.windows,
         windows_voided: counts.voided_windows,
         refuted: u32::try_from(counts.refuted).unwrap_or(u32::MAX),
+        ran_once: answer::ran_once(peer, compute.results(), view),
+        reopened: warnings::reopened(peer, view),
         workers: u32::try_from(workers).unwrap_or(u32::MAX),
         saboteurs_seen: caught.min(workers) as f64 / workers.max(1) as f64,
         since_restart,

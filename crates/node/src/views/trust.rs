@@ -1,12 +1,13 @@
 //! Trust and loans as the owner is shown them, and the results that rest on trust.
 
 use super::wallet::levels_of;
-use crate::grants::{GrantFiles, trust::Suspension};
+use crate::grants::{GrantFiles, WrongResult};
 use pocketmesh_api::{
     Finding, TrustStatus, Unchecked, reason,
     status::ServiceProblem,
     trust::{Borrower, Lender, LoanTerms, TrustedDevice},
 };
+use pocketmesh_native::loans::Loan;
 use pocketmesh_protocol::{Peer, compute::jobs::view::JobView};
 use pocketmesh_types::{PeerId, text::count};
 use std::{
@@ -49,16 +50,20 @@ fn borrowers(peer: &Peer, grants: &GrantFiles) -> Vec<Borrower> {
         name,
         peer: id,
         is_connected: is_connected(peer, &id),
-        loan: grants.loans().get(&id).map(|loan| LoanTerms {
-            folders: Vec::from_iter(loan.folders.iter().map(|it| it.display().to_string())),
-            network: loan.network,
-            gpu: loan.gpu,
-            labels: loan.labels.clone(),
-            disk: loan.disk,
-        }),
+        loan: grants.loans().get(&id).map(terms_of),
         lent_seconds: grants.hours().seconds_lent_to(&id),
     });
     rows.collect()
+}
+
+pub fn terms_of(loan: &Loan) -> LoanTerms {
+    LoanTerms {
+        folders: Vec::from_iter(loan.folders.iter().map(|it| it.display().to_string())),
+        network: loan.network,
+        gpu: loan.gpu,
+        labels: loan.labels.clone(),
+        disk: loan.disk,
+    }
 }
 
 pub fn lenders(peer: &Peer, grants: &GrantFiles) -> Vec<Lender> {
@@ -114,7 +119,7 @@ pub fn suspensions(peer: &Peer, grants: &GrantFiles) -> impl Iterator<Item = Fin
 /// The same for the devices that have worked for a job, with the numbers of that job.
 pub fn suspensions_in(peer: &Peer, grants: &GrantFiles, view: JobView<'_>) -> Vec<Finding> {
     let warnings = grants.suspensions().iter().filter_map(|(id, note)| {
-        let here = Suspension {
+        let here = WrongResult {
             job: view.id(),
             results: counts(peer, view).remove(id).unwrap_or(0),
             jobs: 1,
@@ -124,7 +129,7 @@ pub fn suspensions_in(peer: &Peer, grants: &GrantFiles, view: JobView<'_>) -> Ve
     warnings.collect()
 }
 
-fn warning(name: &str, note: &Suspension) -> Finding {
+fn warning(name: &str, note: &WrongResult) -> Finding {
     let mut text = format!("{name} has returned a wrong result, so your trust in it is suspended");
     let mut remedy = format!(
         "`pocketmesh trust {name}` restores the trust, and with --remove ends it and this warning"

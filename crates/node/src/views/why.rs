@@ -8,6 +8,7 @@ pub mod earning;
 pub mod grid;
 pub mod probes;
 pub mod seats;
+pub mod story;
 mod timeline;
 
 use crate::clock::wall;
@@ -25,6 +26,7 @@ pub struct Observer {
     pub auctions: auctions::Auctions,
     pub seats: seats::Seats,
     pub probes: probes::Probes,
+    pub found: story::Found,
     /// When this device has taken each of its leases.
     pub taken: BTreeMap<LeaseId, UnixTime>,
 }

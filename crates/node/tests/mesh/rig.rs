@@ -53,6 +53,8 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         fleet_only: None,
         trusted_only: false,
         check_trusted: false,
+        assume_independent: false,
+        answer_risk: None,
         deadline_ms: None,
         require: Default::default(),
     }

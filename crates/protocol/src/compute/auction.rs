@@ -1,90 +1,118 @@
-//! How an auction is cleared: sealed bids go in, drawn seats and their prices come out.
+//! How an auction is cleared: sealed bids go in, workers and their prices come out.
 //! specs/protocol/auction.md.
 //!
 //! This file has the arithmetic. [`Book`] collects the bids for the requester, and [`check`] lets a
-//! bidder verify the disclosed result. Both sides run the same [`clear`], so a result that cannot
-//! be recomputed proves that the requester lied.
+//! bidder recompute its price.
 //!
-//! The draw never looks at prices: every accepted bidder gets a seat with the same probability. So
-//! a clique cannot take all seats by underbidding everybody.
+//! A bid only decides whether its device can be hired. Its price follows from what others ask, and
+//! a lot decides who gets a seat. So asking more does not raise the pay, and a clique cannot take
+//! all seats by underbidding everybody.
 //!
 //! ```
-//! use pocketmesh_protocol::compute::auction::{clear, score};
-//! use pocketmesh_types::{Hash, PeerId, Price};
-//! use pocketmesh_wire::message::{BidEntry, Standing};
+//! use pocketmesh_protocol::compute::auction::{NEWCOMER_PPM, price_among, score};
+//! use pocketmesh_types::Price;
 //!
-//! let bid = |name: u8, price| BidEntry {
-//!     bidder: PeerId([name; 32]),
-//!     bid: Hash([name; 32]),
-//!     score: score(Price(price), 900_000),
-//!     delivery_ppm: 900_000,
-//! };
-//! let bids = [bid(1, 10), bid(2, 20), bid(3, 30), bid(4, 40), bid(5, 50), bid(6, 60)];
-//! let result = clear(&Hash([0; 32]), 2, Price(100), &bids);
-//!
-//! // Two thirds of the six bids are accepted, and two of these get a seat.
-//! assert_eq!((result.accepted, result.winners.len()), (4, 2));
-//! // The first rejected bid sets the price of both seats.
-//! assert!(result.winners.iter().all(|seat| seat.price == Price(50)));
-//! assert_eq!(result.outcomes[5].standing, Standing::TooDear);
+//! let others = [99, 100, 100, 1_000].map(|ask| score(Price(ask), NEWCOMER_PPM));
+//! assert_eq!(price_among(&others, NEWCOMER_PPM, Price(1_000)), Price(125));
 //! ```
 
 mod book;
 mod check;
 
-pub use book::{Book, SealedBid, Terms};
-pub use check::{Cheat, Checked, check, co_fetchers};
+pub use book::{Book, Clearing, Device, SealedBid, Seat, Terms};
+pub use check::{Cheat, check, co_fetchers};
 
-use alloc::vec::Vec;
-use pocketmesh_types::{Hash, PeerId, Price};
-use pocketmesh_wire::message::{BidEntry, Standing};
+use alloc::{collections::BTreeMap, vec::Vec};
+use pocketmesh_types::{Hash, PeerId, Prefix, Price};
 
 const PPM: u32 = 1_000_000;
+
+/// The chance of delivery of a peer without a record. The requester's own price counts with it.
+pub const NEWCOMER_PPM: u32 = 900_000;
+
+/// No chance of delivery counts as lower. So a peer with a bad record is not too dear at the usual
+/// price, and can mend its record. It only comes last in the lot.
+pub const RELIABLE_PPM: u32 = 800_000;
 
 /// Prices above this count as above every ceiling (18,446 credits a gigafuel). So no score
 /// saturates. A saturated score would make it pay to bid above the true cost.
 pub const PRICE_MAX: Price = Price(u64::MAX / PPM as u64);
 
-/// From this number of bids on, the most expensive third is rejected and sets the price. With
-/// fewer, the first rejected score would depend on one or two bidders, who could agree on it.
-/// specs/protocol/auction.md §4.
-pub const THICK: usize = 5;
+/// Devices that one person may own. specs/protocol/verification.md §1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    /// All devices behind a public prefix or a relay. In a closed mesh, those of one owner.
+    Behind(Prefix),
+    /// A device with a private address.
+    Alone(PeerId),
+}
 
-/// The hash context for drawing seats. It differs from [`TIE`], so that a bid accepted by a lucky
-/// tie is not also lucky in the draw.
-const DRAW: &str = "pocketmesh auction 1 draw";
-/// The hash context for ordering bids of equal score.
-const TIE: &str = "pocketmesh auction 1 tie";
+impl Group {
+    /// The group of a peer with this prefix.
+    pub fn of(peer: PeerId, prefix: Option<Prefix>) -> Self {
+        prefix.map_or(Self::Alone(peer), Self::Behind)
+    }
 
-/// The result of an auction. It does not depend on the order of the bids.
+    /// Its number in the lot. Nobody can know it before the nonce is disclosed, and further keys
+    /// do not change it.
+    fn lot(&self, nonce: &Hash) -> Hash {
+        let name: &[u8] = match self {
+            Self::Behind(Prefix::V4(bytes)) => bytes,
+            Self::Behind(Prefix::V6(bytes)) => bytes,
+            Self::Behind(Prefix::Owner(bytes)) => bytes,
+            Self::Alone(peer) => &peer.0,
+        };
+        Hash::of_parts("pocketmesh auction 2 lot", &[&nonce.0, name])
+    }
+}
+
+/// What the prices of a job follow from, in all of its auctions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Clearing {
-    /// The outcome of each bid, in the order in which the bids were given.
-    pub outcomes: Vec<Outcome>,
-    /// The seats, in the order in which they were drawn.
-    pub winners: Vec<Seat>,
-    /// The number of bids that took part in the draw.
-    pub accepted: usize,
-    /// The lowest score that did not take part in the draw. `None` if there are fewer than
-    /// [`THICK`] bids.
-    pub first_rejected: Option<u64>,
+pub struct PriceList {
+    /// The lowest score of each group.
+    entries: BTreeMap<Group, u64>,
+    /// The score of the requester's own price.
+    own: u64,
 }
 
-/// The outcome of a bid that counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outcome {
-    /// `Won`, `NotDrawn` or `TooDear`.
-    pub standing: Standing,
-    /// What a seat pays this bidder, whether it won one or not. For a bid that was too dear, the
-    /// price at which it would have tied with the last accepted one.
-    pub price: Price,
+impl PriceList {
+    /// The list of these bids, for a requester that itself asks this price.
+    pub fn of(bids: &[SealedBid], own: Price) -> Self {
+        let mut entries = BTreeMap::new();
+        for bid in bids {
+            let entry = entries.entry(bid.group()).or_insert(u64::MAX);
+            *entry = bid.score().min(*entry);
+        }
+        let own = score(own.min(PRICE_MAX), NEWCOMER_PPM);
+        Self { entries, own }
+    }
+
+    /// The scores that set the price of a group, the lowest first. None of them is its own.
+    pub fn others(&self, group: Group) -> Vec<u64> {
+        let others = self.entries.iter().filter(|(other, _)| **other != group);
+        let mut scores: Vec<u64> = others.map(|(_, &score)| score).collect();
+        scores.push(self.own);
+        scores.sort_unstable();
+        scores
+    }
+
+    /// What a seat pays this bidder, if it asks no more.
+    pub fn price_for(&self, bid: &SealedBid, ceiling: Price) -> Price {
+        price_among(&self.others(bid.group()), bid.chance(), ceiling)
+    }
 }
 
-/// A seat that was drawn.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seat {
-    pub bidder: PeerId,
-    pub price: Price,
+/// The price of a bidder with this chance of delivery: a quarter more than the upper median of the
+/// `others`, which are sorted scores. specs/protocol/auction.md §3.
+pub fn price_among(others: &[u64], delivery_ppm: u32, ceiling: Price) -> Price {
+    let median = others.get(others.len() / 2).copied().unwrap_or_default();
+    with_margin(price_of(median, delivery_ppm)).min(ceiling)
+}
+
+/// What workers are paid if all of them ask this price. With the margin, most bidders can be hired
+/// although their prices differ.
+pub fn with_margin(ask: Price) -> Price {
+    Price(ask.0.saturating_add(ask.0 / 4))
 }
 
 /// The expected cost of a correct and timely result, in nano-credits per gigafuel: the price
@@ -111,81 +139,4 @@ fn chance(delivery_ppm: u32) -> u32 {
 /// The `nonce_hash` of an offer with this nonce.
 pub fn nonce_hash(nonce: &Hash) -> Hash {
     Hash::of(&nonce.0)
-}
-
-/// How many of this number of bids take part in the draw.
-pub fn accepted_of(bids: usize) -> usize {
-    // specs/protocol/auction.md §3: ⌈⅔ N⌉ of a thick market, all of a thin one.
-    if bids < THICK {
-        bids
-    } else {
-        (2 * bids).div_ceil(3)
-    }
-}
-
-/// Clears an auction. `bids` are those that counted, at most one from each peer, in any order.
-pub fn clear(nonce: &Hash, seats: u16, ceiling: Price, bids: &[BidEntry]) -> Clearing {
-    let ranked = ranking(nonce, bids);
-    let accepted = accepted_of(bids.len());
-    let score_at = |rank: usize| ranked.get(rank).map(|&index| bids[index].score);
-    let first_rejected = score_at(accepted);
-    let last_accepted = accepted.checked_sub(1).and_then(score_at);
-
-    let worth = |limit: Option<u64>, bid: &BidEntry| {
-        // specs/protocol/auction.md §4: in a thin market there is no rejected score, and a seat is
-        // paid as bid.
-        price_of(limit.unwrap_or(bid.score), bid.delivery_ppm).min(ceiling)
-    };
-    let too_dear = |bid| Outcome {
-        standing: Standing::TooDear,
-        price: worth(last_accepted, bid),
-    };
-    let mut outcomes: Vec<_> = bids.iter().map(too_dear).collect();
-    let mut winners = Vec::with_capacity(accepted.min(usize::from(seats)));
-    for (place, index) in draw(nonce, bids, &ranked[..accepted])
-        .into_iter()
-        .enumerate()
-    {
-        let price = worth(first_rejected, &bids[index]);
-        let has_seat = place < usize::from(seats);
-        outcomes[index] = Outcome {
-            standing: if has_seat {
-                Standing::Won
-            } else {
-                Standing::NotDrawn
-            },
-            price,
-        };
-        if has_seat {
-            winners.push(Seat {
-                bidder: bids[index].bidder,
-                price,
-            });
-        }
-    }
-    Clearing {
-        outcomes,
-        winners,
-        accepted,
-        first_rejected,
-    }
-}
-
-/// The indexes of the bids, cheapest first.
-fn ranking(nonce: &Hash, bids: &[BidEntry]) -> Vec<usize> {
-    let mut ranked: Vec<_> = (0..bids.len()).collect();
-    ranked.sort_by_cached_key(|&index| (bids[index].score, lot(TIE, nonce, &bids[index])));
-    ranked
-}
-
-/// The indexes of the accepted bids, in the order in which seats are drawn.
-fn draw(nonce: &Hash, bids: &[BidEntry], accepted: &[usize]) -> Vec<usize> {
-    let mut drawn = accepted.to_vec();
-    drawn.sort_by_cached_key(|&index| lot(DRAW, nonce, &bids[index]));
-    drawn
-}
-
-/// A bidder's number in a draw. Nobody can know it before the nonce is disclosed.
-fn lot(context: &str, nonce: &Hash, bid: &BidEntry) -> Hash {
-    Hash::of_parts(context, &[&nonce.0, &bid.bidder.0])
 }

@@ -39,7 +39,7 @@ use pocketmesh_wire::{
 /// Busy leases and open bids for each slot. There are enough of them that a lost bid causes no idle
 /// time. Guess.
 const COMMITMENTS_PER_SLOT: usize = 4;
-/// Further ones for authors that are no strangers.
+/// Further ones for authors with precedence.
 const RESERVED_PER_SLOT: usize = 1;
 /// Busy leases of one owner that count against the room of others. Guess.
 const LEASES_COUNTED_PER_SLOT: usize = 2;
@@ -59,7 +59,7 @@ pub type Busy = BTreeMap<Owner, usize>;
 /// reach do not delay those that are connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Queue {
-    /// Projects, and authors that have worked for us or have credit.
+    /// Projects, and authors with precedence.
     Known,
     /// Strangers that are connected.
     Here,
@@ -69,7 +69,7 @@ enum Queue {
 
 impl Queue {
     fn of(context: &Context, author: &PeerId) -> Self {
-        if !context.settlement.is_stranger(author) {
+        if context.settlement.has_precedence(author) {
             Self::Known
         } else if context.mesh.is_connected(author) {
             Self::Here
@@ -520,14 +520,16 @@ impl Bidding {
         };
         let answered_by = (*closes).max(context.now) + ANSWER_WITHIN + context.mesh.leeway(&id.1);
         let price = ask(context, programs, &id.1, &Needs::from(offer));
-        let bid = Message::from(Bid {
+        let mut bid = Bid {
             offer: id.0,
             price,
             slots: context.capacity.slots(),
             arch: context.config.arch,
             expires: offer.expires,
             ext: Ext::new(),
-        });
+        };
+        bid.set_speed(context.capacity.equipment().speed);
+        let bid = Message::from(bid);
         let prefix = context.mesh.prefix_of(&id.1);
         self.board.set_stage(
             &id,
@@ -580,10 +582,10 @@ impl Bidding {
             honest: checked.is_ok(),
         });
         match checked {
-            Ok(checked) if closing.standing == Standing::Won => {
+            Ok(due) if closing.standing == Standing::Won => {
                 self.counters.won += 1;
-                let co_fetchers = auction::co_fetchers(&held.offer, closing, &context.config.me);
-                self.board.on_won(&id, checked.price, co_fetchers);
+                let co_fetchers = auction::co_fetchers(closing, &context.config.me);
+                self.board.on_won(&id, due, co_fetchers);
             }
             Ok(_) => {
                 self.backoffs.on_answered(from, prefix);

@@ -29,6 +29,12 @@ pub enum Event {
         worker: PeerId,
         price: Price,
     },
+    /// A worker gets more than other bids justify, because nobody else takes the job.
+    HiredDear {
+        job: JobId,
+        worker: PeerId,
+        price: Price,
+    },
     /// A lease that we granted has ended.
     LeaseEnded {
         job: JobId,
@@ -42,6 +48,12 @@ pub enum Event {
         job: JobId,
         task: TaskIndex,
         worker: PeerId,
+    },
+    /// Results that only a refuted worker had computed are no longer final, and run again.
+    Reopened {
+        job: JobId,
+        worker: PeerId,
+        tasks: TaskIndex,
     },
     /// An unrelated peer confirmed that a refuted claim was wrong.
     Convicted {

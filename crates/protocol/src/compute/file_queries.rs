@@ -1,4 +1,4 @@
-//! Answers neighbours that ask whether this device has a file. specs/protocol/holders.md §2.
+//! Answers neighbours that ask whether this device has a file. specs/protocol/sources.md §2.
 
 use super::Effect;
 use crate::context::Context;

@@ -16,10 +16,12 @@
 //! | [`market`] | offers and their auctions |
 //! | [`holders`] | the neighbours that have the job's largest file |
 //! | [`inquiries`] | the prices of trusted workers and of holders |
-//! | [`roster`] | who works on the job, and what each [`lease`] has produced |
+//! | [`debtors`] | when the peers that owe us work are asked for it |
+//! | [`roster`] | who works on the job, from how many [`bidders`], and what each [`lease`] has produced |
 //! | [`tally`] | what workers say about each task |
 //! | [`own_runs`] | the tasks that wait to be run here |
 //! | [`audits`] | the results that wait for their audits, by a [`plan`] |
+//! | [`single_runs`] | the final results that only one worker has computed |
 //! | [`spot_checks`] | the results that rest on trust |
 //! | [`checkpoints`] | how far native tasks have come |
 //! | [`trials`] | refuted claims on their way to a conviction |
@@ -38,8 +40,11 @@
 mod ages;
 pub mod auditors;
 pub mod audits;
+pub mod bidders;
 pub mod budget;
+pub mod candidates;
 pub mod checkpoints;
+pub mod debtors;
 pub mod decisions;
 pub mod durations;
 pub mod estimate;
@@ -65,6 +70,8 @@ pub mod reductions;
 pub mod refusals;
 pub mod releases;
 pub mod roster;
+pub mod single_runs;
+mod speed;
 pub mod spot_checks;
 pub mod submissions;
 pub mod table;
@@ -594,9 +601,13 @@ impl Jobs {
         self.after(context);
     }
 
-    /// The deadline of an auction has passed.
+    /// An auction has reached its deadline, or the end of a round.
     pub fn on_auction_closes(&mut self, context: &mut Context, job: JobId) {
-        self.table.change(context, job, Job::close_auction);
+        self.table.change(context, job, |job, context| {
+            if job.hiring().is_auction_over(context) {
+                job.close_auction(context);
+            }
+        });
         self.after(context);
     }
 
@@ -659,10 +670,8 @@ impl Jobs {
         inquiry: OfferId,
         quote: Option<Quote>,
     ) {
-        let answer = |job: &mut Job| job.hiring().on_answer(context.now, from, quote);
-        if let Some(id) = self
-            .table
-            .find(|job| job.inquiries().awaits(&from, inquiry))
+        let answer = |job: &mut Job| job.hiring().on_answer(context.now, from, inquiry, quote);
+        if let Some(id) = self.table.find(|job| job.awaits_answer(&from, inquiry))
             && self.table.with(&id, answer) == Some(true)
         {
             self.hire_for(context, id);
@@ -719,11 +728,13 @@ impl Jobs {
     /// A peer says why it does not bid for one of our offers.
     pub fn on_no_bid(&mut self, context: &mut Context, from: PeerId, no_bid: &NoBid) {
         let offer = no_bid.offer;
-        let is_its =
-            |job: &JobView<'_>| job.is_offering(&offer) || job.inquiries().awaits(&from, offer);
+        let is_its = |job: &JobView<'_>| job.is_offering(&offer) || job.awaits_answer(&from, offer);
         if let Some(id) = self.table.find(is_its) {
-            self.table
-                .with(&id, |job| job.hiring().on_no_bid(from, no_bid));
+            let is_last = |job: &mut Job| job.hiring().on_no_bid(context, from, no_bid);
+            if self.table.with(&id, is_last) == Some(true) {
+                self.table.change(context, id, Job::close_auction);
+                self.after(context);
+            }
             self.on_answer(context, from, offer, None);
         }
     }

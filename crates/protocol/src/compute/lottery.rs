@@ -24,6 +24,10 @@ use pocketmesh_types::{Hash, OfferId, PeerId, Prefix, limits};
 /// 600 ms, 99 with 1 s, 98 with 2 s.
 pub const ROUND: Duration = Duration::from_millis(1000);
 
+/// How long after the start of a round an auction with enough bids closes. Its notice then reaches
+/// most peers before the next round does.
+pub const ROUND_CLOSES: Duration = Duration::from_millis(850);
+
 /// The fraction that lets everybody bid in round 0.
 pub const EVERYBODY: u64 = u64::MAX;
 
@@ -74,7 +78,7 @@ fn aim(wanted: u16) -> u64 {
 /// The share of the mesh that may bid first, for a requester that has held no auction yet and has
 /// heard of `peers` others.
 pub fn first_share(wanted: u16, peers: usize) -> u64 {
-    share(u128::from(EVERYBODY), u64::from(wanted), peers as u64)
+    share(u128::from(EVERYBODY), aim(wanted), peers as u64)
 }
 
 /// How far an offer spreads.
@@ -140,8 +144,6 @@ fn share(whole: u128, part: u64, of: u64) -> u64 {
 /// Counts the peers that answered an offer in round 0, to estimate how many there are.
 ///
 /// The requester also counts bids that arrive after the auction has closed, until its next offer.
-/// Bids that counted in the auction never exceed the wanted number, so they do not show how many
-/// bidders there are.
 ///
 /// One peer and one public prefix count once. Otherwise a flood of names from
 /// one place could persuade the requester that the mesh is large, and so keep honest peers waiting.

@@ -289,9 +289,9 @@ impl Board {
     }
 
     /// Records the price that the auction set for us, and the other winners.
-    pub fn on_won(&mut self, id: &OfferKey, due: Option<Price>, co_fetchers: Vec<PeerId>) {
+    pub fn on_won(&mut self, id: &OfferKey, due: Price, co_fetchers: Vec<PeerId>) {
         if let Some(held) = self.held.get_mut(id) {
-            held.due = due;
+            held.due = Some(due);
             held.co_fetchers = co_fetchers;
         }
     }

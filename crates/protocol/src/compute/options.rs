@@ -2,7 +2,7 @@
 //! submitted and stored with the job. Workers do not learn of it.
 
 use alloc::{string::String, vec::Vec};
-use pocketmesh_types::{BlobId, Output, UnixTime, bytes, factors::Requirements};
+use pocketmesh_types::{BlobId, Output, Policy, Prefix, UnixTime, bytes, factors::Requirements};
 use serde::{Deserialize, Serialize};
 
 /// What the owner wants of a job besides its result.
@@ -16,6 +16,9 @@ pub struct JobOptions {
     pub trust: TrustOptions,
     /// What a stranger must meet to be hired.
     pub require: Requirements,
+    /// Set if one wrong result would spoil the owner's answer, so that each needs a check. An
+    /// audited job whose outputs are merged gets the default, unless it assumes no saboteurs.
+    pub answer_risk: Option<AnswerRisk>,
     /// When the job ends at the latest, with the results that it has by then.
     pub deadline: Option<UnixTime>,
     /// Where the owner has its program and files: a blob that only the driver reads. May be empty.
@@ -24,7 +27,33 @@ pub struct JobOptions {
     pub paused: bool,
 }
 
-/// How a job deals with the workers that its owner trusts. specs/protocol/trust.md.
+/// The greatest chance that colluders change any result of a job or of its reduction, in parts
+/// per billion. specs/protocol/cross-checks.md §4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AnswerRisk(pub u32);
+
+impl AnswerRisk {
+    /// With this risk, hardly more than one check for each result is needed.
+    pub const DEFAULT: Self = Self(333_333_334);
+
+    /// The risk that a job with this policy gets, if its owner has `asked` for one or not.
+    pub fn of(policy: Policy, asked: Option<Self>, is_merged: bool) -> Option<Self> {
+        let assumes_saboteurs = policy.target()?.saboteurs_ppm > 0;
+        asked.or((is_merged && assumes_saboteurs).then_some(Self::DEFAULT))
+    }
+
+    /// The part for the job's own tasks, as a share of one: all but a tenth.
+    pub fn of_tasks(self) -> f64 {
+        0.9 * f64::from(self.0) / 1e9
+    }
+
+    /// The risk of a level of the job's reduction, from 1. All levels share the last tenth.
+    pub fn of_level(self, number: u32) -> Self {
+        Self((self.0 / 10).checked_shr(number).unwrap_or(0))
+    }
+}
+
+/// Whom the owner of a job trusts, and how far. specs/protocol/trust.md.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TrustOptions {
@@ -33,11 +62,19 @@ pub struct TrustOptions {
     pub only: bool,
     /// Whether their results are checked like those of strangers.
     pub checks: bool,
+    /// Whether each worker counts as a group by itself, whatever its address.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub assumes_independent: bool,
 }
 
 impl TrustOptions {
     pub fn is_default(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// The prefix by which a peer with this one is grouped.
+    pub fn group_by(self, prefix: Option<Prefix>) -> Option<Prefix> {
+        prefix.filter(|_| !self.assumes_independent)
     }
 }
 

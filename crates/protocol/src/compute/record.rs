@@ -3,7 +3,7 @@
 
 use crate::{
     compute::{
-        options::{Inputs, ReduceSpec, TrustOptions},
+        options::{AnswerRisk, Inputs, ReduceSpec, TrustOptions},
         status::{Counts, Summary},
         verification::{cross_checks::Level, pools::Round, windows::WindowId},
     },
@@ -40,6 +40,9 @@ pub enum Record {
         trust: TrustOptions,
         #[serde(default, skip_serializing_if = "Requirements::is_empty")]
         require: Box<Requirements>,
+        /// Set if its results are checked as a whole.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        answer_risk: Option<AnswerRisk>,
         /// When the job ends at the latest.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         deadline: Option<UnixTime>,
@@ -142,6 +145,13 @@ pub enum Record {
     /// A worker broke the protocol, or was hired as a member of our fleet and then removed. All
     /// results that it has delivered for the job and that are not final become void.
     BrokeOff { job: JobId, worker: PeerId },
+    /// Only this worker had computed these results, and it is refuted. So they are no longer final.
+    Reopened {
+        job: JobId,
+        worker: PeerId,
+        /// As half-open ranges.
+        tasks: Vec<(TaskIndex, TaskIndex)>,
+    },
     /// A job was paused, resumed or told to end. The last such record counts.
     Steered {
         job: JobId,

@@ -6,7 +6,7 @@
 use crate::{
     compute::{
         End, LeaseEnded,
-        jobs::{estimate::Bottleneck, groups::Census},
+        jobs::{estimate::Bottleneck, groups::Census, lease::Relation},
     },
     reputation::Windows,
 };
@@ -72,6 +72,9 @@ pub struct Counts {
     /// Final results that name no worker, because none had delivered them.
     #[serde(skip_serializing_if = "bytes::is_zero")]
     pub unclaimed: u64,
+    /// Results that had been final on the word of a worker that was then refuted.
+    #[serde(skip_serializing_if = "bytes::is_zero")]
+    pub reopened: u64,
 }
 
 /// What a job's error bound and cost follow from, besides its [`Counts`].
@@ -109,6 +112,13 @@ pub struct Summary {
     /// The estimated time on this device alone, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alone_ms: Option<u64>,
+    /// The final results that only one device outside the fleet has computed. Releases up to 0.5.0
+    /// did not count them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ran_once: Option<u64>,
+    /// The highest price that was paid only because nobody else took the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dear_price: Option<Price>,
     /// Whether what workers did before a restart is missing in these figures.
     pub since_restart: bool,
 }
@@ -117,6 +127,9 @@ pub struct Summary {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkerView {
     pub worker: PeerId,
+    /// What it was hired as, and what it asked.
+    pub relation: Relation,
+    pub ask: Price,
     /// The price of its last lease.
     pub price: Price,
     /// Seats with a commitment or a claim.
@@ -145,8 +158,6 @@ pub struct Service {
     pub busy: Duration,
     /// Tasks that it returned unfinished.
     pub returned: u64,
-    /// Audits that it did not finish in time.
-    pub late_audits: u32,
     /// Seats whose outcome is final.
     pub accepted: u64,
     /// Accepted seats whose claims arrived when the task was already final.

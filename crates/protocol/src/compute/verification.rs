@@ -79,8 +79,8 @@ impl Rule {
     ///
     /// 1. Enough workers have committed: ask them to reveal.
     /// 2. Our own run has an outcome: that is the decision.
-    /// 3. This device has taken the task, and no believed worker has claimed an outcome, or this is
-    ///    a spot check: run it here.
+    /// 3. This device has taken the task, and no believed worker has claimed an outcome, or its
+    ///    outputs are still on their way, or this is a spot check: run it here.
     /// 4. A worker was asked to reveal and has not answered: wait.
     /// 5. Claims contradict each other or the decision: run the task here.
     /// 6. The task is decided: wait for the remaining claims.
@@ -112,9 +112,12 @@ impl Rule {
         // Our own run has the last word. Without it, all that were asked must answer before claims
         // are compared.
         match (ballot.own(), ballot.decided()) {
-            (Some(own), Some(decided)) if own == decided => return Step::Wait,
+            (Some(own), Some(decided)) if own == decided && ballot.is_settled() => {
+                return Step::Wait;
+            }
             (Some(own), _) => return Step::Decide(own),
             (None, None) if ballot.is_ours() && trusted.is_none() => return Step::RunHere,
+            (None, Some(_)) if ballot.is_ours() && !ballot.is_settled() => return Step::RunHere,
             (None, _) if ballot.is_spot_check() => return Step::RunHere,
             (None, _) if asked > 0 => return Step::Wait,
             (None, _) => {}

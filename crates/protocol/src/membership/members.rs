@@ -1,8 +1,12 @@
 //! Who belongs to a closed mesh now, and under which name. It follows from the [`Roll`].
 
-use super::roll::{Place, Roll};
+use super::{
+    heirs,
+    owners::Owners,
+    roll::{Place, Roll},
+};
 use alloc::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     format,
     string::{String, ToString},
     vec::Vec,
@@ -20,25 +24,40 @@ pub struct Member {
     pub group: Prefix,
 }
 
+impl Member {
+    /// What people call its owner.
+    pub fn owner_name(&self) -> &str {
+        self.name.split('/').next().unwrap_or_default()
+    }
+
+    /// No name has this character, so no device can choose the result for itself.
+    fn add_id(&mut self) {
+        self.name += &format!("@{}", self.place.peer.short());
+    }
+}
+
+type Devices = BTreeMap<PeerId, Member>;
+
 #[derive(Debug, Default)]
 pub struct Members {
-    current: BTreeMap<PeerId, Member>,
-    removed: BTreeSet<PeerId>,
+    current: Devices,
+    removed: Devices,
+    undecided: Devices,
+    owners: Owners,
     heirs: BTreeMap<PeerId, PeerId>,
 }
 
 impl Members {
     /// `names` are those that devices have taken since they entered.
     pub fn of(roll: &Roll, names: &BTreeMap<PeerId, String>) -> Self {
-        let (mut removed, mut valid): (Vec<Place>, Vec<Place>) =
-            roll.places().partition(|place| place.is_removed);
-        for place in &mut valid {
+        let mut places = Vec::from_iter(roll.places());
+        for place in &mut places {
             if let Some(name) = names.get(&place.peer).filter(|name| is_name(name)) {
                 place.name.clone_from(name);
             }
         }
         // The last place of a device counts. That should be the founder's, once it has the key.
-        valid.sort_by_key(|place| {
+        places.sort_by_cached_key(|place| {
             let is_founders = place.ticket == roll.mesh();
             // A removal spares a deputy, but that must not bring an earlier name back.
             let is_intact = roll.removals(place.ticket, place.peer).next().is_none();
@@ -49,36 +68,31 @@ impl Members {
                 roll.serial(&place.peer),
             )
         });
-        let newest = BTreeMap::from_iter(
-            valid
-                .iter()
-                .map(|it| (it.owner.clone(), (it.ticket, it.peer))),
-        );
-        let places = BTreeMap::from_iter(valid.into_iter().map(|place| (place.peer, place)));
-        let mut uses = BTreeMap::<String, usize>::new();
-        for place in places.values() {
-            *uses.entry(name_of(place)).or_default() += 1;
-        }
-        let member = |(peer, place): (PeerId, Place)| {
-            let mut name = name_of(&place);
-            if uses[&name] > 1 {
-                // No name has this character, so no device can choose the result for itself.
-                name = format!("{name}@{}", peer.short());
-            }
-            let group = Prefix::of_owner(&place.owner);
-            (peer, Member { name, place, group })
+        let owners = Owners::of(roll, &places);
+        let devices = |which: fn(&Place) -> bool| -> Devices {
+            let member = |place: &Place| Member {
+                name: format!("{}/{}", owners.label(&place.owner), place.name),
+                place: place.clone(),
+                group: Prefix::of_owner(&place.owner),
+            };
+            let places = places.iter().filter(|it| which(it));
+            places.map(|it| (it.peer, member(it))).collect()
         };
-        let current: BTreeMap<PeerId, Member> = places.into_iter().map(member).collect();
-        removed.retain(|place| !current.contains_key(&place.peer));
-        let heirs = removed.iter().filter_map(|place| {
-            let &(ticket, heir) = newest.get(&place.owner)?;
-            // The devices of one invitation, such as those of a room, do not replace each other.
-            (ticket != place.ticket || ticket == roll.mesh()).then_some((place.peer, heir))
-        });
+        let mut current = devices(Place::is_valid);
+        let mut removed = devices(|it| it.is_removed);
+        let mut undecided = devices(|it| it.is_undecided);
+        removed.retain(|peer, _| !current.contains_key(peer));
+        undecided.retain(|peer, _| !current.contains_key(peer));
+        // A stranger with a leaked invitation may have taken the name of the invited device.
+        undecided.values_mut().for_each(Member::add_id);
+        tell_apart(&mut current);
+        let heirs = heirs::of(roll, &owners, &places, removed.values().map(|it| &it.place));
         Self {
-            heirs: heirs.collect(),
-            removed: removed.iter().map(|place| place.peer).collect(),
             current,
+            removed,
+            undecided,
+            owners,
+            heirs,
         }
     }
 
@@ -91,25 +105,53 @@ impl Members {
     }
 
     /// The devices that were members, and have not been invited again.
-    pub fn removed(&self) -> &BTreeSet<PeerId> {
+    pub fn removed(&self) -> &Devices {
         &self.removed
     }
 
-    /// For each removed device that its owner has replaced, the newest device of that owner.
+    /// The devices whose entry has crossed the closing of their invitation.
+    pub fn undecided(&self) -> &Devices {
+        &self.undecided
+    }
+
+    /// The devices of these two kinds, which get no service.
+    pub fn barred(&self) -> impl Iterator<Item = PeerId> {
+        self.removed.keys().chain(self.undecided.keys()).copied()
+    }
+
+    pub fn owners(&self) -> &Owners {
+        &self.owners
+    }
+
+    /// For each removed device that its owner has replaced, the device that has taken its place.
     pub fn heirs(&self) -> &BTreeMap<PeerId, PeerId> {
         &self.heirs
     }
 
     /// The member with this name or id, or the only device of this owner.
     pub fn find(&self, wanted: &str) -> Option<PeerId> {
-        let mut found = self.iter().filter(|(peer, member)| {
-            member.name == wanted || member.place.owner == wanted || peer.to_string() == wanted
-        });
-        let (peer, _) = found.next()?;
-        found.next().is_none().then_some(*peer)
+        only_one(&self.current, wanted)
+    }
+
+    /// The same among the undecided devices.
+    pub fn find_undecided(&self, wanted: &str) -> Option<PeerId> {
+        only_one(&self.undecided, wanted)
     }
 }
 
-fn name_of(place: &Place) -> String {
-    format!("{}/{}", place.owner, place.name)
+fn only_one(devices: &Devices, wanted: &str) -> Option<PeerId> {
+    let mut found = devices.iter().filter(|(peer, member)| {
+        member.name == wanted || member.owner_name() == wanted || peer.to_string() == wanted
+    });
+    let (peer, _) = found.next()?;
+    found.next().is_none().then_some(*peer)
+}
+
+fn tell_apart(devices: &mut Devices) {
+    let mut uses = BTreeMap::<String, usize>::new();
+    for member in devices.values() {
+        *uses.entry(member.name.clone()).or_default() += 1;
+    }
+    let twins = devices.values_mut().filter(|it| uses[&it.name] > 1);
+    twins.for_each(Member::add_id);
 }

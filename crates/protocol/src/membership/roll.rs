@@ -9,7 +9,7 @@ use core::cmp::Reverse;
 use pocketmesh_types::{Exclusion, Hash, PeerId, UnixTime};
 use pocketmesh_wire::{
     Strict,
-    membership::{Fact, Pass, Statement},
+    membership::{Fact, Note, Pass, Statement, place_id},
     message::MeshDigest,
 };
 
@@ -43,10 +43,13 @@ pub struct Place {
     pub peer: PeerId,
     pub ticket: PeerId,
     pub name: String,
+    /// The id of its owner.
     pub owner: String,
     /// Whether the founder or a deputy has signed it.
     pub is_confirmed: bool,
     pub is_removed: bool,
+    /// Whether its entry has crossed the closing of its invitation, and no officer has decided yet.
+    pub is_undecided: bool,
 }
 
 impl Place {
@@ -58,11 +61,29 @@ impl Place {
         }
     }
 
-    /// Whether this is its owner, its `OWNER/DEVICE`, or its id.
-    pub fn is_called(&self, wanted: &str) -> bool {
-        self.owner == wanted
-            || wanted.split_once('/') == Some((&self.owner, &self.name))
-            || wanted.parse() == Ok(self.peer)
+    /// The statement that would confirm it.
+    pub fn confirmation(&self) -> Fact {
+        Fact::Member {
+            ticket: self.ticket,
+            peer: self.peer,
+            name: self.name.clone(),
+            owner: self.owner.clone(),
+        }
+    }
+
+    /// The statement that would keep it after the closing of its invitation.
+    pub fn admission(&self) -> Fact {
+        let (ticket, place) = (self.ticket, self.id());
+        Note::Admitted { ticket, place }.fact()
+    }
+
+    pub fn id(&self) -> PeerId {
+        place_id(self.ticket, self.peer)
+    }
+
+    /// Whether it makes its device a member.
+    pub fn is_valid(&self) -> bool {
+        !self.is_removed && !self.is_undecided
     }
 }
 
@@ -218,9 +239,10 @@ impl Roll {
     /// Drops the entries that no officer will confirm any more.
     pub fn prune(&mut self) {
         let is_void = |slot: &Slot| match *slot {
-            Slot::Place(ticket, _) => {
+            Slot::Place(ticket, peer) => {
                 let confirmed = self.entered(ticket).filter(|it| !is_entry(it));
                 self.devices_of(ticket).unwrap_or(0) <= confirmed.count()
+                    || self.removals(ticket, peer).next().is_some()
             }
             _ => false,
         };
@@ -253,12 +275,14 @@ impl Roll {
     fn check_right(&self, statement: &Statement) -> Result<(), Exclusion> {
         let signer = &statement.signer;
         match statement.fact {
-            Fact::Entry { ticket, .. }
-                if self.devices_of(ticket)? <= self.entered(ticket).count() =>
-            {
-                Err(Exclusion::UsedUp)
+            Fact::Entry { ticket, .. } if self.removals(ticket, *signer).next().is_some() => {
+                Err(Exclusion::Withdrawn)
             }
-            Fact::Entry { .. } => Ok(()),
+            Fact::Entry { ticket, .. } => match self.room_in(ticket) {
+                None => Err(Exclusion::Forged),
+                Some(0) => Err(Exclusion::UsedUp),
+                Some(_) => Ok(()),
+            },
             // A deputy could list that key as a member. Its dismissal would void the whole roll.
             Fact::Office { peer, .. } if peer == self.mesh => Err(Exclusion::Forged),
             _ if *signer == self.mesh => Ok(()),
@@ -269,17 +293,65 @@ impl Roll {
         }
     }
 
-    /// How many devices may enter with a ticket, including those that have.
-    fn devices_of(&self, ticket: PeerId) -> Result<usize, Exclusion> {
-        // Otherwise a removed device would come back under a new key.
+    /// How many devices an invitation is for.
+    fn devices_of(&self, ticket: PeerId) -> Option<usize> {
+        match self.invitation(ticket)?.fact {
+            Fact::Invitation { devices, .. } => Some(devices.into()),
+            _ => None,
+        }
+    }
+
+    /// How many of them have not entered, even if it is closed.
+    pub fn room_in(&self, ticket: PeerId) -> Option<usize> {
+        let all = self.devices_of(ticket)?;
+        Some(all.saturating_sub(self.entered(ticket).count()))
+    }
+
+    /// Whether an invitation admits nobody else. Any removal closes it, or else a removed device
+    /// would come back under a new key.
+    pub fn is_closed(&self, ticket: PeerId) -> bool {
         let removals = Slot::Removal(ticket, None)..=Slot::Removal(ticket, Some(LAST_PEER));
-        if self.statements.range(removals).next().is_some() {
-            return Err(Exclusion::Withdrawn);
-        }
-        match self.invitation(ticket).map(|it| &it.fact) {
-            Some(Fact::Invitation { devices, .. }) => Ok(usize::from(*devices)),
-            _ => Err(Exclusion::Forged),
-        }
+        self.statements.range(removals).next().is_some()
+    }
+
+    /// Whether all devices of an invitation were removed together, as those of a removed owner are.
+    pub fn is_removed_whole(&self, ticket: PeerId) -> bool {
+        self.statements.contains_key(&Slot::Removal(ticket, None))
+    }
+
+    pub fn note(&self, note: Note) -> Option<&Statement> {
+        let (list, item) = note.keys();
+        self.statements.get(&Slot::Removal(list, Some(item)))
+    }
+
+    /// The ids of the places that the device of an invitation replaces, and who has said so.
+    pub fn replaced_by(&self, ticket: PeerId) -> impl Iterator<Item = (PeerId, PeerId)> {
+        let place = FIRST_PEER;
+        let (list, _) = Note::Replaces { ticket, place }.keys();
+        let notes = Slot::Removal(list, None)..=Slot::Removal(list, Some(LAST_PEER));
+        let notes = self.statements.range(notes);
+        notes.filter_map(|(slot, note)| match *slot {
+            Slot::Removal(_, place) => Some((place?, note.signer)),
+            _ => None,
+        })
+    }
+
+    /// Whether the founder has created the mesh as one whose members give to each other.
+    pub fn has_gifts(&self) -> bool {
+        let note = self.note(Note::Gifts);
+        note.is_some_and(|it| it.signer == self.mesh)
+    }
+
+    /// Whether the officer that has closed an invitation did not know of this place. An expiry, or
+    /// a release up to 0.5.0, closes without a note, and confirmed places then stay.
+    fn has_crossed_closing(&self, ticket: PeerId, peer: PeerId, is_confirmed: bool) -> bool {
+        let is_unnoted = || {
+            let place = place_id(ticket, peer);
+            self.note(Note::Closed { ticket }).is_some()
+                && self.note(Note::Admitted { ticket, place }).is_none()
+                && !self.is_deputy(&peer)
+        };
+        self.is_closed(ticket) && (!is_confirmed || is_unnoted())
     }
 
     pub fn invitation(&self, ticket: PeerId) -> Option<&Statement> {
@@ -353,13 +425,16 @@ impl Roll {
                 | (Fact::Entry { name, .. }, Some(Fact::Invitation { owner, .. })) => (name, owner),
                 _ => return None,
             };
+            let is_confirmed = !is_entry(statement);
+            let is_removed = self.is_removed(ticket, peer);
             Some(Place {
                 peer,
                 ticket,
                 name: name.clone(),
                 owner: owner.clone(),
-                is_confirmed: !is_entry(statement),
-                is_removed: self.is_removed(ticket, peer),
+                is_confirmed,
+                is_removed,
+                is_undecided: !is_removed && self.has_crossed_closing(ticket, peer, is_confirmed),
             })
         })
     }
@@ -375,9 +450,8 @@ impl Roll {
             else {
                 return None;
             };
-            let all = self.devices_of(ticket).ok()?;
-            let devices = all.saturating_sub(self.entered(ticket).count());
-            (devices > 0).then(|| Vacancy {
+            let devices = self.room_in(ticket)?;
+            (devices > 0 && !self.is_closed(ticket)).then(|| Vacancy {
                 ticket,
                 owner: owner.clone(),
                 devices,
@@ -386,7 +460,12 @@ impl Roll {
         })
     }
 
-    /// The memberships and removals that a deputy has signed.
+    /// Whether a device has entered with this ticket, and was not removed from that place.
+    pub fn holds(&self, ticket: PeerId, peer: PeerId) -> bool {
+        self.statements.contains_key(&Slot::Place(ticket, peer)) && !self.is_removed(ticket, peer)
+    }
+
+    /// The memberships, removals and notes that a deputy has signed.
     pub fn decided_by(&self, deputy: PeerId) -> impl Iterator<Item = &Fact> {
         let signed = self.statements.values();
         signed

@@ -1,5 +1,6 @@
 //! The inputs, commands, effects and the record of a closed mesh.
 
+use super::Person;
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_types::{Exclusion, PeerId, Prefix};
 use pocketmesh_wire::{
@@ -38,7 +39,10 @@ pub enum Input {
 /// What the owner can ask of a closed mesh.
 #[derive(Debug, Clone)]
 pub enum Command {
-    Invite(Terms),
+    /// The terms have the owner's name, and the ticket will have its id.
+    Invite(Terms, Person),
+    /// Make a member of the undecided device with this name or id.
+    Admit(String),
     /// Remove the device with this name or id, or all devices and invitations of this owner.
     Remove(String),
     /// Withdraw the open invitations of this owner.
@@ -46,10 +50,7 @@ pub enum Command {
     /// Remove a stolen device permanently, and undo what its key has decided as a deputy.
     Disown(String),
     /// Make a device a deputy, or end that.
-    Appoint {
-        member: String,
-        is_deputy: bool,
-    },
+    Appoint { member: String, is_deputy: bool },
     /// Ask some neighbours whom they have seen. The reply follows their answers.
     Survey,
 }

@@ -57,6 +57,19 @@ impl Peer {
             .unwrap_or_default()
     }
 
+    /// The members that a neighbour has just said to be connected to it, and that are not to us.
+    pub fn members_online_elsewhere(&self) -> Vec<PeerId> {
+        self.membership()
+            .map(|membership| membership.online_elsewhere(&self.context))
+            .unwrap_or_default()
+    }
+
+    /// How many milliseconds the clock of a connected member is ahead of ours, if it is far off. For
+    /// display only.
+    pub fn member_clock_ahead_ms(&self, member: &PeerId) -> Option<i64> {
+        self.membership()?.clock_ahead_ms(member)
+    }
+
     /// Whose native tasks this device runs, and who runs ours.
     pub fn consent(&self) -> &Consent {
         &self.context.consent

@@ -19,6 +19,8 @@ const LEASES_MAX: usize = 4 * limits::LEASES_PER_WORKER_MAX;
 /// What is given and received beyond what the accounts know.
 #[derive(Debug, Default)]
 pub(super) struct Gifts {
+    /// Whether every service is a gift, for every client. specs/protocol/support.md §5.
+    is_for_all: bool,
     /// The last leases that we accepted from projects, the oldest first.
     leases: VecDeque<LeaseId>,
     /// The processor time for each project since its last gift.
@@ -30,6 +32,14 @@ pub(super) struct Gifts {
 }
 
 impl Gifts {
+    pub(super) fn is_for_all(&self) -> bool {
+        self.is_for_all
+    }
+
+    pub(super) fn set_for_all(&mut self, is_for_all: bool) {
+        self.is_for_all = is_for_all;
+    }
+
     /// We have accepted a lease of a project.
     pub(super) fn on_taken(&mut self, lease: LeaseId) {
         if self.leases.len() == LEASES_MAX {
@@ -55,19 +65,25 @@ impl Gifts {
         let charges = payment.tasks();
         let given = charges.filter(|charge| is_supported || self.leases.contains(&charge.lease));
         let amounts = given.filter_map(TaskCharge::total);
-        let amount = amounts.reduce(|sum, amount| Credits(sum.0.saturating_add(amount.0)));
+        let amount = match self.is_for_all {
+            true => Some(payment.total()),
+            false => amounts.reduce(|sum, amount| Credits(sum.0.saturating_add(amount.0))),
+        };
         if let Some(amount) = amount {
             self.give(bookkeeper, project, amount);
         }
-        if is_supported {
+        if is_supported || self.is_for_all {
             self.forgive(bookkeeper, project);
         }
     }
 
-    /// Gives back all that a project owes for computing. That is a debt from before its support, or
-    /// one whose gift was lost in a crash or a restore.
+    /// Gives back all that a project owes for computing, or for anything if all is a gift. That is
+    /// a debt from before its support, or one whose gift was lost in a crash or a restore.
     pub(super) fn forgive(&mut self, bookkeeper: &mut Bookkeeper, project: PeerId) {
-        let debt = bookkeeper.accounts().owed_for(&project, None);
+        let debt = match self.is_for_all {
+            true => bookkeeper.accounts().standing(&project).owes_us,
+            false => bookkeeper.accounts().owed_for(&project, None),
+        };
         if debt > Credits::default() {
             self.give(bookkeeper, project, debt);
         }

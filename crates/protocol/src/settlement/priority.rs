@@ -4,7 +4,7 @@
 use super::bookkeeper::Bookkeeper;
 use alloc::{collections::BTreeSet, vec::Vec};
 use pocketmesh_ledger::priority::{self, Allowances, Applicant, Owner, Priority, Unpaid};
-use pocketmesh_types::{Credits, Instant, PeerId, Service};
+use pocketmesh_types::{Credits, Fuel, Instant, PeerId, Service};
 
 /// The smallest cost. A peer that is not covered even for this has no credit with us.
 const LEAST: Credits = Credits(1);
@@ -74,7 +74,7 @@ impl Priorities {
         self.of_tasks(bookkeeper, &applicant.peer, cost, holds)
     }
 
-    pub(super) fn rank(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> Priority {
+    fn rank(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> Priority {
         self.of_tasks(bookkeeper, client, LEAST, |_| true)
             .unwrap_or(Priority::OverLimit)
     }
@@ -109,18 +109,39 @@ impl Priorities {
         }
     }
 
-    /// The limits of debt because of which a client gets less. Computing is `None`.
-    pub(super) fn reached(&self, bookkeeper: &Bookkeeper, client: &PeerId) -> Vec<Option<Service>> {
-        // A stranger has no weight to lose, and a requester that is refused gets `no-bid`.
-        let has_lost_weight = self.unpaid == Unpaid::Idle
-            && !self.is_stranger(bookkeeper, client)
+    /// Whether a client goes before strangers: it has worked for us, or has tokens in a vault, for
+    /// more than it has had of us. Nothing else counts, because promises are free.
+    pub(super) fn has_precedence(
+        &self,
+        bookkeeper: &Bookkeeper,
+        client: &PeerId,
+        unpaid: Fuel,
+    ) -> bool {
+        let (standing, credit) = bookkeeper.standing_and_credit(client);
+        let is_secured =
+            credit.secured > Credits::default() && priority::is_covered(&standing, credit, LEAST);
+        self.is_project(client)
+            || is_secured
+            || bookkeeper.accounts().favours(client).owed_by_us > unpaid
+    }
+
+    /// The limits of debt that a client has reached. Computing is `None`.
+    pub(super) fn reached(
+        &self,
+        bookkeeper: &Bookkeeper,
+        client: &PeerId,
+        unpaid: Fuel,
+    ) -> Vec<Option<Service>> {
+        // A requester that is refused gets `no-bid` instead.
+        let is_over_limit = self.unpaid == Unpaid::Idle
+            && !self.has_precedence(bookkeeper, client, unpaid)
             && self.rank(bookkeeper, client) == Priority::OverLimit;
         let is_stopped = |&service: &Service| {
             bookkeeper.accounts().owed_for(client, Some(service)) > Credits::default()
                 && !self.trusts(bookkeeper, client, service)
         };
         let services = LIMITED.into_iter().filter(is_stopped).map(Some);
-        let computing = has_lost_weight.then_some(None);
+        let computing = is_over_limit.then_some(None);
         computing.into_iter().chain(services).collect()
     }
 

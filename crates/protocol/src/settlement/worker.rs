@@ -52,6 +52,9 @@ pub(super) struct Worker {
     earning: BTreeMap<LeaseId, Earning>,
     /// What clients owe us for leases that have ended.
     ended: BTreeMap<PeerId, Unpaid>,
+    /// The fuel that each client has not paid for. A payment for an ended lease is not checked, so
+    /// only the fuel that it names counts here.
+    unpaid_fuel: BTreeMap<PeerId, u64>,
     /// How many more payments for unknown leases we accept.
     unknown_lease_payments_left: u32,
     /// Limits how many payments of less than a slice we accept.
@@ -138,6 +141,7 @@ impl Default for Worker {
         Self {
             earning: BTreeMap::new(),
             ended: BTreeMap::new(),
+            unpaid_fuel: BTreeMap::new(),
             unknown_lease_payments_left: UNKNOWN_LEASE_PAYMENTS_MAX,
             small_payments: Buckets::new(SMALL_PAYMENTS, SMALL_PAYERS_MAX),
         }
@@ -271,6 +275,12 @@ impl Worker {
         row: Row,
         now: Instant,
     ) {
+        if let Some(client) = self.earning.get(lease).map(|it| it.applicant.peer) {
+            self.set_unpaid_fuel(
+                client,
+                self.unpaid_fuel(&client).0.saturating_add(row.fuel.0),
+            );
+        }
         let missing = self.change_earning(bookkeeper, lease, |earning| {
             earning.earner.deliver(row);
             let drawn = earning.drawn.remove(&row.task)?;
@@ -287,6 +297,23 @@ impl Worker {
             // The work is already done. If the allowance is too small for it, the next task will
             // not begin.
             priorities.draw(bookkeeper, applicant, missing, now);
+        }
+    }
+
+    pub(super) fn unpaid_fuel(&self, client: &PeerId) -> Fuel {
+        Fuel(self.unpaid_fuel.get(client).copied().unwrap_or(0))
+    }
+
+    fn set_unpaid_fuel(&mut self, client: PeerId, fuel: u64) {
+        if fuel == 0 {
+            self.unpaid_fuel.remove(&client);
+            return;
+        }
+        self.unpaid_fuel.insert(client, fuel);
+        if self.unpaid_fuel.len() > DEBTORS_MAX
+            && let Some((&least, _)) = self.unpaid_fuel.iter().min_by_key(|(_, fuel)| **fuel)
+        {
+            self.unpaid_fuel.remove(&least);
         }
     }
 
@@ -459,13 +486,18 @@ impl Worker {
 
     /// A payment to us is on disk. We rely on it now, and acknowledge it.
     pub(super) fn on_received(&mut self, bookkeeper: &mut Bookkeeper, opened: &Opened) {
+        let client = opened.voucher.client;
         for charge in opened.tasks() {
+            self.set_unpaid_fuel(
+                client,
+                self.unpaid_fuel(&client).0.saturating_sub(charge.fuel.0),
+            );
             let known = self.change_earning(bookkeeper, &charge.lease, |earning| {
                 earning.earner.on_paid(charge);
                 earning.waiting_since = None;
             });
             if known.is_none() {
-                self.on_ended_paid(bookkeeper, opened.voucher.client, charge);
+                self.on_ended_paid(bookkeeper, client, charge);
             }
         }
         bookkeeper.acknowledge(opened);

@@ -183,7 +183,7 @@ fn a_late_bid_is_ignored_and_its_bidder_told_so() {
 #[test]
 fn every_bidder_learns_how_it_went_and_can_check_it() {
     let (mut world, requester, workers) = World::mesh(85, 12);
-    world.submit_plain(requester, &job("count", 2_000, 2));
+    world.submit_plain(requester, &job("count", 4, 2));
     world.run_for(seconds(1));
     for &worker in &workers {
         let answers = answers(&world, worker);

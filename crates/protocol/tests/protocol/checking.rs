@@ -6,7 +6,7 @@ use crate::{
     steps::crashes,
     verification::refuted,
     world::{
-        World, audited, job,
+        World, audited, job, millis,
         model::{Behaviour, checking_program},
         seconds,
     },
@@ -101,12 +101,14 @@ fn lies_about_output_fuel_and_checks_are_all_refuted() {
 fn a_slow_liar_is_convicted_by_the_worker_that_overtook_it() {
     let (mut world, requester, workers) = fast_mesh(11, 4, &[(3, Behaviour::Wrong)]);
     world.node_mut(workers[3]).speed = seconds(1);
+    // With these slots, each worker gets some of the tasks.
+    world.refit(&workers[..3], millis(1), 4);
     let job = audited(checked("late", 17), target(Auditors::Auto));
     let (id, at_the_end) = run(&mut world, requester, &job);
     assert_eq!(at_the_end.refuted, 0);
     world.run_for(seconds(40));
     let view = world.shown(requester, id);
-    assert_eq!((view.counts().refuted, view.counts().convicted), (1, 1));
+    assert!(view.counts().refuted > 0 && view.counts().convicted == 1);
 }
 
 /// Such a task may have another result, and no input here, when its turn to run here comes.

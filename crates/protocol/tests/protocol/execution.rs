@@ -111,6 +111,7 @@ pub fn config(slots: u16) -> Config {
         arch: Default::default(),
         memory_max: 1 << 40,
         task_time_max: seconds(600),
+        leases_per_job_max: limits::LEASES_PER_JOB_MAX,
         suspends: true,
         seed: [3; 32],
         salt_key: [4; 32],

@@ -1,4 +1,4 @@
-//! Jobs prefer the workers that have their large files. specs/protocol/holders.md.
+//! Jobs prefer the workers that have their large files. specs/protocol/sources.md.
 
 use crate::members::devices;
 use crate::trust::{ONLY, submit, trust};

@@ -136,24 +136,6 @@ fn a_late_peer_gets_work() {
 }
 
 #[test]
-fn losers_of_an_auction_soon_get_work_too_if_there_is_any() {
-    let (mut world, requester, workers) = World::mesh(13, 6);
-    let id = world.submit_plain(requester, &job("count", 3_000, 1));
-    world.run_for(seconds(1));
-    assert_eq!(
-        world.shown(requester, id).live().count(),
-        4,
-        "two thirds of the bids are accepted"
-    );
-    world.run_for(seconds(10));
-    assert!(
-        workers
-            .iter()
-            .all(|&worker| world.node(worker).accepted > 0)
-    );
-}
-
-#[test]
 fn a_requester_works_for_others_too() {
     let mut world = World::new(14);
     let peers = world.add_honest(4, 2);

@@ -418,7 +418,7 @@ fn an_idle_lease_is_given_up() {
 
 #[test]
 fn a_lease_that_pays_less_than_the_auction_says_is_declined() {
-    for (behaviour, taken) in [(Behaviour::Honest, 4), (Behaviour::Underpays, 0)] {
+    for (behaviour, taken) in [(Behaviour::Honest, 6), (Behaviour::Underpays, 0)] {
         let mut world = World::new(47);
         let requester = world.add(behaviour, 0);
         let workers = world.add_honest(6, 1);
@@ -489,12 +489,12 @@ fn answer_to(change: Change) -> Option<DeclineReason> {
         offer: world.first_bid(workers[0]),
         worker: workers[0],
         job,
-        price: Price(100),
+        price: Price(125),
         heartbeat_ms: 5_000,
         commit_first: false,
         slice_tasks: 64,
         hold_back_tasks: 20,
-        fee: Price(100).fee(100),
+        fee: Price(125).fee(100),
         ext: Default::default(),
     };
     change(&mut lease);
@@ -521,7 +521,7 @@ fn answer_to(change: Change) -> Option<DeclineReason> {
 fn a_lease_that_is_not_as_offered_is_declined() {
     assert_eq!(answer_to(|_| {}), None);
     let changes: [(&str, Change); 6] = [
-        ("price", |lease| lease.price = Price(99)),
+        ("price", |lease| lease.price = Price(124)),
         ("tasks", |lease| lease.job.tasks = 11),
         ("memory", |lease| lease.job.limits.memory *= 2),
         ("bytes", |lease| lease.job.per_gib = PerGib(1)),

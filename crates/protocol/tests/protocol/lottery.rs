@@ -75,10 +75,10 @@ fn bids_are_accepted_until_everybody_had_a_turn_or_for_four_rounds() {
 
 #[test]
 fn in_a_small_mesh_everybody_bids_at_once() {
-    for peers in [0, 1, 10, 64] {
+    for peers in [0, 1, 10, 96] {
         assert_eq!(first_share(64, peers), EVERYBODY, "{peers} peers");
     }
-    assert_eq!(first_share(64, 128), EVERYBODY / 2);
+    assert_eq!(first_share(64, 192), EVERYBODY / 2);
     assert_eq!(next_fraction(EVERYBODY, 10, 10), EVERYBODY);
 }
 

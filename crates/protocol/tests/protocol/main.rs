@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 mod admission;
+mod answers;
 mod auction;
 mod auditing;
 mod bidding;
@@ -15,6 +16,7 @@ mod execution;
 mod fleet;
 mod given;
 mod groups;
+mod hiring;
 mod holders;
 mod jobs;
 mod keeping;

@@ -171,15 +171,15 @@ fn each_service_has_its_own_limit_of_debt_and_both_sides_see_it() {
     pair.world.run_for(seconds(1));
     assert_eq!(pair.see_limit(Some(Service::Relay)), [true; 2]);
     assert_eq!(pair.see_limit(Some(Service::Exit)), [false; 2]);
-    assert_eq!(pair.see_limit(None), [false; 2], "a stranger loses nothing");
+    assert_eq!(pair.see_limit(None), [true; 2]);
 
-    // Work for the relay lifts that limit. It also earns a weight, which the other debt forfeits.
+    // Work for the relay lifts that limit. It also earns precedence, whatever else is owed.
     pair.world.refit(&[client], seconds(1) / 20, 1);
     pair.world
         .run_complete(relay, &job("count", 40, 1), seconds(60));
     pair.world.run_for(seconds(5));
     assert_eq!(pair.see_limit(Some(Service::Relay)), [false; 2]);
-    assert_eq!(pair.see_limit(None), [true; 2]);
+    assert_eq!(pair.see_limit(None), [false; 2]);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use pocketmesh_wire::{
     message::{
         Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport, NoBid, Offer,
-        OfferClosed, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
+        OfferClosed, Pricing, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
     },
 };
 use proptest::prelude::*;
@@ -275,6 +275,10 @@ fn forge_closing(rng: &mut TestRng, names: &Names) -> Message {
         nonce: rng.hash(),
         bids,
         standing,
+        pricing: (rng.below(2) == 0).then(|| Pricing {
+            others: vec![9, rng.below(u64::MAX).max(9)],
+            winners: names.peers.clone(),
+        }),
     }
     .into()
 }

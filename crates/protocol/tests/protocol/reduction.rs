@@ -119,6 +119,7 @@ pub fn submitted(job: &JobSpec, reduce: Option<ReduceSpec>, level_of: Option<Job
         fleet_only: false,
         trust: Default::default(),
         origins: Output::default(),
+        answer_risk: None,
         deadline: None,
         at: pocketmesh_types::UnixTime(0),
         reduce,

@@ -748,7 +748,7 @@ fn under_idle_a_debtor_is_served_beyond_its_limit() {
     let (mut world, lease, _) = leased(0);
     assert!(begin(&mut world, &lease, 0));
     world.worker().on_claimed(&lease, row(0), Instant(0));
-    assert_eq!(world.worker().rank(&CLIENT), Priority::OverLimit);
+    assert!(!world.worker().has_precedence(&CLIENT));
     assert!(begin(&mut world, &lease, 1));
     world.worker().on_lease_over(&lease);
     assert_eq!(

@@ -89,18 +89,28 @@ fn many_keys_behind_one_prefix_get_as_much_as_one() {
     assert_about(&parts_of(&mut world, &requesters)[6..], &[50]);
 }
 
-#[test]
-fn strangers_together_weigh_a_quarter_of_a_covered_requester() {
+/// Three strangers, after a friend that has run so many short tasks for the worker.
+fn after_work_of(tasks: u32) -> (World, Vec<PeerId>) {
     let (mut world, worker, mut requesters) = shared(11, 3);
     let friend = world.add(Behaviour::Honest, 1);
     world.connect(worker, friend);
-    let mut dear = job("dear", 2, 1);
-    dear.args.push("10000".into());
-    time_of(&mut world, worker, &dear);
-    world.run_for(seconds(5));
+    time_of(&mut world, worker, &job("count for the worker", tasks, 1));
+    world.run_for(seconds(20));
     world.tell(friend, Input::DeviceChanged { slots: 0 });
     requesters.insert(0, friend);
+    (world, requesters)
+}
+
+#[test]
+fn strangers_together_weigh_a_quarter_of_a_requester_that_has_worked() {
+    let (mut world, requesters) = after_work_of(500);
     assert_about(&parts_of(&mut world, &requesters), &[80, 7, 7, 7]);
+}
+
+#[test]
+fn a_sliver_of_work_is_soon_used_up() {
+    let (mut world, requesters) = after_work_of(10);
+    assert_about(&parts_of(&mut world, &requesters), &[25; 4]);
 }
 
 #[test]

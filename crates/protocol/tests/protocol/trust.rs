@@ -9,6 +9,7 @@ use pocketmesh_types::{JobId, JobSpec, NoBidReason, PeerId, Price, Target};
 pub const ONLY: TrustOptions = TrustOptions {
     only: true,
     checks: false,
+    assumes_independent: false,
 };
 
 pub fn grant(world: &mut World, at: PeerId, change: impl FnOnce(&mut Grants)) {
@@ -84,7 +85,16 @@ fn a_job_that_asks_for_checks_believes_nobody() {
         trust(&mut world, owner, &workers[..3]);
         world.set_speed(&[&workers[..], &[owner]].concat(), seconds(2));
         let job = checked(200);
-        let id = submit(&mut world, owner, &job, TrustOptions { only, checks: true });
+        let id = submit(
+            &mut world,
+            owner,
+            &job,
+            TrustOptions {
+                only,
+                checks: true,
+                ..ONLY
+            },
+        );
         world.complete_right(owner, &job, seconds(900));
         assert!(world.shown(owner, id).unchecked().is_empty());
         assert_eq!(world.offers(owner) == 0, only);

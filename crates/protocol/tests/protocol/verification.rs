@@ -287,7 +287,7 @@ fn a_late_dissent_corrects_a_final_result_while_the_job_runs() {
     let owed = world.node(slow).owed[&(requester, id)];
     assert_eq!(
         owed,
-        Credits(ran.len() as u128 * 100 * crate::world::fuel().0 as u128)
+        Credits(ran.len() as u128 * 125 * crate::world::fuel().0 as u128)
     );
 }
 
@@ -406,9 +406,24 @@ fn every_ballot_leads_to_its_step() {
         (Some(right), Some(wrong), Step::Decide(right)),
         (Some(right), Some(right), Step::Wait),
     ] {
-        let ballot = judged(&[says("right"), says("right")], own, decided);
+        let mut ballot = judged(&[says("right"), says("right")], own, decided);
+        if let Some(decided) = decided {
+            ballot.settle(decided);
+        }
         assert_eq!(two.step(&ballot), step, "{own:?} {decided:?}");
     }
+}
+
+#[test]
+fn the_requester_need_not_wait_for_outputs_that_it_can_compute() {
+    let right = outcome("right");
+    let mut ballot = judged(&[claimed(right)], None, Some(right));
+    let one = Rule::replicas(1);
+    assert!(ballot.awaits_result() && one.step(&ballot) == Step::Wait);
+    ballot.take_here();
+    assert_eq!(one.step(&ballot), Step::RunHere);
+    ballot.on_own_outcome(right, Vec::new());
+    assert_eq!(one.step(&ballot), Step::Decide(right));
 }
 
 #[test]
@@ -483,12 +498,15 @@ fn every_ballot_of_an_audit_leads_to_its_step() {
             outcome: right,
             own: here,
             checkers: None,
+            is_delegated: false,
+            saboteurs: Default::default(),
             failed_check: false,
             agreed,
             since,
         };
         let mut ballot = judged(stages, own, None);
         ballot.begin_audit(audit);
+        ballot.draw(lease(1));
         assert_eq!(
             Rule::replicas(1).step(&ballot),
             step,

@@ -194,7 +194,7 @@ fn a_turn_that_has_passed_is_no_reason_to_wait() {
     for _ in 0..limits::OFFERS_PER_PERIOD_MAX {
         turns.take(context.now);
     }
-    let mut market = Market::new(JobId::default());
+    let mut market = Market::new(JobId::default(), Default::default());
     assert!(!market.has_turn(&mut context, &mut turns));
     let left = market.until_turn(context.now).unwrap();
     assert_eq!(market.until_turn(context.now + left), None);

@@ -11,6 +11,7 @@ from ._errors import (
     RemoteError,
     RemoteTraceback,
     TaskFailed,
+    WrongResult,
 )
 from ._executor.executor import Executor
 from ._job import Data, Options, Result
@@ -34,4 +35,5 @@ __all__ = [
     "RemoteTraceback",
     "Result",
     "TaskFailed",
+    "WrongResult",
 ]

@@ -47,6 +47,22 @@ class BadResult(Error):
     """What came back is not plain data within the bounds. None of it was used."""
 
 
+class WrongResult(Error):
+    """Calls have returned results that proved wrong later, when their worker was refuted."""
+
+    def __init__(self, calls: list[int]) -> None:
+        named = ", ".join(map(str, calls[:10])) + (", …" if len(calls) > 10 else "")
+        super().__init__(
+            f"{len(calls)} of the results proved wrong after they were returned: run these calls "
+            f"again, counted from 0 in the order of their submission: {named}"
+        )
+        self.calls = calls
+        """Their numbers. The executor's first call has 0."""
+
+    def __reduce__(self) -> tuple[type["WrongResult"], tuple[list[int]]]:
+        return type(self), (self.calls,)
+
+
 class RemoteError(Error):
     """A call raised an exception whose type cannot be built here."""
 

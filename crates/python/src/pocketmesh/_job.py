@@ -2,6 +2,7 @@
 
 import io
 import os
+import warnings
 from dataclasses import dataclass, field
 from typing import BinaryIO, TypeAlias, TypedDict
 
@@ -22,6 +23,8 @@ class Options(TypedDict, total=False):
     """The exit codes that count as success."""
     limits: Limits
     verification: Verification
+    answer_risk: float
+    """Checks the job as a whole, with at most this chance that colluders change any result."""
     max_price: int
     """In nano-credits per gigafuel."""
     per_gib: int
@@ -42,12 +45,21 @@ class Options(TypedDict, total=False):
 
 @dataclass(frozen=True)
 class Result:
-    """The verified result of a job."""
+    """The result of a job."""
 
     stdout: bytes
     """The standard output of all tasks in task order, or that of the reduce program."""
     report: Report = field(repr=False)
     """Who worked, how the results were checked, and what they cost."""
+
+
+def warn_of_retractions(report: Report) -> None:
+    if (retracted := report.get("retracted")) and retracted["handed_out"]:
+        message = (
+            f"{retracted['handed_out']} of the results that were fetched while job "
+            f"{report['job'][:8]} ran proved wrong: tasks {retracted['handed_out_tasks']}"
+        )
+        warnings.warn(message, RuntimeWarning, stacklevel=3)
 
 
 def open_data(data: Data) -> BinaryIO:

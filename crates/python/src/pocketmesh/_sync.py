@@ -11,7 +11,7 @@ import httpx
 
 from . import types
 from ._errors import JobFailed
-from ._job import Data, Options, Result, name_of, open_data
+from ._job import Data, Options, Result, name_of, open_data, warn_of_retractions
 from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
 
 
@@ -202,7 +202,7 @@ class Job:
 
         Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
         was stopped without any result. If there are no output files, the daemon may drop its copy
-        afterwards.
+        afterwards. Warns if an output that was fetched while the job ran has proved wrong.
         """
         for progress in self.stream():
             state = progress["state"]
@@ -213,6 +213,7 @@ class Job:
         stdout = self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
         if report["files"] == 0:
             self._client.post(f"/v1/jobs/{self.id}/fetched")
+        warn_of_retractions(report)
         return Result(stdout.content, report)
 
     def output(self, index: int) -> bytes:

@@ -253,7 +253,13 @@ class Generation(TypedDict):
 
 class Gives(TypedDict):
     cores: int
+    is_free: bool
     services: list[str]
+
+
+GrantState: TypeAlias = (
+    Literal["active"] | Literal["awaits_confirmation"] | Literal["device_removed"]
+)
 
 
 Grid = TypedDict(
@@ -304,7 +310,9 @@ class InputPart(TypedDict):
 
 class Invite(TypedDict):
     devices: NotRequired[int | None]
+    is_new_person: NotRequired[bool | None]
     owner: NotRequired[str | None]
+    replaces: NotRequired[str | None]
     valid_for_s: NotRequired[int | None]
 
 
@@ -396,7 +404,9 @@ class Meeting(TypedDict):
 
 
 class MemberNames(TypedDict):
+    is_free: bool
     names: dict[str, str]
+    removed: dict[str, str]
 
 
 class MeshChange1(TypedDict):
@@ -419,7 +429,13 @@ class MeshChange5(TypedDict):
     withdraw: str
 
 
-MeshChange: TypeAlias = MeshChange1 | MeshChange2 | MeshChange3 | MeshChange4 | MeshChange5
+class MeshChange6(TypedDict):
+    admit: str
+
+
+MeshChange: TypeAlias = (
+    MeshChange1 | MeshChange2 | MeshChange3 | MeshChange4 | MeshChange5 | MeshChange6
+)
 
 
 class MeshReply(TypedDict):
@@ -618,6 +634,13 @@ class RemoveModel(TypedDict):
     name: str
 
 
+class RemovedDevice(TypedDict):
+    heir: PeerId | None
+    name: str
+    owner_id: str
+    peer: PeerId
+
+
 class Reputation(TypedDict):
     accepted: int
     claimed: int
@@ -673,6 +696,13 @@ ResultScope: TypeAlias = Literal["final", "provisional", "so-far"]
 
 class ResumeJob(TypedDict):
     budget: NotRequired[Credits | None]
+
+
+class Retracted(TypedDict):
+    handed_out: int
+    handed_out_tasks: list[int]
+    results: int
+    tasks: list[int]
 
 
 Rho: TypeAlias = int
@@ -1070,6 +1100,12 @@ class BuiltinProgram(TypedDict):
 CheckedBy: TypeAlias = Literal["replicas"] | Regime
 
 
+class Checks(TypedDict):
+    agreed: int
+    by: PeerId | None
+    differed: int
+
+
 class ChooseShared(TypedDict):
     holders: list[PeerId]
     id: Hash
@@ -1108,7 +1144,9 @@ class Cost(TypedDict):
     own_runs: int
     paid: int
     paid_per_result: float
+    ran_once: NotRequired[int | None]
     refuted: int
+    reopened: int
     saboteurs_seen: float
     since_restart: bool
     windows_final: int
@@ -1225,11 +1263,19 @@ class Gifts(TypedDict):
 
 
 class Grant(TypedDict):
+    is_in_table: bool
     may: str
     peer: PeerId | None
     revoke: str
+    revoke_setting: ChangeSetting | None
     service: str
     who: str
+
+
+class GrantKey(TypedDict):
+    kind: str
+    peer: PeerId
+    subject: NotRequired[str]
 
 
 class HeardAuction(TypedDict):
@@ -1354,6 +1400,11 @@ class Lender(TypedDict):
     peer: PeerId
 
 
+class LentTime(TypedDict):
+    core_hours: float
+    peer: PeerId
+
+
 class ListStored(TypedDict):
     after: NotRequired[str]
     at: NotRequired[UnixTime | None]
@@ -1388,26 +1439,19 @@ class Market(TypedDict):
     held: list[HeldAuction]
 
 
-class MeshInvitation(TypedDict):
-    addresses: list[str]
-    code: str
-    devices: int | None
-    expires: UnixTime | None
-    is_tested: bool
-    owner: str | None
-    scope: Scope
-
-
 class MeshMember(TypedDict):
+    clock_ahead_ms: int | None
     gives: Gives | None
     is_connected: bool
     is_deputy: bool
     is_founder: bool
     is_here: bool
     is_reachable: bool
+    is_unreached: bool
     last_seen: UnixTime | None
     name: str | None
     owner: str | None
+    owner_id: str | None
     peer: PeerId
     version: str | None
 
@@ -1430,6 +1474,11 @@ class ModelHolder(TypedDict):
     peer: PeerId
     price: int
     state: HolderState
+
+
+class NamedDevice(TypedDict):
+    name: str
+    peer: PeerId
 
 
 class Native(TypedDict):
@@ -1524,12 +1573,14 @@ class Problem(TypedDict):
 
 
 class Promise(TypedDict):
+    answer_risk: NotRequired[float | None]
     auditors: Auditors | None
     audits: int
     by_check: bool
     clique_error: float | None
     error: float | None
     executions: float
+    merged: bool
     on_trust: NotRequired[bool]
     regime: CheckedBy
     saboteurs: float
@@ -1581,6 +1632,7 @@ class Quote(TypedDict):
 
 class Reach(TypedDict):
     advertised: list[str]
+    is_behind_two_routers: bool
     is_relay: bool
     is_tested: bool
     nat: Nat
@@ -1970,14 +2022,25 @@ class DeltaChoice(TypedDict):
     logprobs: NotRequired[Logprobs | None]
 
 
+class DeviceGrant(TypedDict):
+    earlier_device: str | None
+    key: GrantKey
+    may: str
+    name: str
+    state: GrantState
+
+
 class Earnings(TypedDict):
     advice: Finding
     buys: list[Purchase]
     covered: Credits
     credit: Credits
     days: list[Earned]
+    donated: Credits
     earlier: Credits
     gifts: Gifts
+    lent: list[LentTime]
+    precedence: Quantity | None
     total: Credits
 
 
@@ -2037,6 +2100,17 @@ FetchUpdate: TypeAlias = FetchUpdate1 | FetchUpdate2 | FetchUpdate3
 class Fleet(TypedDict):
     expires: UnixTime | None
     members: list[FleetMember]
+
+
+class GrantChange1(TypedDict):
+    revoke: GrantKey
+
+
+class GrantChange2(TypedDict):
+    confirm: GrantKey
+
+
+GrantChange: TypeAlias = GrantChange1 | GrantChange2
 
 
 class HeldBlobs(TypedDict):
@@ -2100,6 +2174,7 @@ class JobSummary(TypedDict):
     id: JobId
     message: str
     name: str
+    native_ms: NotRequired[int | None]
     owed: Credits
     own_runs: int
     paused: bool
@@ -2164,8 +2239,25 @@ class Mesh(TypedDict):
     is_closed: bool
     members: list[MeshMember]
     network: str
+    removed: list[RemovedDevice]
     role: MeshRole
+    undecided: list[NamedDevice]
     warnings: list[Finding]
+
+
+class MeshInvitation(TypedDict):
+    addresses: list[str]
+    code: str
+    devices: int | None
+    expires: UnixTime | None
+    has_lookup: bool
+    has_namesake: bool
+    is_new_person: bool
+    is_tested: bool
+    owner: str | None
+    owner_id: str | None
+    replaces: list[NamedDevice]
+    scope: Scope
 
 
 class Message(TypedDict):
@@ -2226,6 +2318,15 @@ class OwnStudy(TypedDict):
     trouble: str | None
 
 
+class Participant(TypedDict):
+    asked: Price | None
+    checks: list[Checks]
+    found: Via | None
+    outcome: Finding
+    peer: PeerId
+    work: WorkerRow | None
+
+
 class Provenance(TypedDict):
     checked: NotRequired[Checked | None]
     correction: NotRequired[str | None]
@@ -2277,6 +2378,7 @@ class Report(TypedDict):
     reduce: BlobId | None
     requester: PeerId
     results: list[TaskResult]
+    retracted: NotRequired[Retracted | None]
     spending: Spending
     state: JobState
     stdout: Output
@@ -2339,10 +2441,12 @@ class Status(TypedDict):
     addresses: list[str]
     chain: ChainStatus | None
     clock_ahead_ms: int | None
+    clocks: Finding | None
     damage: list[Finding]
     disk_full: str | None
     exit: ExitStatus
     identity_elsewhere: bool
+    is_free: bool
     jobs: JobCounts
     native: NativeStatus
     network: str
@@ -2373,6 +2477,11 @@ class StorageTransfers(TypedDict):
     upload: Transfer
 
 
+class Story(TypedDict):
+    peers: list[Participant]
+    tasks_covered: int
+
+
 class Studies(TypedDict):
     data: list[DataSet]
     joined: list[JoinedStudy]
@@ -2380,7 +2489,9 @@ class Studies(TypedDict):
 
 
 class SubmitJob(TypedDict):
+    answer_risk: NotRequired[float | None]
     args: NotRequired[list[str]]
+    assume_independent: NotRequired[bool]
     budget: NotRequired[Credits | None]
     check: NotRequired[BlobId | None]
     check_trusted: NotRequired[bool]
@@ -2520,6 +2631,7 @@ class JobDetail(TypedDict):
     offers: list[OfferRow]
     promise: Promise
     results: list[ResultRow] | None
+    retracted: NotRequired[Retracted | None]
     spending: Spending
     summary: JobSummary
     unchecked: list[Unchecked]

@@ -7,7 +7,7 @@ use pocketmesh_io::{OnDamage, StateFile, atomic_file, blocking};
 use pocketmesh_types::{Hash, JobId, PeerId};
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -90,8 +90,27 @@ impl Choices {
             .await
     }
 
+    /// A model whose last holder goes is no longer chosen. The note on a wrong answer stays.
+    pub(super) async fn remove_holders(&self, devices: BTreeSet<PeerId>) {
+        let goes = move |peer: &PeerId, it: &Terms| devices.contains(peer) && it.refuted.is_none();
+        let chosen = self.read().await.unwrap_or_default();
+        let mut holders = chosen.iter().flat_map(|it| &it.holders);
+        if !holders.any(|(peer, terms)| goes(peer, terms)) {
+            return;
+        }
+        let remove = move |all: &mut Vec<Choice>| {
+            all.retain_mut(|choice| {
+                choice.holders.retain(|peer, terms| !goes(peer, terms));
+                !choice.holders.is_empty()
+            });
+        };
+        if let Err(failure) = self.edit(remove).await {
+            tracing::warn!(%failure, "failed to drop a removed device from the chosen models");
+        }
+    }
+
     pub(super) async fn refute(&self, model: Hash, holder: PeerId, receipt: JobId) {
-        tracing::warn!(%holder, %receipt, "a holder of a shared model gave a wrong answer");
+        tracing::warn!(%holder, %receipt, "a host of a shared model gave a wrong answer");
         let mark = move |all: &mut Vec<Choice>| {
             let choice = all.iter_mut().find(|it| it.model.id() == model);
             if let Some(terms) = choice.and_then(|it| it.holders.get_mut(&holder)) {

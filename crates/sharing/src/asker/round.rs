@@ -131,8 +131,8 @@ impl Round<'_> {
             "they state different releases of pocketmesh"
         };
         let message = format!(
-            "{} gave different answers, and no holder of another owner can decide: {advice}; \
-             `pocketmesh model use {} --only HOLDER` picks one",
+            "{} gave different answers, and no host of another owner can decide: {advice}; \
+             `pocketmesh model use {} --only HOST` picks one",
             sides.join(" and "),
             self.choice.name
         );

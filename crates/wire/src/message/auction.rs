@@ -33,7 +33,7 @@ pub struct Offer {
     pub expected_fuel: Option<Fuel>,
     /// The number of leases to win.
     pub seats: u16,
-    /// The number of bids that the auction waits for.
+    /// The number of bids that the requester hopes for.
     pub bids_wanted: u16,
     /// The offer goes to the 2^-depth of all peers whose ids are nearest to its own.
     pub depth: u8,
@@ -41,7 +41,7 @@ pub struct Offer {
     pub fraction: u64,
     /// Addresses of the requester, in the transport's binary form.
     pub contacts: Vec<Bytes>,
-    /// The hash of the nonce that will decide the draw.
+    /// The hash of the nonce that will decide the lot.
     pub nonce_hash: Hash,
     /// The time for bids after publication, in milliseconds.
     pub closes_ms: u32,
@@ -122,6 +122,23 @@ pub struct Bid {
     pub ext: Ext,
 }
 
+/// The entry of a bid's `ext` that states the speed: four bytes, little-endian.
+const SPEED: &str = "speed";
+
+impl Bid {
+    /// States the speed of one core, 0 if it is not known. That also asks for a [`Pricing`].
+    pub fn set_speed(&mut self, speed: u32) {
+        let bytes = Bytes(speed.to_le_bytes().into());
+        self.ext.insert(SPEED.into(), bytes);
+    }
+
+    /// That speed. `None` in the bids of releases up to 0.5.0.
+    pub fn speed(&self) -> Option<u32> {
+        let bytes = self.ext.get(SPEED)?.0.as_slice();
+        bytes.try_into().ok().map(u32::from_le_bytes)
+    }
+}
+
 impl Check for Bid {
     fn check(&self) -> Result<(), BoundError> {
         bounded("the number of slots", self.slots >= 1)
@@ -144,19 +161,37 @@ impl Check for NoBid {
     }
 }
 
-/// The result of an auction. From it, each bidder can recompute the draw and its price.
+/// The result of an auction. From it, a bidder can recompute its price.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Closing {
     pub offer: OfferId,
     /// The nonce whose hash was in the offer.
     pub nonce: Hash,
-    /// All bids that counted, in order of arrival.
+    /// The receiver's bid, if it counted. Releases up to 0.5.0 list all that did.
     pub bids: Vec<BidEntry>,
     /// The result for the bidder that receives this message.
     pub standing: Standing,
+    /// Left out unless the receiver's bid has stated a [speed](Bid::speed). An older release could
+    /// not decode it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pricing: Option<Pricing>,
 }
 
-/// One bid, as the auction ranked it.
+/// What the price of one bidder follows from, and who works beside it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pricing {
+    /// The scores of all other groups and of the requester, the lowest first.
+    pub others: Vec<u64>,
+    /// Some other winners, if the receiver is one.
+    pub winners: Vec<PeerId>,
+}
+
+impl Pricing {
+    /// A blob is fetched from this many peers at once, besides the requester.
+    pub const WINNERS_MAX: usize = 15;
+}
+
+/// One bid, as the auction counted it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BidEntry {
     pub bidder: PeerId,
@@ -173,15 +208,15 @@ pub struct BidEntry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
     Won,
-    /// Its score was in the most expensive third.
+    /// It asked more than the price that the other bids set.
     TooDear,
-    /// It was in the draw, and others were drawn.
+    /// More devices could be hired than were needed, and the lot fell on others.
     NotDrawn,
     /// Its price was above the offer's ceiling.
     AboveCeiling,
     /// It arrived after the auction had closed.
     Late,
-    /// An earlier bid came from the same public prefix.
+    /// An earlier bid came from the same public prefix. Only releases up to 0.5.0 say so.
     SamePrefix,
     /// The same peer had already made a bid, and the first one counts.
     SecondBid,
@@ -194,6 +229,12 @@ impl Check for Closing {
         bounded(
             "the number of bids",
             self.bids.len() <= limits::BIDS_PER_OFFER_MAX,
-        )
+        )?;
+        let is_sound = |Pricing { others, winners }: &Pricing| {
+            (1..=limits::BIDS_PER_OFFER_MAX + 1).contains(&others.len())
+                && others.is_sorted()
+                && winners.len() <= Pricing::WINNERS_MAX
+        };
+        bounded("the pricing", self.pricing.as_ref().is_none_or(is_sound))
     }
 }

@@ -1,4 +1,4 @@
-//! How a requester finds the neighbours that have a job's large file. specs/protocol/holders.md.
+//! How a requester finds the neighbours that have a job's large file. specs/protocol/sources.md.
 //!
 //! Anybody who knows the id of a blob can download it, so neither message contains that id.
 

@@ -14,9 +14,9 @@ use pocketmesh_wire::{
         Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FileQuery, FileReply,
         FleetJoin, FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport,
         MeshDigest, MeshSightings, MeshStatements, NativeConsent, NativeLease, NativeOffer,
-        NativeReport, NativeTerms, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, Quote,
-        Recall, RelayBill, ReturnReason, ReturnTasks, Reveal, Sighting, Standing, Turn, Verdicts,
-        Void, verdict::commitment,
+        NativeReport, NativeTerms, NoBid, Offer, OfferClosed, Piece, Pricing, Probe, ProbeReply,
+        Quote, Recall, RelayBill, ReturnReason, ReturnTasks, Reveal, Sighting, Standing, Turn,
+        Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -160,6 +160,7 @@ fn samples(worker: PeerId) -> Vec<Message> {
                 delivery_ppm: 950_000,
             }],
             standing: Standing::Won,
+            pricing: None,
         }
         .into(),
         Lease {
@@ -625,6 +626,26 @@ fn an_invitation_survives_being_copied_as_one_word() {
     ] {
         assert!(bad.parse::<Invitation>().is_err(), "{bad}");
     }
+}
+
+#[test]
+fn a_pricing_needs_sorted_scores_and_a_bounded_number_of_them() {
+    let is_accepted = |others: Vec<u64>| {
+        let closing = Message::from(Closing {
+            offer: OfferId::default(),
+            nonce: hash("n"),
+            bids: Vec::new(),
+            standing: Standing::Won,
+            pricing: Some(Pricing {
+                others,
+                winners: Vec::new(),
+            }),
+        });
+        let opened = sealed(&closing).open_direct(key().peer(), &Strict);
+        opened.is_ok_and(|opened| opened.content == closing)
+    };
+    assert!(is_accepted(vec![1, 1, 2]) && is_accepted(vec![7; 257]));
+    assert!(!is_accepted(vec![2, 1]) && !is_accepted(Vec::new()) && !is_accepted(vec![7; 258]));
 }
 
 #[test]

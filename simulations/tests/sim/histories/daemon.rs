@@ -90,6 +90,7 @@ fn config(me: PeerId) -> Config {
         arch: Default::default(),
         memory_max: 0,
         task_time_max: Duration::ZERO,
+        leases_per_job_max: 0,
         suspends: false,
         seed: me.0,
         salt_key: me.0,

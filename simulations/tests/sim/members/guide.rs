@@ -4,7 +4,7 @@
 use super::world::{FOUNDER, World, id};
 use pocketmesh_protocol::{Reply, membership::Command};
 use pocketmesh_sim::rng::SimRng;
-use pocketmesh_wire::invitation::Ticket;
+use pocketmesh_wire::{invitation::Ticket, membership::name_of_owner};
 use std::collections::BTreeSet;
 
 const STEPS: usize = 50;
@@ -154,8 +154,8 @@ impl History {
                 self.order(by, Command::Remove(member));
                 self.model.remove(by, device);
             }
-            15 => self.remove_owner(by, owner),
-            16 => self.withdraw(by, owner),
+            15 => self.remove_owner(by, self.id_of(&owner)),
+            16 => self.withdraw(by, self.id_of(&owner)),
             17..19 if self.model.entries.iter().any(|it| it.device == device) => {
                 self.order(FOUNDER, Command::Disown(member));
                 self.model.disown(device);
@@ -197,6 +197,13 @@ impl History {
                 removed_by: BTreeSet::new(),
             });
         }
+    }
+
+    /// The id of the last person with this name. `grants.rs` has the model of who that is.
+    fn id_of(&self, name: &str) -> String {
+        let owners = self.model.invitations.iter().map(|it| &it.ticket.owner);
+        let last = owners.rev().find(|it| name_of_owner(it) == name);
+        last.map_or(name, |it| it).into()
     }
 
     /// "Removing an owner removes all its devices and invitations."

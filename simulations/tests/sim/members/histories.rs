@@ -2,7 +2,10 @@
 //! every member has the founder's list.
 
 use super::world::{FOUNDER, Plant, VALID_FOR, World, id};
-use pocketmesh_protocol::{Reply, membership::Command};
+use pocketmesh_protocol::{
+    Reply,
+    membership::{Command, Person},
+};
 use pocketmesh_sim::rng::SimRng;
 use pocketmesh_wire::invitation::Ticket;
 
@@ -37,7 +40,8 @@ fn step(world: &mut World, tickets: &mut Vec<Ticket>, below: &mut impl FnMut(usi
     match below(100) {
         0..8 => {
             let terms = world.terms(&format!("owner-{}", below(4)), 1 + below(2) as u16);
-            if let Some(Reply::Ticket(ticket)) = world.command(one, Command::Invite(terms)) {
+            let invite = Command::Invite(terms, Person::Unstated);
+            if let Some(Reply::Ticket(ticket)) = world.command(one, invite) {
                 tickets.push(ticket);
             }
         }
@@ -50,7 +54,8 @@ fn step(world: &mut World, tickets: &mut Vec<Ticket>, below: &mut impl FnMut(usi
             let is_deputy = below(3) > 0;
             world.command(one, Command::Appoint { member, is_deputy });
         }
-        22..26 => world.stop(one),
+        22..25 => world.stop(one),
+        25 => drop(world.command(one, Command::Admit(member))),
         26..32 => world.disconnect(one, other),
         32 if below(4) == 0 => world.skip(VALID_FOR),
         33..60 if one != other && world.is_up(other) => _ = world.connect(one, other),

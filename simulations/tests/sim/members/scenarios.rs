@@ -1,17 +1,23 @@
 //! The rules of a closed mesh, one at a time.
 
 use super::world::{FOUNDER, VALID_FOR, World, id};
-use pocketmesh_protocol::{Input, Reply, membership::Command};
+use pocketmesh_protocol::{
+    Input, Reply,
+    membership::{Command, Person},
+};
 use pocketmesh_types::Exclusion;
-use pocketmesh_wire::invitation::{Invitation, Right, Ticket};
+use pocketmesh_wire::invitation::{Invitation, Right, Terms, Ticket};
 
 impl World {
     /// The ticket has been through its string.
     pub fn invite(&mut self, by: usize, owner: &str, devices: u16) -> Ticket {
-        let Some(Reply::Ticket(ticket)) =
-            self.command(by, Command::Invite(self.terms(owner, devices)))
-        else {
-            panic!("device {by} cannot invite");
+        self.invite_as(by, self.terms(owner, devices), Person::Unstated)
+    }
+
+    pub fn invite_as(&mut self, by: usize, terms: Terms, person: Person) -> Ticket {
+        let ticket = match self.command(by, Command::Invite(terms, person)) {
+            Some(Reply::Ticket(ticket)) => ticket,
+            other => panic!("device {by} cannot invite: {other:?}"),
         };
         let invitation = Invitation {
             network: "lab".into(),
@@ -49,7 +55,7 @@ impl World {
         self.order(FOUNDER, Command::Appoint { member, is_deputy });
     }
 
-    fn refusal(&mut self, at: usize, command: Command) -> String {
+    pub fn refusal(&mut self, at: usize, command: Command) -> String {
         match self.command(at, command) {
             Some(Reply::Refused(reason)) => reason,
             other => panic!("{other:?}"),
@@ -193,7 +199,7 @@ fn only_officers_change_the_mesh_and_only_the_founder_its_deputies() {
     let mut world = World::new(None);
     let [ana, ben] = ["ana", "ben"].map(|owner| world.member(owner));
     world.appoint("ana", true);
-    let invite = Command::Invite(world.terms("ben-2", 1));
+    let invite = Command::Invite(world.terms("ben-2", 1), Person::New);
     assert!(
         world
             .refusal(ben, invite)

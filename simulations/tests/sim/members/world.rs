@@ -40,6 +40,7 @@ pub enum Plant {
 }
 
 struct Device {
+    id: PeerId,
     pass: Pass,
     disk: Vec<Record>,
     peer: Option<Peer>,
@@ -77,6 +78,7 @@ fn config(at: usize, now: Instant) -> Config {
         arch: Arch::of_name("x86_64"),
         memory_max: 0,
         task_time_max: Duration::ZERO,
+        leases_per_job_max: 0,
         suspends: true,
         seed: Hash::of_parts("members", &[&id(at).0, &now.0.to_le_bytes()]).0,
         salt_key: [0; 32],
@@ -118,6 +120,11 @@ impl World {
         self.devices.len()
     }
 
+    pub fn number_of(&self, device: PeerId) -> usize {
+        let found = self.devices.iter().position(|it| it.id == device);
+        found.expect("it is installed")
+    }
+
     pub fn wall(&self) -> UnixTime {
         UnixTime(BEGINNING.0 + self.now.0 / 1000)
     }
@@ -148,6 +155,7 @@ impl World {
     fn add(&mut self, pass: Pass, owner: Option<&str>) -> usize {
         let at = self.count();
         self.devices.push(Device {
+            id: id(at),
             pass,
             disk: Vec::new(),
             peer: None,
@@ -213,7 +221,7 @@ impl World {
 
     /// The devices that one takes for members.
     pub fn members(&self, of: usize) -> Vec<usize> {
-        let is_member = |at: &usize| self.devices[of].owners.contains_key(&id(*at));
+        let is_member = |at: &usize| self.devices[of].owners.contains_key(&self.devices[*at].id);
         (0..self.count()).filter(is_member).collect()
     }
 
@@ -324,7 +332,11 @@ impl World {
             match effect {
                 Effect::Send { to, message, .. } => {
                     let bytes = Envelope::seal(&message, Vec::new(), &key(at)).encode();
-                    if let Some(to) = self.neighbours(at).into_iter().find(|it| id(*it) == to) {
+                    if let Some(to) = self
+                        .neighbours(at)
+                        .into_iter()
+                        .find(|it| self.devices[*it].id == to)
+                    {
                         self.links.entry((at, to)).or_default().push_back(bytes);
                     }
                 }
@@ -348,7 +360,9 @@ impl World {
             }
         }
         for other in self.neighbours(at) {
-            let is_member = self.devices[at].owners.contains_key(&id(other));
+            let is_member = self.devices[at]
+                .owners
+                .contains_key(&self.devices[other].id);
             if !is_member
                 && self.plant != Some(Plant::LinksKept)
                 && self.plant != Some(Plant::DoorOpen)

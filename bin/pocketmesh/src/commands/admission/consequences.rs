@@ -1,4 +1,4 @@
-//! Tells the owner what follows from denying one peer, above all for files.
+//! Tells the owner what follows from denying or removing a peer, above all for files.
 //! specs/protocol/admission.md.
 
 use crate::context::Context;
@@ -55,13 +55,33 @@ async fn warnings(context: &Context, peer: PeerId) -> Result<Vec<String>, Client
         .collect())
 }
 
+/// A warning if the owner's files cannot be read without these members.
+pub async fn of_removal(context: &Context, devices: &[PeerId]) -> Option<String> {
+    let locker = context.client().call(GET_STORAGE, ()).await.ok()?.own?;
+    let health = locker.health?;
+    let lost = locker
+        .keepers
+        .iter()
+        .filter(|it| devices.contains(&it.peer));
+    let lost = lost.filter(|it| is_counted(it.state)).count() as u32;
+    (lost > 0 && health.whole < health.needed + lost).then(|| {
+        "warning: your stored files are NOT READABLE without that device. While it is a member, \
+         add keepers with `storage with`, or save a copy with `storage export`; after its removal, \
+         only inviting it again brings them back"
+            .into()
+    })
+}
+
+/// A keeper counts as whole until a visit that was under way has ended.
+fn is_counted(state: KeeperState) -> bool {
+    matches!(state, KeeperState::Whole | KeeperState::Leaving)
+}
+
 /// `None` unless the peer keeps shards of this locker.
 fn of_keeper(locker: &Locker, peer: PeerId) -> Option<String> {
     let keeper = locker.keepers.iter().find(|keeper| keeper.peer == peer)?;
     let health = locker.health.as_ref()?;
-    // It counts as whole until a visit that was under way has ended.
-    let is_counted = matches!(keeper.state, KeeperState::Whole | KeeperState::Leaving);
-    let mut warning = if health.whole < health.needed + u32::from(is_counted) {
+    let mut warning = if health.whole < health.needed + u32::from(is_counted(keeper.state)) {
         format!(
             "your files are NOT READABLE without this keeper, and it may delete them \
              {GRACE_DAYS} days after its last payment: run `deny rm {peer}`, add keepers with \

@@ -88,12 +88,13 @@ pub fn dispatch(context: &Context, command: cli::Chain) -> Outcome {
 
 /// The contracts to join.
 #[derive(Clone, Copy)]
-enum Source {
+pub enum Source {
     Vault(Address),
     New { treasury: Option<Address> },
 }
 
-fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
+/// Joins a vault, or changes the terms. Returns the new settings.
+pub fn enter(context: &Context, source: Source, terms: Terms) -> Result<Settings, Error> {
     let seed = context.home()?.seed().map_err(Error::failed)?;
     let folder = Folder::of(&context.dir);
     let old = match folder.settings() {
@@ -119,6 +120,7 @@ fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
         endpoints: terms.rpc,
         tokens_per_coin: terms.coin_price.share_of(Tokens::ONE).unwrap_or_default(),
         accept_regulated_features: terms.accept_regulated_features,
+        auto_deposit: old.as_ref().is_some_and(|old| old.auto_deposit),
         towers: old.iter().flat_map(|old| old.towers.clone()).collect(),
         watch_for: old.iter().flat_map(|old| old.watch_for.clone()).collect(),
     };
@@ -138,6 +140,13 @@ fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
     if let Some(doubt) = doubt {
         crate::output::note(doubt.to_string());
     }
+    Ok(settings)
+}
+
+fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
+    let settings = enter(context, source, terms)?;
+    let folder = Folder::of(&context.dir);
+    let key = folder.key().map_err(Error::failed)?;
     context.note(format!(
         "back up {}: it holds the only key to your tokens\n\
          only a vault's code can be checked: its deployer could have forged balances in it\n\
@@ -145,11 +154,11 @@ fn join(context: &Context, source: Source, terms: Terms) -> Outcome {
         folder.key_file().with_file_name("").display()
     ));
     let vault = settings.contracts.vault;
-    let joined = json!({ "chain_id": chain.id(), "vault": vault, "address": key.address() });
+    let joined = json!({ "chain_id": settings.chain_id, "vault": vault, "address": key.address() });
     show(context, Ok::<_, ChainError>(joined), |_| {
         format!(
             "chain    {}\nvault    {vault}\naddress  {}",
-            chain.id(),
+            settings.chain_id,
             key.address()
         )
     })

@@ -18,6 +18,7 @@ use std::time::Duration;
 pub fn dispatch(context: &Context, command: Wallet) -> Outcome {
     let action = match command {
         Wallet::Address => return address(context),
+        Wallet::AutoDeposit { switch } => return auto_deposit(context, switch == "on"),
         Wallet::Funds => return show(context, open(context)?.funds(), funds_text),
         Wallet::Cash { dry_run: true } => {
             return show(context, open(context)?.cashing(), cashing_text);
@@ -36,6 +37,25 @@ pub fn dispatch(context: &Context, command: Wallet) -> Outcome {
         Wallet::Send { to, amount } => Action::Send { to, amount },
     };
     act(context, open(context)?, action)
+}
+
+fn auto_deposit(context: &Context, is_on: bool) -> Outcome {
+    let folder = Folder::of(&context.dir);
+    let mut settings = folder.settings().map_err(Error::failed)?;
+    settings.auto_deposit = is_on;
+    let saved = folder.save_settings(&settings);
+    show(
+        context,
+        saved.map(|()| json!({ "auto_deposit": is_on })),
+        |_| {
+            if is_on {
+                "the daemon deposits all tokens of the wallet, whenever they are worth the gas"
+                    .into()
+            } else {
+                "earnings stay in the wallet until you deposit them".into()
+            }
+        },
+    )
 }
 
 fn named(context: &Context, name: &str) -> Result<PeerId, Error> {

@@ -2,6 +2,7 @@
 
 use crate::format::terminal::one_line;
 use console::Style;
+use pocketmesh_node::reasons;
 use serde::Serialize;
 use std::fmt;
 
@@ -83,7 +84,7 @@ impl fmt::Display for Finding {
             self.what,
             one_line(&self.text)
         )?;
-        match &self.remedy {
+        match self.remedy.as_ref().filter(|it| *it != reasons::NOTHING) {
             Some(remedy) => writeln!(f, "{:<27}{}", "", one_line(remedy)),
             None => Ok(()),
         }

@@ -1,8 +1,12 @@
 //! Checks whether other devices can connect to this one.
 
 use super::finding::Finding;
-use crate::device::reach;
-use pocketmesh_api::{Status, mesh::Scope};
+use crate::{context::Context, device::reach};
+use pocketmesh_api::{
+    Status,
+    mesh::{GET_MESH, Scope},
+    reason::mesh::MEMBER_UNREACHED,
+};
 use pocketmesh_node::home::{Config, address::scope};
 use pocketmesh_types::Nat;
 
@@ -23,6 +27,10 @@ pub fn check(status: &Status) -> Vec<Finding> {
     let open_it = match nat {
         Nat::Unknown | Nat::Open => return findings,
         Nat::Firewall => format!("open port {port} (TCP and UDP) in the firewall"),
+        Nat::Cone | Nat::Symmetric if status.reach.is_behind_two_routers => format!(
+            "forward port {port} (TCP and UDP) to your router in the second router, which it is \
+             behind; if that is your provider's, ask for a public IPv4 address"
+        ),
         Nat::Cone | Nat::Symmetric => format!(
             "use a Wi-Fi whose router has UPnP switched on, or forwards port {port} (TCP and UDP) \
              to this device"
@@ -30,7 +38,7 @@ pub fn check(status: &Status) -> Vec<Finding> {
     };
     findings.push(match reach::relays(&status.reach) {
         Some(relays) if nat == Nat::Symmetric => Finding::ok("relay", relays).remedy(format!(
-            "this works as it is, but is slower and costs a little credit; to avoid that, {open_it}"
+            "this works as it is, but is slower; to avoid that, {open_it}"
         )),
         Some(relays) => Finding::ok("relay", relays).remedy("there is nothing to do"),
         None => Finding::lacks(
@@ -42,6 +50,14 @@ pub fn check(status: &Status) -> Vec<Finding> {
         )),
     });
     findings
+}
+
+/// Warns of members that are online, and that this device cannot reach.
+pub async fn members(context: &Context) -> Option<Finding> {
+    let mesh = context.client().call(GET_MESH, ()).await.ok()?;
+    let mut warnings = mesh.warnings.iter();
+    let unreached = warnings.find(|it| it.code == MEMBER_UNREACHED.code())?;
+    Some(Finding::lacks("members", &unreached.text).remedy(&unreached.remedy))
 }
 
 /// Warns if no announced address works. The daemon advertises each until its test fails.

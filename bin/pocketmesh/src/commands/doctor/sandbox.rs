@@ -3,7 +3,7 @@
 use super::finding::Finding;
 use super::{platform, seals};
 use crate::format::quantity::grouped;
-use crate::format::spending::TYPICAL_SECONDS;
+use crate::format::spending::{TYPICAL_SECONDS, are_gifts};
 use pocketmesh_api::Builtin;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::DEFAULT_CEILING;
@@ -29,7 +29,7 @@ pub async fn check(sandbox: Sandbox, provide: &Provide) -> Vec<Finding> {
         let mut findings = vec![programs(sandbox, found)];
         findings.extend(platform::findings(sandbox, found));
         findings.extend(seal(sandbox));
-        findings.push(speed(sandbox, price));
+        findings.extend((!are_gifts()).then(|| speed(sandbox, price)));
         findings
     });
     checked

@@ -84,7 +84,7 @@ pub async fn run(
     let interrupted = wait::interrupted().map_err(Error::failed)?;
     let asked = tokio::select! {
         asked = ask(context, request.clone(), &input, &mut answers) => asked,
-        () = interrupted => Err(Error::interrupted("the holders have stopped")),
+        () = interrupted => Err(Error::interrupted("the hosts have stopped")),
     };
     let done = format!("{} of {}", answers.count, input.lines.len());
     let Some(basis) = answers.basis else {

@@ -1,16 +1,18 @@
 //! `job logs`: what the tasks of a job wrote, in task order.
 //!
 //! A worker sends its output when a task has ended, and it may be wrong until the result is final.
-//! So a task appears here only then.
+//! So a task appears here only then. If it proves wrong after all, the exit code says so.
 
 use crate::cli::Logs;
 use crate::commands::run::follow::snapshot;
 use crate::context::Context;
+use crate::job::retracted;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::{format::quantity, output};
 use futures::TryStreamExt;
+use pocketmesh_api::job::DESCRIBE_JOB;
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
-use pocketmesh_api::{Chunk, Client, TaskStream};
+use pocketmesh_api::{Chunk, Client, Retracted, TaskStream};
 use serde_json::json;
 use std::time::Duration;
 
@@ -24,6 +26,7 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
     let id = job.id.to_string();
     let first = args.task.unwrap_or(job.first_index);
     let wanted = if args.task.is_some() { 1 } else { job.tasks };
+    let was_running = !job.state.is_final();
     let mut shown = 0;
     for index in (first..=u64::MAX).take(wanted as usize) {
         let mut is_final = has_ended(&client, &id, index).await?;
@@ -50,7 +53,18 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
         };
         context.note(format!("no final result of {missing}{advice}"));
     }
-    Ok(Exit::Complete)
+    if !was_running {
+        return Ok(Exit::Complete);
+    }
+    // Until the job ends, a result that was shown may have to run again.
+    while args.follow && args.task.is_none() && !job.state.is_final() {
+        tokio::time::sleep(POLL).await;
+        job = snapshot(&client, &id).await?;
+    }
+    let detail = client.call(DESCRIBE_JOB, &id).await?;
+    let concerns_us = |it: &Retracted| args.task.is_none_or(|task| it.tasks.contains(&task));
+    let found = detail.retracted.filter(concerns_us);
+    Ok(retracted::verdict(found.as_ref(), Exit::Complete))
 }
 
 async fn has_ended(client: &Client, id: &str, index: u64) -> Result<bool, Error> {

@@ -10,7 +10,7 @@ use crate::ui::activity::Activity;
 use futures::{FutureExt, future::select_ok};
 use pocketmesh_api::mesh::{GET_MESH, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT};
-use pocketmesh_node::Home;
+use pocketmesh_node::{Home, home::Config};
 use pocketmesh_types::Exclusion;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -41,9 +41,20 @@ pub async fn open(context: &Context, network: &str, device: &Device) -> Result<F
 }
 
 /// What a device gives in a closed mesh that it has just entered, beyond the usual.
-pub const TO_MEMBERS: &str = "unless this device is private, members may send long tasks (by \
-    default, over ten minutes), and share any space that you give with `keep space`.\n  this \
-    device connects them with each other, even while it is private or paused (`provide.members`).";
+pub const TO_MEMBERS: &str = "members may send long tasks, and share any disk space that you offer.\n  \
+    it connects members with each other, even while it is private or paused.";
+
+/// Says that a port of the router is opened, unless the owner has turned that off.
+pub fn opens_port(config: &Config, is_closed: bool) -> Option<String> {
+    let when = if is_closed {
+        ""
+    } else {
+        "once it meets a peer on the internet, "
+    };
+    config
+        .port_mapping
+        .then(|| format!("{when}it asks your router to open a port, until the daemon stops."))
+}
 
 /// Call it once the person has read [`TO_MEMBERS`].
 pub fn welcome_members(folder: &mut Folder) -> Result<(), Error> {
@@ -91,6 +102,15 @@ pub async fn connect(context: &Context, addresses: &[String]) -> Result<Arrival,
         failure: failure.filter(|_| is_alone(&mesh)),
         mesh,
     })
+}
+
+/// Waits until a member has dialled this device, or has turned it away.
+pub async fn await_member(context: &Context, what: &'static str, time: Duration) -> Option<Mesh> {
+    let find = async || {
+        let mesh = context.client().call(GET_MESH, ()).await.ok();
+        mesh.filter(|it| !is_alone(it) || it.exclusion.is_some())
+    };
+    wait_for(context, what, time, find).await
 }
 
 /// Why a member has turned this device away, if that is what a dial failed with.

@@ -1,14 +1,13 @@
 //! `mesh create` and `mesh recover`: the commands that make a device the founder's.
 
 use super::entering::{self, Arrival};
-use super::{leave, members::is_alone};
+use super::{leave, lookup, members::is_alone};
 use crate::cli::Founder;
-use crate::commands::{identity, trust};
+use crate::commands::identity;
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
 use crate::ui::twelve_words::{self, Phrase};
-use pocketmesh_api::mesh::GET_MESH;
 use pocketmesh_io::Words;
 use pocketmesh_node::Home;
 use pocketmesh_node::home::{self, address, device_name, mesh::MeshError, owner_name};
@@ -18,35 +17,47 @@ use std::{net::TcpListener, time::Duration};
 /// Members dial a device that has long been absent only every four minutes.
 const CALLED_WITHIN: Duration = Duration::from_secs(250);
 
-pub async fn create(context: &Context, network: &str, closed: bool, args: Founder) -> Outcome {
-    let names = names(&args)?;
+pub async fn create(
+    context: &Context,
+    network: &str,
+    closed: bool,
+    lookup: Option<bool>,
+    args: Founder,
+) -> Outcome {
+    let names = names(&args, true)?;
     entering::require_no_daemon(context)?;
     leave::make_room(context, network, None, false).await?;
+    let has_lookup = closed && lookup::is_chosen(context, lookup);
     let mut folder = entering::open(context, network, &args.device).await?;
     let words = closed.then(|| draw_words(&folder.home)).transpose()?;
     if let Some(words) = &words {
+        lookup::set(&mut folder, has_lookup)?;
         entering::welcome_members(&mut folder)?;
         let founded = home::mesh::found(&folder.home, &words.mesh_seed().0, names);
         founded.map_err(Error::failed)?;
     }
-    // The words come first, because they are saved nowhere, and the start can still fail.
+    let config = folder.home.config();
+    let mut terms = vec![identity::gives(config) + "."];
+    terms.extend(closed.then(|| entering::TO_MEMBERS.into()));
+    terms.extend(entering::opens_port(config, closed));
+    terms.extend((has_lookup && lookup.is_some()).then(|| lookup::IN_USE.into()));
+    context.note(terms.join("\n  "));
+    let started = entering::start(context, folder, &[]).await;
+    if started.is_ok() {
+        let owners = if closed { " NAME" } else { "" };
+        context.note(format!("next: `{} invite{owners}`", context.program));
+    }
+    // The words are saved nowhere, so they are shown even if the start has failed.
     if context.json {
         output::json(&json!({ "network": network, "is_closed": closed, "words": words }))?;
     } else if let Some(words) = words {
         context.note(
-            "Write this phrase and its title on paper, and keep it away from this device.\n\
-             The words are shown only once. Anyone with them can invite and remove members.\n",
+            "\nWrite this phrase and its title on paper now, and keep it away from this device.\n\
+             It is shown only once. Anyone with it can invite and remove members.",
         );
         twelve_words::print(context, Phrase::Mesh, &words.to_string())?;
     }
-    context.note(identity::gives(folder.home.config()));
-    if closed {
-        context.note(format!("  {}", entering::TO_MEMBERS));
-    }
-    entering::start(context, folder, &[]).await?;
-    let owners = if closed { " NAME" } else { "" };
-    context.note(format!("next: `{} invite{owners}`", context.program));
-    trust::offer(context, false).await
+    started.map(|()| Exit::Complete)
 }
 
 /// The words are fitted to the port, which the owner may have opened already.
@@ -65,7 +76,7 @@ pub async fn recover(
     mut addresses: Vec<String>,
     args: Founder,
 ) -> Outcome {
-    let names = names(&args)?;
+    let names = names(&args, false)?;
     addresses.iter().try_for_each(|text| address::check(text))?;
     entering::require_no_daemon(context)?;
     let earlier_pass = home::mesh::pass_in(&context.dir).map_err(Error::failed)?;
@@ -91,17 +102,10 @@ pub async fn recover(
         mut failure,
     } = entering::connect(context, &addresses).await?;
     if failure.is_some() && earlier_pass.is_none() && mesh.exclusion.is_none() {
-        let find = async || {
-            context
-                .client()
-                .call(GET_MESH, ())
-                .await
-                .ok()
-                .filter(|it| !is_alone(it))
-        };
         let what = "waiting for a member to dial this home";
-        if let Some(met) = entering::wait_for(context, what, CALLED_WITHIN, find).await {
-            (mesh, failure) = (met, None);
+        if let Some(met) = entering::await_member(context, what, CALLED_WITHIN).await {
+            failure = failure.filter(|_| is_alone(&met));
+            mesh = met;
         }
     }
     match failure {
@@ -149,10 +153,11 @@ fn listen_at(home: &mut Home, port: u16, is_new: bool) -> Result<(), Error> {
     Ok(home.change_setting("listen", Some(&json!(all).to_string()))?)
 }
 
-fn names(args: &Founder) -> Result<home::mesh::Founder, Error> {
+fn names(args: &Founder, is_new: bool) -> Result<home::mesh::Founder, Error> {
     Ok(home::mesh::Founder {
         owner: owner_name(args.owner.clone()).map_err(Error::usage)?,
         device: device_name(args.device.name.clone()).map_err(Error::usage)?,
+        has_gifts: is_new,
     })
 }
 

@@ -2,12 +2,15 @@
 
 use super::{install_line::Installer, reply};
 use crate::cli::Invite;
+use crate::commands::admission::consequences;
 use crate::context::Context;
 use crate::format::quantity::utc;
 use crate::outcome::{Error, Exit, Outcome};
-use crate::{format::names, output, ui::qr};
-use pocketmesh_api::mesh::{self as api, INVITE, MeshInvitation, Scope};
-use pocketmesh_api::status::GET_STATUS;
+use crate::ui::{qr, question};
+use crate::{format::names, output};
+use pocketmesh_api::mesh::{self as api, GET_MESH, INVITE, MeshInvitation, Scope};
+use pocketmesh_api::status::{GET_STATUS, Reach};
+use pocketmesh_api::trust::listed;
 use pocketmesh_node::home::owner_name;
 use pocketmesh_types::text::count;
 use serde::Serialize;
@@ -34,6 +37,11 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
     if owners.is_empty() {
         owners.push(None);
     }
+    if owners.len() > 1 && args.replaces.is_some() {
+        return Err(Error::usage(
+            "--replaces is for one owner: invite the others apart",
+        ));
+    }
     let installer = match args.install {
         true => Some(Installer::find(context).await?),
         false => None,
@@ -46,12 +54,25 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
         if let Some(known) = owner.as_deref().and_then(names::owner_in_other_case) {
             context.note(format!("warning: this is a new owner: for another device of {known}, write the name like that"));
         }
+        let is_new_person = match (args.new, args.known || args.replaces.is_some()) {
+            (false, false) => ask_if_new(context, owner.as_deref()).await?,
+            (is_new, _) => Some(is_new),
+        };
         let request = api::Invite {
             owner,
+            is_new_person,
+            replaces: args.replaces.clone(),
             devices: args.devices,
             valid_for_s: args.expires.map(|span| span.as_secs()),
         };
         let invitation = context.client().call(INVITE, &request).await?;
+        if let Some(meaning) = meaning(&invitation, is_new_person.is_some()) {
+            context.note(meaning);
+        }
+        let replaced = Vec::from_iter(invitation.replaces.iter().map(|it| it.peer));
+        if let Some(warning) = consequences::of_removal(context, &replaced).await {
+            output::note(warning);
+        }
         invitations.push(Handout {
             line: installer.as_ref().map(|it| it.line(&invitation.code)),
             invitation,
@@ -65,15 +86,55 @@ pub async fn invite(context: &Context, args: Invite) -> Outcome {
         }
     }
     let scope = invitations.first().map(|it| it.invitation.scope);
-    if let Some(warning) = invitations.first().and_then(|it| warning(&it.invitation)) {
+    let reach = context.client().call(GET_STATUS, ()).await?.reach;
+    if let Some(warning) = invitations
+        .first()
+        .and_then(|it| warning(&it.invitation, &reach))
+    {
         context.note(warning);
-    } else if let Some(it) = context.client().call(GET_STATUS, ()).await?.reach.warning {
+    } else if let Some(it) = reach.warning {
         context.note(format!("warning: {}\n  {}", it.text, it.remedy));
     }
     if let Some(warning) = installer.and_then(|installer| installer.warning(scope?)) {
         context.note(warning);
     }
     Ok(Exit::Complete)
+}
+
+/// Asks a person at a terminal who is meant by the name of an owner that has no device any more.
+async fn ask_if_new(context: &Context, owner: Option<&str>) -> Result<Option<bool>, Error> {
+    let is_gone = |it: &&str| names::is_of_member(it) && names::devices_of(it).is_empty();
+    let Some((owner, terminal)) = owner.filter(is_gone).zip(question::person(context)) else {
+        return Ok(None);
+    };
+    let invited = context.client().call(GET_MESH, ()).await?.invited;
+    if invited.iter().any(|it| it.owner == owner) {
+        return Ok(None);
+    }
+    let question = format!("is this the same {owner} who was a member before?");
+    Ok(Some(!question::ask(&terminal, &question).unwrap_or(false)))
+}
+
+/// What the invited device inherits, or that it does not. `is_stated` if the inviter has said whom
+/// the name means.
+fn meaning(invitation: &MeshInvitation, is_stated: bool) -> Option<String> {
+    let owner = invitation.owner.as_ref()?;
+    let replaced = listed(invitation.replaces.iter().map(|it| &it.name));
+    let (meaning, other) = match replaced {
+        Some(replaced) => (
+            format!("this device replaces {replaced}, and inherits its shares and denials"),
+            "a new person: `mesh withdraw` it, and invite with --new",
+        ),
+        None if invitation.has_namesake => (
+            format!("this is a new person, who inherits nothing of the removed {owner}"),
+            "the same person: `mesh withdraw` it, and invite with --known",
+        ),
+        None => return None,
+    };
+    Some(match is_stated {
+        true => meaning,
+        false => format!("{meaning}. For {other}"),
+    })
 }
 
 /// A script gets the string alone, on one line.
@@ -107,20 +168,31 @@ fn terms(invitation: &MeshInvitation) -> String {
     }
 }
 
-fn warning(invitation: &MeshInvitation) -> Option<&'static str> {
+fn warning(invitation: &MeshInvitation, reach: &Reach) -> Option<&'static str> {
     let is_closed = invitation.owner.is_some();
     match invitation.scope {
         Scope::Internet if invitation.is_tested => None,
-        Scope::Internet if is_closed => Some(
-            "warning: no dial from the internet has arrived at its addresses yet. If `join` reaches \
-             nobody, it prints a reply: run `pocketmesh join REPLY` here",
-        ),
-        Scope::Internet => {
-            Some("warning: no dial from the internet has arrived at its addresses yet")
+        Scope::Internet if invitation.has_lookup => {
+            Some("leave this device on until the others have joined: it looks for them")
         }
+        Scope::LocalNetwork if invitation.has_lookup => Some(
+            "warning: the lookup has not answered, so for now this works only on your local \
+             network. The daemon goes on trying",
+        ),
+        Scope::LocalNetwork if is_closed && reach.is_behind_two_routers => Some(
+            "warning: this works only on your local network, because your router is behind a second \
+             one, perhaps your provider's. For other homes, run `config set lookup true` and invite \
+             again",
+        ),
+        Scope::Internet if is_closed => Some(
+            "leave this device on until the others have joined. If one sends you a reply code, run \
+             `pocketmesh join REPLY` here",
+        ),
+        Scope::Internet => Some("nobody has connected from the internet yet, so this is untested"),
         Scope::LocalNetwork if is_closed => Some(
             "warning: this works only on your local network, because the router does not tell its \
-             address. For other homes, switch its UPnP on, or invite with `--address IP`",
+             address. For other homes, switch its UPnP on, run `config set lookup true`, or invite \
+             with `--address IP`",
         ),
         Scope::LocalNetwork => Some(
             "warning: this works only on your local network. For others, one member needs a public \

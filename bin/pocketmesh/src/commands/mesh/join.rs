@@ -1,25 +1,39 @@
 //! `join`: from an invitation to a device that is connected.
 
 use super::entering::{self, Arrival};
-use super::{leave, members::is_alone, reply};
+use super::{leave, lookup, members::is_alone, reply};
 use crate::cli::Join;
-use crate::commands::{daemon, identity, service, trust};
-use crate::context::Context;
+use crate::commands::daemon::{self, Folder};
+use crate::commands::{identity, service, test_tokens, trust};
+use crate::context::{Context, on_disk};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::output;
+use crate::peers::mesh::NETWORK;
 use crate::ui::question;
 use pocketmesh_api::{
     Connect,
     mesh::{GET_MESH, Mesh},
     peer::ADD_BOOTSTRAP,
+    reason::mesh::LOOKUP_SILENT,
 };
 use pocketmesh_node::Home;
-use pocketmesh_node::home::{self, Config, Invitation, Profile, device_name};
+use pocketmesh_node::home::{
+    self, Config, Invitation, Profile, address, device_name, name_of_owner,
+};
 use pocketmesh_types::text::count;
+use std::time::Duration;
+
+/// The inviter looks for replies every 45 s.
+const FOUND_WITHIN: Duration = Duration::from_secs(90);
 
 pub async fn join(context: &Context, args: Join) -> Outcome {
     let code = format!("{} {}", args.invitation, args.parts.join(" "));
-    let invitation = Invitation::read(&code).map_err(Error::usage)?;
+    let is_address = args.invitation.starts_with('/');
+    let invitation = if is_address {
+        to_testnet(&code)?
+    } else {
+        Invitation::read(&code).map_err(Error::usage)?
+    };
     if invitation.is_reply {
         return reply::answer(context, args.router, &code, &invitation).await;
     }
@@ -34,7 +48,11 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
     let pass = home::mesh::pass_in(&context.dir).map_err(Error::usage)?;
     let is_back = pass.is_some_and(|pass| Some(pass.mesh) == mesh);
     context.note(offer(&invitation, config, &args, &name, is_back));
-    question::confirm("join?", args.yes)?;
+    // `daemon --bootstrap` does the same without a question.
+    question::confirm(
+        "join?",
+        args.yes || (is_address && question::person(context).is_none()),
+    )?;
     let supervisor = match service::installed(context).filter(|it| it.is_enabled()) {
         _ if args.service => Some(service::supervisor(context)?),
         None if !args.yes => service::offer(context),
@@ -46,12 +64,12 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
     let left = leave::make_room(context, &invitation.network, mesh, args.switch).await?;
 
     let returned = match is_back {
-        true => come_back(context, &invitation, &args).await?,
+        true => come_back(context, &code, &invitation, &args).await?,
         false => None,
     };
     let entered = match returned {
         Some(arrival) => Ok(arrival),
-        None => enter(context, &invitation, &args, name).await,
+        None => enter(context, &code, &invitation, &args, name).await,
     };
     if let (Err(_), Some(left)) = (&entered, left) {
         left.undo(context, was_running).await?;
@@ -61,10 +79,30 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         service::install(context, &*supervisor).await?;
     }
     let Some(failure) = failure else {
+        if let Some(url) = args.chain {
+            enter_chain(context, url).await?;
+        }
         confirm(context, &mesh)?;
-        return trust::offer(context, !args.yes && !is_back).await;
+        if is_address {
+            context.note(format!("see it work: `{} testnet try`", context.program));
+        }
+        if args.yes || is_back {
+            return Ok(Exit::Complete);
+        }
+        return trust::offer(context).await;
     };
-    if mesh.is_closed {
+    let mut warnings = mesh.warnings.iter();
+    let silence = warnings.find(|it| it.code == LOOKUP_SILENT.code());
+    if let Some(silence) = silence {
+        context.note(format!("warning: {}\n  {}", silence.text, silence.remedy));
+    }
+    if uses_lookup(&invitation, &args) && silence.is_none() {
+        context.note(
+            "the inviter's device may be off. This device joins when that is back; if you restart \
+             this one before then, repeat the command. On mobile data, it needs a member that is \
+             reachable from the internet",
+        );
+    } else if mesh.is_closed {
         reply::offer(
             context,
             &reply::exchange(context, args.router, Some(&code)).await?,
@@ -74,6 +112,29 @@ pub async fn join(context: &Context, args: Join) -> Outcome {
         "no member has answered yet ({failure}): the daemon goes on trying; see `{} status`",
         context.program
     )))
+}
+
+/// An invitation that consists of the addresses of a testnet.
+fn to_testnet(addresses: &str) -> Result<Invitation, Error> {
+    let addresses = Vec::from_iter(addresses.split_whitespace().map(String::from));
+    addresses.iter().try_for_each(|it| address::check(it))?;
+    Ok(Invitation {
+        network: NETWORK.into(),
+        addresses,
+        ticket: None,
+        inviter: None,
+        is_reply: false,
+    })
+}
+
+/// A binary without the chain still works for credit.
+async fn enter_chain(context: &Context, url: String) -> Outcome {
+    if let Err(lack) = test_tokens::require() {
+        output::note(format!("warning: {}", lack.message()));
+        return Ok(Exit::Complete);
+    }
+    let entered = on_disk(context, move |context| test_tokens::enter(context, &url)).await;
+    entered.map_err(|error| error.advise("the mesh is joined; repeat the command for the chain"))
 }
 
 /// Whether `join` has to end a daemon. Fails if that one may be of use, and the person has to decide.
@@ -109,6 +170,7 @@ async fn must_stop(
 /// Connects with the pass that this device has, as after an upgrade. `None` if it needs a new one.
 async fn come_back(
     context: &Context,
+    code: &str,
     invitation: &Invitation,
     args: &Join,
 ) -> Result<Option<Arrival>, Error> {
@@ -116,8 +178,9 @@ async fn come_back(
     if let Some(name) = &args.device.name {
         folder.home.change_setting("name", Some(name))?;
     }
+    choose_lookup(&mut folder, invitation, args)?;
     entering::start(context, folder, &invitation.addresses).await?;
-    let arrival = entering::connect(context, &invitation.addresses).await?;
+    let arrival = meet(context, code, invitation, args).await?;
     // Only a member that has let it in sends the list.
     if arrival.mesh.members.len() > 1 && arrival.mesh.exclusion.is_none() {
         context.note("this device has kept its place, so the invitation is unused");
@@ -129,6 +192,7 @@ async fn come_back(
 
 async fn enter(
     context: &Context,
+    code: &str,
     invitation: &Invitation,
     args: &Join,
     name: String,
@@ -145,11 +209,12 @@ async fn enter(
             if earlier_pass.is_none() {
                 entering::welcome_members(&mut folder)?;
             }
+            choose_lookup(&mut folder, invitation, args)?;
             home::mesh::enter(&folder.home, ticket, name).map_err(Error::failed)?;
         }
         entering::start(context, folder, &invitation.addresses).await?;
     }
-    let arrival = entering::connect(context, &invitation.addresses).await?;
+    let arrival = meet(context, code, invitation, args).await?;
     if let Some(exclusion) = &arrival.mesh.exclusion
         && arrival.failure.is_some()
         && arrival.mesh.is_closed
@@ -159,6 +224,42 @@ async fn enter(
         home::mesh::set_pass(&context.dir, earlier_pass.as_ref()).map_err(Error::failed)?;
         context.note("this device has not joined, so its daemon is stopped again");
         return Err(Error::failed(exclusion));
+    }
+    Ok(arrival)
+}
+
+fn uses_lookup(invitation: &Invitation, args: &Join) -> bool {
+    invitation.inviter.is_some() && !args.no_lookup
+}
+
+/// An invitation without the lookup leaves the owner's choice as it is.
+fn choose_lookup(folder: &mut Folder, invitation: &Invitation, args: &Join) -> Result<(), Error> {
+    match invitation.inviter.is_some() || args.no_lookup {
+        true => lookup::set(folder, uses_lookup(invitation, args)),
+        false => Ok(()),
+    }
+}
+
+/// Dials the invitation's addresses. With the lookup, it then waits for the inviter's dial.
+async fn meet(
+    context: &Context,
+    code: &str,
+    invitation: &Invitation,
+    args: &Join,
+) -> Result<Arrival, Error> {
+    if !uses_lookup(invitation, args) {
+        return entering::connect(context, &invitation.addresses).await;
+    }
+    let (replied, arrival) = tokio::join!(
+        reply::exchange(context, args.router, Some(code)),
+        entering::connect(context, &invitation.addresses)
+    );
+    let mut arrival = replied.and(arrival)?;
+    let what = "waiting for the inviter's device to find this one, which can take a minute";
+    if arrival.failure.is_some() && arrival.mesh.exclusion.is_none() {
+        entering::await_member(context, what, FOUND_WITHIN).await;
+        arrival.mesh = context.client().call(GET_MESH, ()).await?;
+        arrival.failure = arrival.failure.filter(|_| is_alone(&arrival.mesh));
     }
     Ok(arrival)
 }
@@ -177,30 +278,35 @@ fn offer(
             format!("this device has accepted an invitation to `{network}` before, and reconnects.")
         }
         Some(ticket) => format!(
-            "this device joins the closed mesh `{network}` as {}/{name}. Only members can use it.",
-            ticket.owner
+            "this device joins the closed mesh `{network}` as {}/{name}.",
+            name_of_owner(&ticket.owner)
         ),
         None => format!("this device joins the open mesh `{network}`. Anybody can use it."),
     };
     config.provide.private |= args.device.private;
     let mut gives = match args.device.profile {
         Some(profile) if !config.provide.private => format!(
-            "it runs tasks of others in a sandbox, with the settings of its profile:\n{}",
-            identity::profile_lines(&profile.settings()).trim_end()
+            "it runs others' tasks in a sandbox: {}.",
+            Vec::from_iter(profile.settings().iter().map(|it| it.meaning)).join("; ")
         ),
         _ => identity::gives(&config) + ".",
     };
     let is_portable = matches!(args.device.profile, Some(Profile::Phone | Profile::Laptop));
-    if config.provide.relay && !is_portable {
+    if config.provide.relay && !is_portable && (invitation.ticket.is_none() || is_back) {
         gives += "\n  it may relay connections between other peers.";
     }
     if invitation.ticket.is_some() && !is_back {
         gives += &format!("\n  {}", entering::TO_MEMBERS);
     }
+    if let Some(port) = entering::opens_port(&config, invitation.ticket.is_some()) {
+        gives += &format!("\n  {port}");
+    }
+    if uses_lookup(invitation, args) {
+        gives += &format!("\n  {}", lookup::IN_USE);
+    }
     format!(
-        "{mesh}\n\n  {gives}\n\n\
-         joining turns nothing else on: no backups of others, web hosting, proxy, programs outside \
-         the sandbox or studies of your data."
+        "{mesh}\n  {gives}\n  \
+         it stores no backups, and runs nothing outside the sandbox, unless you say so."
     )
 }
 

@@ -2,7 +2,7 @@
 
 use crate::format::quantity::about;
 use crate::format::table::{self, Table};
-use pocketmesh_api::mesh::{Gives, Mesh, MeshMember};
+use pocketmesh_api::mesh::{Gives, Mesh, MeshMember, MeshRole};
 use pocketmesh_io::now;
 use pocketmesh_types::{UnixTime, text::count};
 use std::time::Duration;
@@ -37,6 +37,14 @@ pub fn page(mesh: &Mesh) -> String {
             about(between(now(), invited.expires))
         );
     }
+    // An officer gets a warning for each.
+    for device in mesh
+        .undecided
+        .iter()
+        .filter(|_| mesh.role == MeshRole::Member)
+    {
+        page += &format!("\nwaits for the founder or a deputy: {}", device.name);
+    }
     if let Some(exclusion) = mesh.exclusion.filter(|_| is_alone(mesh)) {
         page += &format!("\nthis list is out of date, because {exclusion}");
     }
@@ -47,10 +55,18 @@ pub fn page(mesh: &Mesh) -> String {
 }
 
 fn remarks(member: &MeshMember) -> String {
+    let clock = member.clock_ahead_ms.map(|ahead| {
+        let way = if ahead > 0 { "ahead" } else { "behind" };
+        format!(
+            "clock {} {way}",
+            about(Duration::from_millis(ahead.unsigned_abs()))
+        )
+    });
     let all = [
         member.is_founder.then_some("founder"),
         (member.is_deputy && !member.is_founder).then_some("deputy"),
         member.is_reachable.then_some("reachable"),
+        clock.as_deref(),
     ];
     Vec::from_iter(all.into_iter().flatten()).join(", ")
 }
@@ -77,6 +93,7 @@ fn seen(member: &MeshMember) -> String {
     match member.last_seen.map(|at| between(at, now())) {
         _ if member.is_here => "this device".into(),
         _ if member.is_connected => "connected".into(),
+        _ if member.is_unreached => "online, not reached".into(),
         Some(span) if span.as_secs() < 60 => "just now".into(),
         Some(span) => format!("{} ago", about(span)),
         None => "not yet".into(),

@@ -41,6 +41,14 @@ struct Listed {
     rfilename: String,
 }
 
+/// What the hub says about a file. A mirror may say nothing.
+#[derive(Default)]
+struct Stated {
+    commit: Option<String>,
+    /// Only for large files, which are stored outside git.
+    sha256: Option<String>,
+}
+
 /// One repository, and the folder for its files. All calls block.
 pub struct Repository {
     agent: Agent,
@@ -204,6 +212,8 @@ impl Repository {
         } else {
             partial.len().saturating_sub(1)
         };
+        let stated = self.ask_about(name)?;
+        self.commit.get_or_init(|| stated.commit);
         let response = self.get(name, start)?;
         let continues = start > 0
             && header(&response, "etag") == partial.tag()
@@ -242,12 +252,31 @@ impl Repository {
             self.show(name, file.len(), total);
             let read = body.read(&mut buffer).map_err(passing)?;
             if read == 0 {
-                return Ok(Some(file.len()));
+                if let Some(sha256) = &stated.sha256 {
+                    self.check(name, partial, sha256)?;
+                }
+                return Ok(Some(partial.len()));
             }
             file.append(&buffer[..read])?;
             self.activity.note(read as u64);
         }
         Err(too_large())
+    }
+
+    /// Removes a file that differs from the hub's, so that no later command continues it.
+    fn check(&self, name: &str, partial: &Partial, stated: &str) -> Result<(), Setback> {
+        self.progress.send_replace(format!("checking {name}"));
+        let found = partial.sha256()?;
+        if found.eq_ignore_ascii_case(stated) {
+            return Ok(());
+        }
+        partial.remove()?;
+        let error = Error::failed(format!(
+            "{name} has the SHA-256 {found}, but the hub states {stated}"
+        ));
+        Err(Setback::Final(error.advise(
+            "repeat the command; if it fails again, check HF_ENDPOINT and any proxy",
+        )))
     }
 
     fn url(&self, file: &str) -> String {
@@ -257,10 +286,6 @@ impl Repository {
     }
 
     fn get(&self, name: &str, start: u64) -> Result<Response<Body>, Setback> {
-        if self.commit.get().is_none() {
-            let commit = self.ask_for_commit(name)?;
-            self.commit.get_or_init(|| commit);
-        }
         let mut request = self.agent.get(self.url(name));
         if start > 0 {
             request = request.header("range", format!("bytes={start}-"));
@@ -268,15 +293,21 @@ impl Repository {
         self.send(request)
     }
 
-    /// The hub names the commit in its own answer, which for a large file is a redirect. Some
+    /// The hub describes a file in its own answer, which for a large file is a redirect. Some
     /// mirrors do that only for `HEAD`.
-    fn ask_for_commit(&self, name: &str) -> Result<Option<String>, Setback> {
+    fn ask_about(&self, name: &str) -> Result<Stated, Setback> {
         let mut url = self.url(name);
         for _ in 0..REDIRECTS_MAX {
             let response = self.send(self.agent.head(&url).config().max_redirects(0).build())?;
-            let commit = header(&response, "x-repo-commit");
-            if commit.len() == 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-                return Ok(Some(commit.into()));
+            let commit = hash_in(&response, "x-repo-commit", 40);
+            let mut sha256 = hash_in(&response, "x-linked-etag", 64);
+            // A mirror that serves the file itself has it in `ETag`. That of another server, such
+            // as the hub's own store, may be another hash of the same length.
+            if sha256.is_none() && commit.is_some() && response.status().is_success() {
+                sha256 = hash_in(&response, "etag", 64);
+            }
+            if commit.is_some() || sha256.is_some() {
+                return Ok(Stated { commit, sha256 });
             }
             match (response.status().as_u16(), header(&response, "location")) {
                 (429 | 500 | 502..=504, _) => return Err(refusal(name, &response)),
@@ -287,7 +318,7 @@ impl Repository {
                 _ => break,
             }
         }
-        Ok(None)
+        Ok(Stated::default())
     }
 
     fn send(&self, mut request: RequestBuilder<WithoutBody>) -> Result<Response<Body>, Setback> {
@@ -335,6 +366,15 @@ fn header<'a>(response: &'a Response<Body>, name: &str) -> &'a str {
     value
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default()
+}
+
+/// The value of a header without the quotes of an `ETag`, if it is so many hex digits.
+fn hash_in(response: &Response<Body>, name: &str, digits: usize) -> Option<String> {
+    let hash = header(response, name)
+        .trim_start_matches("W/")
+        .trim_matches('"');
+    let is_hash = hash.len() == digits && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_hash.then(|| hash.into())
 }
 
 /// The token that the hub's own client would use.

@@ -5,6 +5,7 @@
 
 use pocketmesh_io::files::unless_absent;
 use pocketmesh_types::Hash;
+use sha2::{Digest, Sha256};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
@@ -55,7 +56,20 @@ impl Partial {
         self.pieces = 0;
     }
 
-    /// For a file that the hub no longer has.
+    /// The SHA-256 of the file on disk, in hex.
+    pub fn sha256(&self) -> io::Result<String> {
+        let mut file = File::open(&self.path)?;
+        let mut hasher = Sha256::new();
+        let mut buffer = vec![0; PIECE_BYTES_MAX];
+        loop {
+            match file.read(&mut buffer)? {
+                0 => return Ok(hex::encode(hasher.finalize())),
+                read => hasher.update(&buffer[..read]),
+            }
+        }
+    }
+
+    /// For a file that is wrong, or that the hub no longer has.
     pub fn remove(&self) -> io::Result<()> {
         unless_absent(fs::remove_file(&self.path)).map(drop)
     }

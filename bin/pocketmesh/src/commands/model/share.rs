@@ -4,15 +4,16 @@
 use crate::cli::{Grantees, ShareModel};
 use crate::commands::run::row;
 use crate::context::Context;
+use crate::format::spending;
 use crate::format::table::Table;
 use crate::format::terminal::one_line;
 use crate::outcome::Error;
 use crate::ui::activity::Activity;
 use crate::{format::quantity, output, peers::grants, system::whole_file};
-use pocketmesh_api::sharing::LIST_SHARES;
 use pocketmesh_api::submit::COMPILE_PROGRAMS;
 use pocketmesh_api::{JobPrograms, Limits, Model, ModelKind, model::Plan, rules::CHECK_RULES};
-use pocketmesh_node::{home::Size, model_shares, reasons};
+use pocketmesh_api::{mesh::GET_MESH, sharing::LIST_SHARES};
+use pocketmesh_node::{ModelShares, home::Size, reasons};
 use pocketmesh_sharing::{Audience, Engine, Server, Share, message::OFFERS_MAX};
 use pocketmesh_text::Limit;
 use pocketmesh_types::Hash;
@@ -32,7 +33,7 @@ pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
         return list(context).await;
     };
     crate::commands::daemon::offer(context).await?;
-    let shares = model_shares(&context.dir);
+    let shares = shares(context)?;
     let earlier = shares.read();
     let plain = plain_name(name);
     let (name, engine) = match (&args.from, earlier.get(&plain).and_then(Share::server)) {
@@ -56,19 +57,44 @@ pub async fn run(context: &Context, args: ShareModel) -> Result<(), Error> {
         return Err(error.advise("`pocketmesh model unshare NAME` makes room"));
     }
     let share = Share { engine, audience };
-    shares.write(&name, &share).map_err(grants::unusable)?;
+    shares
+        .write(&name, share.clone())
+        .map_err(grants::unusable)?;
+    if args.price > Some(0) {
+        end_gifts(context).await?;
+    }
     let rules = context.client().call(CHECK_RULES, ()).await?;
     list(context).await?;
-    explain(context, &name, &share)?;
+    explain(context, &name, &share, args.price.is_some())?;
     if let Some(pause) = rules.paused {
         output::note(row("paused", reasons::line(&pause)));
     }
     Ok(())
 }
 
+fn shares(context: &Context) -> Result<ModelShares, Error> {
+    grants::table(context).map(|_| ModelShares::of(&context.dir))
+}
+
+/// A device that gives would pay the price of a model back.
+async fn end_gifts(context: &Context) -> Result<(), Error> {
+    let members = context.client().call(GET_MESH, ()).await?.members;
+    let own = members.into_iter().find(|it| it.is_here);
+    if own.and_then(|it| it.gives).is_some_and(|it| it.is_free) {
+        let _lock = context.lock_settings();
+        let mut home = context.home()?;
+        let price = home.config().provide.price.0.to_string();
+        home.change_setting("provide.price", Some(&price))?;
+        context.note(
+            "this device now charges for all its services, until `config unset provide.price`",
+        );
+    }
+    Ok(())
+}
+
 /// Ends a share and its answers. This needs no daemon.
 pub async fn unshare(context: &Context, name: &str) -> Result<(), Error> {
-    let shares = model_shares(&context.dir);
+    let shares = shares(context)?;
     let name = plain_name(name);
     if !shares.names().contains(&name) {
         let error = Error::usage(format!("`{}` is not shared here", one_line(&name)));
@@ -82,7 +108,7 @@ pub async fn unshare(context: &Context, name: &str) -> Result<(), Error> {
 
 /// Ends the share of an own model that was removed.
 pub async fn on_removed(context: &Context, name: &str) -> Result<(), Error> {
-    match model_shares(&context.dir).read().get(&plain_name(name)) {
+    match shares(context)?.read().get(&plain_name(name)) {
         Some(share) if share.server().is_none() => unshare(context, name).await,
         _ => Ok(()),
     }
@@ -271,7 +297,7 @@ fn read_key(path: &Path) -> Result<String, Error> {
     Ok(key.into())
 }
 
-fn explain(context: &Context, name: &str, share: &Share) -> Result<(), Error> {
+fn explain(context: &Context, name: &str, share: &Share, has_price: bool) -> Result<(), Error> {
     if let Some(server) = share.server() {
         let text = format!(
             "its model `{}` gets their text, {} at a time; it runs outside the sandbox, and \
@@ -284,7 +310,7 @@ fn explain(context: &Context, name: &str, share: &Share) -> Result<(), Error> {
         let cores = context.home()?.config().provide.cores();
         let cores = quantity::count(cores.into(), "core");
         context.note(row("uses", format!("{cores}; `provide.cores` sets that")));
-        if share.audience != Audience::Fleet {
+        if share.audience != Audience::Fleet && (has_price || !spending::are_gifts()) {
             context.note(row("price", super::shared::price(share.price())));
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::commands::run::row;
 use crate::context::Context;
+use crate::format::spending::if_priced;
 use crate::format::table::Table;
 use crate::format::terminal::one_line;
 use crate::outcome::Error;
@@ -134,7 +135,7 @@ pub fn list(context: &Context, models: &[SharedModel]) -> Result<(), Error> {
         context.note("no device in reach shares a model with you");
         return Ok(());
     }
-    let mut table = Table::new(&["shared model", "can", "answers", "chosen", "holders"]);
+    let mut table = Table::new(&["shared model", "can", "answers", "chosen", "hosts"]);
     for model in models {
         let answers = model.file.map_or("unchecked", |_| "replayable");
         let chosen = match (model.is_chosen, model.is_default) {
@@ -154,7 +155,7 @@ pub fn list(context: &Context, models: &[SharedModel]) -> Result<(), Error> {
     let has_news = |model: &&SharedModel| model.holders.iter().any(|it| !it.is_chosen);
     if let Some(model) = models.iter().find(has_news) {
         context.note(format!(
-            "`{} model use {}` lets its present holders answer and read your prompts",
+            "`{} model use {}` lets its present hosts answer and read your prompts",
             context.program, model.name
         ));
     }
@@ -170,16 +171,16 @@ pub fn show(context: &Context, model: &SharedModel) -> Result<(), Error> {
     let mut rows = vec![
         ("name", model.name.clone()),
         ("can", model.kind.name().into()),
-        ("holders", holders(model)),
+        ("hosts", holders(model)),
         ("terms", terms(&readers)),
     ];
     if let Some(file) = model.file {
-        let checks = "signed; a holder of another owner checks them, unless you trust the first";
+        let checks = "signed; a host of another owner checks them, unless you trust the first";
         rows.push(("answers", checks.into()));
-        rows.push(("size", format!("{}, at its holders", Size(file.len))));
+        rows.push(("size", format!("{}, at its hosts", Size(file.len))));
         rows.push(("hash", file.id.to_string()));
     } else {
-        let checks = "unchecked: they come from a server that the holder runs";
+        let checks = "unchecked: they come from a server that the host runs";
         rows.push(("answers", checks.into()));
     }
     let rows = rows.iter().map(|(label, it)| format!("{label:<14}{it}"));
@@ -189,7 +190,7 @@ pub fn show(context: &Context, model: &SharedModel) -> Result<(), Error> {
 /// Says what answers rest on, and what they have cost.
 pub fn show_basis(context: &Context, basis: &Basis) {
     context.note(row("checks", one_line(&basis.summary)));
-    if basis.cost.0 > 0 {
+    if if_priced(basis.cost.0 > 0) {
         let cost = quantity::nano_roughly(basis.cost);
         context.note(row("cost", format!("{cost} nano-credits")));
     }
@@ -224,9 +225,9 @@ fn holders(model: &SharedModel) -> String {
 
 fn terms(holders: &[ModelHolder]) -> String {
     let names = Vec::from_iter(holders.iter().map(|it| one_line(&it.name))).join(", ");
-    let cost = match holders.iter().map(|it| it.price).max() {
+    let cost = match if_priced(holders.iter().map(|it| it.price).max()) {
         None | Some(0) => "it is free".into(),
-        Some(nano) => format!("a holder that answers or checks gets up to {}", price(nano)),
+        Some(nano) => format!("a host that answers or checks gets up to {}", price(nano)),
     };
     format!("{names} can read your prompts and the answers; {cost}")
 }

@@ -3,7 +3,8 @@
 
 use super::row;
 use crate::context::Context;
-use crate::format::quantity::{count, grouped, millis, nano_roughly};
+use crate::format::quantity::{count, grouped, millis, nano_roughly, percent};
+use crate::format::spending;
 use crate::outcome::Error;
 use crate::ui::activity::Activity;
 use crate::ui::question::{ask, terminal};
@@ -89,6 +90,9 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
     } else {
         "workers can read program, input and results; see --fleet-only"
     };
+    if spending::are_gifts() && job.budget.is_none() {
+        return row("data", readers);
+    }
     let free = if quote.starts_here {
         "free here; else "
     } else {
@@ -132,5 +136,18 @@ pub fn promise(quote: &Quote) -> String {
         let errors = trust::errors(&quote.promise);
         format!("a small job has no wrong results; a longer one has {errors}")
     };
-    row("errors", errors)
+    let answer = match quote.promise.answer_risk {
+        Some(risk) => Some(format!(
+            "colluders change {} with a chance of at most {}; see --answer-risk",
+            if quote.promise.merged {
+                "the merged answer"
+            } else {
+                "any result"
+            },
+            percent(risk)
+        )),
+        None => trust::risk(&quote.promise),
+    };
+    let below = answer.map(|line| format!("\n{}", row("", line)));
+    row("checks", errors) + &below.unwrap_or_default()
 }

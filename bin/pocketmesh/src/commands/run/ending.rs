@@ -101,6 +101,7 @@ pub fn quality(
     promise: &Promise,
     unchecked: &[Unchecked],
     refuted: u32,
+    ran_once: Option<u64>,
     spending: &Spending,
 ) -> Vec<String> {
     let mut errors = trust::errors_with(promise, unchecked);
@@ -108,7 +109,11 @@ pub fn quality(
         let claims = quantity::count(refuted.into(), "claim");
         errors = format!("{claims} refuted; {errors}");
     }
-    let mut lines = vec![row("errors", errors)];
+    // One item, so that these never appear without the line that they belong to.
+    for line in trust::answer(promise, ran_once) {
+        errors += &format!("\n{}", row("", line));
+    }
+    let mut lines = vec![row("checks", errors)];
     if let Some(total) = spending::total(spending) {
         lines.push(row("cost", total));
         lines.extend(spending::to_follow(spending).map(|more| row("", more)));

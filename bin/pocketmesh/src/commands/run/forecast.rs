@@ -2,6 +2,7 @@
 
 use super::{ID_DIGITS, row};
 use crate::format::quantity::{about, count, nano_roughly};
+use crate::format::spending::if_priced;
 use crate::job::trust;
 use pocketmesh_api::{CheckedBy, Estimate, JobSummary, Promise, Spending};
 use pocketmesh_types::Regime;
@@ -111,9 +112,9 @@ impl Forecast {
             let before = self.checked_by.replace(promise.regime);
             let why = before.map_or("", |before| reason(before, promise.regime));
             let errors = trust::errors(promise);
-            let line = row("errors", &errors);
+            let line = row("checks", &errors);
             if !self.has_said(&line) {
-                lines.push(row("errors", format!("{why}{errors}")));
+                lines.push(row("checks", format!("{why}{errors}")));
                 self.errors = Some(line);
             }
         }
@@ -206,7 +207,7 @@ fn cost(estimate: &Estimate, spending: &Spending) -> String {
     }
     let processor = about(Duration::from_millis(estimate.strangers_ms));
     let mut text = format!("{processor} of others' processor time");
-    if let Some(expected) = spending.expected {
+    if let Some(expected) = if_priced(spending.expected) {
         text += &format!(", about {} nano-credits", nano_roughly(expected));
     }
     if let Some(budget) = spending.budget {

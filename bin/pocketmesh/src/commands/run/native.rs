@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::job::input_files::{InputFiles, Placement};
 use crate::outcome::Error;
 use pocketmesh_api::SubmitJob;
-use pocketmesh_node::trust;
+use pocketmesh_api::trust::GET_TRUST;
 use pocketmesh_text::{Limit, Problem};
 use pocketmesh_types::{Native, NativeNeeds, PythonEnvironment};
 use std::path::Path;
@@ -59,9 +59,17 @@ fn needs(items: &[Need]) -> Result<NativeNeeds, Error> {
 }
 
 /// Lets a native job reach the lenders that the owner trusts, unless it is to stay in the fleet.
-pub fn admit_lenders(context: &Context, job: &mut SubmitJob) -> Result<(), Error> {
-    if job.native.is_some() && job.fleet_only.is_none() && !trust::read(&context.dir).is_empty() {
-        job.trusted_only |= !context.home()?.config().jobs.fleet_only;
+pub async fn admit_lenders(context: &Context, job: &mut SubmitJob) -> Result<(), Error> {
+    if job.native.is_some() && job.fleet_only.is_none() {
+        // Without a daemon, the submission says so.
+        let trust = context
+            .client()
+            .call(GET_TRUST, ())
+            .await
+            .unwrap_or_default();
+        if trust.trusted.iter().any(|it| it.suspended.is_none()) {
+            job.trusted_only |= !context.home()?.config().jobs.fleet_only;
+        }
     }
     Ok(())
 }

@@ -13,8 +13,8 @@ use crate::outcome::Error;
 use crate::ui::activity::{Activity, Preparing};
 use pocketmesh_api::submit::{CHECK_PROGRAMS, COMPILE_PROGRAMS, LIST_COMPILING};
 use pocketmesh_api::{
-    self as api, Attached, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce, RunJob,
-    Split, SubmitJob,
+    self as api, Attached, Chance, Client, ClientError, Code, Input, JobPrograms, Limits, Reduce,
+    RunJob, Split, SubmitJob,
 };
 use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
@@ -51,6 +51,8 @@ pub struct Plan {
     files: InputFiles,
     input_name: String,
     policy: Policy,
+    answer_risk: Option<Chance>,
+    assume_independent: bool,
     max_price: Option<u64>,
     per_gib: Option<u64>,
     budget: Option<Credits>,
@@ -132,6 +134,8 @@ impl Plan {
             files,
             input_name: name,
             policy: args.trust.policy(),
+            answer_risk: args.trust.answer_risk,
+            assume_independent: args.trust.assume_independent,
             max_price: args.max_price,
             per_gib: args.per_gib,
             budget: args.budget,
@@ -283,6 +287,8 @@ impl Plan {
             ok_codes: self.ok_codes.clone(),
             stream: false,
             verification: self.policy,
+            answer_risk: self.answer_risk,
+            assume_independent: self.assume_independent,
             max_price: self.max_price.map(Price),
             per_gib: self.per_gib.map(PerGib),
             budget: self.budget,

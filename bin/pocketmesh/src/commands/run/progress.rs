@@ -3,6 +3,7 @@
 
 use crate::context::Context;
 use crate::format::quantity;
+use crate::format::spending::if_priced;
 use crate::format::terminal::one_line;
 use crate::ui::progress_log::ProgressLog;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -227,7 +228,7 @@ fn describe(job: &JobSummary, pace: &Pace, now: Instant) -> String {
             ));
         }
     }
-    if job.owed > Credits(0) {
+    if if_priced(job.owed > Credits(0)) {
         parts.push(format!("cost {}", quantity::nano_roughly(job.owed)));
     }
     if job.held > 0 {
@@ -305,6 +306,7 @@ mod tests {
             refused_for: None,
             uploaded: None,
             alone_ms: None,
+            native_ms: None,
             paused: false,
             ending: false,
             suspensions: Vec::new(),

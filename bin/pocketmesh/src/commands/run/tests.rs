@@ -51,6 +51,7 @@ fn job(tasks: u32, regime: Regime, estimate: Estimate) -> JobSummary {
         refused_for: None,
         uploaded: None,
         alone_ms: None,
+        native_ms: None,
         paused: false,
         ending: false,
         suspensions: Vec::new(),
@@ -67,6 +68,8 @@ fn promise(regime: Regime, error: f64) -> Promise {
         error: (regime != Regime::Middle).then_some(error),
         by_check: false,
         on_trust: false,
+        merged: false,
+        answer_risk: None,
         clique_error: (regime == Regime::Middle).then_some(error),
         saboteurs: 0.2,
         auditors: Some(Auditors::Own),
@@ -122,7 +125,7 @@ fn assert_after(
         ..job.clone()
     };
     let mut lines = vec![ending::done(&ended, Duration::from_secs(75))];
-    lines.extend(ending::quality(promise, &[], voided.min(1), spending));
+    lines.extend(ending::quality(promise, &[], voided.min(1), None, spending));
     lines.push(ending::place(None, Path::new("out"), 0));
     assert_eq!(lines, expected);
     assert!(lines.len() <= AFTER_MAX);
@@ -150,12 +153,12 @@ fn a_small_job_is_done_here() {
         "task    about 210 ms, measured on 8 runs here",
         "expect  42 s on this device",
         "        no cost",
-        "errors  no wrong results: only your own devices run tasks",
+        "checks  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    400 tasks in 1 min 15 s; runs: 400 here",
-        "errors  no wrong results: only your own devices run tasks",
+        "checks  no wrong results: only your own devices run tasks",
         "result  in ./out/",
     ];
     assert_after(&job, [400, 0, 0], &promise, &free, &after);
@@ -177,13 +180,13 @@ fn a_job_that_misses_its_target_states_the_bound_for_a_clique() {
         "task    about 2.0 s, measured on 8 runs here",
         "expect  40 min on this device, 8.0 min with the mesh",
         "        2.1 h of others' processor time, about 768k nano-credits",
-        "errors  up to 0.42 % on average if 20 % of workers cheat",
+        "checks  up to 0.42 % wrong on average if 20 % of bidders cheat",
     ];
     let expected = spending(Some(768_000), None, 0);
     assert_before(&job, &promise, &expected, &before);
     let after = [
         "done    2400 tasks in 1 min 15 s; runs: 480 here, 3840 elsewhere",
-        "errors  up to 0.42 % on average if 20 % of workers cheat",
+        "checks  up to 0.42 % wrong on average if 20 % of bidders cheat",
         &format!("cost    771k nano-credits: credit between peers, {REDEEMABLE}"),
         "result  in ./out/",
     ];
@@ -218,6 +221,19 @@ fn the_last_lines_say_what_the_mesh_gave_and_explain_a_small_gain() {
 }
 
 #[test]
+fn the_gain_of_python_is_also_given_over_native_python() {
+    let ended = JobSummary {
+        alone_ms: Some(540_000),
+        native_ms: Some(200_000),
+        finished: Some(UnixTime(250_000)),
+        ..job(100, Regime::Middle, ALONE)
+    };
+    let native = "0.8 times as fast as native Python here, assuming the sandbox's typical \
+                  slowdown of 2.7";
+    assert_eq!(crate::job::gain::lines(&ended)[1], native);
+}
+
+#[test]
 fn a_large_job_is_audited() {
     let estimate = Estimate {
         task_us: 200_000,
@@ -234,18 +250,40 @@ fn a_large_job_is_audited() {
         "task    about 200 ms, measured on 8 runs here",
         "expect  28 h on this device, 9.3 h with your fleet, 16 min with the mesh",
         "        2.2 days of others' processor time, about 19M nano-credits, at most 50M",
-        "errors  up to 0.1 % on average if 20 % of workers cheat",
+        "checks  up to 0.1 % wrong on average if 20 % of bidders cheat",
     ];
     let expected = spending(Some(19_417_475), Some(50_000_000), 0);
     assert_before(&job, &promise, &expected, &before);
     let after = [
         "done    1000000 tasks in 1 min 15 s; runs: 9709 here, 998291 elsewhere, 7 void",
-        "errors  1 claim refuted; up to 0.1 % on average if 20 % of workers cheat",
+        "checks  1 claim refuted; up to 0.1 % wrong on average if 20 % of bidders cheat",
         &format!("cost    19M nano-credits: credit between peers, {REDEEMABLE}"),
         "result  in ./out/",
     ];
     let paid = spending(None, None, 19_500_000);
     assert_after(&job, [9_709, 998_291, 7], &promise, &paid, &after);
+}
+
+#[test]
+fn the_last_lines_say_what_ran_once_and_what_holds_for_a_merged_answer() {
+    let below = |merged, answer_risk, ran_once| {
+        let promise = Promise {
+            merged,
+            answer_risk,
+            ..promise(Regime::Big, 0.001)
+        };
+        let said = ending::quality(&promise, &[], 0, ran_once, &spending(None, None, 0));
+        Vec::from_iter(said[0].lines().skip(1).map(|line| line.trim().to_owned()))
+    };
+    let once = "920 results ran only once, outside your fleet; --answer-risk checks all";
+    let twice = "every result from outside your fleet ran at least twice";
+    let bound =
+        "chance that colluders changed the merged answer: at most 30 %; --answer-risk lowers it";
+    let no_bound = "one wrong result can change the merged answer";
+    assert_eq!(below(false, None, Some(920)), [once]);
+    assert_eq!(below(true, Some(0.3), Some(0)), [twice, bound]);
+    assert_eq!(below(true, None, Some(920)), [once, no_bound]);
+    assert_eq!(below(true, None, None), [no_bound]);
 }
 
 #[test]
@@ -263,12 +301,12 @@ fn a_fleet_works_for_nothing() {
         "task    about 1.0 s, measured on 8 runs here",
         "expect  30 min on this device, 10 min with your fleet",
         "        no cost",
-        "errors  no wrong results: only your own devices run tasks",
+        "checks  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    3600 tasks in 1 min 15 s; runs: 1200 here, 2400 elsewhere",
-        "errors  no wrong results: only your own devices run tasks",
+        "checks  no wrong results: only your own devices run tasks",
         "result  in ./out/",
     ];
     assert_after(&job, [1_200, 2_400, 0], &promise, &free, &after);
@@ -289,12 +327,12 @@ fn a_lonely_job_takes_as_long_as_it_takes() {
         "task    about 1.0 s, measured on 1 run here",
         "expect  3.3 h on this device",
         "        no cost",
-        "errors  no wrong results: only your own devices run tasks",
+        "checks  no wrong results: only your own devices run tasks",
     ];
     assert_before(&job, &promise, &free, &before);
     let after = [
         "done    12000 tasks in 1 min 15 s; runs: 12000 here",
-        "errors  no wrong results: only your own devices run tasks",
+        "checks  no wrong results: only your own devices run tasks",
         "result  in ./out/",
     ];
     assert_after(&job, [12_000, 0, 0], &promise, &free, &after);
@@ -317,7 +355,7 @@ fn a_change_takes_one_line_that_says_why() {
     let lines = forecast.update(&helped, &promise, &free);
     assert_eq!(
         lines,
-        ["errors  others help now: up to 0.42 % on average if 20 % of workers cheat"]
+        ["checks  others help now: up to 0.42 % wrong on average if 20 % of bidders cheat"]
     );
     assert_fits(&lines);
 
@@ -350,7 +388,7 @@ fn how_results_are_checked_is_said_before_a_task_has_ended() {
     assert!(forecast.is_outdated(&small));
     assert_eq!(
         forecast.update(&small, &promise(Regime::Small, 0.0), &free),
-        ["errors  no wrong results: this device checks every task"]
+        ["checks  no wrong results: this device checks every task"]
     );
     assert_eq!(
         forecast.update(
@@ -358,7 +396,7 @@ fn how_results_are_checked_is_said_before_a_task_has_ended() {
             &promise(Regime::Middle, 0.01),
             &free
         ),
-        ["errors  too long to check: up to 1 % on average if 20 % of workers cheat"]
+        ["checks  too long to check: up to 1 % wrong on average if 20 % of bidders cheat"]
     );
 }
 
@@ -369,7 +407,7 @@ fn a_cost_that_is_not_final_says_so() {
             may_follow,
             ..spending(None, None, owed)
         };
-        let lines = ending::quality(&promise(Regime::Small, 0.0), &[], 0, &spending);
+        let lines = ending::quality(&promise(Regime::Small, 0.0), &[], 0, None, &spending);
         assert_fits(&lines);
         lines[1..].to_vec()
     };

@@ -5,6 +5,7 @@ use super::{
     folder::{self, Folder, INDEX, Source},
     follow::{self, is_settled},
 };
+use crate::format::spending::if_priced;
 use crate::{
     cli::site::Publish,
     context::Context,
@@ -165,10 +166,10 @@ fn note_left_out(context: &Context, folder: &Folder, most: usize) {
 
 fn ask(folder: &Folder, yes: bool) -> Result<(), Error> {
     output::note(format!(
-        "This makes {} ({}) PUBLIC. Anyone may read and copy them, and copies outlast a removal.\n\
-         Each edge that serves them is paid by the hour, from your credit.",
+        "This makes {} ({}) PUBLIC. Anyone may read and copy them, and copies outlast a removal.{}",
         quantity::count(folder.files.len() as u64, "file"),
         Size(folder.files.values().map(Source::len).sum()),
+        if_priced("\nEach edge that serves them is paid by the hour, from your credit."),
     ));
     confirm("publish?", yes)
 }

@@ -1,5 +1,6 @@
 //! `storage status` and `storage check`.
 
+use crate::format::spending::if_priced;
 use crate::{
     context::Context,
     format::{
@@ -160,10 +161,8 @@ pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcom
         )?;
     } else {
         let lines = failed.iter().map(|it| {
-            format!(
-                "{} had lost data, and is not paid for it\n",
-                table::peer(it)
-            )
+            let pay = if_priced(", and is not paid for it");
+            format!("{} had lost data{pay}\n", table::peer(it))
         });
         output::page(String::from_iter(lines) + &page(&lockers))?;
     }
@@ -198,7 +197,7 @@ pub fn line(locker: &Locker) -> String {
     };
     let count = format!("{whole} of {}", quantity::count(places.into(), "keeper"));
     let mut kept = kept_until.map_or("kept without an end".into(), |it| {
-        format!("kept until {} if you vanish", day(it))
+        format!("kept until {} even if this device stays off", day(it))
     });
     kept.extend(confirmed.map(|at| format!("; {}", age(at))));
     let is_awaited = locker
@@ -278,7 +277,8 @@ fn section(locker: &Locker, about: &str) -> String {
     let table = if locker.keepers.is_empty() {
         String::new()
     } else {
-        format!("{table}prices are nano-credits for a GiB and an hour\n")
+        let unit = if_priced("prices are nano-credits for a GiB and an hour\n");
+        format!("{}{unit}", table.with_prices_in(&[">price"]))
     };
     let parts = [
         format!("{}\n{about}\n", line(locker)),

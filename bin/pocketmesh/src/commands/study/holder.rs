@@ -1,6 +1,7 @@
 //! `study join` and `leave`. They write the consent themselves: the daemon has no request for that.
 
 use super::missing;
+use crate::format::spending;
 use crate::{
     commands::data,
     context::Context,
@@ -297,10 +298,13 @@ fn offer(terms: &Terms, data: &DataSet, table: &Table) -> String {
         ),
         (
             "pays",
-            format!(
-                "{} nano-credits a round; credit is not money",
-                quantity::grouped(terms.price)
-            ),
+            match spending::are_gifts() {
+                true => "nothing: the members give to each other".into(),
+                false => format!(
+                    "{} nano-credits a round; credit is not money",
+                    quantity::grouped(terms.price)
+                ),
+            },
         ),
         (
             "can leave",

@@ -1,6 +1,7 @@
 //! `study new`, `run` and `rm`. The daemon coordinates the studies that its folder has.
 
 use super::{file, missing, result, with_transfer};
+use crate::format::spending::if_priced;
 use crate::{
     context::Context,
     device::private_data::{unwritable, work},
@@ -78,10 +79,11 @@ pub async fn create(context: &Context, path: &Path) -> Result<(), Error> {
     if context.json {
         return output::json(&study);
     }
+    let cost = quantity::grouped(terms.price * u64::from(terms.rounds) * terms.holders as u64);
+    let cost = if_priced(format!("costs at most {cost} nano-credits, and "));
     context.note(format!(
-        "{name} costs at most {} nano-credits, and ends by {} UTC.\n\
+        "{name} {cost}ends by {} UTC.\n\
          Send this code to its holders alone, and begin with `pocketmesh study run {name}`:",
-        quantity::grouped(terms.price * u64::from(terms.rounds) * terms.holders as u64),
         quantity::utc(terms.ends),
     ));
     output::text(study.invitation)

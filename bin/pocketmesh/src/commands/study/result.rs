@@ -1,5 +1,6 @@
 //! Shows what a study has found, and writes its files.
 
+use crate::format::spending::if_priced;
 use crate::{
     context::Context,
     device::private_data::epsilon,
@@ -120,10 +121,8 @@ pub fn page(report: &StudyReport) -> String {
                 report.delta
             )
         });
-    format!(
-        "{found}privacy  {privacy}\nprice    {} nano-credits\n",
-        quantity::grouped(report.cost)
-    )
+    let price = format!("price    {} nano-credits\n", quantity::grouped(report.cost));
+    format!("{found}privacy  {privacy}\n{}", if_priced(price))
 }
 
 pub fn deliver(context: &Context, terms: &Terms, learner: &Learner, dir: Option<&Path>) -> Outcome {

@@ -55,7 +55,7 @@ impl Mesh {
 }
 
 impl Books {
-    /// Whether, for every pair of peers, the one is owed exactly what the other owes.
+    /// Whether, for every pair of these peers, the one is owed exactly what the other owes.
     pub fn agree(&self) -> bool {
         self.missing == 0
             && self.wallets.iter().all(|(_, one)| {
@@ -64,9 +64,9 @@ impl Books {
                         .wallets
                         .iter()
                         .find(|(_, wallet)| wallet.peer == account.peer);
-                    let theirs = other.and_then(|(_, wallet)| {
-                        wallet.accounts.iter().find(|row| row.peer == one.peer)
-                    });
+                    // The books of a peer that has joined from elsewhere are not ours to read.
+                    let Some((_, other)) = other else { return true };
+                    let theirs = other.accounts.iter().find(|row| row.peer == one.peer);
                     let none = Credits::default();
                     let theirs = theirs.map_or((none, none), |row| (row.owed_by_us, row.owes_us));
                     (account.owes_us, account.owed_by_us) == theirs
@@ -74,7 +74,8 @@ impl Books {
             })
     }
 
-    /// What all peers are owed and what all peers owe. The two are equal if the accounts agree.
+    /// What all peers are owed and what all peers owe. If the accounts agree, the two differ only by
+    /// the debts with peers that have joined.
     fn totals(&self) -> (Credits, Credits) {
         let sum = |of: fn(&Wallet) -> Credits| {
             Credits(
@@ -141,6 +142,7 @@ impl Books {
             sum,
         ]);
         let verdict = match (self.missing, self.agree()) {
+            (0, true) if owed != owing => "all books agree: the sum is with peers that have joined",
             (0, true) => "all books agree: the debts add up to zero",
             (0, false) => "the books do not agree yet: a payment is still under way",
             _ => "some peers did not answer",
@@ -219,6 +221,8 @@ mod tests {
         books.wallets[1].1 = wallet(2, 1, 6, 0);
         assert!(!books.agree() && books.text().contains("-1.000"));
         books.wallets.pop();
+        assert!(books.agree() && books.text().contains("peers that have joined"));
+        books.missing = 1;
         assert!(!books.agree(), "the wallet of peer 2 is missing");
     }
 }

@@ -1,6 +1,6 @@
 //! One peer of a local mesh: a child process that runs a daemon.
 
-use super::NETWORK;
+use super::{NETWORK, Opening};
 use crate::outcome::Error;
 use pocketmesh_api::Client;
 use pocketmesh_node::Home;
@@ -32,6 +32,8 @@ pub struct Setup {
     pub settings: Vec<(&'static str, String)>,
     pub log_filter: Option<&'static str>,
     pub has_quic: bool,
+    /// `None` if they listen only on loopback.
+    pub opening: Option<Opening>,
 }
 
 /// How a peer takes part.
@@ -50,6 +52,8 @@ pub struct Child {
     pub peer: PeerId,
     /// Where it listens, without `/p2p/…`.
     pub address: String,
+    /// All addresses at which it listens.
+    pub listens: Vec<String>,
     /// How it cheats; `None` if it is honest.
     pub sabotage: Option<Sabotage>,
     pub client: Client,
@@ -76,21 +80,10 @@ impl Child {
         setup: &Setup,
     ) -> Result<Self, Error> {
         let dir = folder.join(format!("peer-{index}"));
-        if !Home::is_initialised(&dir) {
-            Home::init(
-                &dir,
-                InitOptions {
-                    network: Some(NETWORK.into()),
-                    // These peers all belong to one person, and have to work for each other.
-                    is_unsealed: false,
-                },
-            )?;
-        }
-        for (key, value) in &setup.settings {
-            Home::open(&dir)?.change_setting(key, Some(value))?;
-        }
+        prepare(&dir, index, setup)?;
         let log = folder.join(format!("peer-{index}.log"));
-        let mut process = spawn(&dir, &log, &role, setup).map_err(|error| failed(index, &error))?;
+        let mut process =
+            spawn(&dir, &log, (index, &role), setup).map_err(|error| failed(index, &error))?;
         let lifeline = process.stdin.take();
         let stdout = process
             .stdout
@@ -106,7 +99,7 @@ impl Child {
         let address = ready
             .addresses
             .iter()
-            .find(|address| address.starts_with("/ip4/127.0.0.1/"));
+            .find(|address| address.starts_with("/ip4/127.0.0.1/tcp/"));
         let address = address.ok_or_else(|| failed(index, &"it does not listen on 127.0.0.1"))?;
         let address = address.split("/p2p/").next().unwrap_or_default().to_owned();
         let client = Client::new(ready.socket, &dir);
@@ -116,6 +109,7 @@ impl Child {
             dir,
             peer,
             address,
+            listens: ready.addresses,
             sabotage,
             client,
             process,
@@ -151,17 +145,57 @@ impl Child {
     }
 }
 
-fn spawn(dir: &Path, log: &Path, role: &Role, setup: &Setup) -> io::Result<tokio::process::Child> {
+/// Creates the data folder of a peer if there is none, and changes its settings.
+fn prepare(dir: &Path, index: usize, setup: &Setup) -> Result<(), Error> {
+    if !Home::is_initialised(dir) {
+        let options = InitOptions {
+            network: Some(NETWORK.into()),
+            // These peers have to work for each other. `testnet` opens them only if they are sealed.
+            is_unsealed: false,
+        };
+        let mut home = Home::init(dir, options)?;
+        if setup.opening.is_some() {
+            // Each would otherwise offer strangers a large part of the machine.
+            home.change_setting("provide.cores", Some("1"))?;
+            home.change_setting("provide.memory", Some("512 MiB"))?;
+        }
+    }
+    for (key, value) in &setup.settings {
+        Home::open(dir)?.change_setting(key, Some(value))?;
+    }
+    let announced = setup.opening.as_ref().map(|it| it.announced(index));
+    if let Some(announced) = announced {
+        Home::open(dir)?.change_setting("announce", announced.as_deref())?;
+    }
+    Ok(())
+}
+
+fn spawn(
+    dir: &Path,
+    log: &Path,
+    (index, role): (usize, &Role),
+    setup: &Setup,
+) -> io::Result<tokio::process::Child> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.arg("--data-dir").arg(dir).args([
-        "--json",
-        "daemon",
-        "--no-mdns",
+    command.arg("--data-dir").arg(dir);
+    command.args(["--json", "daemon", "--no-mdns", "--until-stdin-ends"]);
+    if let Some(opening) = &setup.opening {
+        command.args(
+            opening
+                .listens(index)
+                .iter()
+                .map(|it| format!("--listen={it}")),
+        );
+        command.args(
+            opening
+                .bootstrap
+                .iter()
+                .map(|it| format!("--bootstrap={it}")),
+        );
+    } else {
         // All share this machine, where the requester's checks would leave the workers no time.
-        "--dedicated",
-        "--until-stdin-ends",
-    ]);
-    command.args(["--listen", "/ip4/127.0.0.1/tcp/0"]);
+        command.args(["--dedicated", "--listen", "/ip4/127.0.0.1/tcp/0"]);
+    }
     if setup.has_quic {
         command.args(["--listen", "/ip4/127.0.0.1/udp/0/quic-v1"]);
     }

@@ -3,7 +3,7 @@
 
 use super::{Folder, assert_includes, restamp, unpack};
 use crate::lone::Detached;
-use crate::program::{Ended, Place, list, names, text_of, typed};
+use crate::program::{Ended, Place, assert_contains, list, names, text_of, typed};
 use crate::rig::{DAEMON, Killed, LIMIT, Testnet, poll};
 use pocketmesh_io::consent;
 use serde_json::{Deserializer, Value, json};
@@ -167,8 +167,19 @@ fn balance(folder: &Folder, field: &str) -> u128 {
 
 #[test]
 fn a_job_with_open_cross_checks_ends_with_the_right_results_and_pays_them_once() {
+    assert_job_ends("job-2440a13f.tar.gz");
+}
+
+#[test]
+fn a_merged_job_of_version_10_ends_with_the_right_answer_and_claims_no_bound_for_it() {
+    let said = assert_job_ends("job-merged-754b31e2.tar.gz");
+    assert_contains(&said, "one wrong result can change the merged answer");
+}
+
+/// Returns the job's description.
+fn assert_job_ends(archive: &str) -> String {
     let _turn = Testnet::turn();
-    let scratch = unpack("job-2440a13f.tar.gz");
+    let scratch = unpack(archive);
     let path = |name: &str| scratch.path().join(name);
     let open = |name| {
         let folder = Folder(path(name));
@@ -193,6 +204,8 @@ fn a_job_with_open_cross_checks_ends_with_the_right_results_and_pays_them_once()
     let detail = describe();
     assert_eq!(detail["summary"]["state"], "complete", "{detail}");
     assert_eq!(detail["summary"]["regime"], "middle", "{detail}");
+    assert!(detail["promise"]["answer_risk"].is_null(), "{detail}");
+    let said = requester.ok(&["job", "describe", &job]);
     assert_eq!(requester.stdout_of(&job), read(&path("stdout")).as_bytes());
 
     let paid = balance(&requester, "done_for_us");
@@ -209,6 +222,7 @@ fn a_job_with_open_cross_checks_ends_with_the_right_results_and_pays_them_once()
     for folder in workers.iter().chain([&requester]) {
         folder.ok(&["ledger", "audit"]);
     }
+    String::from_utf8(said).expect("text")
 }
 
 #[test]

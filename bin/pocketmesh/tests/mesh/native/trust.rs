@@ -4,7 +4,7 @@ use super::device::Device;
 use crate::contract::grants::revoke_all;
 use crate::program::{assert_contains, list, text_of};
 use crate::rig::{LIMIT, poll};
-use pocketmesh_node::{native::loans, trust};
+use pocketmesh_node::grants::Table;
 use serde_json::{Value, json};
 use std::{cell::Cell, fs, process::Command, time::Duration};
 
@@ -86,7 +86,8 @@ fn trusted_results_are_reported_as_unchecked_until_one_is_wrong() {
     connect(&ben, &ana);
     ana.ok(&PRIMES.replace("--mesh", "--mesh --detach"), &[]);
     poll(LIMIT, "a spot check", || {
-        trust::read(&ana.place.home()).is_empty()
+        let rows = Table::of(&ana.place.home()).read();
+        rows.grants().next().is_none()
     });
     let next = "run builtin:primes -- 0 0 10";
     for line in ["trust", "status", &format!("job describe {job}"), next] {
@@ -177,7 +178,7 @@ fn revoking_denying_and_removing_each_end_a_running_task() {
     }
     let dir = ana.place.home();
     poll(SOON, "the grants are deleted", || {
-        loans::of(&dir).read().is_empty() && trust::read(&dir).is_empty()
+        Table::of(&dir).read().0.is_empty()
     });
 }
 

@@ -80,8 +80,8 @@ function Offer({ model, isStale, renew }: OfferProps) {
         {is_chosen && <Badge tone="good">in use</Badge>}
         <small>
           {file
-            ? `${bytes(file.len)}, which stay at its holders. They sign their answers.`
-            : "It runs in a holder’s own server. Nobody can check its answers."}
+            ? `${bytes(file.len)}, which stay at its hosts. They sign their answers.`
+            : "It runs in a host’s own server. Nobody can check its answers."}
         </small>
       </p>
       {shown.map((holder) => (
@@ -96,7 +96,7 @@ function Offer({ model, isStale, renew }: OfferProps) {
       {more}
       <div class="row">
         <button aria-expanded={isChoosing} onClick={() => setChoosing(!isChoosing)}>
-          {isChoosing ? "Cancel" : is_chosen ? "Choose holders…" : "Use…"}
+          {isChoosing ? "Cancel" : is_chosen ? "Choose hosts…" : "Use…"}
         </button>
         {is_chosen && !isChoosing && <Action action={forget}>Stop using</Action>}
       </div>

@@ -52,12 +52,10 @@ export const highestPrice = (holders: ModelHolder[]) => Math.max(...holders.map(
 
 /** Who reads a conversation with these holders, and what it costs. */
 export function terms(holders: ModelHolder[]): string {
-  if (holders.length === 0) return "No holder may answer.";
+  if (holders.length === 0) return "No host may answer.";
   const names = new Intl.ListFormat("en-GB").format(holders.map(({ name }) => name));
   const price = highestPrice(holders);
   const cost =
-    price === 0
-      ? "It is free."
-      : `A holder that answers or checks gets up to ${tokenPrice(price)}.`;
+    price === 0 ? "It is free." : `A host that answers or checks gets up to ${tokenPrice(price)}.`;
   return `${names} can read and keep the whole conversation. ${cost}`;
 }

@@ -50,7 +50,7 @@ const HOW_MUCH: Control[] = [
   {
     key: "provide.relay",
     label: "Relay for others",
-    note: "Carries their traffic, for credit",
+    note: "Carries their traffic",
     onWhen: true,
   },
 ];

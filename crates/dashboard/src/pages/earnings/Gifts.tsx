@@ -1,7 +1,7 @@
-// Work that left no debt: what this device gave to projects, and who gave to it. specs/protocol/support.md §4.
+// Work that left no debt: what this device gave to others, and who gave to it. specs/protocol/support.md §4.
 
 import { coreHours, credits } from "../../format";
-import type { Gift } from "../../schema";
+import type { Gift, LentTime } from "../../schema";
 import { Card } from "../../ui/layout";
 import { Table } from "../../ui/Table";
 import { PeerName } from "../../ui/text";
@@ -9,8 +9,8 @@ import { PeerName } from "../../ui/text";
 export function Given({ gifts }: { gifts: Gift[] }) {
   if (gifts.length === 0) return null;
   return (
-    <Card title="Given to projects" about="They owe you nothing for it.">
-      <Rows party="Project" gifts={gifts} />
+    <Card title="Given to others" about="They owe you nothing for it.">
+      <Rows party="To" gifts={gifts} />
     </Card>
   );
 }
@@ -18,8 +18,23 @@ export function Given({ gifts }: { gifts: Gift[] }) {
 export function Received({ gifts }: { gifts: Gift[] }) {
   if (gifts.length === 0) return null;
   return (
-    <Card title="Given to you" about="You owe nothing for it. Each volunteer states its own time.">
-      <Rows party="Volunteer" gifts={gifts} />
+    <Card title="Given to you" about="You owe nothing for it. Each device states its own time.">
+      <Rows party="From" gifts={gifts} />
+    </Card>
+  );
+}
+
+export function Lent({ lent }: { lent: LentTime[] }) {
+  if (lent.length === 0) return null;
+  return (
+    <Card title="Lent to others" about="Their own programs have run here, for free.">
+      <Table
+        rows={lent}
+        columns={[
+          { title: "To", cell: ({ peer }) => <PeerName peer={peer} /> },
+          { title: "Time", kind: "number", cell: ({ core_hours }) => coreHours(core_hours) },
+        ]}
+      />
     </Card>
   );
 }
@@ -31,7 +46,7 @@ function Rows({ party, gifts }: { party: string; gifts: Gift[] }) {
       columns={[
         { title: party, cell: ({ peer }) => <PeerName peer={peer} /> },
         { title: "Time", kind: "number", cell: ({ core_hours }) => coreHours(core_hours) },
-        { title: "Nano-credits", kind: "number", cell: ({ amount }) => credits(amount) },
+        { title: "Nano-credits", kind: "price", cell: ({ amount }) => credits(amount) },
       ]}
     />
   );

@@ -1,16 +1,13 @@
 // The folders that the daemon stores on a schedule. Only the command line can change them.
 
-import { answer, api } from "../../api";
 import { ago, bytes, count, printable, span } from "../../format";
-import { SELDOM_MS, usePoll } from "../../hooks";
 import type { Backup } from "../../schema";
 import { Card } from "../../ui/layout";
 import { Table } from "../../ui/Table";
 import { Badge, Reasons } from "../../ui/text";
 
-export function Backups() {
-  const backups = usePoll(() => answer(api.GET("/v1/storage/backups")), SELDOM_MS, []).data;
-  if (!backups?.length) return null;
+export function Backups({ backups }: { backups: Backup[] }) {
+  if (backups.length === 0) return null;
   // Holds have a card of their own, right below.
   const findings = backups.flatMap((it) => it.findings).filter((it) => it.code !== "snapshot_held");
   return (
@@ -23,7 +20,7 @@ export function Backups() {
             kind: "wide",
             cell: (it) => (
               <>
-                {printable(it.source)} <State backup={it} />
+                {printable(it.source)} <BackupState backup={it} />
                 {it.paused_by && (
                   <small>It waits for your rules: {it.paused_by.replace("_", " ")}.</small>
                 )}
@@ -45,7 +42,7 @@ export function Backups() {
   );
 }
 
-function State({ backup }: { backup: Backup }) {
+export function BackupState({ backup }: { backup: Backup }) {
   if (backup.is_overdue) return <Badge tone="bad">overdue</Badge>;
   if (backup.is_at_risk) return <Badge tone="warn">at risk</Badge>;
   if (backup.is_running) return <Badge tone="busy">running</Badge>;

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { answer, api } from "../../api";
-import { count, moment } from "../../format";
+import { count, moment, printable } from "../../format";
 import { useAction } from "../../hooks";
 import type { Invite as Request, Mesh, MeshInvitation, Scope } from "../../schema";
 import { Copy } from "../../ui/buttons";
@@ -22,7 +22,8 @@ const LIFETIMES: [label: string, seconds: number][] = [
 
 /** The warnings for an invitation without a tested address. */
 const LIMITS: Record<Scope, string> = {
-  internet: "no dial from the internet has arrived at its addresses yet",
+  internet:
+    "nobody has connected from the internet yet, so leave this device on until the others have joined",
   local_network:
     "this works only on your local network. For others, one member needs a public address: " +
     "switch UPnP on in its router, or forward its port and run `pocketmesh config set announce HOST:PORT`",
@@ -54,7 +55,7 @@ export function Invite({ mesh, onInvited }: { mesh: Mesh; onInvited: () => void 
       }
     >
       <form class="fields" onSubmit={onSubmit}>
-        {mesh.is_closed && <Terms />}
+        {mesh.is_closed && <Terms mesh={mesh} />}
         <button class="primary" aria-disabled={isBusy}>
           Make an invitation
         </button>
@@ -67,14 +68,32 @@ export function Invite({ mesh, onInvited }: { mesh: Mesh; onInvited: () => void 
   );
 }
 
-function Terms() {
+function Terms({ mesh }: { mesh: Mesh }) {
+  const [owner, setOwner] = useState("");
+  const persons = personsCalled(owner.trim(), mesh);
   const [lifetime, setLifetime] = useState(String(WEEK_S));
   return (
     <>
       <label class="grow">
         <small>Person or room</small>
-        <input name="owner" placeholder="A guest" autocomplete="off" autocapitalize="off" />
+        <input
+          name="owner"
+          placeholder="A guest"
+          autocomplete="off"
+          autocapitalize="off"
+          onInput={(event) => setOwner(event.currentTarget.value)}
+        />
       </label>
+      {persons.length > 0 && (
+        <label>
+          <small>It is for</small>
+          <select name="person" key={owner}>
+            {persons.map(([label, terms]) => (
+              <option value={JSON.stringify(terms)}>{printable(label)}</option>
+            ))}
+          </select>
+        </label>
+      )}
       <label>
         <small>Devices</small>
         <input name="devices" class="short" type="number" min={1} defaultValue="1" required />
@@ -95,15 +114,38 @@ function Terms() {
   );
 }
 
+/** Who can be meant by a name that the mesh knows. */
+function personsCalled(owner: string, { members, removed = [] }: Mesh): [string, Request][] {
+  const isOwn = ({ name }: { name?: string | null }) => name?.startsWith(`${owner}/`);
+  const present = members.filter(isOwn);
+  const gone = removed
+    .filter(isOwn)
+    .filter((it) => !it.heir && (present.length === 0 || it.owner_id === present[0]!.owner_id));
+  const replaceable = [...present.filter((it) => !it.is_here && !it.is_deputy), ...gone];
+  const replacements = replaceable.map(({ peer, name }): [string, Request] => [
+    `A replacement of ${name}`,
+    { replaces: peer },
+  ]);
+  if (present.length > 0)
+    return [[`Another device of ${owner}`, { is_new_person: false }], ...replacements];
+  if (gone.length === 0) return [];
+  return [
+    ["A new person with this name", { is_new_person: true }],
+    [`The same ${owner} as before`, { is_new_person: false }],
+  ];
+}
+
 function request(form: FormData): Request {
   return {
+    ...JSON.parse(String(form.get("person") ?? "{}")),
     owner: String(form.get("owner")).trim() || null,
     devices: Number(form.get("devices")),
     valid_for_s: Number(form.get("lifetime")),
   };
 }
 
-function Invitation({ code, owner, devices, expires, scope, is_tested }: MeshInvitation) {
+function Invitation(invitation: MeshInvitation) {
+  const { code, owner, devices, expires, scope, is_tested, replaces = [] } = invitation;
   const command = `pocketmesh join ${code}`;
   return (
     <>
@@ -121,6 +163,13 @@ function Invitation({ code, owner, devices, expires, scope, is_tested }: MeshInv
               {owner && " Show it to nobody else. It is gone once you leave this page."}
             </small>
           </p>
+          {replaces.length > 0 && (
+            <p>
+              <Foreign
+                text={`It replaces ${replaces.map((it) => it.name).join(", ")}, and inherits its shares and denials.`}
+              />
+            </p>
+          )}
           <Copy text={command} />
           <code class="address">{command}</code>
           <small>

@@ -22,7 +22,7 @@ export function Invited({ mesh, onChanged }: { mesh: Mesh; onChanged: () => void
     cell: ({ owner }) => (
       <Action
         key={owner}
-        question={`Withdraw the open invitations of ${owner}? Devices that have joined stay.`}
+        question={`Withdraw the open invitations of ${owner}? The members stay.`}
         action={() => api.POST("/v1/mesh", { body: { withdraw: owner } }).then(onChanged)}
       >
         Withdraw

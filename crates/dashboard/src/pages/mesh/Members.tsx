@@ -18,8 +18,10 @@ const POWERS: Record<MeshRole, string> = {
 };
 
 const LOSSES =
-  "It can no longer read its backups here, and loses its credit. Keepers delete those backups in " +
-  "time, unless its owner restores them on a device that is a member.";
+  "It can no longer read its backups here. Keepers delete those backups in time, " +
+  "unless its owner restores them on a device that is a member.";
+
+const AS_DEPUTY = "All whom it has invited go too, and those whom only it has removed come back. ";
 
 interface Props {
   mesh: Mesh;
@@ -93,15 +95,16 @@ function facts({ gives, version, is_reachable }: MeshMember, connection?: Peer):
   return all.filter(Boolean).join(" · ");
 }
 
-function given({ cores, services }: Gives): string {
+export function given({ cores, services }: Gives): string {
   const all = cores > 0 ? [count(cores, "core"), ...services] : services;
   return all.join(", ") || "nothing";
 }
 
-function seen({ is_here, is_connected, last_seen }: MeshMember) {
+export function seen({ is_here, is_connected, is_unreached, last_seen }: MeshMember) {
   if (is_here) return "this device";
   if (is_connected) return <Badge tone="good">connected</Badge>;
-  return last_seen ? ago(last_seen) : "not yet";
+  if (is_unreached) return <Badge tone="bad">online, not reached</Badge>;
+  return last_seen ? `seen ${ago(last_seen)}` : "not seen yet";
 }
 
 interface ChangesProps {
@@ -132,14 +135,12 @@ function Changes({ member, role, onChanged }: ChangesProps) {
       <Action question={`Remove ${name}? ${LOSSES}`} action={() => change({ remove: peer })}>
         Remove
       </Action>
-      {is_deputy && (
-        <Action
-          question={`Remove ${name} and all whom it has invited, and bring back those whom only it has removed? ${LOSSES}`}
-          action={() => change({ disown: peer })}
-        >
-          Remove as stolen
-        </Action>
-      )}
+      <Action
+        question={`Remove ${name} for ever, and end its owner’s unused invitations? ${is_deputy ? AS_DEPUTY : ""}${LOSSES}`}
+        action={() => change({ disown: peer })}
+      >
+        Remove as stolen
+      </Action>
     </div>
   );
 }

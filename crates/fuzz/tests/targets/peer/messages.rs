@@ -17,8 +17,8 @@ use pocketmesh_wire::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
         Committed, DebtLimits, Decline, DeclineReason, EndReason, FileQuery, FileReply, FleetJoin,
         FleetList, Gift, Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease,
-        Needs, NoBid, Offer, OfferClosed, Piece, Probe, ProbeReply, RelayBill, ReturnReason,
-        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        Needs, NoBid, Offer, OfferClosed, Piece, Pricing, Probe, ProbeReply, RelayBill,
+        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -359,11 +359,17 @@ fn auction_message(
             };
             let bids = [ME, STRANGERS[1]].into_iter().map(entry).collect();
             let standing = *rng.choose(&[Standing::Won, Standing::Late, Standing::SecondBid])?;
+            let pricing = Pricing {
+                others: vec![rng.arbitrary()?],
+                winners: STRANGERS.into(),
+            };
+            let pricing = rng.ratio(1, 2)?.then_some(pricing);
             Closing {
                 offer,
                 nonce: Hash([8; 32]),
                 bids,
                 standing,
+                pricing,
             }
             .into()
         }

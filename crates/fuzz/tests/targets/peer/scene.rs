@@ -55,6 +55,7 @@ impl Scene {
             slots: SLOTS,
             suspends: true,
             task_time_max: Duration::from_secs(600),
+            leases_per_job_max: limits::LEASES_PER_JOB_MAX,
             arch: Default::default(),
             memory_max: 1 << 40,
             seed: [3; 32],
@@ -211,6 +212,7 @@ impl Scene {
                     trust: TrustOptions {
                         only: rng.arbitrary()?,
                         checks: rng.ratio(1, 4)?,
+                        ..TrustOptions::default()
                     },
                     deadline: *rng.choose(&[None, Some(UnixTime(WALL_AT_START))])?,
                     ..JobOptions::default()

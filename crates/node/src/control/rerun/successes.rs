@@ -3,7 +3,7 @@
 
 use crate::{
     answers::on_disk,
-    compute::results::{ResultFilter, has_outputs, pin_outputs},
+    compute::results::{ResultFilter, has_outputs, inherited::Inherited, pin_outputs},
     control::{
         ControlServer,
         steering::steer,
@@ -19,7 +19,12 @@ use std::io;
 const BATCH_LEN: usize = 2048;
 
 /// The results that are still to be taken over. Reading them blocks.
-pub struct Successes(Box<dyn Iterator<Item = io::Result<FinalTask>> + Send>);
+pub struct Successes {
+    unread: Unread,
+    inherited: Inherited,
+}
+
+type Unread = Box<dyn Iterator<Item = io::Result<FinalTask>> + Send>;
 
 impl Successes {
     /// Fails if they would leave the new job no task.
@@ -28,29 +33,31 @@ impl Successes {
         id: JobId,
         spec: &JobSpec,
         finals: ResultFilter,
+        inherited: Inherited,
     ) -> Answer<Self> {
-        let all = Self::of(server, id, spec.clone(), finals.clone());
-        if on_disk(move || all.0.map_while(Result::ok).count()).await? == spec.tasks as usize {
+        let all = Self::read(server, id, spec.clone(), finals.clone());
+        if on_disk(move || all.map_while(Result::ok).count()).await? == spec.tasks as usize {
             let message = format!(
                 "every task of job {} has succeeded: leave out --failed to run all of them again",
                 id.short()
             );
             return Err(Failure::new(Code::Invalid, message));
         }
-        Ok(Self::of(server, id, spec.clone(), finals))
+        let unread = Self::read(server, id, spec.clone(), finals);
+        Ok(Self { unread, inherited })
     }
 
-    fn of(server: &ControlServer, id: JobId, spec: JobSpec, finals: ResultFilter) -> Self {
+    fn read(server: &ControlServer, id: JobId, spec: JobSpec, finals: ResultFilter) -> Unread {
         let store = server.store.clone();
         let results = server.results.filtered(finals).of_job(&id);
-        Self(Box::new(results.filter(move |read| match read {
+        Box::new(results.filter(move |read| match read {
             // A task whose output is gone runs again, too.
             Ok(result) => {
                 result.outcome.is_some_and(|it| spec.is_success(it.exit))
                     && has_outputs(result, &store)
             }
             Err(_) => true,
-        })))
+        }))
     }
 
     /// Submits the new job. It stays paused until it has all results, so that it repeats no task.
@@ -59,7 +66,14 @@ impl Successes {
         server: &ControlServer,
         mut prepared: PreparedJob,
     ) -> Answer<Submitted> {
+        let inherited = self.inherited;
         let (first, rest) = self.next_batch().await?;
+        if !first.is_empty() {
+            let inheritances = server.results.inheritances().clone();
+            let job = prepared.id();
+            let saved = on_disk(move || inheritances.save(&job, inherited)).await?;
+            saved.map_err(Failure::internal)?;
+        }
         prepared.results = first;
         prepared.options.paused = rest.is_some();
         let submitted = submit::hand_over(server, prepared).await?;
@@ -90,7 +104,7 @@ impl Successes {
     async fn next_batch(mut self) -> Answer<(Vec<FinalTask>, Option<Self>)> {
         let read = move || {
             let mut batch = Vec::new();
-            for result in self.0.by_ref().take(BATCH_LEN) {
+            for result in self.unread.by_ref().take(BATCH_LEN) {
                 // The old job pays its workers. The new one owes them nothing.
                 batch.push(FinalTask {
                     workers: Vec::new(),

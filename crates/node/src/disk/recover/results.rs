@@ -9,7 +9,13 @@ use crate::{
     disk::{set_aside, upgrade},
 };
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::{FinalTask, compute::jobs::Jobs};
+use pocketmesh_protocol::{
+    FinalTask,
+    compute::{
+        Record,
+        jobs::{Jobs, view::JobView},
+    },
+};
 use pocketmesh_types::{JobId, Outcome, RangeSet, TaskIndex};
 use std::{
     collections::BTreeSet,
@@ -40,6 +46,17 @@ impl<'a> Restorer<'a> {
             listed: BTreeSet::new(),
             rewritten: BTreeSet::new(),
             is_only_copy: Arc::default(),
+        }
+    }
+
+    /// Remembers the final results that a record takes back. Files that were synced have only the
+    /// last results, but they list their retractions.
+    pub fn doubt(&self, record: &Record, jobs: &Jobs) {
+        if let Record::Reopened { job, .. } | Record::Final { job, .. } = record
+            && self.rewritten.contains(job)
+        {
+            let finals = |job: &JobId| jobs.get(job).map(JobView::finals);
+            self.results.doubt(record, finals);
         }
     }
 
@@ -196,6 +213,8 @@ impl<'a> Restorer<'a> {
         }
         for job in jobs.iter() {
             pins::release(self.store, jobs, &job.id());
+            self.results.retractions().restore(&job.id(), job.is_over());
+            self.results.inheritances().restore(&job.id());
         }
         self.settle_losses(jobs);
         for id in self.results.losses().all().keys() {

@@ -4,7 +4,7 @@ use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_types::{Hash, JobId};
 use std::collections::BTreeMap;
 
-pub const ALL: &[Entry] = &[TICKETS, CUSTODIANS];
+pub const ALL: &[Entry] = &[TICKETS, PAUSED, CUSTODIANS];
 
 pub const TICKETS: Entry = Entry {
     name: "custody-*.json",
@@ -19,6 +19,16 @@ pub const TICKETS: Entry = Entry {
         remedy: "remove it; the member's jobs stay, and `pocketmesh job list` on this \
             device shows them",
     }],
+};
+
+pub const PAUSED: Entry = Entry {
+    name: "custody-*.paused",
+    contents: "empty; the jobs of this former member were paused",
+    bound: "one for each former member",
+    quota: Quota::Shared,
+    backup: Backup::Needless,
+    restore: Restore::Replaced,
+    checks: &[],
 };
 
 pub const CUSTODIANS: Entry = Entry {

@@ -15,7 +15,11 @@ use pocketmesh_api::{
     server::serve_tunnel,
     status, task, why,
 };
-use pocketmesh_io::{OnDamage, StateFile, spawn};
+use pocketmesh_io::{
+    OnDamage, StateFile,
+    atomic_file::{self, Access},
+    spawn,
+};
 use pocketmesh_types::{Hash, JobId, PeerId};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
@@ -49,6 +53,11 @@ impl Custodian {
         if is_listed(&self.context, member).await != Ok(true) {
             return;
         }
+        // A member that has returned may start or resume jobs, which its next removal must pause.
+        if let Err(error) = self.set_paused(member, false).await {
+            tracing::warn!(%error, %member, "failed to note that a member has returned");
+            return;
+        }
         let guest = Arc::new(Guest {
             custodian: self,
             member,
@@ -62,7 +71,7 @@ impl Custodian {
         pass!(|id| Some(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::PAUSE_JOB, job::REMOVE_JOB);
         pass!(|input| Some(input.0) => job::STOP_JOB, job::RESUME_JOB);
         pass!(|id| Some(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
-        pass!(|id| Some(*id) => why::EXPLAIN_JOB);
+        pass!(|id| Some(*id) => why::EXPLAIN_JOB, pocketmesh_api::story::GET_STORY);
         pass!(|input| Some(input.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);
         pass!(|input| Some(input.0) => result::LIST_FILES, task::DESCRIBE_TASK);
         pass!(|input| Some(input.0.0) => task::GET_TASK_STREAM);
@@ -74,22 +83,60 @@ impl Custodian {
     }
 
     /// A pause loses nothing, and the owner can tell which of the jobs are a thief's.
-    pub async fn pause_jobs_of(self: Arc<Self>, member: PeerId) -> Answer<()> {
-        let guest = Guest {
-            custodian: Arc::clone(&self),
-            member,
-        };
-        for summary in guest.jobs(()).await? {
-            if summary.state.is_final() || summary.ending {
-                continue;
-            }
-            let id = summary.id;
-            match self.daemon.call(job::PAUSE_JOB, id).await {
-                Ok(_) => tracing::info!(job = %id, %member, "paused the job of a former member"),
-                Err(error) => tracing::warn!(%error, job = %id, %member, "failed to pause a job"),
+    pub async fn pause_jobs_of(self: &Arc<Self>, member: PeerId) {
+        if let Err(error) = self.try_pause_jobs_of(member).await {
+            tracing::warn!(%error, %member, "failed to pause the jobs of a former member");
+        }
+    }
+
+    /// Pauses the jobs of each former member, but only once: the owner may have resumed some.
+    pub async fn pause_missed_jobs(self: &Arc<Self>) -> Answer<()> {
+        let context = self.context.clone();
+        let find = move || [entries::TICKETS, entries::PAUSED].map(|it| context.peers_of(it));
+        let [members, paused] = on_disk(find).await?;
+        for member in members {
+            if !paused.contains(&member) && !is_listed(&self.context, member).await? {
+                self.pause_jobs_of(member).await;
             }
         }
         Ok(())
+    }
+
+    async fn try_pause_jobs_of(self: &Arc<Self>, member: PeerId) -> Answer<()> {
+        let guest = Guest {
+            custodian: Arc::clone(self),
+            member,
+        };
+        let mut jobs = guest.jobs(()).await?;
+        jobs.retain(|job| !job.state.is_final() && !job.ending);
+        let mut has_failed = false;
+        for &JobSummary { id, .. } in &jobs {
+            match self.daemon.call(job::PAUSE_JOB, id).await {
+                Ok(_) => tracing::info!(job = %id, %member, "paused the job of a former member"),
+                Err(error) => {
+                    tracing::warn!(%error, job = %id, %member, "failed to pause a job");
+                    has_failed = true;
+                }
+            }
+        }
+        // Without the mark, the next start tries again.
+        if has_failed || jobs.is_empty() {
+            return Ok(());
+        }
+        self.set_paused(member, true).await
+    }
+
+    /// Notes on disk whether the jobs of a member were paused after its last request.
+    async fn set_paused(&self, member: PeerId, is_paused: bool) -> Answer<()> {
+        let mark = self.context.path_for(entries::PAUSED, member);
+        let set = move || {
+            if is_paused {
+                atomic_file::replace(&mark, b"", Access::Owner)
+            } else {
+                atomic_file::remove(&mark)
+            }
+        };
+        on_disk(set).await?.map_err(Failure::internal)
     }
 }
 

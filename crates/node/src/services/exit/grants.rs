@@ -1,5 +1,6 @@
 //! Who may open connections through this device.
 
+use crate::views::grants::may;
 use pocketmesh_api::{
     Grant,
     exit::{ExitStatus, ProxyStatus},
@@ -14,12 +15,12 @@ pub(super) fn all(exit: &ExitStatus, proxies: &[ProxyStatus]) -> Vec<Grant> {
     } else {
         ", once the exit is on"
     };
-    let anywhere = format!("reach the internet from your address{when}");
+    let anywhere = format!("{}{when}", may::EXIT);
     if exit.is_on {
         grants.push(Grant::new("your fleet", &anywhere, "exit disable"));
     }
     for &friend in &exit.friends {
-        grants.push(Grant::to_peer(
+        grants.push(Grant::of_row(
             friend,
             &anywhere,
             format!("exit deny {friend}"),

@@ -1,6 +1,7 @@
 //! Who may use the owner's models, and who may read the owner's prompts.
 
 use super::Sides;
+use crate::views::grants::may;
 use pocketmesh_api::{Answer, Grant};
 use pocketmesh_types::text::quoted;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 pub(super) async fn all(sides: Arc<Sides>) -> Answer<Vec<Grant>> {
     let mut grants = Vec::new();
     for share in sides.holder.shares() {
-        let may = format!("send prompts to your model {}", share.name);
+        let may = may::model(&share.name);
         let revoke = format!("model unshare {}", quoted(&share.name));
         grants.push(Grant::new(share.audience, may, revoke));
     }

@@ -1,7 +1,10 @@
 //! Who may store files on this device, and who may act on the owner's storage.
 
 use super::Host;
-use crate::{home::Config, views::grants::audience};
+use crate::{
+    home::Config,
+    views::grants::{audience, may},
+};
 use pocketmesh_api::Grant;
 use pocketmesh_protocol::Peer;
 
@@ -14,11 +17,11 @@ pub(super) fn all(host: &Host, peer: &Peer, config: &Config) -> Vec<Grant> {
     }
     for &friend in keep.friends.union(&keep.forever) {
         let may = if keep.forever.contains(&friend) {
-            "use all the space that you give, even without paying"
+            may::KEEP_FOREVER
         } else {
-            "use all the space that you give"
+            may::KEEP
         };
-        grants.push(Grant::to_peer(
+        grants.push(Grant::of_row(
             friend,
             may,
             format!("keep allow {friend} --rm"),

@@ -11,7 +11,9 @@ pub fn problems(limits: &DebtLimits) -> Vec<ServiceProblem> {
     let services = Service::ALL.iter().copied().map(Some).chain([None]);
     let mut problems = Vec::new();
     for service in services {
-        for debtor in [Debtor::Us, Debtor::Them] {
+        // That others compute for free is no problem of this device. `earnings` shows how much.
+        let payee = service.map(|_| Debtor::Them);
+        for debtor in [Debtor::Us].into_iter().chain(payee) {
             let mut peers = limits.reached(debtor, service);
             if let Some(first) = peers.next() {
                 problems.push(ServiceProblem {
@@ -36,7 +38,7 @@ fn named(first: PeerId, others: usize) -> String {
 pub(super) fn finding(debtor: Debtor, service: Option<Service>, peers: &str) -> Finding {
     let (what, then) = match service {
         Some(service) => (service.name(), "only what is free"),
-        None => ("computing", "only a stranger's weight"),
+        None => ("computing", "only the time that others leave"),
     };
     match debtor {
         Debtor::Us => reason::debt::DEBT_LIMIT.saying(format!(

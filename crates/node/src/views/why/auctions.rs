@@ -9,7 +9,10 @@ use pocketmesh_wire::{
     Message, envelope,
     message::{DeclineReason, Needs, Refusal, Standing},
 };
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 /// The auctions of our own that are kept. With 256 answers each, they take about 1 MiB.
 const HELD_MAX: usize = 32;
@@ -221,6 +224,14 @@ impl Auctions {
             .map(|answer| answer.fate(true))
     }
 
+    /// What each peer has answered to the offers of a job: its best answer, and of equals the first.
+    pub fn answers_to(&self, job: &JobId) -> BTreeMap<PeerId, BidRow> {
+        let held = self.held.iter().filter(|it| it.offer.needs.job == *job);
+        let mut rows = Vec::from_iter(held.flat_map(|it| it.row().bids));
+        rows.sort_by_key(|row| (row.lease_price.is_some(), row.price.is_some()));
+        rows.into_iter().map(|row| (row.peer, row)).collect()
+    }
+
     /// What became of the offers that this peer has heard within this time before `now`.
     pub fn recent(&self, now: UnixTime, within: Duration) -> impl Iterator<Item = Fate> {
         let recent = self
@@ -328,6 +339,7 @@ mod tests {
             nonce: Hash([0; 32]),
             bids: Vec::new(),
             standing: Standing::Late,
+            pricing: None,
         });
         auctions.on_message(PeerId([3; 32]), ME, &closing);
         assert_eq!(after(0, &auctions), [Fate::Open]);

@@ -1,21 +1,22 @@
-//! An open auction as its requester keeps it.
+//! An auction as its requester keeps it.
 
-use super::{Clearing, PRICE_MAX, clear, nonce_hash, price_of, score};
-use alloc::{collections::BTreeMap, vec::Vec};
+use super::{Group, PPM, PRICE_MAX, PriceList, RELIABLE_PPM, score};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use core::time::Duration;
-use pocketmesh_types::{Hash, Instant, OfferId, PeerId, Prefix, Price, limits};
-use pocketmesh_wire::message::{BidEntry, Closing, Offer, Standing};
+use pocketmesh_types::{Arch, Hash, Instant, OfferId, PeerId, Prefix, Price, limits};
+use pocketmesh_wire::message::{BidEntry, Closing, Offer, Pricing, Standing};
 
 /// What the offer promised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms {
     pub offer: OfferId,
-    /// The number of seats to draw.
+    /// The number of workers that are wanted.
     pub seats: u16,
     /// Bids above this price do not count.
     pub ceiling: Price,
-    /// The auction closes when this number of bids count.
-    pub bids_wanted: u16,
 }
 
 impl Terms {
@@ -25,9 +26,18 @@ impl Terms {
             offer: id,
             seats: offer.seats,
             ceiling: offer.ceiling,
-            bids_wanted: offer.bids_wanted,
         }
     }
+}
+
+/// A bidder's device, as the bidder describes it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Device {
+    /// The number of tasks that it runs at once.
+    pub slots: u16,
+    pub arch: Arch,
+    /// The speed of one core. 0 if it is not known.
+    pub speed: u32,
 }
 
 /// A bid as it arrived.
@@ -36,30 +46,68 @@ pub struct SealedBid {
     pub bidder: PeerId,
     /// The id of the bid.
     pub bid: Hash,
-    pub price: Price,
+    pub ask: Price,
     /// The chance that this peer delivers, as the requester itself measured it, in parts per
     /// million.
     pub delivery_ppm: u32,
-    /// The prefix of the bidder's address (/24 or /48), if that is public.
+    /// The prefix of the bidder's address at the time of the bid, if that is public.
     pub prefix: Option<Prefix>,
+    pub device: Device,
+    /// Whether its release can decode a [`Pricing`].
+    pub reads_pricing: bool,
+}
+
+impl SealedBid {
+    pub fn group(&self) -> Group {
+        Group::of(self.bidder, self.prefix)
+    }
+
+    /// The chance of delivery that counts for prices.
+    pub(super) fn chance(&self) -> u32 {
+        self.delivery_ppm.clamp(RELIABLE_PPM, PPM)
+    }
+
+    pub(super) fn score(&self) -> u64 {
+        score(self.ask, self.chance())
+    }
+
+    fn has_bad_record(&self) -> bool {
+        self.delivery_ppm < RELIABLE_PPM
+    }
+}
+
+/// A bidder that is hired.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Seat {
+    pub bid: SealedBid,
+    pub price: Price,
+    /// Whether it asked more than its price, and gets that because nobody else can do the job.
+    pub is_dear: bool,
+}
+
+/// The result of an auction. It does not depend on the order of the bids.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Clearing {
+    /// In the order of the lot.
+    pub winners: Vec<Seat>,
+    /// The groups that had the best chance in the lot. Cheats can always be among them.
+    pub favoured: BTreeSet<Group>,
 }
 
 /// One auction, from the offer to the last answer.
 ///
-/// The book accepts bids with [`on_bid`](Self::on_bid) until it [is full](Self::is_full) or its
-/// deadline has passed. [`close`](Self::close) clears the auction, and
-/// [`closing_for`](Self::closing_for) then answers each bidder. It discloses nothing before that,
-/// and remembers a bounded number of bids. Prices decide neither when it closes nor who is drawn.
+/// The book accepts bids with [`on_bid`](Self::on_bid) until its deadline.
+/// [`close`](Self::close) clears the auction, and [`closing_for`](Self::closing_for) then answers
+/// each bidder. It discloses nothing before that, and remembers a bounded number of bids.
 #[derive(Debug, Clone)]
 pub struct Book {
     nonce: Hash,
     terms: Terms,
     deadline: Instant,
-    entries: Vec<BidEntry>,
-    /// The prefixes of the entries, each with its further bids. These count if seats are left.
-    prefixes: BTreeMap<Prefix, Vec<SealedBid>>,
+    bids: Vec<SealedBid>,
     turned_away: BTreeMap<PeerId, Standing>,
-    clearing: Option<Clearing>,
+    /// The prices and the winners, once it is closed.
+    closed: Option<(PriceList, Vec<PeerId>)>,
 }
 
 impl Book {
@@ -70,16 +118,10 @@ impl Book {
             nonce,
             terms,
             deadline: opened + closes,
-            entries: Vec::new(),
-            prefixes: BTreeMap::new(),
+            bids: Vec::new(),
             turned_away: BTreeMap::new(),
-            clearing: None,
+            closed: None,
         }
-    }
-
-    /// The `nonce_hash` that the offer must carry.
-    pub fn nonce_hash(&self) -> Hash {
-        nonce_hash(&self.nonce)
     }
 
     /// The time at which the auction closes at the latest.
@@ -87,20 +129,24 @@ impl Book {
         self.deadline
     }
 
-    /// Whether there are enough bids, so that the auction should close now.
-    pub fn is_full(&self) -> bool {
-        self.entries.len() >= usize::from(self.terms.bids_wanted).min(limits::BIDS_PER_OFFER_MAX)
+    /// The bids that count.
+    pub fn bids(&self) -> &[SealedBid] {
+        &self.bids
     }
 
-    /// The bids that count, in order of arrival.
-    pub fn entries(&self) -> &[BidEntry] {
-        &self.entries
+    /// The number of groups that have made them.
+    pub fn groups(&self) -> usize {
+        BTreeSet::from_iter(self.bids.iter().map(SealedBid::group)).len()
+    }
+
+    /// The bid of a peer, if it counts.
+    pub fn bid_of(&self, bidder: &PeerId) -> Option<&SealedBid> {
+        self.bids.iter().find(|bid| bid.bidder == *bidder)
     }
 
     /// Accepts a bid, or returns why it does not count. A bid that is delivered twice is one bid.
-    /// One that is turned away as `SamePrefix` may still count when the auction closes.
     pub fn on_bid(&mut self, now: Instant, bid: SealedBid) -> Result<(), Standing> {
-        if let Some(counted) = self.entries.iter().find(|entry| entry.bidder == bid.bidder) {
+        if let Some(counted) = self.bid_of(&bid.bidder) {
             return if counted.bid == bid.bid {
                 Ok(())
             } else {
@@ -109,72 +155,18 @@ impl Book {
         }
         if let Some(standing) = self.objection(now, &bid) {
             self.turn_away(bid.bidder, standing);
-            if standing == Standing::SamePrefix {
-                self.keep_spare(bid);
-            }
             return Err(standing);
         }
-        self.prefixes
-            .extend(bid.prefix.map(|prefix| (prefix, Vec::new())));
-        self.enter(&bid);
-        Ok(())
-    }
-
-    /// Whether a bid of this peer counts, or may count when the auction closes.
-    pub fn holds(&self, bidder: &PeerId) -> bool {
-        let mut spares = self.prefixes.values().flatten();
-        self.counts(bidder) || spares.any(|spare| spare.bidder == *bidder)
-    }
-
-    fn counts(&self, bidder: &PeerId) -> bool {
-        self.entries.iter().any(|entry| entry.bidder == *bidder)
-    }
-
-    fn keep_spare(&mut self, bid: SealedBid) {
-        let kept: usize = self.prefixes.values().map(Vec::len).sum();
-        if kept < limits::BIDS_PER_OFFER_MAX
-            && !self.holds(&bid.bidder)
-            && let Some(prefix) = bid.prefix
-        {
-            self.prefixes.entry(prefix).or_default().push(bid);
-        }
-    }
-
-    /// Lets further bids of each prefix count, in turns, for the seats that nobody else wants.
-    ///
-    /// specs/protocol/auction.md §1: names are free, so they must neither take the seat of another
-    /// prefix, nor raise the price.
-    fn admit_spares(&mut self) {
-        let entries = self.entries.iter();
-        let mut prices: Vec<Price> = entries
-            .map(|entry| price_of(entry.score, entry.delivery_ppm))
-            .collect();
-        prices.sort_unstable();
-        let Some(&median) = prices.get(prices.len().saturating_sub(1) / 2) else {
-            return;
-        };
-        let mut spares: Vec<(usize, SealedBid)> = core::mem::take(&mut self.prefixes)
-            .into_values()
-            .flat_map(|bids| bids.into_iter().enumerate())
-            .filter(|(_, bid)| bid.price <= median && !self.counts(&bid.bidder))
-            .collect();
-        spares.sort_by_key(|&(turn, _)| turn);
-        for (_, bid) in spares {
-            if !self.is_full() && self.entries.len() < usize::from(self.terms.seats) {
-                self.enter(&bid);
+        self.turned_away.remove(&bid.bidder);
+        self.bids.push(bid);
+        if self.bids.len() > limits::BIDS_PER_OFFER_MAX {
+            // The lot decides who has no room, so that a flood of early names gains nothing.
+            self.bids = in_order_of_lot(&self.nonce, core::mem::take(&mut self.bids));
+            if let Some(last) = self.bids.pop() {
+                self.turn_away(last.bidder, Standing::Late);
             }
         }
-    }
-
-    fn enter(&mut self, bid: &SealedBid) {
-        self.turned_away.remove(&bid.bidder);
-        let score = score(bid.price, bid.delivery_ppm);
-        self.entries.push(BidEntry {
-            bidder: bid.bidder,
-            bid: bid.bid,
-            score,
-            delivery_ppm: bid.delivery_ppm.clamp(1, super::PPM),
-        });
+        self.bid_of(&bid.bidder).map(drop).ok_or(Standing::Late)
     }
 
     /// Remembers why a bidder's bid does not count, for the answer after closing. The requester
@@ -187,49 +179,108 @@ impl Book {
 
     /// Why a bid does not count, in the order of specs/protocol/auction.md §1.
     fn objection(&self, now: Instant, bid: &SealedBid) -> Option<Standing> {
-        if self.clearing.is_some() || self.is_full() || now >= self.deadline {
+        if self.closed.is_some() || now >= self.deadline {
             Some(Standing::Late)
-        } else if bid.price > self.terms.ceiling.min(PRICE_MAX) {
+        } else if bid.ask > self.terms.ceiling.min(PRICE_MAX) {
             Some(Standing::AboveCeiling)
-        } else if bid
-            .prefix
-            .is_some_and(|prefix| self.prefixes.contains_key(&prefix))
-        {
-            Some(Standing::SamePrefix)
         } else {
             None
         }
     }
 
-    /// Closes and clears the auction. Closing it again changes nothing.
-    pub fn close(&mut self) -> Clearing {
-        self.admit_spares();
-        let Terms { seats, ceiling, .. } = self.terms;
-        self.clearing
-            .get_or_insert_with(|| clear(&self.nonce, seats, ceiling, &self.entries))
-            .clone()
+    /// Whether any bidder asks no more than its price.
+    pub fn has_taker(&self, prices: &PriceList) -> bool {
+        self.bids.iter().any(|bid| self.meets(bid, prices))
+    }
+
+    fn meets(&self, bid: &SealedBid, prices: &PriceList) -> bool {
+        bid.ask <= prices.price_for(bid, self.terms.ceiling)
+    }
+
+    /// Closes and clears the auction. If the job cannot go on with fewer than `needed` winners,
+    /// the cheapest of those that ask too much make up the number.
+    pub fn close(&mut self, prices: &PriceList, needed: usize) -> Clearing {
+        let (takers, dear): (Vec<SealedBid>, Vec<SealedBid>) =
+            self.bids.iter().partition(|bid| self.meets(bid, prices));
+        let reliable = takers.iter().filter(|bid| !bid.has_bad_record());
+        let favoured = reliable.map(SealedBid::group).collect();
+
+        let drawn = in_order_of_lot(&self.nonce, takers).into_iter();
+        let mut winners = Vec::from_iter(drawn.map(|bid| Seat {
+            bid,
+            price: prices.price_for(&bid, self.terms.ceiling),
+            is_dear: false,
+        }));
+        let mut dear = in_order_of_lot(&self.nonce, dear);
+        dear.sort_by_key(|bid| bid.ask);
+        dear.truncate(needed.saturating_sub(winners.len()));
+        winners.extend(dear.into_iter().map(|bid| Seat {
+            bid,
+            price: bid.ask,
+            is_dear: true,
+        }));
+        winners.truncate(self.terms.seats.into());
+
+        let names = winners.iter().map(|seat| seat.bid.bidder).collect();
+        self.closed = Some((prices.clone(), names));
+        Clearing { winners, favoured }
     }
 
     /// The answer to one bidder. `None` before the auction is closed, and for unknown bidders. A
     /// book forgets bidders that did not count if there are too many.
-    ///
-    /// A bidder whose bid did not count learns nothing about the others: their bids do not explain
-    /// its result.
     pub fn closing_for(&self, bidder: &PeerId) -> Option<Closing> {
-        let clearing = self.clearing.as_ref()?;
-        let position = self
-            .entries
-            .iter()
-            .position(|entry| entry.bidder == *bidder);
-        let (standing, bids) = match position {
-            Some(index) => (clearing.outcomes[index].standing, self.entries.clone()),
-            None => (*self.turned_away.get(bidder)?, Vec::new()),
-        };
-        Some(Closing {
+        let (prices, winners) = self.closed.as_ref()?;
+        let bare = |standing| Closing {
             offer: self.terms.offer,
             nonce: self.nonce,
-            bids,
+            bids: Vec::new(),
             standing,
+            pricing: None,
+        };
+        let Some(bid) = self.bid_of(bidder) else {
+            return self.turned_away.get(bidder).copied().map(bare);
+        };
+        let standing = if winners.contains(bidder) {
+            Standing::Won
+        } else if !bid.reads_pricing {
+            // specs/protocol/auction.md §7: it would take any other reason for a lie.
+            return Some(bare(Standing::Late));
+        } else if self.meets(bid, prices) {
+            Standing::NotDrawn
+        } else {
+            Standing::TooDear
+        };
+        let entry = BidEntry {
+            bidder: bid.bidder,
+            bid: bid.bid,
+            score: bid.score(),
+            delivery_ppm: bid.chance(),
+        };
+        let beside = winners
+            .iter()
+            .filter(|&winner| standing == Standing::Won && winner != bidder);
+        let pricing = bid.reads_pricing.then(|| Pricing {
+            others: prices.others(bid.group()),
+            winners: beside.copied().take(Pricing::WINNERS_MAX).collect(),
+        });
+        Some(Closing {
+            bids: Vec::from([entry]),
+            pricing,
+            ..bare(standing)
         })
     }
+}
+
+/// One device of each group, then a second one of each, and so on. In each such turn the lot
+/// decides, but devices with a bad record come last.
+fn in_order_of_lot(nonce: &Hash, mut bids: Vec<SealedBid>) -> Vec<SealedBid> {
+    bids.sort_by_cached_key(|bid| (bid.has_bad_record(), Group::Alone(bid.bidder).lot(nonce)));
+    let mut turns: BTreeMap<Group, usize> = BTreeMap::new();
+    let mut places = Vec::from_iter(bids.into_iter().map(|bid| {
+        let turn = turns.entry(bid.group()).or_default();
+        *turn += 1;
+        ((*turn, bid.has_bad_record(), bid.group().lot(nonce)), bid)
+    }));
+    places.sort_by_key(|&(place, _)| place);
+    places.into_iter().map(|(_, bid)| bid).collect()
 }

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! all time ─┬─ each project: its share
-//!           └─ the rest ─┬─ each known requester: 4 or 2
+//!           └─ the rest ─┬─ each requester with precedence: 4
 //!                        └─ all strangers: 1 ─── each owner: 1
 //! ```
 //!
@@ -15,16 +15,14 @@ use super::lease::terms::LeaseTerms;
 use crate::{context::Context, support};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_ledger::priority::{Owner, Priority};
+use pocketmesh_ledger::priority::Owner;
 use pocketmesh_types::PeerId;
 
 /// A party takes a slot from another whose lead is this much greater. This is also the interval
 /// between comparisons.
 pub const QUANTUM: Duration = Duration::from_secs(1);
-/// The weight of a requester whose tasks are covered. Guess.
-const COVERED: u64 = 4;
-/// That of one that has worked for us, and is within its limit of debt. Guess.
-const TRUSTED: u64 = 2;
+/// The weight of a requester with precedence. Guess.
+const KNOWN: u64 = 4;
 /// That of all others together, and of each equal in a tier.
 const LEAST: u64 = 1;
 /// Parties of one tier whose leads are remembered.
@@ -35,7 +33,7 @@ const PARTIES_MAX: usize = 1024;
 pub enum Tier {
     Member,
     Project,
-    /// It is a borrower, has credit here, or has worked for us and is within its limit of debt.
+    /// It is a borrower, or has earned precedence by its work or its tokens.
     Known,
     /// Everybody else. Debt makes no difference, because a new key would shed it.
     Stranger,
@@ -69,16 +67,12 @@ impl Contender {
             (Tier::Member, LEAST)
         } else if let Some(support) = context.admission.support_of(&requester) {
             (Tier::Project, u64::from(support.share).max(LEAST))
-        } else if context.consent.lends_to(&requester) {
-            (Tier::Known, COVERED)
+        } else if context.consent.lends_to(&requester)
+            || context.settlement.has_precedence(&requester)
+        {
+            (Tier::Known, KNOWN)
         } else {
-            match context.settlement.rank(&requester) {
-                Priority::Covered => (Tier::Known, COVERED),
-                Priority::Trusted if !context.settlement.is_stranger(&requester) => {
-                    (Tier::Known, TRUSTED)
-                }
-                Priority::Trusted | Priority::OverLimit => (Tier::Stranger, LEAST),
-            }
+            (Tier::Stranger, LEAST)
         };
         let owner = match tier {
             Tier::Stranger => terms.owner(),

@@ -81,14 +81,14 @@ impl Auditors {
         }
     }
 
-    /// A lease takes no more tasks, so that others are drawn for its audits.
+    /// A lease takes no more tasks, so its audits are open again.
     pub fn release(&mut self, lease: &LeaseId) {
         for (_, task) in self.queues.remove(lease).unwrap_or_default() {
             self.unassign(task, lease);
         }
     }
 
-    /// The audits for which a worker has yet to be drawn.
+    /// The audits that lack a worker.
     pub fn open(&self) -> Vec<TaskIndex> {
         self.open.iter().copied().collect()
     }

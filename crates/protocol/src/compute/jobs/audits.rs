@@ -9,14 +9,13 @@ use crate::{
         FinalTask,
         jobs::{
             ages::{Ages, Outlook},
-            groups::Census,
             pace::Paces,
-            plan::{AuditPlan, aim},
+            plan::{AuditPlan, Owner, aim},
         },
         status::Sample,
         verification::{
             Audit,
-            cross_checks::{CrossChecks, Level, Rate},
+            cross_checks::{CrossChecks, Level, Odds, Rate},
             pools::{self, Pools, Round},
             sizing::Ppm,
             windows::{Stage, Window, WindowId, Windows},
@@ -158,12 +157,14 @@ pub struct Audits {
     unpoolable: Option<WindowId>,
     /// Windows that still fill, and of which workers have audited a part.
     by_others: BTreeSet<WindowId>,
+    /// The share of saboteurs among its auditors that each window's draws have planned for.
+    planned: BTreeMap<WindowId, Ppm>,
     /// Audits that have agreed, for the journal.
     agreed: BTreeMap<WindowId, Vec<TaskIndex>>,
     /// Windows with draws that are being written, and how many.
     storing: BTreeMap<WindowId, u32>,
-    /// Windows that were drawn from before the restart, and whether we audit them ourselves.
-    restored: BTreeMap<WindowId, bool>,
+    /// Windows that were drawn from before the restart.
+    restored: BTreeSet<WindowId>,
 }
 
 impl Audits {
@@ -180,9 +181,10 @@ impl Audits {
             cross_checks: CrossChecks::default(),
             unpoolable: None,
             by_others: BTreeSet::new(),
+            planned: BTreeMap::new(),
             agreed: BTreeMap::new(),
             storing: BTreeMap::new(),
-            restored: BTreeMap::new(),
+            restored: BTreeSet::new(),
         }
     }
 
@@ -491,41 +493,50 @@ impl Audits {
         self.plan.rate(seen, self.level(left), self.plan.census())
     }
 
-    /// Draws the cross-checks of these windows. `below(m)` is a random number below m.
+    /// Draws the cross-checks of a window. `below(m)` is a random number below m.
     pub fn draw_cross_checks(
         &mut self,
-        windows: &[WindowId],
+        id: WindowId,
         level: Level,
-        crew: &Crew,
-        checkers: Census,
+        odds: Odds,
         below: impl FnMut(usize) -> usize,
-    ) -> Vec<Draw> {
-        let seen = self.seen(crew);
-        let mut below = narrow(below);
-        let mut draws = Vec::new();
-        for &id in windows {
-            // The journal knows neither a worker's group, nor who has checked it already.
-            let is_own = self.held_in(id).any(Held::is_restored);
-            let checkers = if is_own { Census::default() } else { checkers };
-            let before = self.cross_checks.saboteurs(id);
-            let rate = self.plan.rate_after(seen, level, checkers, before);
-            let tasks = self
-                .cross_checks
-                .draw(&mut self.windows, id, level, rate, &mut below);
-            // These would follow the draw in the journal, and pass for its checks.
-            if let Some(agreed) = self.agreed.get_mut(&id) {
-                agreed.retain(|task| !tasks.contains(task));
-            }
-            draws.push(self.issue(Draw {
-                window: id,
-                tasks,
-                is_own,
-                is_last: true,
-                round: None,
-                level: Some(level),
-            }));
+    ) -> Draw {
+        // The journal knows neither a worker's group, nor who has checked it already.
+        let is_own = self.held_in(id).any(Held::is_restored);
+        let odds = if is_own { Odds::default() } else { odds };
+        let odds = self.plan.allowed(odds);
+        if odds.groups > 0 {
+            // The workers for a draw that is still being stored will be drawn with these.
+            let earlier = self.storing.get(&id).and(self.planned.get(&id));
+            let planned = earlier.map_or(odds.saboteurs, |&it| it.min(odds.saboteurs));
+            self.planned.insert(id, planned);
         }
-        draws
+        let aim = (level, self.plan.tolerance());
+        let tasks = self
+            .cross_checks
+            .draw(&mut self.windows, id, aim, odds, narrow(below));
+        // These would follow the draw in the journal, and pass for its checks.
+        if let Some(agreed) = self.agreed.get_mut(&id) {
+            agreed.retain(|task| !tasks.contains(task));
+        }
+        self.issue(Draw {
+            window: id,
+            tasks,
+            is_own,
+            is_last: true,
+            round: None,
+            level: Some(level),
+        })
+    }
+
+    /// The share of saboteurs among the auditors of a window that was planned for.
+    pub fn planned(&self, window: WindowId) -> Ppm {
+        self.planned.get(&window).copied().unwrap_or_default()
+    }
+
+    /// One result of a window.
+    pub fn first_in(&self, window: WindowId) -> Option<&Held> {
+        self.held_in(window).next()
     }
 
     fn held_in(&self, window: WindowId) -> impl Iterator<Item = &Held> {
@@ -541,13 +552,13 @@ impl Audits {
         draw
     }
 
-    /// Draws results of a window, which closes if this draw `is_last`. `below(m)` is a random
-    /// number below m.
+    /// Draws results of a window, which closes if this draw `is_last`. An auditor is one of its
+    /// owner's `friends` with this chance at most. `below(m)` is a random number below m.
     pub fn draw(
         &mut self,
         id: WindowId,
         is_last: bool,
-        crew: &Crew,
+        (crew, friends): (&Crew, Ppm),
         mut below: impl FnMut(usize) -> usize,
     ) -> Option<Draw> {
         let target = self.plan.target()?;
@@ -572,6 +583,9 @@ impl Audits {
         } else {
             self.pace_of(id, &owner, crew)
         };
+        // Earlier audits count towards the sample, so it is sized for the worst of all draws.
+        let friends = friends.max(self.planned(id));
+        let owner = Owner { pace, friends };
         let seen = self.seen(crew);
         let mut sample = if !is_last && self.is_pooled() {
             // A pool draws its sample by its lots. This part is audited only to be paid.
@@ -580,13 +594,16 @@ impl Audits {
                 is_own: true,
             }
         } else {
-            self.plan.sample_at(seen, workers, expected, target, pace)
+            self.plan.sample_at(seen, workers, expected, target, owner)
         };
-        if sample.is_own && is_last && self.plan.may_be_short(seen, workers, len, target, pace) {
+        if sample.is_own && is_last && self.plan.may_be_short(seen, workers, len, target, owner) {
             sample = Sample {
                 count: len,
                 is_own: false,
             };
+        }
+        if !sample.is_own {
+            self.planned.insert(id, friends);
         }
         // Each result is drawn with the same chance, whenever it was delivered. So the part's share
         // is rounded at random.
@@ -685,6 +702,7 @@ impl Audits {
     pub fn remove(&mut self, id: WindowId) -> Option<Window> {
         let window = self.windows.remove(id)?;
         self.agreed.remove(&id);
+        self.planned.remove(&id);
         self.pools.remove(id);
         self.cross_checks.remove(id, &window.owner());
         Some(window)
@@ -713,6 +731,12 @@ impl Audits {
         self.paces.on_closed(window);
         self.by_others.remove(&window);
         self.agreed.remove(&window);
+        self.planned.remove(&window);
+    }
+
+    /// So many final results run again.
+    pub fn on_reopened(&mut self, results: u32) {
+        self.pools.on_reopened(results);
     }
 
     /// How much a window that has ended counts among all windows. A window of a fast worker counts
@@ -726,8 +750,8 @@ impl Audits {
     /// How many times as fast as the average of the others a worker has filled a window.
     fn pace_of(&self, window: WindowId, owner: &PeerId, crew: &Crew) -> f64 {
         let target = self.plan.target().unwrap_or_default();
-        self.paces
-            .of(owner, window, &crew.workers, Ppm(target.saboteurs_ppm))
+        let saboteurs = self.plan.census().among_workers(Ppm(target.saboteurs_ppm));
+        self.paces.of(owner, window, &crew.workers, saboteurs)
     }
 
     /// How windows have ended so far. Windows that still fill count in part, by how full they are.
@@ -767,9 +791,7 @@ impl Audits {
             self.plan.restore_paired();
         }
         self.note(draw);
-        // If any draw of a window was ours, no worker may take its audits over. Nor may it take a
-        // cross-check, because new checkers would give a lie a second chance.
-        *self.restored.entry(draw.window).or_default() |= draw.is_own || draw.level.is_some();
+        self.restored.insert(draw.window);
     }
 
     /// Whether all results of a window had a second seat, and not all were audited.
@@ -788,7 +810,7 @@ impl Audits {
     }
 
     /// Takes the windows that were drawn from before the restart.
-    pub fn take_restored(&mut self) -> BTreeMap<WindowId, bool> {
+    pub fn take_restored(&mut self) -> BTreeSet<WindowId> {
         core::mem::take(&mut self.restored)
     }
 
@@ -798,6 +820,7 @@ impl Audits {
         self.paces = Paces::default();
         self.pools = Pools::default();
         self.cross_checks = CrossChecks::default();
+        self.planned.clear();
         self.held.clear();
     }
 }

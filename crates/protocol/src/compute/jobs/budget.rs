@@ -2,7 +2,9 @@
 
 use core::time::Duration;
 use pocketmesh_ledger::slices::Terms;
-use pocketmesh_types::{Credits, Instant, JobSpec, PerGib, Price, Work, credits::Tariff, limits};
+use pocketmesh_types::{
+    Credits, Fuel, Instant, JobSpec, PerGib, Price, Work, credits::Tariff, limits,
+};
 
 /// The time between two payments of everything that is due, even if it is less than a slice. Guess.
 const PAY_AGAIN: Duration = Duration::from_secs(10);
@@ -10,6 +12,17 @@ const PAY_AGAIN: Duration = Duration::from_secs(10);
 /// The terms of payment in our leases.
 pub fn terms() -> Terms {
     Terms::default()
+}
+
+/// What a job has paid for so far.
+#[derive(Debug, Clone, Copy)]
+pub struct Spending {
+    pub spent: Credits,
+    /// The part of that which is beyond the prices that workers asked.
+    pub margins: Credits,
+    /// The final results that workers have delivered.
+    pub results: u32,
+    pub mean_fuel: Option<Fuel>,
 }
 
 /// The budget of a job, and when its workers are paid.
@@ -84,6 +97,24 @@ impl Budget {
         })
     }
 
+    /// How many more tasks with so many `seats` the budget would cover, if workers had always got
+    /// what they `ask`.
+    pub fn covers_at(&self, ask: Price, seats: usize, spending: Spending) -> u32 {
+        let spent = spending.spent.0.saturating_sub(spending.margins.0);
+        let reserved = self.most_for(ask).saturating_mul(seats as u128);
+        let limit = self.limit.map_or(u128::MAX, |limit| limit.0);
+        let Some(left) = limit.checked_sub(spent.saturating_add(reserved)) else {
+            return 0;
+        };
+        let by_fuel = spending
+            .mean_fuel
+            .map(|fuel| ask.cost(fuel).0 * seats as u128);
+        let each = spent.checked_div(spending.results.into()).max(by_fuel);
+        // The first task shows what the others cost.
+        let further = each.map_or(0, |each| left / each.max(1));
+        u32::try_from(further).unwrap_or(u32::MAX).saturating_add(1)
+    }
+
     /// Whether to pay workers now even for less than a slice. Otherwise a worker with long tasks
     /// would wait too long for its pay.
     pub fn is_pay_day(&mut self, now: Instant) -> bool {
@@ -107,7 +138,6 @@ impl Budget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_types::Fuel;
 
     #[test]
     fn a_task_is_affordable_only_beside_all_that_are_under_way() {

@@ -36,6 +36,7 @@ impl Decisions {
     /// Stores what a job has decided. Returns whether that has reopened any of its tasks.
     pub fn store(&mut self, context: &mut Context, id: JobId, job: &mut Job) -> bool {
         self.store_finals(context, id, job);
+        let had_doubted = job.reopen_doubted(context);
         // Nothing waits for these records. A later one says whether the results are final.
         let delivered = job.take_delivered(context);
         for batch in delivered.batches {
@@ -76,7 +77,7 @@ impl Decisions {
             let job = id;
             context.store(Record::Agreed { job, window, tasks });
         }
-        delivered.has_reopened
+        had_doubted || delivered.has_reopened
     }
 
     /// Stores the results that a job has decided. Results of an earlier job may be many, and a

@@ -3,7 +3,7 @@
 //! The workers behind one public prefix, or behind one relay, are a *group*. One person may own all
 //! of them, so they never confirm each other. A worker with a private address is a group by itself.
 
-use crate::compute::verification::sizing::Ppm;
+use crate::compute::verification::{cross_checks::Odds, sizing::Ppm};
 use alloc::collections::BTreeMap;
 use pocketmesh_types::Prefix;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,12 @@ pub struct Census {
     pub groups: usize,
     /// The workers of the largest group.
     pub largest: usize,
+    /// The groups that they were [chosen from](super::bidders). Never counts as fewer than theirs.
+    #[serde(skip)]
+    pub bidders: usize,
+    /// Further workers, which were invited. All of them may be saboteurs.
+    #[serde(skip)]
+    pub debtors: usize,
 }
 
 impl Census {
@@ -61,7 +67,7 @@ impl Census {
         self.workers - self.largest
     }
 
-    /// Whether one group is so large that the others cannot check it. A lone worker is such a group.
+    /// Whether one group is so large that the others cannot audit its windows. A lone worker is such a group.
     pub fn is_lopsided(self) -> bool {
         self.largest > CHECKED_PER_OUTSIDER * self.outsiders()
     }
@@ -71,36 +77,41 @@ impl Census {
         self.groups < seats && seats <= self.workers
     }
 
-    /// The share of saboteurs among the auditors of a saboteur, if they are this share of all
-    /// workers. At worst it is in the largest group, and all its friends are outside.
-    pub fn among_auditors(self, saboteurs: Ppm) -> Ppm {
-        if !self.has_crowd() {
-            return saboteurs;
-        }
-        share_among(saboteurs, self.workers, 1, self.outsiders()).max(saboteurs)
+    /// The number of groups that are saboteurs, in millionths, if they are this share of the
+    /// bidders.
+    fn saboteurs(self, assumed: Ppm) -> u64 {
+        u64::from(assumed.0) * self.bidders.max(self.groups) as u64
     }
 
-    /// The same among its first two checkers. The first may take another large group out.
-    pub fn among_checkers(self, saboteurs: Ppm) -> Ppm {
-        let first = self.among_auditors(saboteurs);
-        if self.groups <= 2 {
-            return first;
-        }
-        let others = self
-            .outsiders()
-            .saturating_sub(self.largest)
-            .max(self.groups - 2);
-        first.max(share_among(saboteurs, self.workers, 2, others))
+    /// The share of the workers that saboteurs can have. At worst, theirs are the largest groups.
+    pub fn among_workers(self, assumed: Ppm) -> Ppm {
+        let groups = self.saboteurs(assumed);
+        let further = (self.workers - self.groups) as u64 * WHOLE;
+        let workers = (groups * self.largest as u64).min(groups + further);
+        let all = (self.workers + self.debtors) as u64;
+        let share = (workers + self.debtors as u64 * WHOLE)
+            .checked_div(all)
+            .unwrap_or(0);
+        Ppm(share.min(WHOLE) as u32).max(assumed)
     }
-}
 
-/// The largest share of saboteurs among some `candidates`, if they are this share of all `workers`,
-/// and `elsewhere` of them are no candidates.
-pub fn share_among(saboteurs: Ppm, workers: usize, elsewhere: usize, candidates: usize) -> Ppm {
-    let all = u64::from(saboteurs.0) * workers as u64;
-    let friends = all.saturating_sub(elsewhere as u64 * WHOLE);
-    let share = friends.checked_div(candidates as u64);
-    Ppm(share.unwrap_or(WHOLE).min(WHOLE) as u32)
+    /// The share of saboteurs among the auditors of a large group, if they are this share of the
+    /// devices. At worst all friends of a saboteur are outside its group.
+    pub fn among_outsiders(self, assumed: Ppm) -> Ppm {
+        let friends = (u64::from(assumed.0) * self.workers as u64).saturating_sub(WHOLE);
+        let share = friends.checked_div(self.outsiders() as u64).unwrap_or(0);
+        Ppm(share.min(WHOLE) as u32).max(assumed)
+    }
+
+    /// Who could check a saboteur's result, if all groups were equally fast. That serves for
+    /// forecasts. A draw goes by its [`Candidates`](super::candidates::Candidates).
+    pub fn odds(self, assumed: Ppm) -> Odds {
+        let groups = self.groups.saturating_sub(1);
+        let friends = self.saboteurs(assumed).saturating_sub(WHOLE);
+        let share = friends.checked_div(groups as u64).unwrap_or(0);
+        let saboteurs = Ppm(share.min(WHOLE) as u32).max(assumed);
+        Odds { groups, saboteurs }
+    }
 }
 
 #[cfg(test)]
@@ -121,16 +132,38 @@ mod tests {
     }
 
     #[test]
-    fn each_group_that_may_not_check_raises_the_share_among_the_rest() {
-        let shares = [19, 13, 6].map(|candidates| share_among(Ppm(200_000), 20, 1, candidates));
-        assert_eq!(shares, [157_894, 230_769, 500_000].map(Ppm));
+    fn saboteurs_may_have_the_largest_groups() {
+        for (room, others, share) in [(1, 19, 200_000), (4, 16, 320_000), (12, 8, 640_000)] {
+            let census = room_and_others(room, others);
+            assert_eq!(census.among_workers(Ppm(200_000)), Ppm(share));
+            assert_eq!(census.odds(Ppm(200_000)).saboteurs, Ppm(200_000));
+        }
+    }
+
+    #[test]
+    fn every_invited_debtor_may_be_a_saboteur() {
+        let census = Census {
+            debtors: 10,
+            ..Census::apart(20)
+        };
+        assert_eq!(census.among_workers(Ppm(200_000)), Ppm(466_666));
     }
 
     #[test]
     fn few_outsiders_may_all_be_saboteurs() {
         for (room, others, share) in [(1, 19, 200_000), (12, 8, 375_000), (38, 2, 1_000_000)] {
             let census = room_and_others(room, others);
-            assert_eq!(census.among_auditors(Ppm(200_000)), Ppm(share));
+            assert_eq!(census.among_outsiders(Ppm(200_000)), Ppm(share));
         }
+    }
+
+    #[test]
+    fn saboteurs_may_all_be_among_the_bidders_that_were_hired() {
+        let census = Census {
+            bidders: 100,
+            ..Census::apart(50)
+        };
+        assert_eq!(census.among_workers(Ppm(200_000)), Ppm(400_000));
+        assert_eq!(census.odds(Ppm(200_000)).saboteurs, Ppm(387_755));
     }
 }

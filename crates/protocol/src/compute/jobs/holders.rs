@@ -1,4 +1,4 @@
-//! The neighbours that have a job's largest file already. specs/protocol/holders.md §1.
+//! The neighbours that have a job's largest file already. specs/protocol/sources.md §1.
 //!
 //! A reply proves only that its sender knows the file's id. So no result may rely on it.
 

@@ -12,7 +12,8 @@
 //! | part | decides |
 //! | --- | --- |
 //! | [`hiring`] | who gets a lease, and at which price; it alone changes its [`hiring::State`] |
-//! | [`seating`] | which worker runs which task, and in [`own_tasks`] which this device runs |
+//! | [`seating`] | which worker runs or checks which task, and in [`own_tasks`] what this device runs |
+//! | `pacing` | which workers are too slow to help |
 //! | `dismissing` | which leases end before the job, and which of their seats remain |
 //! | `resuming` | which native tasks go on where they are, after a break |
 //! | [`auditing`] | which tasks run once more, and in [`checking`] which are checked by a program |
@@ -45,6 +46,7 @@ pub mod hearing;
 pub mod hiring;
 mod late;
 pub mod own_tasks;
+mod pacing;
 mod resuming;
 pub mod seating;
 pub mod spot_checking;

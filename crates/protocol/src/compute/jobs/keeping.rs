@@ -22,6 +22,7 @@ impl Jobs {
                 fleet_only,
                 trust,
                 require,
+                answer_risk,
                 deadline,
                 origins,
                 at,
@@ -35,6 +36,7 @@ impl Jobs {
                     fleet_only: *fleet_only,
                     trust: *trust,
                     require: **require,
+                    answer_risk: *answer_risk,
                     deadline: *deadline,
                     origins: *origins,
                     // A record of its own says so.
@@ -165,6 +167,7 @@ impl Jobs {
             | Record::Drawn { .. }
             | Record::Agreed { .. }
             | Record::WindowFinal { .. }
+            | Record::Reopened { .. }
                 if is_compacted =>
             {
                 return None;
@@ -294,6 +297,9 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::WindowFinal { window, .. } => job.finals().restore_window(context, window),
         Record::Refuted { worker, .. } => job.restore_refuted(context, worker),
         Record::BrokeOff { worker, .. } => job.exclude(context, worker),
+        Record::Reopened { worker, tasks, .. } => {
+            job.finals().reopen(&worker, &RangeSet::from_ranges(&tasks));
+        }
         Record::Compacted {
             finals,
             counts,
@@ -339,6 +345,7 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::Refuted { job, .. }
         | Record::Convicted { job, .. }
         | Record::BrokeOff { job, .. }
+        | Record::Reopened { job, .. }
         | Record::Steered { job, .. }
         | Record::Closed { job, .. }
         | Record::Expired { job, .. }

@@ -2,10 +2,12 @@
 
 use crate::compute::{
     LeaseEnded,
+    auction::Group,
     fuel_clock::{FuelClock, SLOTS_BELIEVED_MAX},
     jobs::{
         first_tasks::{Finding, FirstTasks},
         heartbeats::{HEARTBEAT, Heartbeats, MISSED_AFTER},
+        speed::{Evidence, Reference, Speed},
     },
     status::Service,
 };
@@ -30,8 +32,6 @@ const REST: Duration = Duration::from_secs(60);
 /// How long a worker may keep a lease under which it takes no more tasks and owes us no result. An
 /// honest worker gives it up at once. Guess.
 const LINGER_MAX: Duration = Duration::from_secs(60);
-/// A worker with this many late audits is drawn for no others. Guess.
-const LATE_AUDITS_MAX: u32 = 3;
 /// Rows of claims that are kept as evidence for each task that was given. An honest worker states a
 /// result once, and a second time if it has missed our acknowledgement.
 const ROWS_KEPT_PER_TASK: usize = 2;
@@ -68,6 +68,15 @@ pub enum Relation {
     Trusted,
     /// Checked, and paid.
     Stranger,
+    /// The same, but it was invited because it owes us work. Nobody drew it, so it checks nothing.
+    Debtor,
+}
+
+impl Relation {
+    /// Whether the results of such a worker need no checks.
+    pub fn is_believed(self) -> bool {
+        !matches!(self, Self::Stranger | Self::Debtor)
+    }
 }
 
 /// The worker that gets a lease, and at which price.
@@ -81,8 +90,10 @@ pub struct Holder {
     pub(super) slots: u16,
     /// Its architecture, as the worker states it.
     pub(super) arch: Arch,
-    /// The speed of its cores, as a believed worker states it. 0 if that is not known.
+    /// The speed of its cores, as the worker states it. 0 if that is not known.
     pub(super) speed: u32,
+    /// The price that it has asked.
+    pub(super) ask: Price,
     pub(super) price: Price,
 }
 
@@ -96,6 +107,7 @@ impl Holder {
             slots,
             arch: Arch::default(),
             speed: 0,
+            ask: Price(0),
             price: Price(0),
         }
     }
@@ -135,6 +147,7 @@ pub struct GrantedLease {
     running: BTreeSet<TaskIndex>,
     quota: Quota,
     first_tasks: FirstTasks,
+    speed: Speed,
     /// Since when the worker gets no tasks because it has returned most of them.
     rests: Option<Instant>,
     /// Since when the worker takes no more tasks under this lease.
@@ -187,6 +200,7 @@ impl GrantedLease {
                 done: 0,
             },
             first_tasks: FirstTasks::new(slots),
+            speed: Speed::new(now),
             rests: None,
             leaving: None,
             service: Service::default(),
@@ -221,17 +235,59 @@ impl GrantedLease {
         self.holder.slots
     }
 
+    pub fn group(&self) -> Group {
+        Group::of(self.holder.worker, self.holder.prefix)
+    }
+
+    /// The stated speed of a worker whose word counts. Otherwise 0.
+    pub fn believed_speed(&self) -> u32 {
+        if self.is_believed() {
+            self.holder.speed
+        } else {
+            0
+        }
+    }
+
+    /// The speed of one of its cores, in cores of this device.
+    pub fn speed(&self) -> f64 {
+        self.speed.get()
+    }
+
+    /// The same for all of its slots together.
+    pub fn pace(&self) -> f64 {
+        self.speed() * f64::from(self.quota.slots)
+    }
+
+    /// Estimates that speed anew.
+    pub(super) fn review_speed(&mut self, now: Instant, here: Reference) {
+        let evidence = Evidence {
+            stated: self.holder.speed,
+            done: self.service.done,
+            busy: self.running.len().min(self.holder.slots.into()) as u32,
+        };
+        self.speed.review(now, evidence, here);
+    }
+
     pub fn relation(&self) -> Relation {
         self.holder.relation
     }
 
     /// Whether the worker's results need no checks.
     pub fn is_believed(&self) -> bool {
-        self.relation() != Relation::Stranger
+        self.relation().is_believed()
+    }
+
+    /// Whether the worker is a stranger that may check others.
+    pub fn is_drawn(&self) -> bool {
+        self.relation() == Relation::Stranger
+    }
+
+    pub fn is_debtor(&self) -> bool {
+        self.relation() == Relation::Debtor
     }
 
     pub fn is_paid(&self) -> bool {
-        matches!(self.relation(), Relation::Trusted | Relation::Stranger)
+        !matches!(self.relation(), Relation::Member | Relation::Lender)
     }
 
     /// What the worker is paid for fuel, if anything.
@@ -575,20 +631,9 @@ impl GrantedLease {
         }
     }
 
-    /// Whether the worker may be drawn for audits: it gets tasks, is connected, and finishes audits
-    /// in time.
+    /// Whether the worker may be drawn for audits: it gets tasks, and is connected.
     pub fn may_audit(&self) -> bool {
-        self.quota.tasks > 0 && !self.is_gone() && !self.is_late_auditor()
-    }
-
-    /// Whether the worker was late too often to be drawn for other audits.
-    pub fn is_late_auditor(&self) -> bool {
-        self.service.late_audits >= LATE_AUDITS_MAX
-    }
-
-    /// Counts an audit that was not finished in time.
-    pub fn add_late_audit(&mut self) {
-        self.service.late_audits += 1;
+        self.quota.tasks > 0 && !self.is_gone() && !self.is_debtor()
     }
 
     /// Counts a claim that was refuted or dropped.
@@ -621,6 +666,7 @@ mod tests {
             prefix: None,
             slots,
             arch: Arch::Other,
+            ask: Price(1),
             price: Price(1),
         };
         GrantedLease::new(at(0), holder, true)

@@ -2,8 +2,8 @@
 
 use crate::{
     compute::{
-        Event, Record, Timer,
-        auction::{self, Book, SealedBid, Terms},
+        Event, Record, Timer, TrustOptions,
+        auction::{self, Book, Device, Group, PriceList, SealedBid, Seat, Terms},
         jobs::refusals::Refusals,
         lottery::{self, Reach, Turnout},
         standing::{self, Award, Awards},
@@ -15,13 +15,13 @@ use crate::{
     reputation::deliveries::Workload,
 };
 use alloc::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeSet, VecDeque},
     vec::Vec,
 };
 use core::time::Duration;
 use pocketmesh_ledger::slices::Terms as PaymentTerms;
 use pocketmesh_types::{
-    Arch, Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Price, TaskIndex,
+    Fuel, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Prefix, Price, TaskIndex,
     UnixTime, limits,
 };
 use pocketmesh_wire::{
@@ -39,36 +39,21 @@ const OFFER_GAP: Duration = Duration::from_secs(5);
 /// How often a job that its requester may finish alone considers asking for help.
 const RECONSIDER: Duration = Duration::from_millis(250);
 /// How much longer an auction is open if most peers are strangers, because they have to connect
-/// first. Usually the auction has enough bids before that, and closes.
+/// first. Usually enough of them bid in the first round, and it closes with that.
 const SEEK: Duration = Duration::from_secs(3);
 /// The number of closed auctions whose late bids are answered. A bid may arrive several offers
 /// later, and a worker ignores a requester that leaves it unanswered.
 const ANSWERED_MAX: usize = 4;
 /// The number of auctions that are kept for people to see.
 const AUCTIONS_KEPT_MAX: usize = 256;
-/// One auction in this many has no premiums, so that newcomers get work.
-/// specs/protocol/factors.md §3.
-const LEVEL_ONE_IN: u8 = 4;
-
-/// A bidder's device, as the bidder describes it.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Device {
-    /// The number of tasks that it runs at once.
-    pub(super) slots: u16,
-    pub(super) arch: Arch,
-    /// Only a quote states it. Otherwise 0.
-    pub(super) speed: u32,
-}
 
 /// What a job wants at the moment of an offer.
 #[derive(Debug, Clone, Copy)]
 pub struct Demand {
     /// The number of leases.
     pub(super) seats: usize,
-    /// The number of peers that could bid.
-    pub(super) free: usize,
-    /// The longest round trip to one of them.
-    pub(super) round_trip: Duration,
+    /// Whether its error bound rests on how its workers are chosen. Then it needs many bids.
+    pub(super) needs_choice: bool,
     /// The number of tasks that are not final.
     pub(super) tasks: TaskIndex,
     /// The length of all inputs together, in bytes.
@@ -106,24 +91,31 @@ pub enum Eligibility {
 #[derive(Debug, Clone, Copy)]
 pub struct Winner {
     pub(super) worker: PeerId,
+    /// The prefix of its address when it named its price. It may be away when it is hired.
+    pub(super) prefix: Option<Prefix>,
+    pub(super) ask: Price,
     pub(super) price: Price,
     pub(super) device: Device,
 }
 
 impl Winner {
-    /// A worker that is hired at the price that it has quoted.
-    pub(super) fn quoted(worker: PeerId, quote: &Quote) -> Self {
-        let device = Device {
-            slots: quote.slots,
-            arch: quote.arch,
-            speed: quote.speed,
-        };
+    fn of(seat: &Seat) -> Self {
         Self {
-            worker,
-            price: quote.price,
-            device,
+            worker: seat.bid.bidder,
+            prefix: seat.bid.prefix,
+            ask: seat.bid.ask,
+            price: seat.price,
+            device: seat.bid.device,
         }
     }
+}
+
+/// The workers that a job has when an auction closes.
+#[derive(Debug, Clone, Copy)]
+pub struct Staff {
+    pub(super) has_strangers: bool,
+    /// The number of further workers without which it cannot go on.
+    pub(super) needed: usize,
 }
 
 /// A closed auction.
@@ -132,23 +124,31 @@ pub struct Closed {
     pub(super) award: Award,
     /// The number of bids that took part.
     pub(super) bids: usize,
+    /// The groups that had the best chance in the lot.
+    pub(super) favoured: BTreeSet<Group>,
+    /// The groups whose bids may still be on their way over a slow line.
+    pub(super) unheard: Vec<Group>,
 }
 
 /// Where a job finds its workers.
 ///
 /// At most one auction is open at a time. [`offer`](Self::offer) publishes an offer and opens it.
-/// The auction closes when it has enough bids or its time is up, and [`close`](Self::close) names
-/// the winners. The last auctions are kept, because late bids show how many peers there are to hear
+/// The auction closes when its time is up or every peer has answered, and [`close`](Self::close)
+/// names the winners. The last auctions are kept, because late bids show how many peers there are to hear
 /// the next offer, and how slow their lines are. The market sends its own messages and sets its own
 /// timers. It does not know who works on the job: the caller says how many workers are wanted, who
 /// may bid, and which winners are [granted](Self::grant) a lease.
 #[derive(Debug)]
 pub struct Market {
     job: JobId,
+    trust: TrustOptions,
     open: Option<Auction>,
     /// The closed auctions that still answer, the newest first.
     past: VecDeque<Auction>,
     history: Vec<Auctioned>,
+    /// Those of the first auction in which a bidder met its price.
+    prices: Option<PriceList>,
+    dear_price: Option<Price>,
     /// The number of offers so far.
     offers: u32,
     /// That number when a lost worker last returned. Earlier offers were in vain for lack of it.
@@ -172,16 +172,44 @@ struct Auction {
     book: Book,
     /// Who answered, which decides how far the next offer goes.
     turnout: Turnout,
-    devices: BTreeMap<PeerId, Device>,
+    audience: Audience,
     expires: UnixTime,
     opened: Instant,
     /// Its deadline if no line were slow.
     soonest: Instant,
-    /// Whether a measured record counts in it.
-    has_premiums: bool,
+    /// Its deadline, by the bids so far.
+    closes: Instant,
+}
+
+/// Who may bid in an auction.
+#[derive(Debug)]
+enum Audience {
+    /// All peers are neighbours. These have not answered yet.
+    Everybody(BTreeSet<PeerId>),
+    /// The lottery picks them in rounds, until this many groups have bid.
+    Sample { enough: usize },
 }
 
 impl Auction {
+    /// A peer has answered. Returns whether there is a bid, and nobody is left to make another.
+    fn on_answer(&mut self, peer: &PeerId) -> bool {
+        let Audience::Everybody(awaited) = &mut self.audience else {
+            return false;
+        };
+        awaited.remove(peer);
+        awaited.is_empty() && !self.book.bids().is_empty()
+    }
+
+    /// The silent neighbours that would need longer than a round for an answer.
+    fn unheard(&self, context: &Context, trust: TrustOptions) -> Vec<Group> {
+        let Audience::Everybody(awaited) = &self.audience else {
+            return Vec::new();
+        };
+        let is_far = |peer: &&PeerId| 2 * context.mesh.round_trip(peer) > lottery::ROUND;
+        let group = |peer: &PeerId| Group::of(*peer, trust.group_by(context.mesh.prefix_of(peer)));
+        awaited.iter().filter(is_far).map(group).collect()
+    }
+
     /// Tells a peer how the closed auction went, if it has bid.
     fn answer(&self, context: &mut Context, peer: PeerId) {
         if let Some(closing) = self.book.closing_for(&peer) {
@@ -218,12 +246,15 @@ impl Auction {
 
 impl Market {
     /// The market of a job that was never offered.
-    pub fn new(job: JobId) -> Self {
+    pub fn new(job: JobId, trust: TrustOptions) -> Self {
         Self {
             job,
+            trust,
             open: None,
             past: VecDeque::new(),
             history: Vec::new(),
+            prices: None,
+            dear_price: None,
             offers: 0,
             offers_at_return: 0,
             turn: None,
@@ -231,6 +262,27 @@ impl Market {
             award: None,
             passed_on: None,
             has_hired: false,
+        }
+    }
+
+    /// The prefix by which the job groups a connected peer.
+    pub fn prefix_of(&self, context: &Context, peer: &PeerId) -> Option<Prefix> {
+        self.trust.group_by(context.mesh.prefix_of(peer))
+    }
+
+    /// A worker that is hired at the price that it has quoted.
+    pub fn quoted(&self, context: &Context, worker: PeerId, quote: &Quote) -> Winner {
+        let device = Device {
+            slots: quote.slots,
+            arch: quote.arch,
+            speed: quote.speed,
+        };
+        Winner {
+            worker,
+            prefix: self.prefix_of(context, &worker),
+            ask: quote.price,
+            price: quote.price,
+            device,
         }
     }
 
@@ -250,6 +302,11 @@ impl Market {
     /// The closed auctions, the oldest first.
     pub fn history(&self) -> &[Auctioned] {
         &self.history
+    }
+
+    /// The highest price that is paid only because nobody else took the job.
+    pub fn dear_price(&self) -> Option<Price> {
+        self.dear_price
     }
 
     /// More workers would help now: brings the next offer forward.
@@ -285,10 +342,9 @@ impl Market {
 
     /// Plans the next offer. `has_enough` says whether the job has the workers that a task needs.
     ///
-    /// The time between offers doubles while they bring nobody. Bidders that lost although there is
-    /// work left may soon bid again, and at once if they are the rest of the job's `one_group`:
-    /// waiting would bring no competitor.
-    pub fn plan_next(&self, context: &mut Context, has_enough: bool, one_group: bool) {
+    /// The time between offers doubles while they bring nobody. In a large mesh, the next offer
+    /// reaches other peers, so it comes soon while offers bring workers.
+    pub fn plan_next(&self, context: &mut Context, has_enough: bool) {
         let in_vain = self
             .history
             .iter()
@@ -296,12 +352,9 @@ impl Market {
             .take((self.offers - self.offers_at_return).min(5) as usize)
             .take_while(|auctioned| auctioned.leases == 0)
             .count();
-        let has_losers = self
-            .history
-            .last()
-            .is_some_and(|auctioned| auctioned.bids > auctioned.leases);
-        let wait = match (has_enough, has_losers) {
-            (_, true) if one_group => RECONSIDER,
+        let is_sample = |auction: &Auction| matches!(auction.audience, Audience::Sample { .. });
+        let has_more = in_vain == 0 && self.past.front().is_some_and(is_sample);
+        let wait = match (has_enough, has_more) {
             (true, true) => OFFER_GAP,
             (true, false) => OFFER_AGAIN_MAX,
             (false, _) => (OFFER_AGAIN_MIN * (1 << in_vain)).min(OFFER_AGAIN_MAX),
@@ -339,9 +392,11 @@ impl Market {
         &self.refusals
     }
 
-    /// A peer says why it does not bid.
-    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
+    /// A peer says why it does not bid. Returns whether the open auction has all answers now.
+    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) -> bool {
         self.refusals.add(peer, no_bid);
+        let open = self.open.as_mut().filter(|it| it.offer == no_bid.offer);
+        open.is_some_and(|auction| auction.on_answer(&peer))
     }
 
     /// A peer is gone.
@@ -349,16 +404,34 @@ impl Market {
         self.refusals.remove(peer);
     }
 
-    /// Publishes an offer and opens its auction.
-    pub fn offer(&mut self, context: &mut Context, job: &JobSpec, demand: &Demand) {
-        let &Demand { seats, free, .. } = demand;
-        // Two thirds of the bids can win.
-        let enough = (seats + seats / 2).clamp(limits::BIDS_WANTED_MIN, limits::BIDS_WANTED);
-        let bids_wanted = u16::try_from(free.min(enough)).expect("at most BIDS_WANTED");
+    /// Publishes an offer and opens its auction. These `neighbours` could win it.
+    pub fn offer(
+        &mut self,
+        context: &mut Context,
+        job: &JobSpec,
+        demand: &Demand,
+        neighbours: Vec<PeerId>,
+    ) {
+        let round_trips = neighbours.iter().map(|peer| context.mesh.round_trip(peer));
+        let round_trip = round_trips.max().unwrap_or_default();
+        let wanted = if demand.needs_choice {
+            limits::BIDS_WANTED
+        } else {
+            limits::BIDS_WANTED_MIN
+        };
+        let wanted = wanted.min(neighbours.len() + context.mesh.strangers());
+        let bids_wanted = u16::try_from(wanted).expect("at most BIDS_WANTED");
         let peers = context.mesh.size();
-        let share = match self.past.front() {
-            Some(last) => last.turnout.next_share(),
-            None => lottery::first_share(bids_wanted, peers),
+        // Cheats ignore the lottery, so it is used only where the bids would be too many.
+        let audience = if context.mesh.strangers() == 0 && peers <= limits::BIDS_PER_OFFER_MAX {
+            Audience::Everybody(neighbours.into_iter().collect())
+        } else {
+            Audience::Sample { enough: wanted }
+        };
+        let share = match (&audience, self.past.front()) {
+            (Audience::Everybody(_), _) => lottery::EVERYBODY,
+            (Audience::Sample { .. }, Some(last)) => last.turnout.next_share(),
+            (Audience::Sample { .. }, None) => lottery::first_share(bids_wanted, peers),
         };
         let nonce = context.secret();
         let reach = Reach::of(share, nonce.to_u64());
@@ -367,7 +440,7 @@ impl Market {
             window += SEEK;
         }
         let soonest = context.now + window;
-        window += 2 * demand.round_trip;
+        window += 2 * round_trip;
         let offer = Offer {
             bids_wanted,
             depth: reach.depth,
@@ -380,9 +453,13 @@ impl Market {
         let message = Message::from(offer.clone());
         let id = OfferId(envelope::id(&message));
         let book = Book::new(nonce, Terms::of(id, &offer), context.now, window);
+        let first_look = match audience {
+            Audience::Everybody(_) => book.deadline(),
+            Audience::Sample { .. } => context.now + lottery::ROUND_CLOSES,
+        };
         context
             .timers
-            .set(Timer::AuctionCloses(self.job), book.deadline());
+            .set(Timer::AuctionCloses(self.job), first_look);
         context.emit(Effect::Publish {
             message,
             near: id,
@@ -396,14 +473,14 @@ impl Market {
         });
         self.open = Some(Auction {
             offer: id,
-            seats,
+            seats: demand.seats,
+            closes: book.deadline(),
             book,
             turnout: Turnout::new(id, reach, bids_wanted),
-            devices: BTreeMap::new(),
+            audience,
             expires: offer.expires,
             opened: context.now,
             soonest,
-            has_premiums: !nonce.0[31].is_multiple_of(LEVEL_ONE_IN),
         });
     }
 
@@ -420,6 +497,15 @@ impl Market {
         let id = inquiry.id();
         context.send(worker, inquiry);
         id
+    }
+
+    /// What the job would pay a worker that has quoted, had it won an auction.
+    pub fn price_for(&self, context: &Context, job: &JobSpec, quoted: &Winner) -> Price {
+        let without_bids = PriceList::of(&[], context.config.ask);
+        let prices = self.prices.as_ref().unwrap_or(&without_bids);
+        let others = prices.others(Group::of(quoted.worker, quoted.prefix));
+        let chance = delivery_ppm(context, &quoted.worker).max(auction::RELIABLE_PPM);
+        auction::price_among(&others, chance, job.max_price)
     }
 
     fn offer_to_one(
@@ -455,7 +541,7 @@ impl Market {
     }
 
     /// Takes a sealed bid for the open auction, or for a recent one. Returns whether the open
-    /// auction has enough bids now.
+    /// auction has all answers now.
     pub fn on_bid(
         &mut self,
         context: &mut Context,
@@ -464,94 +550,99 @@ impl Market {
         bid: &Bid,
         eligibility: Eligibility,
     ) -> bool {
-        let is_late = self
-            .open
-            .as_ref()
-            .is_none_or(|auction| auction.offer != bid.offer);
-        let mut auctions = self.open.iter_mut().chain(&mut self.past);
+        let prefix = self.prefix_of(context, &bidder);
+        let open = self.open.as_mut().filter(|it| it.offer == bid.offer);
+        let is_late = open.is_none();
+        let mut auctions = open.into_iter().chain(&mut self.past);
         let Some(auction) = auctions
             .find(|auction| auction.offer == bid.offer)
             .filter(|_| eligibility != Eligibility::Unfit)
         else {
             return false;
         };
-        let prefix = context.mesh.prefix_of(&bidder);
+        let sealed = seal(context, (bidder, prefix), id, bid);
         self.refusals.remove(&bidder);
-        auction.turnout.on_bid(bidder, prefix);
-        let premium = if auction.has_premiums {
-            context.measures.premium(&bidder)
-        } else {
-            0
-        };
-        let sealed = SealedBid {
-            bidder,
-            bid: id,
-            price: bid.price,
-            delivery_ppm: context.reputation.delivery_ppm(&bidder) / 100 * (100 + premium),
-            prefix,
-        };
+        auction.turnout.on_bid(bidder, sealed.prefix);
         match eligibility {
             Eligibility::Distrusted => auction.book.turn_away(bidder, Standing::Distrusted),
             Eligibility::Employed | Eligibility::Unfit => {}
             Eligibility::Eligible => {
-                let is_new = !auction.book.holds(&bidder);
-                // The book keeps the reason for its answer.
-                let _ = auction.book.on_bid(context.now, sealed);
-                if is_new {
+                if auction.book.bid_of(&bidder).is_none() {
                     auction.measure(context, bidder);
                 }
-                if is_new && auction.book.holds(&bidder) {
-                    let device = Device {
-                        slots: bid.slots,
-                        arch: bid.arch,
-                        speed: 0,
-                    };
-                    auction.devices.insert(bidder, device);
-                }
+                // The book keeps the reason for its answer.
+                let _ = auction.book.on_bid(context.now, sealed);
             }
         }
         if is_late {
             // The others got their answer when the auction closed.
             auction.answer(context, bidder);
-            if eligibility == Eligibility::Eligible && auction.book.entries().len() < auction.seats
-            {
+            if eligibility == Eligibility::Eligible && auction.book.bids().len() < auction.seats {
                 self.hurry(context);
             }
             return false;
         }
-        if !auction.book.entries().is_empty() {
+        if !auction.book.bids().is_empty() {
             // A slow peer, or one that feigns it, must not keep those waiting that have bid.
             let at = auction.soonest.max(context.now + lottery::ROUND);
-            context
-                .timers
-                .set_sooner(Timer::AuctionCloses(self.job), at);
+            auction.closes = auction.closes.min(at);
+            let timer = Timer::AuctionCloses(self.job);
+            context.timers.set_sooner(timer, auction.closes);
         }
-        auction.book.is_full()
+        auction.on_answer(&bidder)
+    }
+
+    /// The timer of the open auction has fired. Returns whether the auction closes, and otherwise
+    /// waits for another round. Within a round, it does not matter who bids first.
+    pub fn is_over(&self, context: &mut Context) -> bool {
+        let Some(auction) = &self.open else {
+            return false;
+        };
+        let has_enough = match auction.audience {
+            Audience::Everybody(_) => false,
+            Audience::Sample { enough } => auction.book.groups() >= enough,
+        };
+        let is_over = has_enough || context.now >= auction.closes;
+        if !is_over {
+            let next = auction.closes.min(context.now + lottery::ROUND);
+            context.timers.set(Timer::AuctionCloses(self.job), next);
+        }
+        is_over
     }
 
     /// Closes the open auction. A winner learns how it went with its [lease](Self::grant), and the
     /// others by [`announce`](Self::announce).
-    pub fn close(&mut self, context: &mut Context) -> Option<Closed> {
+    pub fn close(&mut self, context: &mut Context, staff: Staff) -> Option<Closed> {
         let mut auction = self.open.take()?;
         context.timers.cancel(Timer::AuctionCloses(self.job));
-        let clearing = auction.book.close();
-        let winner = |seat: &auction::Seat| Winner {
-            worker: seat.bidder,
-            price: seat.price,
-            device: auction
-                .devices
-                .get(&seat.bidder)
-                .copied()
-                .unwrap_or_default(),
-        };
+        let book = &mut auction.book;
+        // Prices that nobody works for any more would leave the job without help for good.
+        let fresh = PriceList::of(book.bids(), context.config.ask);
+        let is_raised = self.prices.as_ref().is_some_and(|prices| {
+            !staff.has_strangers && !book.has_taker(prices) && book.has_taker(&fresh)
+        });
+        if (self.prices.is_none() || is_raised) && book.has_taker(&fresh) {
+            self.prices = Some(fresh.clone());
+        }
+        let clearing = book.close(self.prices.as_ref().unwrap_or(&fresh), staff.needed);
+        for seat in clearing.winners.iter().filter(|it| it.is_dear || is_raised) {
+            self.dear_price = self.dear_price.max(Some(seat.price));
+            context.notify(Event::HiredDear {
+                job: self.job,
+                worker: seat.bid.bidder,
+                price: seat.price,
+            });
+        }
         let closed = Closed {
             award: Award {
                 offer: auction.offer,
                 closed: context.now,
                 seats: auction.seats,
-                winners: clearing.winners.iter().map(winner).collect(),
+                winners: clearing.winners.iter().map(Winner::of).collect(),
             },
-            bids: auction.book.entries().len(),
+            bids: book.bids().len(),
+            favoured: clearing.favoured,
+            unheard: auction.unheard(context, self.trust),
         };
         if self.history.len() == AUCTIONS_KEPT_MAX {
             self.history.remove(0);
@@ -600,7 +691,8 @@ impl Market {
     pub fn on_hired(&mut self, award: Award) {
         if !self.has_hired && !award.winners.is_empty() {
             self.has_hired = true;
-            self.award = Some(award);
+            // The next job may find a cheaper worker, and its owner has to be told if not.
+            self.award = self.dear_price.is_none().then_some(award);
         }
     }
 
@@ -682,6 +774,34 @@ impl Market {
     /// Stops answering late bids.
     pub fn forget_past(&mut self) {
         self.past = VecDeque::new();
+        self.prices = None;
+    }
+}
+
+/// The chance that a worker delivers, by our own measurements.
+fn delivery_ppm(context: &Context, worker: &PeerId) -> u32 {
+    context.reputation.delivery_ppm(worker) / 100 * (100 + context.measures.premium(worker))
+}
+
+/// A bid, with what we know of its bidder.
+fn seal(
+    context: &Context,
+    (bidder, prefix): (PeerId, Option<Prefix>),
+    id: Hash,
+    bid: &Bid,
+) -> SealedBid {
+    SealedBid {
+        bidder,
+        bid: id,
+        ask: bid.price,
+        delivery_ppm: delivery_ppm(context, &bidder),
+        prefix,
+        device: Device {
+            slots: bid.slots,
+            arch: bid.arch,
+            speed: bid.speed().unwrap_or(0),
+        },
+        reads_pricing: bid.speed().is_some(),
     }
 }
 

@@ -62,6 +62,8 @@ pub struct OwnRuns {
     /// Whether a task had no outcome here, so that another device has to run it.
     needs_others: bool,
     fitness: Fitness,
+    /// The tasks that it has taken only because the budget was spent.
+    made_up: u32,
     waiting: VecDeque<TaskIndex>,
     running: usize,
     finished: u32,
@@ -123,6 +125,22 @@ impl OwnRuns {
     /// Whether this device takes part, and no task has been too much for it.
     pub fn could_do_all(&self) -> bool {
         self.takes_part() && !self.needs_others
+    }
+
+    /// Whether it takes no part, although no task has been too much for it.
+    pub fn only_checks(&self) -> bool {
+        !self.takes_part() && !self.needs_others
+    }
+
+    /// Queues a task for which no worker can be paid.
+    pub fn make_up(&mut self, task: TaskIndex) {
+        self.made_up += 1;
+        self.request(task);
+    }
+
+    /// The number of such tasks so far.
+    pub fn made_up(&self) -> u32 {
+        self.made_up
     }
 
     pub fn fitness(&self) -> Fitness {

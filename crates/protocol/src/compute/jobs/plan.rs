@@ -3,11 +3,12 @@
 
 use crate::{
     compute::{
+        AnswerRisk,
         jobs::{estimate::Checks, groups::Census},
         status::{Sample, Summary, WindowSize},
         verification::{
             Rule,
-            cross_checks::{Level, Rate},
+            cross_checks::{Level, Odds, Rate, Tolerance},
             pools,
             sizing::{self, Ppb, Ppm},
         },
@@ -50,6 +51,15 @@ pub enum Paired {
     All,
 }
 
+/// The worker of a window, as far as its audits depend on it.
+#[derive(Debug, Clone, Copy)]
+pub struct Owner {
+    /// How many times as fast as the average of the others it has filled the window.
+    pub pace: f64,
+    /// The greatest chance that a worker which is drawn for an audit confirms its lies.
+    pub friends: Ppm,
+}
+
 /// The plan of a job's audits.
 ///
 /// How a job is checked depends on its [`Regime`], which is chosen when the first auction has
@@ -63,6 +73,8 @@ pub struct AuditPlan {
     policy: Policy,
     /// Whether the job has a checking program.
     has_check: bool,
+    /// Set if every result needs a check.
+    answer_risk: Option<AnswerRisk>,
     regime: Regime,
     /// The workers, when the job last had any.
     census: Census,
@@ -87,6 +99,7 @@ impl AuditPlan {
             tasks,
             policy,
             has_check,
+            answer_risk: None,
             regime: Regime::default(),
             census: Census::default(),
             is_provisional: false,
@@ -97,6 +110,25 @@ impl AuditPlan {
             leases_max: limits::LEASES_PER_JOB_MAX,
             wrong_in_short: 0.0,
         }
+    }
+
+    /// The same for a job that is checked as a whole, if there is such a risk.
+    pub fn with_answer_risk(self, answer_risk: Option<AnswerRisk>) -> Self {
+        Self {
+            answer_risk,
+            ..self
+        }
+    }
+
+    /// Set if the job is checked as a whole.
+    pub fn answer_risk(&self) -> Option<AnswerRisk> {
+        self.answer_risk
+    }
+
+    /// Whether its windows are cross-checked. If every result needs a check, that also holds
+    /// before workers have come.
+    pub fn is_cross_checked(&self) -> bool {
+        self.regime == Regime::Middle || (self.answer_risk.is_some() && !self.has_check)
     }
 
     /// The target of the audits. `None` for a job with a fixed number of replicas.
@@ -131,7 +163,7 @@ impl AuditPlan {
     /// Plans for the groups that the job has now. A middle job stays one, because its tolerance
     /// counts on all remaining tasks.
     pub fn regroup(&mut self, seen: Windows, census: Census) {
-        if census.workers == 0 || census == self.census {
+        if census.workers + census.debtors == 0 || census == self.census {
             return;
         }
         // Idle workers leave while the last tasks run, and their windows still need the pool.
@@ -159,7 +191,7 @@ impl AuditPlan {
 
     /// Whether windows are to close in [pools].
     pub fn is_pooled(&self) -> bool {
-        self.regime == Regime::Big && (self.suits_pools() || self.keeps_pools)
+        self.regime == Regime::Big && !self.checks_all() && (self.suits_pools() || self.keeps_pools)
     }
 
     /// If one group is larger than the assumed share of saboteurs, its owner alone could break the
@@ -179,22 +211,27 @@ impl AuditPlan {
         self.suits_pools() || self.keeps_pools || self.lacks_auditors()
     }
 
-    /// Whether the workers may not audit each other, because too few of them are independent.
+    /// Whether the workers may not audit each other's windows, because too few of them are independent.
     fn lacks_auditors(&self) -> bool {
         let are_few = self.census.is_lopsided() || self.census.outsiders() + 1 < AUDITORS_MIN;
         self.census.has_crowd() && are_few
     }
 
-    /// Whether the job is small and has a checking program. Then this device audits every result.
+    /// Whether this device audits every result with the job's checking program: the job is small,
+    /// or checked as a whole.
     pub fn checks_all(&self) -> bool {
-        self.has_check && self.regime == Regime::Small
+        self.has_check && (self.regime == Regime::Small || self.answer_risk.is_some())
     }
 
     /// Chooses the regime when an auction has brought workers.
     pub fn choose(&mut self, workers: usize) {
         if self.regime == Regime::Unknown && workers > 0 {
             let is_big = self.tasks as usize / workers >= BIG_TASKS_PER_WORKER;
-            self.regime = if is_big { Regime::Big } else { Regime::Small };
+            self.regime = match (is_big, self.is_cross_checked()) {
+                (true, true) => Regime::Middle,
+                (true, false) => Regime::Big,
+                (false, _) => Regime::Small,
+            };
         }
     }
 
@@ -269,9 +306,18 @@ impl AuditPlan {
     /// less, or too few of the workers are independent.
     pub fn outgrow(&mut self, seen: Windows, workers: usize) {
         let target = self.target().unwrap_or_default();
+        if self.answer_risk.is_some() && !self.has_check {
+            self.regime = Regime::Middle;
+            return;
+        }
         let is_big = self.has_check || self.tasks_each(workers) >= BIG_TASKS_PER_WORKER;
-        let are_few = workers < AUDITORS_MIN && target.by != Auditors::Mesh;
-        let lacks_checkers = are_few || self.census.is_lopsided() || self.lacks_auditors();
+        let are_enough_for_owner = target.by == Auditors::Mesh && !self.census.has_crowd();
+        let lacks_checkers = self.census.groups
+            < if are_enough_for_owner {
+                2
+            } else {
+                AUDITORS_MIN
+            };
         self.is_provisional = !is_big
             && (lacks_checkers
                 || target.saboteurs_ppm == 0
@@ -300,26 +346,25 @@ impl AuditPlan {
             && audits().is_some_and(|audits| audits <= each / one_in)
     }
 
-    /// The cross-checks of each result, if these workers can be drawn for them.
-    pub fn rate(&self, seen: Windows, level: Level, checkers: Census) -> Rate {
-        self.rate_after(seen, level, checkers, Ppm(0))
+    /// How many wrong results its cross-checks may let pass.
+    pub fn tolerance(&self) -> Tolerance {
+        Tolerance {
+            error: aim(Windows::default(), self.target().unwrap_or_default()).error,
+            most: self.answer_risk.map(AnswerRisk::of_tasks),
+        }
     }
 
-    /// The same for results whose checkers so far were drawn among this share of saboteurs.
-    pub fn rate_after(&self, seen: Windows, level: Level, checkers: Census, before: Ppm) -> Rate {
-        let target = self.target().unwrap_or_default();
-        let aim = aim(seen, target);
-        let may_check = is_by_others(checkers.workers, target) && !checkers.is_lopsided();
-        if !may_check {
-            return Rate::new(level, aim.error, before, 0);
-        }
-        let saboteurs = checkers.among_checkers(aim.saboteurs).max(before);
-        Rate::new(
-            level,
-            aim.error,
-            saboteurs,
-            checkers.groups.saturating_sub(1),
-        )
+    /// These odds, or none if the owner does not let so few groups check each other.
+    pub fn allowed(&self, odds: Odds) -> Odds {
+        let may_check = is_by_others(odds.groups + 1, self.target().unwrap_or_default());
+        if may_check { odds } else { Odds::default() }
+    }
+
+    /// The cross-checks to expect for each result, if these workers can be drawn for them.
+    pub fn rate(&self, seen: Windows, level: Level, checkers: Census) -> Rate {
+        let saboteurs = aim(seen, self.target().unwrap_or_default()).saboteurs;
+        let odds = self.allowed(checkers.odds(saboteurs));
+        self.tolerance().rate(level, odds)
     }
 
     /// The further runs that each result of a worker needs, on average.
@@ -425,18 +470,21 @@ impl AuditPlan {
                 is_own: true,
             };
         }
-        self.sample_at(seen, workers, results, target, 1.0)
+        let usual = Owner {
+            pace: 1.0,
+            friends: self.census.odds(aim(seen, target).saboteurs).saboteurs,
+        };
+        self.sample_at(seen, workers, results, target, usual)
     }
 
-    /// How many of these results are audited, if one worker alone has delivered them, at `pace`
-    /// times the average of the others.
+    /// How many of these results are audited, if one worker alone has delivered them.
     pub fn sample_at(
         &self,
         seen: Windows,
         workers: usize,
         results: u32,
         target: Target,
-        pace: f64,
+        owner: Owner,
     ) -> Sample {
         // After a restart, a short window may be one of a small job.
         let may_be_small =
@@ -447,9 +495,8 @@ impl AuditPlan {
                 is_own: true,
             };
         }
-        let aim = aim(seen, target);
-        let delivered = sizing::delivered_by(aim.saboteurs, pace);
-        let size = |by| sizing::audits_of_fast(results, self.among_auditors(aim), delivered, by);
+        let (aim, delivered) = self.threat(seen, target, owner);
+        let size = |by| sizing::audits_of_fast(results, aim, delivered, by);
         let may_others = !self.lacks_auditors() && is_by_others(workers, target);
         match may_others
             .then(|| size(sizing::AuditedBy::Workers))
@@ -471,12 +518,18 @@ impl AuditPlan {
         self.regime == Regime::Big && !self.lacks_auditors() && is_by_others(workers, target)
     }
 
-    /// The same target, with the share of saboteurs among those who may audit a result.
-    fn among_auditors(&self, aim: sizing::Target) -> sizing::Target {
-        sizing::Target {
-            saboteurs: self.census.among_auditors(aim.saboteurs),
+    /// The target with the share of saboteurs among the auditors of a window, and the share of all
+    /// results that saboteurs deliver if they are as fast as its owner.
+    fn threat(&self, seen: Windows, target: Target, owner: Owner) -> (sizing::Target, Ppm) {
+        let aim = aim(seen, target);
+        let leases = self.census.among_workers(aim.saboteurs);
+        let among_auditors = sizing::Target {
+            saboteurs: owner
+                .friends
+                .max(self.census.among_outsiders(aim.saboteurs)),
             ..aim
-        }
+        };
+        (among_auditors, sizing::delivered_by(leases, owner.pace))
     }
 
     /// Whether others may audit a window, although its error is above the target even if they run
@@ -491,14 +544,13 @@ impl AuditPlan {
         workers: usize,
         results: u32,
         target: Target,
-        pace: f64,
+        owner: Owner,
     ) -> bool {
         if !self.is_by_others(workers, target) {
             return false;
         }
-        let aim = aim(seen, target);
-        let delivered = sizing::delivered_by(aim.saboteurs, pace);
-        let wrong = sizing::wrong_at_least(results, self.among_auditors(aim), delivered);
+        let (aim, delivered) = self.threat(seen, target, owner);
+        let wrong = sizing::wrong_at_least(results, aim, delivered);
         let most =
             f64::from(target.error_ppb) / 1e9 * f64::from(self.tasks) / f64::from(SHORT_PART);
         let is_borne = self.wrong_in_short + wrong <= most;

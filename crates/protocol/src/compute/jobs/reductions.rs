@@ -162,6 +162,7 @@ impl Reductions {
         let spend = |left: Credits, job| Credits(left.0.saturating_sub(cost_of(context, job).0));
         let left = budget.map(|budget| spenders().fold(budget, spend));
         reduction.set_busy();
+        let number = reduction.levels().len() as u32 + 1;
         let mut level = reduction.level_of(job.spec(), &id, &groups, left);
         // Its tasks read outputs, which have no names.
         if level.profile.has_input_names() {
@@ -184,6 +185,7 @@ impl Reductions {
                 fleet_only: job.is_fleet_only() || job.spec().is_native(),
                 trust: job.trust(),
                 require: job.requirements(),
+                answer_risk: job.plan().answer_risk().map(|risk| risk.of_level(number)),
                 ..JobOptions::default()
             },
             results: Vec::new(),

@@ -3,11 +3,16 @@
 use crate::{
     compute::{
         LeaseEnded,
+        auction::Group,
         jobs::{
+            bidders::{Bidders, Stage},
+            candidates::{Candidate, Candidates, highest_after},
             durations::Durations,
             groups::Census,
-            lease::{GrantedLease, Relation},
+            lease::{GrantedLease, Holder, Relation},
+            speed::Reference,
         },
+        verification::sizing::Ppm,
     },
     context::Context,
     measures::Measures,
@@ -18,7 +23,8 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_types::{Instant, LeaseId, PeerId, Prefix, TaskIndex};
+use pocketmesh_types::{Credits, Instant, LeaseId, PeerId, Prefix, Price, TaskIndex};
+use pocketmesh_wire::message::EndReason;
 
 /// How long a worker gets no lease of a job after it withheld what it owed, at first. The time
 /// doubles with each repetition. Guess.
@@ -46,6 +52,9 @@ pub struct Roster {
     live: BTreeSet<LeaseId>,
     /// The number of live leases that believed workers hold.
     believed: usize,
+    bidders: Bidders,
+    /// Slower strangers would delay the job's end, and get neither new tasks nor checks.
+    speed_needed: f64,
     excluded: BTreeSet<PeerId>,
     avoided: BTreeMap<PeerId, Avoided>,
     /// How long tasks take from assignment to commitment.
@@ -124,23 +133,128 @@ impl Roster {
         strangers.count()
     }
 
-    /// The prefix of each of these workers.
+    /// The number of those that may check others.
+    pub fn drawn(&self) -> usize {
+        self.prefixes().count()
+    }
+
+    /// The leases of the rest.
+    pub fn debtors(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+        self.employed().filter(|(_, granted)| granted.is_debtor())
+    }
+
+    /// Whether an invited debtor was refuted, or has broken the protocol.
+    pub fn has_excluded_debtor(&self) -> bool {
+        let mut leases = self.leases.values();
+        !self.excluded.is_empty()
+            && leases.any(|it| it.is_debtor() && self.is_excluded(&it.worker()))
+    }
+
+    /// The prefix of each stranger that may check others.
     pub fn prefixes(&self) -> impl Iterator<Item = Option<Prefix>> {
-        let strangers = self
-            .employed()
-            .filter(|(_, granted)| !granted.is_believed());
-        strangers.map(|(_, granted)| granted.holder().prefix)
+        let drawn = self.employed().filter(|(_, granted)| granted.is_drawn());
+        drawn.map(|(_, granted)| granted.holder().prefix)
     }
 
     /// How these workers divide into groups.
     pub fn census(&self) -> Census {
-        Census::of(self.prefixes())
+        Census {
+            bidders: self.bidders.count(),
+            debtors: self.debtors().count(),
+            ..Census::of(self.prefixes())
+        }
     }
 
-    /// The leases of strangers that may be drawn for audits.
+    /// A group has bid for the job, or has come further.
+    pub fn add_bidder(&mut self, group: Group, stage: Stage) {
+        self.bidders.add(group, stage);
+    }
+
+    /// An auction has closed.
+    pub fn on_auction(&mut self) {
+        for group in Vec::from_iter(self.debtors().map(|(_, granted)| granted.group())) {
+            self.bidders.add(group, Stage::Bid);
+        }
+        let working = self.working_groups();
+        self.bidders.on_auction(&working);
+    }
+
+    fn working_groups(&self) -> BTreeSet<Group> {
+        let drawn = self.live().filter(|(_, granted)| granted.is_drawn());
+        drawn.map(|(_, granted)| granted.group()).collect()
+    }
+
+    /// Whether a worker is in one of the groups of which some are assumed to be saboteurs. A debtor
+    /// may be one beside them.
+    pub fn counts(&self, lease: &LeaseId) -> bool {
+        self.get(lease)
+            .is_some_and(|it| !it.is_debtor() && self.bidders.contains(&it.group()))
+    }
+
+    /// The number of these groups.
+    fn suspects(&self) -> usize {
+        self.bidders.count().max(self.working_groups().len())
+    }
+
+    /// The leases whose workers can take an audit.
     pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
         self.live()
-            .filter(|(_, granted)| granted.may_audit() && !granted.is_believed())
+            .filter(|(_, granted)| granted.may_audit() && !self.is_excluded(&granted.worker()))
+    }
+
+    /// Those of them that are fast enough, if this share of the bidders are `saboteurs`.
+    pub fn candidates(&self, saboteurs: Ppm) -> Candidates {
+        let able = self.auditors().filter(|(_, it)| !self.is_too_slow(it));
+        let workers = able.map(|(&lease, granted)| Candidate {
+            lease,
+            group: granted.group(),
+            pace: granted.pace(),
+        });
+        Candidates::of(workers, saboteurs, self.suspects())
+    }
+
+    /// Estimates the speed of each worker anew.
+    pub(super) fn review_speeds(&mut self, now: Instant, here: Reference) {
+        for lease in &self.live {
+            if let Some(granted) = self.leases.get_mut(lease) {
+                granted.review_speed(now, here);
+            }
+        }
+    }
+
+    /// Spares the strangers that would need longer for one run than the job has `left`, in runs
+    /// of this device. specs/protocol/cross-checks.md §2.
+    pub fn spare_slow(&mut self, left: f64, saboteurs: Ppm) {
+        let mut speeds: BTreeMap<Group, f64> = BTreeMap::new();
+        for (_, granted) in self.auditors().filter(|(_, it)| !it.is_believed()) {
+            let fastest = speeds.entry(granted.group()).or_default();
+            *fastest = fastest.max(granted.speed());
+        }
+        // Twice as many groups as there may be saboteurs stay, so that workers can still check.
+        let staying = 2 * saboteurs.0 as usize * self.suspects() / 1_000_000;
+        let of_slowest_staying = highest_after(speeds.into_values().collect(), staying);
+        self.speed_needed = (1.0 / left).min(of_slowest_staying.min(1.0) / 2.0);
+    }
+
+    /// Whether a worker is spared so.
+    pub fn is_too_slow(&self, granted: &GrantedLease) -> bool {
+        !granted.is_believed() && granted.speed() < self.speed_needed
+    }
+
+    /// What accepted results have cost beyond the prices that their workers asked.
+    pub fn margins(&self) -> Credits {
+        let margins = self.leases.values().map(|granted| {
+            let &Holder { ask, price, .. } = granted.holder();
+            let each = granted.service().owed.0.checked_div(price.0.into());
+            each.unwrap_or(0) * u128::from(price.0.saturating_sub(ask.0))
+        });
+        Credits(margins.fold(0, u128::saturating_add))
+    }
+
+    /// The lowest price that a paid worker has asked.
+    pub fn lowest_ask(&self) -> Option<Price> {
+        let paid = self.leases.values().filter(|granted| granted.is_paid());
+        paid.map(|granted| granted.holder().ask).min()
     }
 
     /// Whether the workers of two leases are in different groups.
@@ -266,7 +380,17 @@ impl Roster {
                 !old.has_ended() || old.service().done > 0 || (old.was_lost() && !old.is_paid())
             });
         }
-        self.believed += usize::from(granted.is_believed());
+        if granted.is_believed() {
+            self.believed += 1;
+        } else {
+            // A debtor takes no part in any lot, so cheats have a larger share of those that do.
+            let stage = if granted.is_drawn() {
+                Stage::Hired
+            } else {
+                Stage::Bid
+            };
+            self.bidders.add(granted.group(), stage);
+        }
         self.leases.insert(lease, Box::new(granted));
         self.live.insert(lease);
     }
@@ -280,7 +404,12 @@ impl Roster {
         let granted = self.leases.get_mut(lease)?;
         self.believed -= usize::from(granted.is_believed());
         granted.end(why);
-        Some(granted)
+        let group = granted.group();
+        // Keys are free, so each new one of a cheat would otherwise make all checks dearer.
+        if why == LeaseEnded::Ended(EndReason::Refuted) && !self.working_groups().contains(&group) {
+            self.bidders.remove(&group);
+        }
+        self.get(lease)
     }
 
     /// Makes a lease live again that [was lost](GrantedLease::was_lost).
@@ -390,8 +519,9 @@ impl Roster {
         self.durations.slow()
     }
 
-    /// Forgets how long tasks take: the job has ended.
-    pub fn forget_durations(&mut self) {
+    /// Forgets how long tasks take, and who has bid: the job has ended.
+    pub fn on_finished(&mut self) {
+        self.bidders.clear();
         self.durations = Durations::default();
     }
 
@@ -414,6 +544,11 @@ impl Roster {
         self.restored.get(worker)
     }
 
+    /// The paid workers from before the restart.
+    pub fn restored_workers(&self) -> impl Iterator<Item = PeerId> {
+        self.restored.keys().copied()
+    }
+
     /// The last leases of all workers before the restart.
     pub fn all_restored(&self) -> impl Iterator<Item = &LeaseId> {
         self.restored.values()
@@ -423,8 +558,7 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compute::jobs::lease::Holder;
-    use pocketmesh_types::{Arch, Hash, Price};
+    use pocketmesh_types::{Arch, Hash};
 
     const WORKER: PeerId = PeerId([1; 32]);
 
@@ -442,6 +576,7 @@ mod tests {
             prefix: None,
             slots: 1,
             arch: Arch::Other,
+            ask: Price(1),
             price: Price(1),
         };
         roster.add(lease, GrantedLease::new(at(0), holder, true));

@@ -47,6 +47,14 @@ impl SpotChecks {
         *self.unchecked.entry(worker).or_default() += 1;
     }
 
+    /// So many results of a worker are no longer final.
+    pub fn on_reopened(&mut self, worker: &PeerId, results: u64) {
+        if let Some(count) = self.unchecked.get_mut(worker) {
+            *count = count.saturating_sub(results);
+        }
+        self.unchecked.retain(|_, count| *count > 0);
+    }
+
     /// A record has summed up the results.
     pub fn restore(&mut self, unchecked: Vec<(PeerId, u64)>) {
         self.unchecked = unchecked.into_iter().collect();

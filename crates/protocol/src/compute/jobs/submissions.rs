@@ -5,7 +5,7 @@ use super::{
     table::Table,
 };
 use crate::{
-    compute::{Course, Record, Submission, options::Inputs},
+    compute::{AnswerRisk, Course, Record, Submission, options::Inputs},
     context::Context,
     input::CommandId,
     record::RecordId,
@@ -59,7 +59,7 @@ impl Submissions {
             job,
             inputs,
             reduce,
-            options,
+            mut options,
             results,
             blobs,
         } = submission;
@@ -70,6 +70,7 @@ impl Submissions {
         if let Some(reason) = refusal_of(context, &job, inputs) {
             return Err(reason);
         }
+        options.answer_risk = AnswerRisk::of(job.policy, options.answer_risk, reduce.is_some());
         let at = context.wall();
         let record = context.store(Record::Submitted {
             job: job.clone(),
@@ -78,6 +79,7 @@ impl Submissions {
             fleet_only: options.fleet_only,
             trust: options.trust,
             require: options.require.into(),
+            answer_risk: options.answer_risk,
             deadline: options.deadline,
             origins: options.origins,
             at,

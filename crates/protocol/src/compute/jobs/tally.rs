@@ -2,10 +2,7 @@
 //! specs/protocol/jobs.md §4-5.
 
 use crate::compute::{
-    jobs::{
-        auditors::Auditors,
-        lease::{Holder, Relation},
-    },
+    jobs::{auditors::Auditors, lease::Holder},
     verification::{Audit, Ballot, Rule, Seat, Stage, Step, cross_checks::Checkers},
 };
 use alloc::{
@@ -135,7 +132,7 @@ impl Tally {
     pub fn sit(&mut self, now: Instant, task: TaskIndex, lease: LeaseId, holder: &Holder) {
         let seat = Seat {
             worker: holder.worker,
-            is_believed: holder.relation != Relation::Stranger,
+            is_believed: holder.relation.is_believed(),
             assigned: now,
             stage: Stage::Running,
             paid: false,
@@ -145,6 +142,12 @@ impl Tally {
         self.open(task).sit(lease, seat);
         self.auditors.unassign(task, &lease);
         self.rate(task);
+    }
+
+    /// The holder of a lease is drawn for an audit.
+    pub fn draw(&mut self, task: TaskIndex, lease: LeaseId) {
+        self.open(task).draw(lease);
+        self.auditors.assign(task, lease);
     }
 
     /// Removes a worker's seat in a task.
@@ -162,9 +165,9 @@ impl Tally {
         } else {
             self.wanting.remove(&task);
         }
-        // A cross-check keeps its drawn workers while one of them reveals or disputes. Otherwise a
-        // liar's friend could have the others drawn again.
-        let is_waiting = |audit: &Audit| audit.checkers.is_some() && !audit.own && !audit.agreed;
+        // An audit keeps its drawn workers while one of them reveals or disputes, because nobody
+        // is drawn twice.
+        let is_waiting = |audit: &Audit| !audit.own && !audit.agreed;
         let audit = audit.or_else(|| ballot?.audit().filter(is_waiting));
         match audit.zip(ballot.map(|ballot| ballot.auditors_missing())) {
             Some((audit, seats @ 1..)) => {
@@ -224,9 +227,9 @@ impl Tally {
 
     /// Whether a task waits for a worker's result or check, and this device may run it instead.
     pub fn awaits_workers(&self, task: TaskIndex) -> bool {
-        let is_open = |ballot: &Ballot| ballot.decided().is_none() && ballot.audit().is_none();
         self.may_take_here(task)
-            && (self.get(task).is_some_and(is_open) || self.open_cross_check(task).is_some())
+            && (self.get(task).is_some_and(Ballot::awaits_result)
+                || self.open_cross_check(task).is_some())
     }
 
     /// Marks a task to be run here. Returns whether it was not marked before.
@@ -266,8 +269,18 @@ impl Tally {
         ballot.audit().filter(|audit| !audit.own && !audit.agreed)
     }
 
-    /// A cross-check that waits for workers. If too few are left, this device tries the task even
-    /// if it has failed at it before, and then leaves it to one of them.
+    /// The audits that lack a worker, and will get none. This device tries such a task even if it
+    /// has failed at it before, and then leaves it to any worker.
+    pub fn orphaned(&self) -> Vec<TaskIndex> {
+        let mut tasks = self.auditors.open();
+        tasks.retain(|&task| {
+            let audit = self.get(task).and_then(Ballot::audit);
+            audit.is_some_and(|audit| !audit.is_delegated)
+        });
+        tasks
+    }
+
+    /// A cross-check that waits for workers.
     pub fn open_cross_check(&self, task: TaskIndex) -> Option<Audit> {
         let audit = self.get(task)?.audit()?;
         let is_by_workers = matches!(audit.checkers, Some(Checkers::Workers(_)));
@@ -335,6 +348,7 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compute::jobs::lease::Relation;
     use pocketmesh_types::{Arch, Hash, PeerId, Price};
 
     fn holder(name: u8) -> Holder {
@@ -345,6 +359,7 @@ mod tests {
             prefix: None,
             slots: 1,
             arch: Arch::Other,
+            ask: Price(1),
             price: Price(1),
         }
     }

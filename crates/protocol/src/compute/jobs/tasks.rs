@@ -187,6 +187,14 @@ impl Tasks {
         self.is_compacted
     }
 
+    /// Final tasks have to run again. The order begins anew, and skips all others as it does after
+    /// a restart.
+    pub fn reopen(&mut self, tasks: &RangeSet) {
+        self.lose(tasks);
+        self.next = 0;
+        self.order = Order::default();
+    }
+
     /// The disk has lost the results of these tasks.
     pub fn lose(&mut self, tasks: &RangeSet) {
         for task in tasks.iter() {

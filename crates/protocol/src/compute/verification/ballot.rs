@@ -1,7 +1,7 @@
 //! What is known about one task, and every way in which that can change.
 //! specs/protocol/verification.md.
 
-use super::{checks::Method, cross_checks::Checkers, windows::WindowId};
+use super::{checks::Method, cross_checks::Checkers, sizing::Ppm, windows::WindowId};
 use crate::input::Item;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -60,8 +60,9 @@ pub struct Ballot {
     was_voided: bool,
     /// What to compare this execution with, if it is an audit.
     audit: Option<Audit>,
-    /// The leases that were drawn for its cross-check. A worker that had the task before the
-    /// result was delivered does not count: a liar may have known that it is a friend.
+    /// The leases that were drawn for its audit, including those that have left. A worker that had
+    /// the task before the result was delivered does not count: a liar may have known that it is a
+    /// friend.
     checkers: BTreeSet<LeaseId>,
 }
 
@@ -75,6 +76,10 @@ pub struct Audit {
     pub outcome: Outcome,
     /// Whether we run the audit ourselves.
     pub own: bool,
+    /// Whether we have tried that in vain, so that any worker may.
+    pub is_delegated: bool,
+    /// The share of saboteurs among the workers that can be drawn, as it was planned for.
+    pub saboteurs: Ppm,
     /// Set for a cross-check. Any other audit needs the claim of one other worker.
     pub checkers: Option<Checkers>,
     pub method: Method,
@@ -218,36 +223,58 @@ impl Ballot {
             return false;
         };
         audit.own = false;
+        audit.is_delegated = true;
         audit.checkers = audit.checkers.and(Some(Checkers::Requester));
         true
     }
 
-    /// The number of drawn workers that must agree, if workers cross-check the result.
-    fn checkers_wanted(&self) -> Option<usize> {
-        match self.audit?.checkers? {
-            Checkers::Workers(count) => Some(count.into()),
-            Checkers::Requester => None,
+    /// The number of drawn workers that must agree with an audited result.
+    fn auditors_wanted(&self) -> usize {
+        match self.audit.and_then(|audit| audit.checkers) {
+            Some(Checkers::Workers(count)) => count.into(),
+            Some(Checkers::Requester) | None => 1,
         }
+    }
+
+    /// A worker is drawn for the audit.
+    pub fn draw(&mut self, lease: LeaseId) {
+        self.checkers.insert(lease);
+    }
+
+    /// A drawn worker is refuted, so another may be drawn in its place. The plan has counted on it
+    /// to confirm any lie, so a liar gains nothing by that.
+    pub fn undraw(&mut self, lease: &LeaseId) {
+        self.checkers.remove(lease);
+    }
+
+    /// All workers that were drawn for it.
+    pub fn drawn(&self) -> impl Iterator<Item = &LeaseId> {
+        self.checkers.iter()
+    }
+
+    /// How many more may be drawn.
+    pub fn draws_left(&self) -> usize {
+        self.auditors_wanted().saturating_sub(self.checkers.len())
     }
 
     /// The seats that count for the audit.
     pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &Seat)> {
-        let any_counts = self.checkers_wanted().is_none();
+        let any_counts = self.audit.is_some_and(|audit| audit.is_delegated);
         let seats = self.seats.iter();
         seats.filter(move |(lease, _)| any_counts || self.checkers.contains(lease))
     }
 
     /// The number of further seats that the audit needs.
     pub fn auditors_missing(&self) -> usize {
-        let wanted = self.checkers_wanted().unwrap_or(1);
-        wanted.saturating_sub(self.auditors().count())
+        self.auditors_wanted()
+            .saturating_sub(self.auditors().count())
     }
 
     /// Whether enough auditors have claimed an outcome.
     pub(super) fn has_heard_auditors(&self) -> bool {
         let auditors = self.auditors();
         let heard = auditors.filter(|(_, seat)| matches!(seat.stage, Stage::Claimed(..)));
-        heard.count() >= self.checkers_wanted().unwrap_or(1)
+        heard.count() >= self.auditors_wanted()
     }
 
     /// The audit has confirmed the result, which decides the task. Returns the audit.
@@ -275,6 +302,11 @@ impl Ballot {
     /// Whether an outcome was written to the journal, or is being written.
     pub fn is_settled(&self) -> bool {
         self.settled.is_some()
+    }
+
+    /// Whether the task still lacks a result, or the outputs of its result.
+    pub fn awaits_result(&self) -> bool {
+        self.audit.is_none() && (self.decided.is_none() || !self.is_settled())
     }
 
     /// The lease whose result went into a window, and its outcome.
@@ -375,9 +407,6 @@ impl Ballot {
 impl Ballot {
     /// A worker gets the task.
     pub fn sit(&mut self, lease: LeaseId, seat: Seat) {
-        if self.checkers_wanted().is_some() {
-            self.checkers.insert(lease);
-        }
         self.seats.insert(lease, seat);
     }
 

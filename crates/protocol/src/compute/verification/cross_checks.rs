@@ -39,18 +39,53 @@ impl Level {
     pub fn first(tasks: u32) -> Self {
         Self { tasks, voids: 0 }
     }
+}
+
+/// How many wrong results a job may accept.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Tolerance {
+    /// Their share of its tasks.
+    pub error: Ppb,
+    /// Set if the job is checked as a whole: their number in any case.
+    pub most: Option<f64>,
+}
+
+impl Tolerance {
+    /// Their number on average, if so many tasks share it. It also bounds the chance of any.
+    pub fn of(self, tasks: u32) -> f64 {
+        let by_share = f64::from(tasks) * f64::from(self.error.0) / 1e9;
+        self.most.map_or(by_share, |most| most.min(by_share))
+    }
 
     /// The chance p with which a lie may pass its checks. On average, p ÷ (1 − p) lies pass before
-    /// one fails. Over all levels, these add up to the share `error` of the tasks.
-    fn pass_chance(self, error: Ppb) -> f64 {
-        let voids = f64::from(self.voids);
-        let part = match self.voids {
+    /// one fails. Over all levels, these add up to the tolerance.
+    fn pass_chance(self, level: Level) -> f64 {
+        let voids = f64::from(level.voids);
+        let part = match level.voids {
             0 => 1.0 - LEFT_TO_LATER,
             _ => LEFT_TO_LATER / (voids * (voids + 1.0)),
         };
-        let tolerance = part * f64::from(self.tasks) * f64::from(error.0) / 1e9;
-        tolerance / (1.0 + tolerance)
+        let wrong = part * self.of(level.tasks);
+        wrong / (1.0 + wrong)
     }
+
+    /// The first checks of each result.
+    pub fn rate(self, level: Level, odds: Odds) -> Rate {
+        let rate = Rate::new(self.pass_chance(level), odds);
+        if self.most.is_some() && rate.least == 0 {
+            return Rate { share: 1.0, ..rate };
+        }
+        rate
+    }
+}
+
+/// Who can be drawn to check a result.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Odds {
+    /// The number of groups. With none, only the requester checks.
+    pub groups: usize,
+    /// The greatest chance that one of them confirms a lie.
+    pub saboteurs: Ppm,
 }
 
 /// Who has to confirm a result. Greater values are stricter.
@@ -61,11 +96,23 @@ pub enum Checkers {
     Requester,
 }
 
+impl Checkers {
+    /// These and some `more`.
+    fn and(self, more: Self) -> Self {
+        match (self, more) {
+            (Self::Workers(one), Self::Workers(other))
+                if usize::from(one + other) <= CHECKERS_MAX =>
+            {
+                Self::Workers(one + other)
+            }
+            _ => Self::Requester,
+        }
+    }
+}
+
 /// The checks of each result at one level: a fixed number, and stricter ones by lot.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rate {
-    /// The share of saboteurs among the checkers that it allows for.
-    saboteurs: Ppm,
     least: u8,
     stricter: Checkers,
     /// The share of the results that get the stricter checks.
@@ -73,17 +120,16 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// The fewest checks that keep a level's tolerance, if so many `groups` can check a result, and
-    /// this share of their workers confirms a lie.
-    pub fn new(level: Level, error: Ppb, saboteurs: Ppm, groups: usize) -> Self {
-        let allowed = level.pass_chance(error);
+    /// The fewest checks that a lie passes with no more than the `allowed` chance.
+    fn new(allowed: f64, odds: Odds) -> Self {
+        let confirms = f64::from(odds.saboteurs.0) / 1e6;
+        let groups = if confirms < 1.0 { odds.groups } else { 0 };
         let mut passes = 1.0;
         let mut least = 0;
         while usize::from(least) < groups.min(CHECKERS_MAX) {
-            let with_one_more = passes * f64::from(saboteurs.0) / 1e6;
+            let with_one_more = passes * confirms;
             if with_one_more <= allowed {
                 return Self {
-                    saboteurs,
                     least,
                     stricter: Checkers::Workers(least + 1),
                     share: (passes - allowed) / (passes - with_one_more),
@@ -93,7 +139,6 @@ impl Rate {
             least += 1;
         }
         Self {
-            saboteurs,
             least,
             stricter: Checkers::Requester,
             share: 1.0 - allowed / passes,
@@ -124,22 +169,15 @@ impl Rate {
     }
 }
 
-/// A result keeps its lot, so that a higher level only adds checks.
-#[derive(Debug, Clone, Copy)]
-struct Drawn {
-    lot: u32,
-    checkers: Option<Checkers>,
-}
-
 /// A window that waits for its checks, or for earlier windows.
 #[derive(Debug)]
 struct Closed {
     /// The voids that its last draw has allowed for.
     voids: u32,
-    /// The same for the share of saboteurs among its checkers.
-    saboteurs: Ppm,
-    /// Empty after a restart.
-    results: BTreeMap<TaskIndex, Drawn>,
+    /// The chance with which a lie passes the checks so far. It counts as 1 after a restart.
+    passes: f64,
+    /// The results that have checks. Empty after a restart.
+    results: BTreeMap<TaskIndex, Checkers>,
 }
 
 /// The cross-checked windows of a job that are neither final nor void.
@@ -164,23 +202,32 @@ impl CrossChecks {
         &mut self,
         windows: &mut Windows,
         id: WindowId,
-        level: Level,
-        rate: Rate,
+        (level, tolerance): (Level, Tolerance),
+        odds: Odds,
         mut below: impl FnMut(u32) -> u32,
     ) -> Vec<TaskIndex> {
         let Some(window) = windows.get(id) else {
             return Vec::new();
         };
+        let is_first = !self.contains(id);
         let closed = self.enter(id, window.owner(), level);
-        closed.saboteurs = rate.saboteurs;
+        let allowed = tolerance.pass_chance(level);
+        // Each draw has lots of its own. Cheats have seen the checkers so far, and could use what
+        // these say about an old lot.
+        let rate = if is_first {
+            tolerance.rate(level, odds)
+        } else {
+            Rate::new(allowed / closed.passes, odds)
+        };
+        closed.passes = allowed;
         let mut raised = Vec::new();
         for task in window.results().iter() {
-            let drawn = closed.results.entry(task).or_insert_with(|| Drawn {
-                lot: below(LOTS),
-                checkers: None,
-            });
-            if rate.of(drawn.lot) > drawn.checkers {
-                drawn.checkers = rate.of(drawn.lot);
+            let before = closed.results.get(&task).copied();
+            if let Some(more) = rate.of(below(LOTS))
+                && before != Some(Checkers::Requester)
+            {
+                let all = before.map_or(more, |before| before.and(more));
+                closed.results.insert(task, all);
                 raised.push(task);
             }
         }
@@ -200,7 +247,7 @@ impl CrossChecks {
         }
         let closed = self.closed.entry(id).or_insert_with(|| Closed {
             voids: 0,
-            saboteurs: Ppm(0),
+            passes: 1.0,
             results: BTreeMap::new(),
         });
         closed.voids = level.voids;
@@ -209,15 +256,7 @@ impl CrossChecks {
 
     /// Who has to confirm a result. `None` if it was not drawn.
     pub fn checkers(&self, window: WindowId, task: TaskIndex) -> Option<Checkers> {
-        self.closed.get(&window)?.results.get(&task)?.checkers
-    }
-
-    /// The share of saboteurs among its checkers that the checks of a window allow for. Zero before
-    /// its first draw.
-    pub fn saboteurs(&self, window: WindowId) -> Ppm {
-        self.closed
-            .get(&window)
-            .map_or(Ppm(0), |closed| closed.saboteurs)
+        self.closed.get(&window)?.results.get(&task).copied()
     }
 
     /// Whether a window has closed to be cross-checked.
@@ -285,10 +324,46 @@ impl CrossChecks {
 mod tests {
     use super::*;
 
-    const ERROR: Ppb = Ppb(900_000);
+    const BY_SHARE: Tolerance = Tolerance {
+        error: Ppb(900_000),
+        most: None,
+    };
+
+    fn among(groups: usize) -> Odds {
+        let saboteurs = Ppm(200_000);
+        Odds { groups, saboteurs }
+    }
 
     fn rate(tasks: u32, voids: u32, other_groups: usize) -> Rate {
-        Rate::new(Level { tasks, voids }, ERROR, Ppm(200_000), other_groups)
+        BY_SHARE.rate(Level { tasks, voids }, among(other_groups))
+    }
+
+    #[test]
+    fn a_job_that_is_checked_as_a_whole_runs_every_result_again() {
+        for (most, groups, expected) in [
+            (0.3, 19, (1.04, 0.0)),
+            (0.01, 19, (3.01, 0.0)),
+            (10.0, 19, (1.0, 0.0)),
+            (0.3, 0, (0.0, 1.0)),
+        ] {
+            let most = Some(most);
+            let rate = Tolerance { most, ..BY_SHARE }.rate(Level::first(20_000), among(groups));
+            let by_workers = libm::round(100.0 * rate.by_workers()) / 100.0;
+            assert_eq!((by_workers, rate.by_requester()), expected);
+        }
+    }
+
+    #[test]
+    fn checkers_that_may_all_be_saboteurs_are_not_asked() {
+        let saboteurs = Ppm(1_000_000);
+        let rate = BY_SHARE.rate(
+            Level::first(100),
+            Odds {
+                saboteurs,
+                ..among(19)
+            },
+        );
+        assert_eq!(rate.by_workers(), 0.0);
     }
 
     #[test]
@@ -316,7 +391,7 @@ mod tests {
     #[test]
     fn all_levels_together_keep_the_tolerance() {
         let tasks = 1_000;
-        let chances = (0..10_000).map(|voids| Level { tasks, voids }.pass_chance(ERROR));
+        let chances = (0..10_000).map(|voids| BY_SHARE.pass_chance(Level { tasks, voids }));
         let wrong: f64 = chances.map(|passes| passes / (1.0 - passes)).sum();
         assert!((0.899..=0.9).contains(&wrong), "{wrong}");
     }

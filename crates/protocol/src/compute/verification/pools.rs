@@ -246,6 +246,11 @@ impl Pools {
         self.remove(id);
     }
 
+    /// Final results run again. Their tasks may have counted in a pool already.
+    pub fn on_reopened(&mut self, results: u32) {
+        self.spent = self.spent.saturating_add(results);
+    }
+
     /// Forgets a window that has ended.
     pub fn remove(&mut self, window: WindowId) {
         self.pools.retain(|_, pool| {

@@ -91,6 +91,11 @@ impl Window {
         u32::try_from(self.drawn.len()).expect("no more than results")
     }
 
+    /// Whether a result was drawn.
+    pub fn has_drawn(&self, task: TaskIndex) -> bool {
+        self.drawn.contains(&task)
+    }
+
     /// The results that can still be drawn: a second audit of one proves nothing.
     pub fn undrawn(&self) -> RangeSet {
         let mut undrawn = self.results.clone();

@@ -70,6 +70,7 @@ impl Model for World {
                 arch: node.arch,
                 memory_max: node.memory_max,
                 task_time_max: seconds(600),
+                leases_per_job_max: pocketmesh_types::limits::LEASES_PER_JOB_MAX,
                 suspends: true,
                 seed: Hash::of_parts("test dice", &[&host.id.0, &[host.incarnation as u8; 32]]).0,
                 salt_key: Hash::of_parts("test salt", &[&host.id.0]).0,

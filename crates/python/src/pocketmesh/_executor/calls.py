@@ -43,6 +43,8 @@ class Call(Future[Any]):
         self.pieces = pieces
         """Pickles of the function, the values of the keywords, and the other arguments."""
         self.keywords = keywords
+        self.number = 0
+        """Its place among all calls of its executor."""
         self.on_wait: Callable[[], None] | None = None
         """Set while the call is held back for further ones. A caller that waits adds none."""
         self._has_notified = False

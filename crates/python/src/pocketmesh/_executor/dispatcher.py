@@ -5,13 +5,17 @@ jobs need few connections, and a restart of the daemon only makes some requests 
 """
 
 import atexit
+import contextlib
+import itertools
 import logging
 import os
 import sys
 import threading
 import time
+import warnings
 import weakref
 
+from .._errors import WrongResult
 from .calls import Batch, Call, Setup, Slots
 from .daemon import RETRY_SECONDS, Daemon
 from .display import Progress, say, say_unchecked
@@ -45,6 +49,7 @@ class Dispatcher:
         self._effects = effects
         self._progress = progress
         self._is_closing = False
+        self._numbers = itertools.count()
         self._reset()
 
     def _reset(self) -> None:
@@ -54,6 +59,7 @@ class Dispatcher:
         self._arrived: list[tuple[str, Setup, list[Call]]] = []
         self._gathered: list[tuple[str, Setup, Call]] = []
         self._first_gathered = self._last_gathered = 0.0
+        self._wrong: list[int] = []
 
         # Only the thread uses these.
         self._runs = Runs(self._daemon.client)
@@ -68,6 +74,8 @@ class Dispatcher:
             if self._is_closing:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             self._calls.update(calls)
+            for call in calls:
+                call.number = next(self._numbers)
             if len(calls) > 1:
                 self._arrived.append((name, setup, calls))
                 self._lock.notify_all()
@@ -94,6 +102,12 @@ class Dispatcher:
         with self._lock:
             if wait and self._thread is not threading.current_thread():
                 self._lock.wait_for(lambda: self._thread is None)
+
+    def take_wrong(self) -> list[int]:
+        """The numbers of the calls whose results have proved wrong, each only once."""
+        with self._lock:
+            wrong, self._wrong = self._wrong, []
+        return sorted(wrong)
 
     def leave_to_parent(self) -> None:
         """A forked process lacks the thread. It must not use the parent's calls or connections."""
@@ -146,6 +160,9 @@ class Dispatcher:
                 pause = RETRY_SECONDS
             self._progress.advance(0)
             self._unchecked.update(*(job.unchecked for job in self._jobs))
+            for job in self._jobs:
+                if job.is_over and job.wrong:
+                    self._retract(job.wrong)
             self._jobs = [job for job in self._jobs if not job.is_over]
             # A chunk that fails goes back to its batch.
             busy = {job.batch for job in self._jobs}
@@ -154,6 +171,16 @@ class Dispatcher:
             if not self._batches and len(self._unchecked) > self._unchecked_said:
                 self._unchecked_said = len(self._unchecked)
                 say_unchecked(self._unchecked)
+
+    def _retract(self, calls: list[int]) -> None:
+        with self._lock:
+            self._wrong += calls
+        # A program may never shut its executor down, and may ignore warnings.
+        message = str(WrongResult(calls))
+        say(message)
+        # If warnings are errors, this one must not end the thread.
+        with contextlib.suppress(RuntimeWarning):
+            warnings.warn(message, RuntimeWarning, stacklevel=1)
 
     def _wait(self, pause: float) -> bool:
         """Takes new calls. Returns false if the thread has nothing left to do."""

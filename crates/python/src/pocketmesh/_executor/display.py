@@ -9,7 +9,7 @@ from typing import Any
 
 from tqdm import tqdm
 
-from ..types import JobSummary
+from ..types import JobDetail, JobSummary, Report
 
 _GAIN_FROM_MS = 60_000
 """Nobody expects a gain of a shorter job, unless it has hired strangers."""
@@ -58,10 +58,31 @@ def say_gain(job: JobSummary) -> None:
     took = tqdm.format_interval((job["finished"] - job["created"]) / 1000)
     alone = tqdm.format_interval(alone_ms / 1000)
     repeated = max(0, 1 - job["tasks"] / (job["executions"] + job["own_runs"]))
+    if native_ms := job.get("native_ms"):
+        alone += (
+            f", or {tqdm.format_interval(native_ms / 1000)} in a native process pool, assuming "
+            f"the sandbox's typical slowdown of {alone_ms / native_ms:.1f}"
+        )
     say(
         f"`{job['name']}` took {took}, alone about {alone}; {repeated:.0%} of the runs were "
         f"checks or repeats. See `pocketmesh job describe {job['id'][:8]}`"
     )
+
+
+def say_checks(job: JobSummary, about: JobDetail | Report) -> None:
+    """Says how many results of a job ran only once, or how likely it is that any is wrong."""
+    if risk := about["promise"].get("answer_risk"):
+        say(
+            f"every result of `{job['name']}` from outside your fleet ran at least twice; the "
+            f"chance that colluders changed any is at most {100 * risk:.2g}%"
+        )
+    # A loop of single calls at a trusted device would get this line after each.
+    elif (ran_once := about["cost"].get("ran_once")) and job["tasks"] > 1:
+        advice = "" if job["regime"] == "replicas" else "; `answer_risk=` checks all"
+        say(
+            f"{ran_once} of the {job['tasks']} tasks of `{job['name']}` ran only once, outside "
+            f"your fleet{advice}"
+        )
 
 
 def say_findings(job: JobSummary) -> None:

@@ -94,6 +94,7 @@ class Effects:
             output.refuse_code(report.written)
         for entry in report.written:
             self._store(entry)
+        self.folders.sync_names(report.written)
 
     def _store(self, entry: Written) -> None:
         if self.folders.writes is None:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Siz
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
-from .._errors import CannotTravel, Error
+from .._errors import CannotTravel, Error, WrongResult
 from .._job import Data, open_data
 from .._sync import Client
 from .._task.site import INITIALIZER, ORIGINS, ZONE
@@ -67,6 +67,8 @@ class Executor(concurrent.futures.Executor):
         extras: Whether native calls get the optional dependencies that you have installed.
         limits: The `memory`, `fuel`, `output` and `wall_ms` of each task.
         verification: How the results of strangers are checked.
+        answer_risk: Runs every result of another person's device at least twice, so that one cheat
+            changes nothing. Colluders change any result of a job with at most this chance.
         max_price: In nano-credits per gigafuel.
         budget: The most that each job may cost: atto-credits, in decimal digits.
         progress: Whether to show a bar. The default is to do so on a terminal and in a notebook.
@@ -95,6 +97,7 @@ class Executor(concurrent.futures.Executor):
         extras: bool = True,
         limits: Limits | None = None,
         verification: Verification | None = None,
+        answer_risk: float | None = None,
         max_price: int | None = None,
         budget: str | None = None,
         progress: bool | None = None,
@@ -108,6 +111,12 @@ class Executor(concurrent.futures.Executor):
             raise TypeError("`reads` is a list: put a single path in brackets")
         if native and check_trusted:
             raise ValueError("only the sandbox's results can be checked: leave out `check_trusted`")
+        if answer_risk is not None:
+            if not 0 <= answer_risk <= 1:
+                raise ValueError("`answer_risk` is a chance from 0 to 1, such as 0.01")
+            if native or "replicas" in (verification or {}):
+                raise ValueError("`answer_risk` needs audits: leave out `native` and replicas")
+            check_trusted = True
         if not native and (needs or unpickle_lenders):
             raise ValueError("`needs` and `unpickle_lenders` need `native=True`")
         contents = {path: _read(data) for path, data in (files or {}).items()}
@@ -138,6 +147,7 @@ class Executor(concurrent.futures.Executor):
             "mesh": mesh,
             "limits": limits,
             "verification": verification,
+            "answer_risk": answer_risk,
             "max_price": max_price,
             "budget": budget,
         }
@@ -207,7 +217,15 @@ class Executor(concurrent.futures.Executor):
         return results()
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Accepts no further calls. `cancel_futures` also stops those that run."""
+        """Accepts no further calls. `cancel_futures` also stops those that run.
+
+        Raises `WrongResult` if a result that a call has returned has proved wrong since.
+        """
+        self._close(wait=wait, cancel_futures=cancel_futures)
+        if calls := self._dispatcher.take_wrong():
+            raise WrongResult(calls)
+
+    def _close(self, *, wait: bool, cancel_futures: bool) -> None:
         try:
             self._dispatcher.close(wait=wait, cancel=cancel_futures)
         except KeyboardInterrupt:
@@ -221,7 +239,10 @@ class Executor(concurrent.futures.Executor):
         traceback: TracebackType | None,
     ) -> None:
         """Waits for all calls. After an exception it cancels them, since they may cost credit."""
-        self.shutdown(cancel_futures=kind is not None)
+        if kind is None:
+            self.shutdown()
+        else:
+            self._close(wait=True, cancel_futures=True)
 
     def _schedule(
         self,

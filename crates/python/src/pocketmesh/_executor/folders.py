@@ -46,7 +46,7 @@ class Folders:
             if not os.path.exists(path) and path != self.writes:
                 raise FileNotFoundError(f"`reads` names `{path}`, which does not exist")
         if self.writes:
-            os.makedirs(self.writes, exist_ok=True)
+            output.make_folder(self.writes)
         self._versions: Versions = {}
         self._packed: dict[str, bytes] = {}
         self._stored: Versions = {}
@@ -103,6 +103,15 @@ class Folders:
         if data is not None:
             self._stored[path] = _version(path)
         return backup
+
+    def sync_names(self, entries: list[Written]) -> None:
+        """After this, a power cut loses none of these stored entries."""
+        if not self.writes:
+            return
+        try:
+            output.sync_names(self.writes, entries)
+        except OSError as error:
+            raise Error(f"cannot sync `{self.writes}`, to which a call wrote: {error}") from error
 
     def _survey(self) -> Versions:
         """Lists all that travels."""

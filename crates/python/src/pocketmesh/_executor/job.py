@@ -6,17 +6,17 @@ import math
 import os
 import pickle
 import time
-import warnings
 from collections.abc import Callable
 
+from .. import types
 from .._errors import ApiError, BadResult, Error, RemoteError, RemoteTraceback, TaskFailed
 from .._task.main import NONCE_BYTES
-from ..types import JobSummary, Unchecked
+from ..types import JobDetail, JobSummary
 from . import extras, forms, plain
 from .advice import advice_for
 from .calls import Batch, Call, Chunk, Setup
 from .daemon import Daemon
-from .display import echo, printable, say, say_findings, say_gain
+from .display import echo, printable, say, say_checks, say_findings, say_gain
 from .effects import Effects, Report
 from .roads import SITE, Road
 from .runs import TOO_EXPENSIVE, Run, Runs
@@ -58,11 +58,14 @@ class Job:
         self._may_exist = False
         self._has_extras = False
         self._digests: dict[int, bytes] = {}
+        self._numbers: dict[int, list[int]] = {}
         self._began = self._explained = self.due = time.monotonic()
         self._reasons: set[str] = set()
         self.is_over = False
         self.unchecked: set[str] = set()
         """Once it is over: the names of the trusted devices whose results nobody has checked."""
+        self.wrong: list[int] = []
+        """Once it is over: the numbers of the calls that have returned wrong results."""
 
     def is_wanted(self) -> bool:
         return any(not call.done() for chunk in self._open.values() for call in chunk)
@@ -148,7 +151,7 @@ class Job:
         if not self._road.guards_against_lenders and (data := run.stdout()):
             self._deliver(0, data, False, advance)
             self._open.clear()
-            self._conclude(run.summary, run.result["report"]["unchecked"])
+            self._conclude(run.summary, run.result["report"])
             self._runs.mark_fetched(self.id)
             self.is_over = True
 
@@ -198,6 +201,7 @@ class Job:
             chunk[0].settle(error=error)
             return
         self._digests[task] = _digest(data)
+        self._numbers[task] = [call.number for call in chunk if not call.cancelled()]
         self.batch.learn(len(chunk), seconds, len(data))
         echo(stdout, stderr)
         advance(len(chunk))
@@ -272,26 +276,28 @@ class Job:
             summary = detail["summary"]
             if summary["state"] not in _ENDED:
                 return
-            self._conclude(summary, detail.get("unchecked", []))
+            self._conclude(summary, detail)
             self._client.post(f"/v1/jobs/{self.id}/fetched")
         self.is_over = True
 
-    def _conclude(self, summary: JobSummary, unchecked: list[Unchecked]) -> None:
-        if summary["voided"] and summary["state"] != "stopped":
-            self._warn_of_corrections()
+    def _conclude(self, summary: JobSummary, about: JobDetail | types.Report) -> None:
+        self.wrong = sorted(
+            number for task in self._wrong_tasks(summary, about) for number in self._numbers[task]
+        )
         say_gain(summary)
+        say_checks(summary, about)
         say_findings(summary)
-        self.unchecked = {row["name"] for row in unchecked}
+        self.unchecked = {row["name"] for row in about.get("unchecked", [])}
 
-    def _warn_of_corrections(self) -> None:
-        """A late claim can lead to a run here that corrects a final result.
-
-        specs/protocol/jobs.md §2.
-        """
-        job = self._client.job(self.id)
-        if any(_digest(job.output(task)) != digest for task, digest in self._digests.items()):
-            message = f"a result of `{self.batch.name}` proved wrong after it was returned"
-            warnings.warn(f"{message}: run the calls again", RuntimeWarning, stacklevel=1)
+    def _wrong_tasks(self, summary: JobSummary, about: JobDetail | types.Report) -> set[int]:
+        """A final result can be corrected, or taken back. specs/protocol/executor.md §2."""
+        retracted = about.get("retracted")
+        wrong = self._digests.keys() & (retracted["handed_out_tasks"] if retracted else ())
+        # The daemon's list is short, and an older daemon has none.
+        if summary["voided"] or about["cost"].get("reopened"):
+            job = self._client.job(self.id)
+            wrong |= {task for task, it in self._digests.items() if _digest(job.output(task)) != it}
+        return wrong
 
 
 def read_chunk(data: bytes, calls: int) -> tuple[list[object], float, str, str, Report]:

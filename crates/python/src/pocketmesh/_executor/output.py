@@ -3,10 +3,11 @@
 specs/protocol/executor.md §6.
 """
 
+import errno
 import os
 import re
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from .._errors import BadResult
@@ -63,11 +64,12 @@ def refuse_code(entries: list[Written]) -> None:
 def store(root: str, entry: Written, backup: str | None) -> None:
     """Follows no link below `root`. If it fails, an earlier file keeps its contents.
 
-    `backup` is a new name for that file, in the same folder.
+    `backup` is a new name for that file, in the same folder. The contents are durable
+    afterwards, but the name only after `sync_names`.
     """
     path, data, mode = entry
     *above, name = path.split("/")
-    os.makedirs(root, exist_ok=True)
+    make_folder(root)
     with ExitStack() as stack:
         folder = stack.enter_context(_opened(root, os.O_DIRECTORY, None))
         for inner in above:
@@ -79,6 +81,32 @@ def store(root: str, entry: Written, backup: str | None) -> None:
             _append(folder, name, data)
         else:
             _replace(folder, name, data, backup)
+
+
+def sync_names(root: str, entries: Iterable[Written]) -> None:
+    """Makes the names of stored entries durable, with one sync for each folder."""
+    for folder in {os.path.dirname(path) for path, _, _ in entries}:
+        _sync_folder(os.path.join(root, folder))
+
+
+def make_folder(path: str) -> None:
+    """Makes a folder and those above it durably, unless it exists. The path is absolute."""
+    if os.path.isdir(path):
+        return
+    above = os.path.dirname(path)
+    make_folder(above)
+    os.makedirs(path, exist_ok=True)
+    _sync_folder(above)
+
+
+def _sync_folder(path: str) -> None:
+    try:
+        with _opened(path, os.O_DIRECTORY, None) as folder:
+            os.fsync(folder)
+    except OSError as error:
+        # Some network file systems sync no folder, and a drop box cannot be opened.
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP, errno.EACCES):
+            raise
 
 
 def _append(folder: int, name: str, data: bytes) -> None:
@@ -99,10 +127,6 @@ def _replace(folder: int, name: str, data: bytes, backup: str | None) -> None:
     with _opened(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder) as file:
         try:
             _write(file, data)
-            # A power cut must not take both versions. New files come by the thousand, and are
-            # as durable as if the call had written them here.
-            if os.access(name, os.F_OK, dir_fd=folder):
-                os.fsync(file)
             if backup:
                 os.rename(name, backup, src_dir_fd=folder, dst_dir_fd=folder)
             os.replace(draft, name, src_dir_fd=folder, dst_dir_fd=folder)
@@ -114,6 +138,7 @@ def _replace(folder: int, name: str, data: bytes, backup: str | None) -> None:
 def _write(descriptor: int, data: bytes) -> None:
     with open(descriptor, "wb", closefd=False) as file:
         file.write(data)
+    os.fsync(descriptor)
 
 
 @contextmanager

@@ -7,9 +7,12 @@ use crate::{
         jobs::{
             audits::{Audits, Crew, Delivery, Draw},
             budget::{self, Budget},
+            candidates::Candidates,
             job::cross_checking::CrossChecking,
+            lease::GrantedLease,
             own_runs::OwnRuns,
             parts::Parts,
+            plan::aim,
             roster::Roster,
             tally::Tally,
             tasks::Tasks,
@@ -18,7 +21,7 @@ use crate::{
         verification::{
             Audit, Ballot, Stage,
             checks::Method,
-            cross_checks::Checkers,
+            cross_checks::{Checkers, Odds},
             windows::{Window, WindowId},
         },
     },
@@ -30,13 +33,9 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::slices::Row;
-use pocketmesh_types::{
-    Auditors, ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, Regime, TaskIndex,
-};
+use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, Regime, TaskIndex};
 use pocketmesh_wire::message::Claim;
 
-/// How long an audit waits for a suitable worker, if the owner wants other workers to audit.
-const AUDITOR_WAIT: Duration = Duration::from_secs(30);
 /// An auditor is late if it takes this many times as long as 95 % of all tasks, and as its own
 /// tasks usually take. The requester then runs the task itself. Guess.
 const SLOW_AUDITOR: u32 = 4;
@@ -136,11 +135,12 @@ impl Auditing<'_> {
     /// Draws from the windows that are due.
     pub fn draw(&mut self, context: &mut Context, supply: Supply) -> Vec<Draw> {
         // The job may turn out too long for this device, and a draw cannot be taken back.
-        if self.audits.plan().checks_all() && self.own_runs.waiting() > 0 {
+        let plan = self.audits.plan();
+        if plan.checks_all() && plan.regime() == Regime::Small && self.own_runs.waiting() > 0 {
             return Vec::new();
         }
         let mut draws = self.audits.draw_next_round(|bound| context.below(bound));
-        if self.audits.plan().regime() == Regime::Middle {
+        if self.audits.plan().is_cross_checked() {
             draws.extend(self.cross_checking().draw(context, supply));
         } else {
             draws.extend(self.draw_samples(context, supply));
@@ -173,13 +173,17 @@ impl Auditing<'_> {
             );
         }
         let crew = crew(context, self.roster, self.tasks);
+        let able = candidates(context, self.roster, self.audits);
         let mut below = |bound| context.below(bound);
         if self.audits.is_pooled() && due.iter().any(|&(_, is_last)| is_last) {
             return self.audits.draw_pool(&crew, below);
         }
-        due.into_iter()
-            .filter_map(|(window, is_last)| self.audits.draw(window, is_last, &crew, &mut below))
-            .collect()
+        let draw = |(window, is_last)| {
+            let friends = odds_for(window, &able, self.roster, self.audits).saboteurs;
+            self.audits
+                .draw(window, is_last, (&crew, friends), &mut below)
+        };
+        due.into_iter().filter_map(draw).collect()
     }
 
     /// The windows to draw from, and whether each closes with this draw.
@@ -263,6 +267,8 @@ impl Auditing<'_> {
                     owner,
                     outcome,
                     own: is_own || is_taken || needs_us,
+                    is_delegated: false,
+                    saboteurs: self.audits.planned(window),
                     checkers,
                     method,
                     failed_check: false,
@@ -350,49 +356,21 @@ impl Auditing<'_> {
         tasks
     }
 
-    /// Runs audits here that no worker finishes in time.
+    /// Runs audits here whose workers are missing, gone or late.
     ///
-    /// Asking another worker instead would favour saboteurs, which are always fast. A worker that
-    /// is late repeatedly, compared with its own tasks, gets no more audits.
+    /// Asking another worker instead would favour saboteurs, which are always fast.
     pub fn take_over(&mut self, context: &Context) {
-        let target = self.audits.plan().target();
-        let patience = match target.map(|target| target.by) {
-            Some(Auditors::Mesh) => AUDITOR_WAIT,
-            _ => Duration::ZERO,
-        };
-        for task in self.tally.auditors().open() {
-            let audit = self
-                .tally
-                .open_audit(task)
-                .or_else(|| self.tally.open_cross_check(task));
-            if audit.is_some_and(|audit| context.now.since(audit.since) >= patience) {
-                self.run_here(task);
-            }
+        for task in self.tally.orphaned() {
+            self.run_here(task);
         }
         let Some(usual) = self.roster.slow() else {
             return;
         };
-        let tasks = self.tally.ballots().keys();
-        let late: Vec<(TaskIndex, LeaseId)> = tasks
-            .filter_map(|&task| Some((task, self.late_auditor(context.now, task, usual)?)))
-            .collect();
-        for (task, lease) in late {
-            let Some(granted) = self.roster.get_mut(&lease) else {
-                continue;
-            };
-            // Fast saboteurs make honest workers look late. These must stay among the checkers.
-            let is_cross_check = self.tally.open_cross_check(task).is_some();
-            if granted.is_late_auditor() && !is_cross_check {
-                granted.leave(task);
-                self.tally.auditors_mut().release(&lease);
-                self.tally.leave(task, &lease);
-                self.tally.rate(task);
-            } else if self.own_runs.waiting() < OWN_AUDITS_MAX {
-                if !is_cross_check {
-                    granted.add_late_audit();
-                }
-                self.run_here(task);
-            }
+        let tasks = self.tally.ballots().keys().copied();
+        let late = tasks.filter(|&task| self.late_auditor(context.now, task, usual).is_some());
+        let room = OWN_AUDITS_MAX.saturating_sub(self.own_runs.waiting());
+        for task in late.take(room).collect::<Vec<_>>() {
+            self.run_here(task);
         }
     }
 
@@ -449,5 +427,24 @@ pub fn crew(context: &Context, roster: &Roster, tasks: &Tasks) -> Crew {
         workers: workers.into_iter().collect(),
         seen: context.reputation.windows(),
         untouched: tasks.untouched(),
+    }
+}
+
+/// The workers that can be drawn for audits now.
+pub fn candidates(context: &Context, roster: &Roster, audits: &Audits) -> Candidates {
+    let target = audits.plan().target().unwrap_or_default();
+    roster.candidates(aim(context.reputation.windows(), target).saboteurs)
+}
+
+/// Who of these can check the results of a window.
+pub fn odds_for(window: WindowId, able: &Candidates, roster: &Roster, audits: &Audits) -> Odds {
+    let owner = audits.first_in(window).map(|held| held.lease);
+    let group = owner
+        .and_then(|it| roster.get(&it))
+        .map(GrantedLease::group);
+    let elsewhere = owner.is_some_and(|it| roster.counts(&it));
+    Odds {
+        groups: able.beside(group),
+        saboteurs: able.saboteurs(group, elsewhere.into()),
     }
 }

@@ -1,18 +1,20 @@
 //! When the windows of a middle job close, and whether workers check them.
 //! specs/protocol/cross-checks.md.
 
-use super::auditing::{Supply, crew};
+use super::auditing::{Supply, candidates, odds_for};
 use crate::{
     compute::{
         jobs::{
             audits::{Audits, Draw},
             budget::Budget,
-            groups::Census,
             lease::GrantedLease,
             roster::Roster,
             tasks::Tasks,
         },
-        verification::windows::{Window, WindowId},
+        verification::{
+            cross_checks::Odds,
+            windows::{Window, WindowId},
+        },
     },
     context::Context,
 };
@@ -53,16 +55,18 @@ impl CrossChecking<'_> {
         if windows.is_empty() {
             return Vec::new();
         }
-        let crew = crew(context, self.roster, self.tasks);
-        let checkers = if self.affords_checks(context) {
-            Census::of(self.roster.auditors().map(|(_, it)| it.holder().prefix))
-        } else {
-            Census::default()
-        };
+        let able = self
+            .affords_checks(context)
+            .then(|| candidates(context, self.roster, self.audits));
         let level = self.audits.level(self.tasks.left());
-        let below = |bound| context.below(bound);
-        self.audits
-            .draw_cross_checks(&windows, level, &crew, checkers, below)
+        let draw = |window| {
+            let odds = able.as_ref().map_or(Odds::default(), |able| {
+                odds_for(window, able, self.roster, self.audits)
+            });
+            self.audits
+                .draw_cross_checks(window, level, odds, |bound| context.below(bound))
+        };
+        windows.into_iter().map(draw).collect()
     }
 
     fn is_due(&self, window: &Window, supply: Supply) -> bool {

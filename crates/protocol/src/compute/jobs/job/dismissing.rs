@@ -79,6 +79,21 @@ impl Dismissing<'_> {
         }
     }
 
+    /// The audits for which a lease was drawn wait for it no longer. They run on this device, unless
+    /// its worker `is_refuted`.
+    pub fn release_audits(&mut self, lease: &LeaseId, is_refuted: bool) {
+        if is_refuted {
+            let seats = self.roster.get(lease).into_iter().flat_map(|it| it.seats());
+            let queued = self.tally.auditors().queue_of(lease);
+            for task in Vec::from_iter(queued.chain(seats.copied())) {
+                if let Some(ballot) = self.tally.get_mut(task) {
+                    ballot.undraw(lease);
+                }
+            }
+        }
+        self.tally.auditors_mut().release(lease);
+    }
+
     /// Removes the seats of a lease that has ended, and returns their tasks. Its claims remain
     /// valid, unless `is_void` and nothing final relies on them.
     pub fn vacate_all(&mut self, lease: &LeaseId, is_void: bool) -> Vec<TaskIndex> {

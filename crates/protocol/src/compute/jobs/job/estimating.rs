@@ -107,7 +107,11 @@ impl Estimating<'_> {
         };
         let known = mesh.connected().filter(is_stranger);
         let unknown = core::iter::repeat_n(None, mesh.strangers().min(UNKNOWN_PEERS_MAX));
-        let census = Census::of(known.map(|peer| mesh.prefix_of(peer)).chain(unknown));
+        let census = Census::of(
+            known
+                .map(|peer| self.trust.group_by(mesh.prefix_of(peer)))
+                .chain(unknown),
+        );
         let mut plan = self.audits.plan().clone();
         let seen = context.reputation.windows();
         plan.regroup(seen, census);

@@ -4,7 +4,7 @@
 use super::auditing::crew;
 use crate::{
     compute::{
-        FinalTask,
+        Event, FinalTask, Record,
         jobs::{
             audits::{Audits, Delivery, Held},
             budget,
@@ -13,6 +13,7 @@ use crate::{
             outputs::Outputs,
             parts::Parts,
             roster::Roster,
+            single_runs::SingleRuns,
             spot_checks::{Sample, SpotChecks},
             tally::Tally,
             tasks::Tasks,
@@ -31,9 +32,12 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{
     Bytes, Checkpoint, ClaimId, Credits, Fuel, JobId, JobSpec, LeaseId, Outcome, Output, PeerId,
-    Price, RangeSet, TaskIndex, limits,
+    Policy, Price, RangeSet, TaskIndex, limits,
 };
 use pocketmesh_wire::message::Verdicts;
+
+/// The ranges of tasks in one record, whose length is limited.
+const RANGES_PER_RECORD: usize = 4_096;
 
 /// The part of a job that makes results final, borrowed for one step.
 ///
@@ -48,6 +52,7 @@ pub struct Finals<'a> {
     pub(super) phase: Phase,
     pub(super) audits: &'a mut Audits,
     pub(super) checkpoints: &'a mut Checkpoints,
+    pub(super) single_runs: &'a mut SingleRuns,
     pub(super) spot_checks: &'a mut SpotChecks,
     pub(super) counts: &'a mut Counts,
     pub(super) outputs: &'a mut Outputs,
@@ -159,6 +164,47 @@ impl Finals<'_> {
         self.tasks.lose(tasks);
     }
 
+    /// Takes back the final results that only refuted workers have computed. Returns their tasks.
+    pub fn reopen_doubted(&mut self, context: &mut Context) -> Vec<TaskIndex> {
+        let doubted = self
+            .single_runs
+            .doubted()
+            .into_iter()
+            .map(|(worker, tasks)| {
+                // A record under way would make its task final again.
+                let mut stored = RangeSet::default();
+                for task in tasks.iter().filter(|&task| !self.tasks.is_storing(task)) {
+                    stored.insert(task);
+                }
+                (worker, stored)
+            });
+        let doubted = Vec::from_iter(doubted.filter(|(_, tasks)| !tasks.is_empty()));
+        let job = self.job;
+        for &(worker, ref tasks) in &doubted {
+            // Nothing waits for these records. Without them, a restart reopens the same tasks.
+            for ranges in Vec::from_iter(tasks.ranges()).chunks(RANGES_PER_RECORD) {
+                let tasks = ranges.to_vec();
+                context.store(Record::Reopened { job, worker, tasks });
+            }
+            self.reopen(&worker, tasks);
+            let tasks = tasks.len();
+            context.notify(Event::Reopened { job, worker, tasks });
+        }
+        doubted.iter().flat_map(|(_, tasks)| tasks.iter()).collect()
+    }
+
+    /// These results of a worker are no longer final, now or before the restart.
+    pub fn reopen(&mut self, worker: &PeerId, tasks: &RangeSet) {
+        self.single_runs.remove(worker, tasks);
+        self.spot_checks.on_reopened(worker, tasks.len().into());
+        self.audits.on_reopened(tasks.len());
+        self.tasks.reopen(tasks);
+        self.counts.reopened += u64::from(tasks.len());
+        for task in tasks.iter() {
+            self.counts.unsuccessful = self.tasks.set_failed(task, false);
+        }
+    }
+
     /// Takes the decided tasks, for their record.
     pub fn take_decided(&mut self) -> Vec<FinalTask> {
         let tasks = self.tasks.take_decided();
@@ -213,6 +259,9 @@ impl Finals<'_> {
                 continue;
             };
             self.tasks.make_final(task);
+            if !window.has_drawn(task) && held.beside.is_none() {
+                self.single_runs.add(window.owner(), task);
+            }
             self.count(task, Some(&held.outcome));
             results.push((task, held));
         }
@@ -225,7 +274,25 @@ impl Finals<'_> {
         if let Some(worker) = task.trusted {
             self.spot_checks.count(worker);
         }
+        if self.tasks.is_final(task.task) {
+            self.single_runs.replace(task.task);
+        }
+        if let Some(worker) = self.only_witness(task) {
+            self.single_runs.add(worker, task.task);
+        }
         self.count(task.task, task.outcome.as_ref());
+    }
+
+    /// The paid worker on whose word alone such a result rests, if there is one.
+    fn only_witness(&self, task: &FinalTask) -> Option<PeerId> {
+        match task.workers[..] {
+            // Nobody can refute a native result.
+            _ if self.spec.is_native() => None,
+            [worker] if self.spec.policy == Policy::Replicas(1) => {
+                self.roster.has_worked_for_pay(&worker).then_some(worker)
+            }
+            _ => task.trusted,
+        }
     }
 
     /// Counts a final result. A task is counted again if its result is corrected, and a replayed
@@ -369,8 +436,8 @@ impl Finals<'_> {
         self.checkpoints.restore(task.task, None);
         self.audits.withdraw(task.task);
         self.forget(task.task);
-        self.tasks.make_final(task.task);
         self.count_decided(task);
+        self.tasks.make_final(task.task);
     }
 
     /// A task had saved a checkpoint.

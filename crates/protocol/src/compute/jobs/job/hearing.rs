@@ -262,7 +262,7 @@ fn party(granted: &GrantedLease) -> Party {
 }
 
 /// The same for a possible witness. A believed worker cannot be one: witnesses must be
-/// unrelated to us.
+/// unrelated to us. Nor can a debtor, which has chosen us.
 fn stranger(granted: &GrantedLease) -> Option<Party> {
-    (!granted.is_believed()).then(|| party(granted))
+    granted.is_drawn().then(|| party(granted))
 }

@@ -10,15 +10,18 @@ pub use state::State;
 use crate::{
     compute::{
         Course, Event, LeaseEnded, Timer,
+        auction::Group,
         jobs::{
             audits::Audits,
+            bidders::Stage,
             budget,
+            debtors::{self, Debtors},
             estimate::Bottleneck,
             groups::Census,
             heartbeats::HEARTBEAT,
             inquiries::Inquiries,
             lease::{GRACE, GrantedLease, Holder, Relation},
-            market::{Demand, Eligibility, LeaseTerms, Winner},
+            market::{Demand, Eligibility, LeaseTerms, Staff, Winner},
             own_runs::{Effort, OwnRuns},
             parts::Parts,
             roster::Roster,
@@ -31,9 +34,10 @@ use crate::{
     context::Context,
 };
 use alloc::vec::Vec;
-use core::time::Duration;
 use invitations::Invitations;
-use pocketmesh_types::{BlobId, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Regime};
+use pocketmesh_types::{
+    BlobId, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, PeerId, Regime, limits,
+};
 use pocketmesh_wire::message::{
     Bid, DeclineReason, EndReason, FileReply, LeaseReport, NoBid, Quote,
 };
@@ -61,12 +65,20 @@ impl Hiring<'_> {
     /// The number of further leases that strangers could use.
     fn wanted(&self, context: &Context) -> usize {
         let plan = self.audits.plan();
-        let seats = if plan.regime() == Regime::Middle && self.course == Some(Course::Onward) {
+        // The first auction hires the checkers too, if this device is not going to confirm all.
+        let will_be_middle = plan.regime() == Regime::Unknown
+            && plan.target().is_some()
+            && self.spec.check.is_none()
+            && !plan.needs_no_draw()
+            && self.own_runs.takes_part();
+        let is_middle = plan.regime() == Regime::Middle || will_be_middle;
+        let seats = if is_middle && self.course == Some(Course::Onward) {
             self.wanted_with_checkers(context)
         } else {
             self.seats_left()
         };
-        seats.min(plan.leases_max().saturating_sub(self.roster.strangers()))
+        let most = plan.leases_max().min(context.config.leases_per_job_max);
+        seats.min(most.saturating_sub(self.roster.drawn()))
     }
 
     /// Checkers are drawn at delivery, so they must be hired before it. With a worker for each
@@ -76,9 +88,11 @@ impl Hiring<'_> {
         let left = self.tasks.left();
         let undelivered =
             (left as usize).saturating_sub(self.audits.held().len() + self.own_runs.running());
-        let rate = self.audits.rate(context.reputation.windows(), left);
+        let plan = self.audits.plan();
+        let many = Census::apart(limits::BIDS_WANTED);
+        let rate = plan.rate(context.reputation.windows(), self.audits.level(left), many);
         let checks = libm::ceil(rate.by_workers() * undelivered as f64) as usize;
-        let checkers = checks.saturating_sub(self.roster.strangers());
+        let checkers = checks.saturating_sub(self.roster.drawn());
         unseated.max(checkers) + self.tally.auditors().open().len()
     }
 
@@ -162,17 +176,14 @@ impl Hiring<'_> {
         if self.delays_offer(context, seats) {
             return false;
         }
-        let may_bid = |peer: &&PeerId| self.eligibility(context, peer) == Eligibility::Eligible;
-        let bidders = context.mesh.connected().filter(may_bid);
-        let round_trips: Vec<_> = bidders.map(|peer| context.mesh.round_trip(peer)).collect();
-        let free = round_trips.len() + context.mesh.strangers();
+        let neighbours = self.eligible(context);
+        let may_anybody_bid = !neighbours.is_empty() || context.mesh.strangers() > 0;
         self.plan_next(context);
-        if free > 0 && self.state.market.has_turn(context, turns) {
-            let demand = Demand {
-                free,
-                ..self.demand(seats, &round_trips)
-            };
-            self.state.market.offer(context, self.spec, &demand);
+        if may_anybody_bid && self.state.market.has_turn(context, turns) {
+            let demand = self.demand(seats);
+            self.state
+                .market
+                .offer(context, self.spec, &demand, neighbours);
         }
         false
     }
@@ -197,7 +208,7 @@ impl Hiring<'_> {
         {
             return true;
         }
-        let demand = self.demand(1, &[]);
+        let demand = self.demand(1);
         may_invite && self.invitations().invite(context, candidates, &demand)
     }
 
@@ -211,12 +222,11 @@ impl Hiring<'_> {
         }
     }
 
-    /// What the job asks of neighbours with these round trips.
-    fn demand(&self, seats: usize, round_trips: &[Duration]) -> Demand {
+    /// What the job asks of others.
+    fn demand(&self, seats: usize) -> Demand {
         Demand {
             seats,
-            free: round_trips.len(),
-            round_trip: round_trips.iter().copied().max().unwrap_or_default(),
+            needs_choice: !self.audits.plan().needs_no_draw(),
             tasks: self.tasks.left(),
             input_bytes: self.parts.total_bytes(),
             expected_fuel: self.tasks.expected_fuel(),
@@ -246,6 +256,7 @@ impl Hiring<'_> {
         // All or none: otherwise the workers that stay would gain seats that no draw gave them.
         let are_ready = award.winners.iter().take(seats).all(|winner| {
             winner.price <= self.spec.max_price
+                && self.state.market.prefix_of(context, &winner.worker) == winner.prefix
                 && context.mesh.is_connected(&winner.worker)
                 && self.eligibility(context, &winner.worker) == Eligibility::Eligible
         });
@@ -326,9 +337,20 @@ impl Hiring<'_> {
     }
 
     /// A worker has answered an inquiry. Returns whether no other answer is awaited.
-    pub fn on_answer(&mut self, now: Instant, worker: PeerId, quote: Option<Quote>) -> bool {
-        self.state.inquiries.on_answer(worker, quote);
-        self.state.inquiries.awaited_until(now).is_none()
+    pub fn on_answer(
+        &mut self,
+        now: Instant,
+        worker: PeerId,
+        inquiry: OfferId,
+        quote: Option<Quote>,
+    ) -> bool {
+        let inquiries = if self.state.debtors.inquiries.awaits(&worker, inquiry) {
+            &mut self.state.debtors.inquiries
+        } else {
+            &mut self.state.inquiries
+        };
+        inquiries.on_answer(worker, quote);
+        inquiries.awaited_until(now).is_none()
     }
 
     /// The driver has read the list of the job's files.
@@ -347,24 +369,61 @@ impl Hiring<'_> {
         self.state.holders.on_reply(now, from, is_member, reply)
     }
 
-    /// Takes a sealed bid. Returns whether the auction has enough of them now.
+    /// Takes a sealed bid. Returns whether the auction has all answers now.
     pub fn on_bid(&mut self, context: &mut Context, bidder: PeerId, id: Hash, bid: &Bid) -> bool {
         let eligibility = self.eligibility(context, &bidder);
+        if eligibility == Eligibility::Eligible && self.course.is_some() {
+            let group = Group::of(bidder, self.state.market.prefix_of(context, &bidder));
+            self.roster.add_bidder(group, Stage::Bid);
+        }
         self.state
             .market
             .on_bid(context, bidder, id, bid, eligibility)
     }
 
-    /// A peer says why it does not bid.
-    pub fn on_no_bid(&mut self, peer: PeerId, no_bid: &NoBid) {
-        self.state.market.on_no_bid(peer, no_bid);
+    /// A peer says why it does not bid. Returns the same.
+    pub fn on_no_bid(&mut self, context: &mut Context, peer: PeerId, no_bid: &NoBid) -> bool {
+        if self.state.debtors.inquiries.awaits(&peer, no_bid.offer) {
+            debtors::on_refusal(context, peer, no_bid.reason);
+        }
+        self.state.market.on_no_bid(peer, no_bid)
+    }
+
+    /// Whether the auction closes, now that its timer has fired.
+    pub fn is_auction_over(&self, context: &mut Context) -> bool {
+        self.state.market.is_over(context)
+    }
+
+    /// Who can take the job's tasks, and who is missing.
+    fn staff(&self) -> Staff {
+        let able = self.roster.auditors().count();
+        let plan = self.audits.plan();
+        let needed = if plan.has_delegated() && !self.tally.auditors().open().is_empty() {
+            1
+        } else if self.own_runs.could_do_all() || self.roster.believed() > 0 {
+            0
+        } else {
+            self.tally.seats().saturating_sub(able)
+        };
+        Staff {
+            has_strangers: self.roster.drawn() > 0,
+            needed,
+        }
     }
 
     /// Closes the auction and grants the winners their leases. Returns whether an auction was open.
     pub fn close(&mut self, context: &mut Context) -> bool {
-        let Some(closed) = self.state.market.close(context) else {
+        let staff = self.staff();
+        let Some(closed) = self.state.market.close(context, staff) else {
             return false;
         };
+        for group in closed.unheard {
+            self.roster.add_bidder(group, Stage::Bid);
+        }
+        for group in closed.favoured {
+            self.roster.add_bidder(group, Stage::Favoured);
+        }
+        self.roster.on_auction();
         let leases = closed.award.winners.len();
         let granted = self.employ(context, closed.award, leases);
         let hired: Vec<_> = granted
@@ -393,8 +452,8 @@ impl Hiring<'_> {
 
     /// Grants each winner a lease for the offer that it has answered, and returns these leases.
     fn grant_all(&mut self, context: &mut Context, winners: &[(OfferId, Winner)]) -> Vec<LeaseId> {
-        let mut strangers = Vec::from_iter(winners.iter().map(|(_, winner)| winner.worker));
-        strangers.retain(|worker| self.relation_to(context, worker) == Relation::Stranger);
+        let mut strangers = Vec::from_iter(winners.iter().map(|(_, winner)| winner));
+        strangers.retain(|it| self.relation_to(context, &it.worker) == Relation::Stranger);
         // Trusted workers alone are no reason to plan checks.
         if winners.is_empty() || !strangers.is_empty() {
             self.plan_checks(context, &strangers);
@@ -404,11 +463,17 @@ impl Hiring<'_> {
             // Since its bid was counted, the winner may have been denied, refuted, or hired.
             let eligibility = self.eligibility(context, &winner.worker);
             if !matches!(eligibility, Eligibility::Distrusted | Eligibility::Employed) {
-                granted.push(self.grant(context, *offer, winner));
+                let relation = self.relation_to(context, &winner.worker);
+                granted.push(self.grant(context, *offer, winner, relation));
             }
         }
         for lease in &granted {
             self.roster.doubt_slots(&context.measures, lease);
+        }
+        if !strangers.is_empty() {
+            // Only now are they counted among the bidders that were hired.
+            let seen = context.reputation.windows();
+            self.audits.plan_mut().regroup(seen, self.roster.census());
         }
         granted
     }
@@ -426,9 +491,9 @@ impl Hiring<'_> {
     }
 
     /// These strangers are about to be hired.
-    fn plan_checks(&mut self, context: &Context, strangers: &[PeerId]) {
+    fn plan_checks(&mut self, context: &Context, strangers: &[&Winner]) {
         let leases = strangers.len();
-        let prefixes = strangers.iter().map(|it| context.mesh.prefix_of(it));
+        let prefixes = strangers.iter().map(|it| it.prefix);
         let census = Census::of(self.roster.prefixes().chain(prefixes));
         let seen = context.reputation.windows();
         self.audits.plan_mut().regroup(seen, census);
@@ -439,9 +504,14 @@ impl Hiring<'_> {
         }
     }
 
-    fn grant(&mut self, context: &mut Context, offer: OfferId, winner: &Winner) -> LeaseId {
-        let relation = self.relation_to(context, &winner.worker);
-        let is_checked = relation == Relation::Stranger;
+    fn grant(
+        &mut self,
+        context: &mut Context,
+        offer: OfferId,
+        winner: &Winner,
+        relation: Relation,
+    ) -> LeaseId {
+        let is_checked = !relation.is_believed();
         let terms = LeaseTerms {
             heartbeat: HEARTBEAT,
             commits_first: is_checked && self.audits.plan().rule().commits_first,
@@ -455,10 +525,11 @@ impl Hiring<'_> {
         let holder = Holder {
             worker: winner.worker,
             relation,
-            speed: if is_checked { 0 } else { winner.device.speed },
-            prefix: context.mesh.prefix_of(&winner.worker),
+            speed: winner.device.speed,
+            prefix: winner.prefix,
             slots: winner.device.slots,
             arch: winner.device.arch,
+            ask: winner.ask,
             price: winner.price,
         };
         let is_connected = context.mesh.is_connected(&winner.worker);
@@ -530,15 +601,13 @@ impl Hiring<'_> {
     /// The job expects no more messages.
     pub fn on_finished(&mut self) {
         self.state.inquiries = Inquiries::default();
+        self.state.debtors = Debtors::default();
     }
 
     fn plan_next(&self, context: &mut Context) {
         let census = self.roster.census();
         let has_enough = census.groups >= usize::from(self.audits.plan().rule().seats);
-        let is_one_group = census.has_crowd() && census.is_lopsided();
-        self.state
-            .market
-            .plan_next(context, has_enough, is_one_group);
+        self.state.market.plan_next(context, has_enough);
     }
 
     /// The neighbours that the job could hire.

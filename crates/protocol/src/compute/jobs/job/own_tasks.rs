@@ -5,7 +5,7 @@ use super::seating::{QUEUED_TASK_MAX, Seating};
 use crate::{
     compute::{
         Effect, Event, Run, RunId,
-        jobs::{lease::GrantedLease, own_runs::Fitness},
+        jobs::{budget::Spending, lease::GrantedLease, own_runs::Fitness},
         queue_depth::QUEUED_MAX,
         verification::{Ballot, Seat, Stage},
     },
@@ -31,6 +31,7 @@ impl Seating<'_> {
             return;
         }
         self.stand_in(context);
+        self.make_up_for_margin(context);
         if self.spec.is_native() && !self.may_run_here(context) {
             return;
         }
@@ -66,6 +67,39 @@ impl Seating<'_> {
             _ => return,
         };
         self.take_some(tasks);
+    }
+
+    /// Runs the tasks that a spent budget would have covered at the prices that workers asked. So
+    /// an auction's margin leaves no job unfinished. specs/protocol/jobs.md §4.
+    pub fn make_up_for_margin(&mut self, context: &mut Context) {
+        let is_stuck = self.budget.is_limited()
+            && self.is_onward()
+            && self.own_runs.only_checks()
+            && self.audits.is_empty()
+            && !self.roster.is_working()
+            && self.is_broke(context);
+        let Some(ask) = self.roster.lowest_ask().filter(|_| is_stuck) else {
+            return;
+        };
+        let spending = Spending {
+            spent: context.settlement.cost_of(&self.job),
+            margins: self.roster.margins(),
+            results: (self.tasks.to_run() - self.tasks.left().min(self.tasks.to_run()))
+                .saturating_sub(self.own_runs.made_up()),
+            mean_fuel: self.tasks.expected_fuel(),
+        };
+        let covered = self.budget.covers_at(ask, self.tally.seats(), spending);
+        while self.own_runs.made_up() < covered
+            && self.own_runs.running() + self.own_runs.waiting() < CONFIRMATIONS_AT_ONCE
+        {
+            let mut wanting = self.tally.wanting().iter().copied();
+            let begun = wanting.find(|&task| self.may_take_here(task));
+            let Some(task) = begun.or_else(|| self.take_new_here(context)) else {
+                return;
+            };
+            self.tally.take_here(task);
+            self.own_runs.make_up(task);
+        }
     }
 
     /// Frees workers that wait for each other, by running some of their tasks here.
@@ -159,13 +193,8 @@ impl Seating<'_> {
     /// The next task for this device: a new one, or else the next in its order that workers have
     /// not finished, one that lacks a worker, a slow one, or one that would end sooner here.
     fn pick_here(&mut self, context: &mut Context) -> Option<TaskIndex> {
-        if let Some(task) = self.peek(context) {
-            if self.spec.policy.target().is_none() {
-                self.tasks.begin();
-                return Some(task);
-            }
-            let is_new = |task| !self.tally.contains(task) && self.audits.get(task).is_none();
-            return self.tasks.take_own(is_new);
+        if self.peek(context).is_some() {
+            return self.take_new_here(context);
         }
         // Others may end these tasks before a queued run begins.
         if self.own_runs.room_without_queue() == 0 {
@@ -188,6 +217,16 @@ impl Seating<'_> {
             .or_else(|| self.sooner_here(context.now))
     }
 
+    fn take_new_here(&mut self, context: &mut Context) -> Option<TaskIndex> {
+        let task = self.peek(context)?;
+        if self.spec.policy.target().is_none() {
+            self.tasks.begin();
+            return Some(task);
+        }
+        let is_new = |task| !self.tally.contains(task) && self.audits.get(task).is_none();
+        self.tasks.take_own(is_new)
+    }
+
     /// The task that workers will finish last, if an idle slot of this device would be sooner.
     fn sooner_here(&self, now: Instant) -> Option<TaskIndex> {
         if self.spec.is_native() || !self.own_runs.can_take_over() {
@@ -195,10 +234,12 @@ impl Seating<'_> {
         }
         let here = self.own_runs.each()?;
         let waits = self.tally.ballots().iter().filter_map(|(&task, ballot)| {
-            let is_open = ballot.decided().is_none() && ballot.audit().is_none();
+            // Outputs that are slow on the line delay the job as a slow run does.
+            let is_awaited =
+                |seat: &Seat| seat.stage == Stage::Running || ballot.decided().is_some();
             let seats = ballot.seats().iter();
             let left = seats
-                .filter(|(_, seat)| is_open && seat.stage == Stage::Running)
+                .filter(|(_, seat)| ballot.awaits_result() && is_awaited(seat))
                 .map(|(lease, seat)| self.time_left(now, lease, seat, here))
                 .chain(self.time_of_checks(now, task, here))
                 .max()?;

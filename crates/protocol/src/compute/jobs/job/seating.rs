@@ -4,14 +4,15 @@
 //! that want a seat, so that two colluding workers cannot arrange to get the same task. For an
 //! audit, the requester draws the worker, and waits for it.
 
+use super::auditing::candidates;
 use crate::{
     compute::{
         Course, Effect,
         jobs::{
             audits::{Audits, Held},
             budget::{self, Budget},
+            candidates::Candidates,
             checkpoints::Checkpoints,
-            groups,
             holders::Holders,
             lease::GrantedLease,
             own_runs::OwnRuns,
@@ -22,7 +23,7 @@ use crate::{
             trials::Trials,
         },
         standing,
-        verification::{Ballot, Seat, Stage, sizing::Ppm},
+        verification::{Ballot, Seat, Stage},
     },
     context::Context,
 };
@@ -77,7 +78,8 @@ impl Seating<'_> {
                 ))
             });
         }
-        leases.sort_by_key(|lease| Reverse(self.roster.get(lease).map(|it| it.holder().speed)));
+        leases
+            .sort_by_key(|lease| Reverse(self.roster.get(lease).map(GrantedLease::believed_speed)));
         for lease in leases {
             self.fill(context, lease);
         }
@@ -90,6 +92,11 @@ impl Seating<'_> {
         if unreserved == 0 {
             // The worker can continue once it is paid what is due.
             context.settlement.on_pause(&lease);
+        }
+        // Each sweep asks about every idle worker, and its room takes a sum over all leases.
+        let has_audit = self.tally.auditors().next_of(&lease).is_some();
+        if !has_audit && self.tasks.untouched() == 0 && self.tally.wanting().is_empty() {
+            return;
         }
         let mut searched = None;
         let room = self.room(context, &lease);
@@ -106,14 +113,21 @@ impl Seating<'_> {
 
     /// How many of the tasks for which a worker has `room` would end no sooner on faster devices.
     fn left_by_faster(&self, context: &Context, lease: &LeaseId, room: usize) -> usize {
-        let speed = self.roster.get(lease).map_or(0, |it| it.holder().speed);
+        let speed = self
+            .roster
+            .get(lease)
+            .map_or(0, GrantedLease::believed_speed);
         if speed == 0 || room == 0 || self.tally.auditors().next_of(lease).is_some() {
             return room;
         }
         // Only busy slots count, because an idle one may be unable to take a task.
         let workers = self.roster.employed().map(|(_, granted)| granted);
-        let workers =
-            workers.map(|it| (it.holder().speed, it.running().len().min(it.slots().into())));
+        let workers = workers.map(|it| {
+            (
+                it.believed_speed(),
+                it.running().len().min(it.slots().into()),
+            )
+        });
         let here = self.own_runs.running().min(self.own_runs.slots().into());
         // A slot that is n times as fast ends its task and n - 1 more during one task there.
         let sooner = workers
@@ -125,6 +139,68 @@ impl Seating<'_> {
                 .seats_left(self.tasks.untouched())
                 .saturating_sub(sooner),
         )
+    }
+
+    /// Draws the workers that audits lack. An audit that stays open runs on this device.
+    pub fn draw_auditors(&mut self, context: &mut Context) {
+        let open = self.tally.auditors().open();
+        if open.is_empty() {
+            return;
+        }
+        let mut able = candidates(context, self.roster, self.audits);
+        able.retain(|it| self.affordable(context, &it.lease) > 0);
+        for task in open {
+            let audit = self.tally.get(task).and_then(Ballot::audit);
+            if audit.is_some_and(|audit| audit.is_delegated) {
+                self.draw_stand_in(context, task);
+            } else {
+                self.draw_for(context, task, able.clone());
+            }
+        }
+    }
+
+    /// Nobody is drawn in the place of a worker that has left, because each further draw would be
+    /// another chance for a liar's friends.
+    fn draw_for(&mut self, context: &mut Context, task: TaskIndex, mut able: Candidates) {
+        let Some(ballot) = self.tally.get(task).filter(|it| it.draws_left() > 0) else {
+            return;
+        };
+        let group_of = |lease: &LeaseId| self.roster.get(lease).map(GrantedLease::group);
+        let drawn = Vec::from_iter(ballot.drawn().filter_map(group_of));
+        able.retain(|it| self.may_seat(task, &it.lease) && !drawn.contains(&it.group));
+
+        // A draw matters only if the result's worker and all earlier checkers are saboteurs.
+        let held = self.audits.get(self.spec.checked_by(task).unwrap_or(task));
+        let involved = ballot.drawn().chain(held.map(|held| &held.lease));
+        let elsewhere = involved.filter(|it| self.roster.counts(it)).count();
+        // Since the checks were planned, groups may have dropped out.
+        let planned = ballot.audit().map(|audit| audit.saboteurs);
+        if Some(able.saboteurs(None, elsewhere)) > planned {
+            return;
+        }
+        for _ in 0..ballot.draws_left() {
+            if let Some(lease) = able.draw(|bound| context.below(bound)) {
+                self.tally.draw(task, lease);
+            }
+        }
+    }
+
+    /// This device cannot run the task, so any worker has to do. The report says so.
+    fn draw_stand_in(&mut self, context: &mut Context, task: TaskIndex) {
+        while self.tally.auditors().is_open(task) {
+            let drawn = self.tally.auditors().of(task);
+            let may_check = |lease: &LeaseId| {
+                self.affordable(context, lease) > 0
+                    && self.may_seat(task, lease)
+                    && drawn.iter().all(|it| self.roster.are_apart(lease, it))
+            };
+            let able = self.roster.auditors().map(|(&lease, _)| lease);
+            let able = Vec::from_iter(able.filter(may_check));
+            if able.is_empty() {
+                return;
+            }
+            self.tally.draw(task, able[context.below(able.len())]);
+        }
     }
 
     /// A worker has acknowledged a payment. With short tasks, it gets more at once. With others it
@@ -159,6 +235,9 @@ impl Seating<'_> {
         let mut overdue = self.tally.overdue(context.now, slow + limits::BATCH_WAIT);
         overdue.retain(|&task| !self.waits_for_our_line(context, task));
         for lease in self.roster.live_ids() {
+            if overdue.is_empty() {
+                return;
+            }
             let mut tasks = Vec::new();
             let mut room = self
                 .room(context, &lease)
@@ -547,7 +626,7 @@ impl Seating<'_> {
     }
 
     /// How many more tasks a worker may be given within the budget.
-    fn affordable(&self, context: &Context, lease: &LeaseId) -> usize {
+    pub(super) fn affordable(&self, context: &Context, lease: &LeaseId) -> usize {
         if !self.budget.is_limited() {
             return usize::MAX;
         }
@@ -585,9 +664,10 @@ impl Seating<'_> {
             }
             self.tally.auditors_mut().unassign(task, lease);
         }
-        let worker = self.roster.get(lease)?.worker();
+        let granted = self.roster.get(lease)?;
         if !may_take_others
-            || self.audits.is_too_far_ahead(&worker)
+            || self.roster.is_too_slow(granted)
+            || self.audits.is_too_far_ahead(&granted.worker())
             || matches!(self.course, Some(Course::Ending(_)))
         {
             return None;
@@ -649,12 +729,12 @@ impl Seating<'_> {
 
     /// Whether a worker may have a seat in a task. A task has at most one for each peer and each
     /// public prefix, and nobody audits itself. An audit counts the seats that it audits.
-    fn may_seat(&self, task: TaskIndex, lease: &LeaseId) -> bool {
+    pub(super) fn may_seat(&self, task: TaskIndex, lease: &LeaseId) -> bool {
         let (Some(ballot), Some(granted)) = (self.tally.get(task), self.roster.get(lease)) else {
             return false;
         };
         let is_begun = ballot.audit().is_some() || !ballot.seats().is_empty();
-        if !is_begun && !self.is_onward() {
+        if (!is_begun && !self.is_onward()) || (ballot.audit().is_some() && granted.is_debtor()) {
             return false;
         }
         let worker = granted.worker();
@@ -689,66 +769,6 @@ impl Seating<'_> {
             .flat_map(Held::seats);
         let mut seats = ballot.seats().keys().copied().chain(audited);
         prefix.is_some() && seats.any(|lease| prefix_of(lease) == prefix)
-    }
-
-    /// Draws the workers that audits lack. Every worker that may do one has the same chance.
-    pub fn draw_auditors(&mut self, context: &mut Context) {
-        let open = self.tally.auditors().open();
-        if open.is_empty() {
-            return;
-        }
-        let able: Vec<LeaseId> = self
-            .roster
-            .live()
-            .filter(|(lease, granted)| {
-                granted.may_audit()
-                    && !self.roster.is_excluded(&granted.worker())
-                    && self.affordable(context, lease) > 0
-            })
-            .map(|(&lease, _)| lease)
-            .collect();
-        for task in open {
-            let mut may = able.clone();
-            may.retain(|lease| self.may_seat(task, lease));
-            while self.tally.auditors().is_open(task) {
-                let drawn = self.tally.auditors().of(task);
-                may.retain(|lease| {
-                    drawn
-                        .iter()
-                        .all(|other| self.roster.are_apart(lease, other))
-                });
-                if may.is_empty() || !self.is_fair_draw(task, may.len()) {
-                    break;
-                }
-                let lease = may[context.below(may.len())];
-                self.tally.auditors_mut().assign(task, lease);
-            }
-        }
-    }
-
-    /// Whether saboteurs can be no larger a share of so many candidates than a cross-check allows
-    /// for. Other seats and the budget may have ruled out honest workers.
-    fn is_fair_draw(&self, task: TaskIndex, candidates: usize) -> bool {
-        let Some((audit, ballot)) = self.tally.open_cross_check(task).zip(self.tally.get(task))
-        else {
-            return true;
-        };
-        // The draw matters only if the result's worker and all checkers so far are saboteurs.
-        let is_involved = |(lease, granted): &(&LeaseId, &GrantedLease)| {
-            granted.worker() == audit.owner
-                || self.tally.auditors().of(task).contains(lease)
-                || ballot.auditors().any(|(seated, _)| seated == *lease)
-        };
-        let workers = self.roster.auditors().count();
-        let involved = self.roster.auditors().filter(is_involved).count();
-        let assumed = Ppm(self
-            .audits
-            .plan()
-            .target()
-            .unwrap_or_default()
-            .saboteurs_ppm);
-        let share = groups::share_among(assumed, workers, involved, candidates);
-        share <= self.audits.cross_checks().saboteurs(audit.window)
     }
 }
 

@@ -6,10 +6,12 @@ use crate::{
             audits::Audits,
             lease::GrantedLease,
             life::Life,
+            market::Market,
             own_runs::OwnRuns,
             parts::Parts,
             plan::{Paired, aim},
             roster::Roster,
+            single_runs::SingleRuns,
             tally::Tally,
             tasks::Tasks,
         },
@@ -30,9 +32,11 @@ pub struct Summing<'a> {
     pub(super) audits: &'a Audits,
     pub(super) counts: &'a Counts,
     pub(super) life: &'a Life,
+    pub(super) market: &'a Market,
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a Roster,
+    pub(super) single_runs: &'a SingleRuns,
     pub(super) tally: &'a Tally,
     pub(super) tasks: &'a Tasks,
 }
@@ -74,6 +78,8 @@ impl Summing<'_> {
             paid,
             owed: Credits(owed),
             alone_ms: self.alone_ms(),
+            ran_once: Some(self.single_runs.count()),
+            dear_price: self.market.dear_price(),
             since_restart: self.life.is_restored(),
         }
     }
@@ -103,6 +109,8 @@ impl Summing<'_> {
             let price = granted.holder().price;
             let row = rows.entry(worker).or_insert_with(|| WorkerView {
                 worker,
+                relation: granted.relation(),
+                ask: granted.holder().ask,
                 price,
                 done: 0,
                 running: 0,

@@ -13,6 +13,7 @@ use super::{
     finals::Finals,
     hearing::Hearing,
     hiring::{self, Hiring},
+    pacing::Pacing,
     resuming::{REPORTS_WITHIN, Resuming},
     seating::Seating,
     spot_checking::SpotChecking,
@@ -34,6 +35,7 @@ use crate::{
             parts::Parts,
             plan::AuditPlan,
             roster::Roster,
+            single_runs::SingleRuns,
             spot_checks::SpotChecks,
             tally::Tally,
             tasks::Tasks,
@@ -94,6 +96,7 @@ pub struct Job {
     outputs: Outputs,
     own_runs: OwnRuns,
     budget: Budget,
+    single_runs: SingleRuns,
     spot_checks: SpotChecks,
     checkpoints: Checkpoints,
 }
@@ -107,7 +110,8 @@ impl Job {
         options: JobOptions,
         submitted_at: UnixTime,
     ) -> Self {
-        let plan = AuditPlan::new(spec.tasks, spec.policy, spec.check.is_some());
+        let plan = AuditPlan::new(spec.tasks, spec.policy, spec.check.is_some())
+            .with_answer_risk(options.answer_risk);
         Self {
             id,
             life: Life::new(submitted_at, options.deadline),
@@ -125,6 +129,7 @@ impl Job {
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),
             budget: Budget::new(&spec, inputs.longest()),
+            single_runs: SingleRuns::default(),
             spot_checks: SpotChecks::default(),
             checkpoints: Checkpoints::new(id),
             spec,
@@ -190,6 +195,7 @@ impl Job {
             spec: &self.spec,
             phase: self.life.phase(),
             checkpoints: &mut self.checkpoints,
+            single_runs: &mut self.single_runs,
             spot_checks: &mut self.spot_checks,
             audits: &mut self.audits,
             counts: &mut self.counts,
@@ -233,6 +239,16 @@ impl Job {
             roster: &mut self.roster,
             tally: &mut self.tally,
             upload: &mut self.upload,
+        }
+    }
+
+    fn pacing(&mut self) -> Pacing<'_> {
+        Pacing {
+            audits: &self.audits,
+            own_runs: &self.own_runs,
+            roster: &mut self.roster,
+            tally: &self.tally,
+            tasks: &self.tasks,
         }
     }
 
@@ -291,9 +307,16 @@ impl Job {
             self.life.wait_until(context.now + REPORTS_WITHIN);
         }
         self.follow_plan(context);
-        // The audits from before a restart go on: the same ones, without those that had agreed.
-        for (window, is_own) in self.audits.take_restored() {
-            self.start_audits(context, window, is_own);
+        // The crash may have come between a refutation in another job and its record for this one.
+        let is_refuted =
+            |it: &PeerId| context.reputation.is_distrusted(it) && !context.may_hire(it);
+        for worker in Vec::from_iter(self.roster.restored_workers().filter(is_refuted)) {
+            self.on_refuted(context, worker);
+        }
+        // The open audits from before a restart run here. New auditors would give a lie a second
+        // chance.
+        for window in self.audits.take_restored() {
+            self.start_audits(context, window, true);
         }
         context.timers.set(Timer::OfferAgain(self.id), context.now);
         self.watch(context);
@@ -353,7 +376,9 @@ impl Job {
     pub fn take_end(&mut self, context: &mut Context) -> Option<End> {
         // The journal keeps the order of records, so the end can share a sync with the last
         // results.
-        self.steering().end_if_done();
+        if self.single_runs.doubted().is_empty() {
+            self.steering().end_if_done();
+        }
         let end = self.life.take_end(context.reputation.windows())?;
         self.hiring().on_end(context);
         context.timers.cancel(Timer::Deadline(self.id));
@@ -423,7 +448,8 @@ impl Job {
             self.outputs.clear();
             self.own_runs.clear();
             self.parts.clear();
-            self.roster.forget_durations();
+            self.roster.on_finished();
+            self.single_runs.clear();
             self.tally.clear();
             self.trials.clear();
         }
@@ -433,6 +459,7 @@ impl Job {
     /// Ends the job with the results that are final, if its budget covers no further task and
     /// nothing is under way.
     fn end_if_broke(&mut self, context: &mut Context) {
+        self.seating().make_up_for_margin(context);
         let is_busy = self.roster.is_working()
             || self.tally.is_any_asked()
             || !(self.audits.is_empty() && self.tasks.is_settled() && self.own_runs.is_idle());
@@ -458,9 +485,9 @@ impl Job {
                 continue;
             };
             // If a second worker still runs the task as a hedge, we wait for it, and pay it if it
-            // is right.
+            // is right. A run of our own that is under way checks the result.
             let ballot = self.tally.get(task);
-            if ballot.is_some_and(|ballot| ballot.seats().is_empty()) {
+            if ballot.is_some_and(|ballot| ballot.seats().is_empty() && !ballot.is_checking()) {
                 self.finals().forget(task);
             }
             let batch = batches
@@ -525,9 +552,7 @@ impl Job {
         if bottleneck.is_some() {
             self.hiring().wait(context);
         } else if self.hiring().offer(context, turns, awards) {
-            self.follow_plan(context);
-            self.seating().fill_all(context);
-            self.watch(context);
+            self.on_hired(context);
         }
     }
 
@@ -536,20 +561,24 @@ impl Job {
     pub fn hire_directly(&mut self, context: &mut Context) -> bool {
         let has_hired = self.hiring().hire_directly(context);
         if has_hired {
-            self.follow_plan(context);
-            self.seating().fill_all(context);
-            self.watch(context);
+            self.on_hired(context);
         }
         has_hired
     }
 
-    /// The auction's time is up, or it has enough bids. The winners get their first tasks.
+    /// The auction is over. The winners get their first tasks.
     pub fn close_auction(&mut self, context: &mut Context) {
         if self.hiring().close(context) {
-            self.follow_plan(context);
-            self.seating().fill_all(context);
-            self.watch(context);
+            self.hiring().invite_debtors(context);
+            self.on_hired(context);
         }
+    }
+
+    fn on_hired(&mut self, context: &mut Context) {
+        self.follow_plan(context);
+        self.pacing().review_speeds(context);
+        self.seating().fill_all(context);
+        self.watch(context);
     }
 
     /// A peer has connected. If it is a worker, we resend what it may have missed.
@@ -594,6 +623,7 @@ impl Job {
         }
         self.seating().draw_auditors(context);
         self.auditing().take_over(context);
+        self.pacing().review_speeds(context);
         self.seating().fill_all(context);
         self.seating().hedge(context);
         self.seating().break_deadlock(context.now);
@@ -706,8 +736,8 @@ impl Job {
             return;
         }
         context.settlement.on_pause(&lease);
-        self.tally.auditors_mut().release(&lease);
         let is_refuted = why == LeaseEnded::Ended(EndReason::Refuted);
+        self.dismissing().release_audits(&lease, is_refuted);
         self.vacate_all(context, lease, is_refuted);
     }
 
@@ -724,7 +754,8 @@ impl Job {
     /// too, even if its lease has ended. Returns whether the job has changed.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
         let has_left = self.roster.leases_of(&worker).is_empty();
-        if !self.life.is_running() || (has_left && !self.audits.has_window(&worker)) {
+        let has_results = self.audits.has_window(&worker) || self.single_runs.has(&worker);
+        if !self.life.is_running() || (has_left && !has_results) {
             return false;
         }
         let job = self.id;

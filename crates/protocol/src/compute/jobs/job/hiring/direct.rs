@@ -1,16 +1,17 @@
 //! Hires those that need no auction: members of our fleet, lenders, trusted workers, and invited
-//! holders. specs/protocol/fleet.md §5, specs/protocol/trust.md §2, specs/protocol/holders.md §3.
+//! holders and debtors. specs/protocol/fleet.md §5, specs/protocol/trust.md §2, specs/protocol/sources.md §3.
 
 use super::Hiring;
 use crate::{
     compute::{
-        Event, Timer,
+        Course, Event, Timer,
         jobs::{
             budget,
+            debtors::{self, Step},
             heartbeats::HEARTBEAT,
             inquiries::ASK_AGAIN,
             lease::{GrantedLease, Holder, Relation},
-            market::{Eligibility, LeaseTerms, Winner, lease_for},
+            market::{Eligibility, LeaseTerms, lease_for},
         },
     },
     context::Context,
@@ -18,7 +19,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 use core::time::Duration;
-use pocketmesh_types::{JobSpec, LeaseId, OfferId};
+use pocketmesh_types::{JobSpec, LeaseId, OfferId, Regime};
 use pocketmesh_wire::{envelope, message::NativeTerms};
 
 /// How long quotes wait for that of another worker, besides its round trip. *Guess*.
@@ -76,6 +77,7 @@ impl Hiring<'_> {
             self.hire_unpaid(context, holder);
         }
         self.hire_invited(context);
+        self.invite_debtors(context);
         if prefers_trusted && !context.consent.trusted().is_empty() {
             self.hire_quoted(context);
             self.inquire(context);
@@ -170,6 +172,61 @@ impl Hiring<'_> {
         }
     }
 
+    /// Takes the next step of inviting debtors, if one is due.
+    pub fn invite_debtors(&mut self, context: &mut Context) {
+        match self.state.debtors.step(context.now) {
+            None => {}
+            Some(_) if self.seats_for_debtors(context) == 0 => {
+                return self.state.debtors.drop_round();
+            }
+            Some(Step::Connect) => {
+                let mut peers = debtors::largest(context);
+                peers.retain(|peer| self.eligibility(context, peer) == Eligibility::Eligible);
+                self.state.debtors.connect(context, peers);
+            }
+            Some(Step::Ask) => {
+                let job = (self.spec, &self.demand(1));
+                let (debtors, market) = (&mut self.state.debtors, &mut self.state.market);
+                debtors.ask(context, market, job, self.roster);
+            }
+            Some(Step::Hire) => self.hire_debtors(context),
+        }
+        if let Some(due) = self.state.debtors.next_due() {
+            context.timers.set_sooner(Timer::Inquire(self.job), due);
+        }
+    }
+
+    /// The number of further debtors that the job can use.
+    fn seats_for_debtors(&self, context: &Context) -> usize {
+        let plan = self.audits.plan();
+        // Replicas confirm each other, and in a small job this device repeats every task.
+        let is_audited =
+            plan.target().is_some() && matches!(plan.regime(), Regime::Middle | Regime::Big);
+        let is_open = self.course == Some(Course::Onward)
+            && !(self.state.fleet_only || self.state.trust.only)
+            && self.state.bottleneck.is_none()
+            && !self.state.market.history().is_empty();
+        if is_audited && is_open {
+            debtors::seats(context, self.roster).min(self.tasks.untouched() as usize)
+        } else {
+            0
+        }
+    }
+
+    fn hire_debtors(&mut self, context: &mut Context) {
+        let (debtors, market) = (&mut self.state.debtors, &self.state.market);
+        for (inquiry, winner) in debtors.take_winners(context, market, self.spec) {
+            if self.eligibility(context, &winner.worker) == Eligibility::Eligible
+                && self.seats_for_debtors(context) > 0
+            {
+                self.grant(context, inquiry, &winner, Relation::Debtor);
+                debtors::replace_repaid(context, self.roster);
+            }
+        }
+        let seen = context.reputation.windows();
+        self.audits.plan_mut().regroup(seen, self.roster.census());
+    }
+
     /// The number of further seats that trusted workers could fill.
     fn seats_for_trusted(&self, context: &Context) -> usize {
         if self.state.trust.checks {
@@ -200,7 +257,10 @@ impl Hiring<'_> {
                 quote.slots
             };
             seats = seats.saturating_sub(filled.into());
-            winners.push((quote.inquiry, Winner::quoted(worker, &quote)));
+            winners.push((
+                quote.inquiry,
+                self.state.market.quoted(context, worker, &quote),
+            ));
         }
         if !winners.is_empty() {
             self.grant_all(context, &winners);
@@ -220,7 +280,7 @@ impl Hiring<'_> {
             match self.state.inquiries.take_turn(now, peer) {
                 // A lender names its terms without being asked.
                 Some(_) if is_connected && !self.spec.is_native() => {
-                    let demand = self.demand(1, &[]);
+                    let demand = self.demand(1);
                     let inquiry = self.state.market.inquire(context, self.spec, &demand, peer);
                     let by = now + QUOTES_WITHIN + context.mesh.round_trip(&peer);
                     self.state.inquiries.on_sent(peer, inquiry, by);

@@ -1,4 +1,4 @@
-//! Asks the peers that have a job's files for their prices. specs/protocol/holders.md §3.
+//! Asks the peers that have a job's files for their prices. specs/protocol/sources.md §3.
 
 use crate::{
     compute::{
@@ -75,7 +75,7 @@ impl Invitations<'_> {
             .iter()
             .filter_map(|holder| quotes.iter().find(|(worker, _)| worker == holder))
             .filter(|(_, quote)| quote.price <= price_max && quote.slots > 0)
-            .map(|(worker, quote)| (quote.inquiry, Winner::quoted(*worker, quote)))
+            .map(|(worker, quote)| (quote.inquiry, self.market.quoted(context, *worker, quote)))
             .collect()
     }
 }

@@ -1,10 +1,13 @@
 //! Whom a job may hire, and whom it has asked. specs/protocol/jobs.md §3.
 
 use crate::compute::{
-    jobs::{estimate::Bottleneck, holders::Holders, inquiries::Inquiries, market::Market},
+    jobs::{
+        debtors::Debtors, estimate::Bottleneck, holders::Holders, inquiries::Inquiries,
+        market::Market,
+    },
     options::{JobOptions, TrustOptions},
 };
-use pocketmesh_types::{JobId, JobSpec, factors::Requirements};
+use pocketmesh_types::{JobId, JobSpec, OfferId, PeerId, factors::Requirements};
 
 /// The state that only [`Hiring`](super::Hiring) can change. The job and its other parts read it.
 #[derive(Debug)]
@@ -12,6 +15,7 @@ pub struct State {
     pub(super) market: Market,
     pub(super) holders: Holders,
     pub(super) inquiries: Inquiries,
+    pub(super) debtors: Debtors,
     pub(super) fleet_only: bool,
     pub(super) trust: TrustOptions,
     pub(super) require: Requirements,
@@ -22,9 +26,10 @@ impl State {
     /// The state of a job that has asked nobody.
     pub fn new(job: JobId, spec: &JobSpec, options: &JobOptions) -> Self {
         Self {
-            market: Market::new(job),
+            market: Market::new(job, options.trust),
             holders: Holders::new(job, spec),
             inquiries: Inquiries::default(),
+            debtors: Debtors::default(),
             fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
             trust: options.trust,
             require: options.require,
@@ -42,9 +47,9 @@ impl State {
         &self.holders
     }
 
-    /// The prices of trusted workers and of holders.
-    pub fn inquiries(&self) -> &Inquiries {
-        &self.inquiries
+    /// Whether a trusted worker, a holder or a debtor owes an answer to this inquiry.
+    pub fn awaits_answer(&self, worker: &PeerId, inquiry: OfferId) -> bool {
+        self.inquiries.awaits(worker, inquiry) || self.debtors.inquiries.awaits(worker, inquiry)
     }
 
     /// Whether nobody outside the fleet is hired.

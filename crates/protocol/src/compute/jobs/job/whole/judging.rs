@@ -316,10 +316,31 @@ impl Job {
     pub fn exclude(&mut self, context: &mut Context, worker: PeerId) {
         // This comes first, so that the worker does not get its own tasks again.
         self.roster.exclude(worker);
+        self.single_runs.on_refuted(worker);
         for task in self.auditing().void(context, &worker) {
             self.reopen(context, task);
             self.steps(context, self.spec.check_of(task).as_slice());
         }
+    }
+
+    /// Runs the tasks again whose final results only refuted workers have computed. Returns whether
+    /// there are any.
+    pub fn reopen_doubted(&mut self, context: &mut Context) -> bool {
+        if !self.life.is_running() {
+            return false;
+        }
+        let tasks = self.finals().reopen_doubted(context);
+        if tasks.is_empty() {
+            return false;
+        }
+        for task in tasks {
+            if self.tally.contains(task) {
+                self.reopen(context, task);
+            }
+        }
+        self.seating().fill_all(context);
+        self.hiring().hurry(context);
+        true
     }
 
     /// A claim of a worker was refuted before the restart.
@@ -571,7 +592,6 @@ impl Job {
         }
         if rule.confirms && self.audits.plan().target().is_some() {
             self.outgrow_size(context);
-            self.hiring().hurry(context);
             return true;
         }
         ballot.count_late_seats();
@@ -598,6 +618,8 @@ impl Job {
         self.audits.plan_mut().outgrow(seen, workers);
         self.hiring().drop_award();
         self.follow_plan(context);
+        // Checks may need more workers than the tasks did.
+        self.hiring().hurry(context);
     }
 
     /// Decides the tasks under way by the plan's rule, if that has changed.

@@ -7,7 +7,6 @@ use crate::{
         jobs::{
             checkpoints::Checkpoints,
             estimate::Figures,
-            inquiries::Inquiries,
             job::{late::Late, summary::Summing, waiting::Waiting},
             lease::GrantedLease,
             outputs::Outputs,
@@ -232,8 +231,9 @@ impl<'a> JobView<'a> {
         self.0.spot_checks.unchecked()
     }
 
-    pub fn inquiries(self) -> &'a Inquiries {
-        self.0.hiring.inquiries()
+    /// Whether a worker owes an answer to this inquiry.
+    pub fn awaits_answer(self, worker: &PeerId, inquiry: OfferId) -> bool {
+        self.0.hiring.awaits_answer(worker, inquiry)
     }
 
     pub fn checkpoints(self) -> &'a Checkpoints {
@@ -403,9 +403,11 @@ impl<'a> JobView<'a> {
             audits: &self.0.audits,
             counts: &self.0.counts,
             life: &self.0.life,
+            market: self.0.hiring.market(),
             own_runs: &self.0.own_runs,
             parts: &self.0.parts,
             roster: &self.0.roster,
+            single_runs: &self.0.single_runs,
             tally: &self.0.tally,
             tasks: &self.0.tasks,
         }

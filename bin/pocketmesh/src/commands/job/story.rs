@@ -1,0 +1,123 @@
+//! `job story`: how a job found its workers, who checked whom, and who was paid.
+
+use crate::commands::{peers::via, run::state_text};
+use crate::context::Context;
+use crate::format::quantity::{count, nano};
+use crate::format::{spending, table::Table, terminal::one_line};
+use crate::outcome::{Exit, Outcome};
+use crate::output;
+use pocketmesh_api::story::{Checks, GET_STORY, Participant, Story};
+use pocketmesh_api::{JobDetail, WorkerState, job::DESCRIBE_JOB};
+use pocketmesh_node::reasons;
+
+/// The checkers of one worker that are named.
+const CHECKERS_SHOWN: usize = 5;
+
+pub async fn show(context: &Context, job: &str) -> Outcome {
+    let client = context.client();
+    let detail = client.call(DESCRIBE_JOB, job).await?;
+    let story = client
+        .call(GET_STORY, &detail.summary.id.to_string())
+        .await?;
+    if context.json {
+        output::json(&story)?;
+    } else {
+        output::page(page(&detail, &story))?;
+    }
+    Ok(Exit::Complete)
+}
+
+fn page(detail: &JobDetail, story: &Story) -> String {
+    let job = &detail.summary;
+    let mut text = format!(
+        "job {}, {}, with {}: {}\n",
+        job.id.short(),
+        one_line(&job.name),
+        count(job.tasks.into(), "task"),
+        state_text(job)
+    );
+    for finding in &job.warnings {
+        text += &format!("warning: {}\n", one_line(&reasons::line(finding)));
+    }
+    if !detail.not_kept.is_empty() {
+        text += "what happened before the daemon's last start is not kept\n";
+    }
+    if story.peers.is_empty() {
+        return text + "no other device is known to have bid or worked";
+    }
+    let workers = Vec::from_iter(story.peers.iter().filter(|it| it.work.is_some()));
+    format!(
+        "{text}\n\
+         1. WHO BID: an offer goes out by gossip, and the others' bids set a worker's price\n{}\n\
+         2. WHO CHECKED WHOM: {}\n{}\n\
+         3. WHO WAS PAID, by signed receipts\n{}{}",
+        bids(&story.peers),
+        coverage(detail, story),
+        checks(&workers),
+        pay(&workers),
+        spending::line(&detail.spending)
+    )
+}
+
+fn coverage(detail: &JobDetail, story: &Story) -> String {
+    let own = count(detail.summary.own_runs, "task");
+    if story.tasks_covered < detail.summary.done {
+        let covered = count(story.tasks_covered.into(), "task");
+        format!("in the last {covered}; this device ran {own}")
+    } else {
+        format!("this device ran {own}")
+    }
+}
+
+fn bids(peers: &[Participant]) -> Table {
+    let mut table = Table::new(&["peer", "found", ">asked", ">price", ""]);
+    for it in peers {
+        let price = it.work.as_ref().filter(|_| it.asked.is_some());
+        table.row([
+            it.peer.short(),
+            it.found.as_ref().map(via).unwrap_or_default(),
+            it.asked.map(|it| it.0.to_string()).unwrap_or_default(),
+            price.map(|it| it.price.0.to_string()).unwrap_or_default(),
+            one_line(&it.outcome.text),
+        ]);
+    }
+    table
+}
+
+fn checks(workers: &[&Participant]) -> Table {
+    let mut table = Table::new(&["worker", ">agreed", ">differed", "checked by"]);
+    for it in workers {
+        let sum = |of: fn(&Checks) -> u32| it.checks.iter().map(of).sum::<u32>().to_string();
+        let named = it.checks.iter().take(CHECKERS_SHOWN);
+        let mut names =
+            Vec::from_iter(named.map(|it| it.by.map_or("this device".into(), |by| by.short())));
+        if it.checks.len() > CHECKERS_SHOWN {
+            names.push(format!("and {} more", it.checks.len() - CHECKERS_SHOWN));
+        }
+        table.row([
+            it.peer.short(),
+            sum(|it| it.agreed),
+            sum(|it| it.differed),
+            names.join(", "),
+        ]);
+    }
+    table
+}
+
+fn pay(workers: &[&Participant]) -> Table {
+    let mut table = Table::new(&["worker", ">accepted", ">discarded", ">nano-credits", ""]);
+    for work in workers.iter().filter_map(|it| it.work.as_ref()) {
+        let note = work.note.as_deref().map(one_line).unwrap_or_default();
+        table.row([
+            work.peer.short(),
+            work.accepted.to_string(),
+            work.voided.to_string(),
+            nano(work.owed),
+            match work.state {
+                WorkerState::Caught => format!("CAUGHT: {note}"),
+                _ => note,
+            },
+        ]);
+    }
+    table
+}

@@ -1,0 +1,88 @@
+//! The rows of the table that are lists in the settings, where people and scripts edit them.
+//! specs/protocol/grants.md §2.
+
+use crate::home::{Config, EditError, Home};
+use pocketmesh_protocol::grants::{Change, Grant, Kind};
+use pocketmesh_types::PeerId;
+use std::collections::BTreeSet;
+
+/// The key of a kind's list, if it is a plain one.
+fn list_of(config: &mut Config, kind: Kind) -> Option<(&'static str, &mut BTreeSet<PeerId>)> {
+    match kind {
+        Kind::Deny => Some(("deny.requesters", &mut config.deny.requesters)),
+        Kind::Allow => Some(("allow.requesters", &mut config.allow.requesters)),
+        Kind::Keep => Some(("keep.friends", &mut config.keep.friends)),
+        Kind::KeepForever => Some(("keep.forever", &mut config.keep.forever)),
+        Kind::Support
+        | Kind::Trust
+        | Kind::Lend
+        | Kind::Native
+        | Kind::Exit
+        | Kind::Model
+        | Kind::Fleet => None,
+    }
+}
+
+/// All rows in these settings.
+pub fn grants(config: &Config) -> impl Iterator<Item = Grant> {
+    let lists = [
+        (Kind::Deny, &config.deny.requesters),
+        (Kind::Allow, &config.allow.requesters),
+        (Kind::Keep, &config.keep.friends),
+        (Kind::KeepForever, &config.keep.forever),
+    ];
+    let listed = lists
+        .into_iter()
+        .flat_map(|(kind, list)| list.iter().map(move |&it| Grant::new(it, kind)));
+    let projects = config.support.projects.iter();
+    listed.chain(projects.map(|it| Grant::new(it.project, Kind::Support)))
+}
+
+/// Writes a change into the file, so that the owner sees each grant, and can end it as usual.
+pub fn apply(home: &mut Home, change: &Change, me: PeerId) -> Result<(), EditError> {
+    match *change {
+        Change::Deny(device) => replace(home, Kind::Deny, None, Some(device)),
+        Change::Pass(ref old, heir) => {
+            let heir = Some(heir).filter(|&it| it != me || old.kind == Kind::Allow);
+            replace(home, old.kind, Some(old.device), heir)
+        }
+        Change::End(ref old) => {
+            // An empty allow list would admit everybody.
+            let is_last = old.kind == Kind::Allow && home.reread()?.allow.requesters.len() == 1;
+            replace(home, old.kind, Some(old.device), is_last.then_some(me))
+        }
+        Change::Suspend(..) => Ok(()),
+    }
+}
+
+/// Ends a row because the owner says so.
+pub fn revoke(home: &mut Home, grant: &Grant) -> Result<(), EditError> {
+    replace(home, grant.kind, Some(grant.device), None)
+}
+
+fn replace(
+    home: &mut Home,
+    kind: Kind,
+    old: Option<PeerId>,
+    new: Option<PeerId>,
+) -> Result<(), EditError> {
+    let mut config = home.reread()?;
+    if let Some((key, list)) = list_of(&mut config, kind) {
+        list.retain(|it| Some(*it) != old);
+        list.extend(new);
+        // A list of ids looks the same in JSON and in TOML.
+        return home.change_setting(key, Some(&serde_json::json!(list).to_string()));
+    }
+    let projects = &mut config.support.projects;
+    // A share that the new device has already is the owner's later word.
+    let new = new.filter(|new| projects.iter().all(|it| it.project != *new));
+    projects.retain_mut(|share| match new {
+        _ if Some(share.project) != old => true,
+        Some(heir) => {
+            share.project = heir;
+            true
+        }
+        None => false,
+    });
+    home.set_projects(&config.support)
+}

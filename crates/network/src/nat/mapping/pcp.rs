@@ -24,6 +24,8 @@ const MAP: u8 = 1;
 const RESPONSE: u8 = 0x80;
 /// How long each attempt waits. The router is next door.
 const ATTEMPTS: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(750)];
+/// Both sides count whole seconds.
+const ROUNDING_SECONDS: u64 = 2;
 
 pub(super) struct Pcp {
     pub(super) ports: Ports,
@@ -227,14 +229,23 @@ impl Epoch {
         }
     }
 
-    /// Source: RFC 6886 §3.6. A router with NAT-PMP alone names its epoch in its refusal.
+    /// A router with NAT-PMP alone names its epoch in its refusal.
     async fn goes_on(&self) -> bool {
-        let passed = self.read.elapsed().as_secs();
-        let least = (u64::from(self.seconds) + passed * 7 / 8).saturating_sub(2);
+        let least = least_epoch(self.seconds, self.read.elapsed());
         let response = exchange(self.path, &header(ANNOUNCE, Duration::ZERO, self.path.0)).await;
         let now = response.and_then(|it| number_at(&it, if it[0] == VERSION { 8 } else { 4 }));
         now.is_some_and(|now| u64::from(now) >= least)
     }
+}
+
+/// The epoch which shows that a router has not restarted since it stated `before`.
+///
+/// RFC 6886 §3.6 allows for a slow clock. That slack alone would hide the restart of a router that
+/// had only just started, as after a power cut. So the epoch must also exceed the time since.
+fn least_epoch(before: u32, passed: Duration) -> u64 {
+    let passed = passed.as_secs();
+    let by_rfc = (u64::from(before) + passed * 7 / 8).saturating_sub(ROUNDING_SECONDS);
+    by_rfc.max(passed + ROUNDING_SECONDS + 1)
 }
 
 /// Source: RFC 6887 §7.1.
@@ -301,4 +312,21 @@ fn ipv6_router(own: IpAddr) -> Option<SocketAddr> {
         address(gateway).filter(|it| device == name && !it.is_unspecified())
     })?;
     Some(SocketAddrV6::new(gateway, GATEWAY_PORT, 0, index).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_restart_shows_and_a_router_that_runs_on_is_left_alone() {
+        for before in [0, 2, 5, 60, 400, 100_000] {
+            for passed in [0, 30, 240, 3600] {
+                let least = least_epoch(before, Duration::from_secs(passed));
+                let after_restart = passed + 1;
+                assert!(after_restart < least, "{before} and {passed}");
+                assert!(before < 5 || u64::from(before) + passed >= least);
+            }
+        }
+    }
 }

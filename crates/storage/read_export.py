@@ -3,10 +3,11 @@
     pip install blake3 cbor2 cryptography mnemonic zstandard
     python read_export.py EXPORT --snapshots            # lists the snapshots of backups
     python read_export.py EXPORT TARGET --snapshot ID   # restores one
-    python read_export.py EXPORT TARGET                 # restores the stored files
+    python read_export.py EXPORT TARGET                 # restores the stored files and the last backups
 
 It asks for the twelve words. TARGET must be new or empty. If a file cannot be restored, this names
-it, restores the others, and exits with 1. It holds the index and one pack in memory.
+it, restores the others, and exits with 1. It holds the index and one pack in memory, and restores no
+owners, hard links or extended attributes.
 specs/protocol/storage.md §1-2 and specs/protocol/backups.md have the formats.
 """
 
@@ -43,6 +44,9 @@ PAGE_ID_BYTES = 16
 HIDDEN = "\0"
 SNAPSHOT = "\0s"
 PAGE = "\0t"
+GONE = "\0g"
+STAGED = "\0w"
+LOG_SUFFIXES = ("-wal", "-journal", "-shm")
 NEWER = "the format is newer: use the script inside the export"
 # Python's file functions turn these surrogates into the bytes 0x80 to 0xFF.
 RAW_BYTES = {0xF700 + byte: 0xDC00 + byte for byte in range(0x80, 0x100)}
@@ -101,6 +105,7 @@ class Export:
                     latest[change["path"]] = change
             digest = commit["previous"]
         self.entries = {path: it["entry"] for path, it in latest.items() if it["entry"]}
+        self.times: dict[str, int] = {path: latest[path]["at"] for path in self.entries}
 
     def key(self, use: str) -> bytes:
         return blake3(self.entropy, derive_key_context=f"pocketmesh storage 1 {use}").digest()
@@ -162,7 +167,7 @@ def snapshots(export: Export) -> dict[str, Any]:
         for path, entry in export.entries.items()
         if path.startswith(SNAPSHOT)
     ]
-    return dict(sorted(records, key=lambda it: it[1]["time"]))
+    return dict(sorted(records, key=lambda it: it[1].get("order", it[1]["time"])))
 
 
 def describe(record: Any) -> str:
@@ -188,10 +193,37 @@ def rows(page: Any) -> Iterator[Any]:
         yield row
 
 
-def select(export: Export, snapshot: str | None) -> dict[str, Any]:
-    """Returns the entries of a snapshot, or else the stored files, by their paths."""
-    if snapshot is None:
-        return {path: it for path, it in export.entries.items() if not path.startswith(HIDDEN)}
+def present(export: Export) -> dict[str, Any]:
+    """Returns the stored files, and over them the last snapshot and later files of each backup."""
+    found = {
+        path: (export.times[path], entry)
+        for path, entry in export.entries.items()
+        if not path.startswith(HIDDEN)
+    }
+
+    def add(path: str, time: int, entry: Any) -> None:
+        if max(found.get(path, (0, None))[0], export.times.get(GONE + path, 0)) >= time:
+            return
+        found[path] = time, entry
+        # An earlier log would corrupt a database.
+        for log in (path + suffix for suffix in LOG_SUFFIXES):
+            if log in found and found[log][0] < time:
+                del found[log]
+
+    backups = {name: it for name, it in snapshots(export).items() if "view_from" in it}
+    for name in {it["series"]: name for name, it in backups.items()}.values():
+        for path, row in select(export, name).items():
+            add(path, backups[name]["order"], row)
+    orders = {it["source"]["path"]: it["order"] for it in backups.values()}
+    for hidden in sorted(it for it in export.entries if it.startswith(STAGED)):
+        top, rest = hidden.removeprefix(STAGED).split(HIDDEN)
+        if export.times[hidden] > orders.get(top, 0):
+            add(top + rest, export.times[hidden], export.entries[hidden])
+    return {path: entry for path, (_, entry) in found.items()}
+
+
+def select(export: Export, snapshot: str) -> dict[str, Any]:
+    """Returns the entries of a snapshot by their paths."""
     if SNAPSHOT + snapshot not in export.entries:
         raise ValueError(f"there is no snapshot {snapshot!r}: --snapshots lists them")
     ids = export.entries[SNAPSHOT + snapshot]["inline"]
@@ -225,7 +257,9 @@ def finish(file: Path, entry: Any) -> None:
         file.unlink()
         os.symlink(destination, file)
     elif mode is not None:
-        file.chmod(mode & 0o777)
+        # Without its ACL, the group's bits would grant what was only a limit.
+        has_acl = "system.posix_acl_access" in entry.get("attributes", {}).get("extended", {})
+        file.chmod(mode & (0o707 if has_acl else 0o777))
     if modified := entry.get("modified"):
         time = modified[0] * 10**9 + modified[1]
         os.utime(file, ns=(time, time), follow_symlinks=False)
@@ -307,7 +341,7 @@ def main() -> None:
             for name, record in snapshots(export).items():
                 print(f"{name}  {describe(record)}")
             return
-        entries = select(export, args.snapshot)
+        entries = present(export) if args.snapshot is None else select(export, args.snapshot)
         target.mkdir(parents=True, exist_ok=True)
         if any(target.iterdir()):
             raise ValueError(f"{target} is not empty")

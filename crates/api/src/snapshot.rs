@@ -10,7 +10,7 @@ use pocketmesh_types::{PeerId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Sorted by source, and then the oldest first.
+/// Sorted by series, and then the oldest first.
 pub const LIST_SNAPSHOTS: Endpoint<(), Vec<Snapshot>> =
     Endpoint::get("/v1/storage/snapshots", "List the snapshots").within(LONG);
 /// The body has lines of JSON: a [`RecordSnapshot`], and a [`StoredFile`] for each path in their
@@ -39,11 +39,45 @@ pub const ACCEPT_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> = Endpoint::post(
 .within(LONG);
 pub const FORGET_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> =
     Endpoint::post("/v1/storage/snapshots/forget", "Delete these snapshots").within(LONG);
+/// The listed snapshots are among them, in the same order.
+pub const LIST_READABLE_SNAPSHOTS: Endpoint<(), Vec<Snapshot>> = Endpoint::get(
+    "/v1/storage/snapshots/readable",
+    "List the snapshots, and the pruned ones that the keepers still have",
+)
+.within(LONG);
+pub const KEEP_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> = Endpoint::post(
+    "/v1/storage/snapshots/keep",
+    "Exempt these snapshots from pruning, and bring pruned ones back",
+)
+.within(LONG);
+/// It answers with their ids.
+pub const PRUNE_SNAPSHOTS: Endpoint<Json<PruneSnapshots>, Vec<String>> = Endpoint::post(
+    "/v1/storage/snapshots/prune",
+    "Prune a series as its next backup would",
+)
+.within(LONG);
+/// It lasts for a week, or until the daemon stops.
+pub const PIN_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> = Endpoint::post(
+    "/v1/storage/snapshots/pin",
+    "Protect these snapshots from pruning during a restore",
+)
+.within(LONG);
+pub const UNPIN_SNAPSHOTS: Endpoint<Json<Vec<String>>, ()> = Endpoint::post(
+    "/v1/storage/snapshots/unpin",
+    "End the protection of these snapshots after a restore",
+)
+.within(LONG);
 
 /// The state of a file or folder at the time of one backup.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Snapshot {
     pub id: String,
+    /// The id that all snapshots of one folder share, on whichever device it was.
+    #[serde(default)]
+    pub series: String,
+    /// A later run has a greater one, even if a clock was wrong.
+    #[serde(default)]
+    pub order: u64,
     /// The end of the run.
     pub time: UnixTime,
     pub device: PeerId,
@@ -69,12 +103,17 @@ pub struct Snapshot {
     pub is_pending: bool,
     /// Whether the keepers are known to have lost some of its bytes.
     pub is_damaged: bool,
+    /// Whether the owner has exempted it from pruning.
+    #[serde(default)]
+    pub is_kept: bool,
+    /// When it was pruned. It stays readable for as long as a replaced file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pruned: Option<UnixTime>,
 }
 
 impl Snapshot {
-    /// Whether both show the same place of the same device under the same path.
-    pub fn has_source_of(&self, other: &Self) -> bool {
-        (self.device, &self.source, &self.path) == (other.device, &other.source, &other.path)
+    pub fn has_series_of(&self, other: &Self) -> bool {
+        self.series == other.series
     }
 }
 
@@ -88,13 +127,15 @@ pub struct SnapshotSource {
     pub path: String,
 }
 
-/// Tells a run which stored files it may replace and remove.
+/// What a run of this device begins with.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Baseline {
     /// The newest snapshot of the source.
     pub previous: Option<Snapshot>,
     /// Files that were stored before this time may be another device's.
     pub writer_since: UnixTime,
+    /// This device.
+    pub writer: PeerId,
 }
 
 /// The first line of [`RECORD_SNAPSHOT`].
@@ -107,6 +148,32 @@ pub struct RecordSnapshot {
     pub utc_offset: i32,
     /// The number of further lines.
     pub rows: usize,
+    /// The series that it continues. The default is that of the last run of this source.
+    #[serde(default)]
+    pub series: Option<String>,
+    #[serde(default)]
+    pub view: SnapshotView,
+}
+
+/// How the files of a new snapshot appear in listings of the storage.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SnapshotView {
+    /// The run has stored them itself.
+    #[default]
+    Stored,
+    /// They are added to those of earlier snapshots.
+    Adding,
+    /// They take the place of these.
+    Replacing,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PruneSnapshots {
+    pub series: String,
+    /// Which snapshots stay, such as `daily=14,monthly=12`.
+    pub keep: String,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -145,7 +212,7 @@ pub enum SnapshotChange {
     Removed,
     /// The contents differ.
     Changed,
-    /// Only its time or its mode differs.
+    /// Only its time, its mode or its attributes differ.
     Metadata,
     /// The second run could not read it.
     Unread,

@@ -8,7 +8,7 @@ use crate::{
 use pocketmesh_types::{Hash, LockerId, PeerId, UnixTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// These wait for keepers, each of which has its own time limit, or for a large index to be read.
 pub(crate) const LONG: Duration = Duration::MAX;
@@ -133,8 +133,14 @@ pub struct Locker {
     pub custodian: PeerId,
     /// The keepers that the owner has named.
     pub chosen: Vec<PeerId>,
+    /// The stored files, and those in the last snapshot of each backup.
     pub files: u64,
     pub bytes: u64,
+    /// The files that no pruning frees: those of `put`, of S3, and of backups up to release 0.5.0.
+    #[serde(default)]
+    pub stored_files: u64,
+    #[serde(default)]
+    pub stored_bytes: u64,
     /// The time of the newest change.
     pub changed: Option<UnixTime>,
     /// The bytes that are waiting to be uploaded and confirmed.
@@ -294,6 +300,9 @@ pub struct ListStored {
     /// The id of a snapshot whose files to list instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
+    /// Leaves out the files that only backups have.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stored_only: bool,
 }
 
 /// A file, a link, or, if its path ends with `/`, a folder.
@@ -321,9 +330,28 @@ pub struct StoredFile {
     /// order cost the least traffic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<(u32, u32)>,
+    /// Whether only a backup has it, so that it goes with its last snapshot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_backed_up: bool,
+    /// Only snapshots have these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attributes: Option<Box<FileAttributes>>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+/// The owner, the hard links and the extended attributes of a file.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct FileAttributes {
+    /// The numbers of the user and the group.
+    pub owner: (u32, u32),
+    /// Hard links to one file all have the first of their paths here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
+    /// Extended attributes, with their values in hexadecimal. ACLs are among them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub extended: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct PutStored {
     /// The file's path, with a leading `/`.
     pub path: String,
@@ -340,6 +368,13 @@ pub struct PutStored {
     /// Keeps the file for the next snapshot, and leaves the stored one as it is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub aside: bool,
+    /// The stored path of a backup. The file is kept only until that has its next snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// A digit for each part of 64 MiB: 1 if it has only zeros, and the body leaves it out. The
+    /// last part is always sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holes: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -353,6 +388,9 @@ pub struct GetStored {
     /// The id of a snapshot from which to read it instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
+    /// Reads the version with this ETag instead of that of a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -4,10 +4,11 @@
 use crate::paths::Kind;
 use md5::{Digest, Md5};
 use pocketmesh_api::storage::{RESUMABLE_BYTES, StoredFile};
-use rustix::fs::FileType;
+use pocketmesh_storage::ZERO_PART_ETAG;
+use rustix::fs::{FileType, SeekFrom};
 use std::{
     fs::{self, File, Metadata},
-    io::{self, BufRead, BufReader, Read},
+    io::{self, BufRead, BufReader, Read, Seek},
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::Path,
 };
@@ -28,6 +29,10 @@ pub struct Stat {
     pub filled: u64,
     pub inode: u64,
     pub mode: u32,
+    /// The numbers of the user and the group.
+    pub owner: (u32, u32),
+    /// The device, if a file has several names.
+    pub linked_on: Option<u32>,
     modified_seconds: i64,
     modified_nanos: u32,
     changed_seconds: i64,
@@ -42,6 +47,9 @@ impl Stat {
             filled: len.min(about.blocks() * BLOCK_BYTES),
             inode: about.ino(),
             mode: about.mode(),
+            owner: (about.uid(), about.gid()),
+            // Linux has 32 bits for the numbers of devices.
+            linked_on: (about.is_file() && about.nlink() > 1).then(|| about.dev() as u32),
             modified_seconds: about.mtime(),
             modified_nanos: about.mtime_nsec() as u32,
             changed_seconds: about.ctime(),
@@ -98,22 +106,44 @@ pub fn has_etag(place: &Path, etag: &str) -> io::Result<bool> {
     }
     let parts = file.metadata()?.len().div_ceil(RESUMABLE_BYTES);
     let mut digests = Md5::new();
-    for _ in 0..parts {
-        digests.update(md5((&file).take(RESUMABLE_BYTES))?);
+    for number in 0..parts {
+        digests.update(part_md5(&file, number)?);
     }
     Ok(format!("{}-{parts}", hex::encode(digests.finalize())) == etag)
 }
 
-/// How many bytes of a newly opened file agree with the parts of a broken upload.
+/// How many bytes of a file agree with the parts of a broken upload.
 pub fn common_start(file: &File, etags: &[String]) -> io::Result<u64> {
     let mut offset = 0;
-    for etag in etags {
-        if hex::encode(md5(file.take(RESUMABLE_BYTES))?) != *etag {
+    for (number, etag) in (0..).zip(etags) {
+        if hex::encode(part_md5(file, number)?) != *etag {
             break;
         }
         offset += RESUMABLE_BYTES;
     }
     Ok(offset)
+}
+
+/// The first offset from `start` on that is in no hole. A file system without holes names `start`.
+pub fn data_from(file: &File, start: u64) -> io::Result<u64> {
+    match rustix::fs::seek(file, SeekFrom::Data(start)) {
+        Err(rustix::io::Errno::NXIO) => Ok(file.metadata()?.len()),
+        found => Ok(found.unwrap_or(start)),
+    }
+}
+
+/// Whether a part of a file has its full length, and is all in a hole.
+pub fn is_hole(file: &File, number: u64) -> io::Result<bool> {
+    let start = number * RESUMABLE_BYTES;
+    Ok(data_from(file, start)? >= start + RESUMABLE_BYTES)
+}
+
+fn part_md5(mut file: &File, number: u64) -> io::Result<Vec<u8>> {
+    if is_hole(file, number)? {
+        return hex::decode(ZERO_PART_ETAG).map_err(io::Error::other);
+    }
+    file.seek(io::SeekFrom::Start(number * RESUMABLE_BYTES))?;
+    md5(file.take(RESUMABLE_BYTES))
 }
 
 /// Whether two files of this machine have the same bytes.
@@ -139,6 +169,12 @@ fn md5(source: impl Read) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hole_has_the_etag_of_its_zeros() {
+        let zeros = md5(io::repeat(0).take(RESUMABLE_BYTES)).unwrap();
+        assert_eq!(hex::encode(zeros), ZERO_PART_ETAG);
+    }
 
     #[test]
     fn an_upload_continues_only_after_parts_that_the_file_still_has() {

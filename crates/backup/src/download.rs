@@ -1,6 +1,6 @@
 //! Reads stored files and blocks from the daemon, and waits through outages.
 
-use crate::{Error, Result, Store, listing::View};
+use crate::{FileError, Result, Store, listing::View};
 use futures::TryStreamExt;
 use pocketmesh_api::{
     Chunk, Chunks, Client, ClientError, Code,
@@ -65,6 +65,7 @@ impl<'a> Downloads<'a> {
                 offset,
                 at: file.stored,
                 snapshot: view.snapshot.clone(),
+                etag: view.snapshot.is_none().then(|| file.etag.clone()),
             }
         };
         let files = files.into_iter().map(request).collect();
@@ -120,7 +121,7 @@ impl<'a> Downloads<'a> {
         };
         if self.has_given_up.get() || since.elapsed() + RETRY > self.timeout.unwrap_or(usual) {
             self.has_given_up.set(true);
-            return Err(Error::File(why));
+            return Err(FileError::Download(why).into());
         }
         sleep(RETRY).await;
         Ok(())
@@ -168,7 +169,7 @@ impl Download<'_> {
     async fn open(&self) -> Result<Chunks> {
         let request = || self.all.store.read(self.request.clone());
         match self.all.ask(request).await? {
-            Err(ClientError::Failed(failure)) => Err(Error::File(failure.message)),
+            Err(ClientError::Failed(failure)) => Err(FileError::Download(failure.message).into()),
             opened => Ok(opened?),
         }
     }

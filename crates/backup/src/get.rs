@@ -4,12 +4,14 @@
 //! Files are fetched in the order of their bytes, with one request for those that begin in one
 //! pack. So each pack is read once, however small its files are.
 
+mod journal;
 mod names;
 mod part;
+mod stamp;
 mod target;
 
 use crate::{
-    Error, Report, Result, contents,
+    Error, FileError, Report, Result, contents,
     download::Downloads,
     listing::Found,
     paths::{self, Kind},
@@ -19,14 +21,16 @@ use names::in_the_way;
 use part::Part;
 use pocketmesh_api::storage::StoredFile;
 use pocketmesh_io::blocking;
+use stamp::{Loss, Stamper};
 use std::{
     cell::{Cell, RefCell},
-    collections::HashSet,
-    fs::Metadata,
+    collections::{BTreeMap, HashMap, HashSet},
+    fs::{self, Metadata},
+    io,
     path::Path,
     slice,
 };
-use target::{Target, stamp};
+use target::Target;
 
 const REQUESTS_AT_ONCE: usize = 4;
 /// The paths of one request. With every character escaped, they still fit.
@@ -43,6 +47,7 @@ pub struct Fetcher<'a> {
     target: Target<'a>,
     /// Whether to replace files that have other contents.
     force: bool,
+    stamper: Stamper,
     done: Cell<u64>,
     report: RefCell<Report>,
     failed: RefCell<HashSet<String>>,
@@ -59,8 +64,9 @@ impl<'a> Fetcher<'a> {
         Self {
             downloads,
             found,
-            target: Target::new(found, target),
+            target: Target::new(found, target, force),
             force,
+            stamper: Stamper::default(),
             done: Cell::new(0),
             report: RefCell::default(),
             failed: RefCell::default(),
@@ -77,6 +83,10 @@ impl<'a> Fetcher<'a> {
     pub async fn run(&self) -> Result<Report> {
         let had_files = self.target.has_files();
         let mut folders = Vec::new();
+        // If the target cannot be written, each file says so.
+        if let Err(Error::DiskFull) = self.target.begin().map_err(Error::from) {
+            return Err(Error::DiskFull);
+        }
         for file in &self.found.files {
             if let Some(why) = &file.problem {
                 self.fail(file, format!("the backup could not read it ({why})"));
@@ -85,15 +95,26 @@ impl<'a> Fetcher<'a> {
                 folders.extend(place.map(|place| (file, place)));
             }
         }
+        let unread = self.failed.borrow().len();
         let fetched = self.fetch_all().await;
+        tracing::debug!(files = self.report.borrow().files, "fetched the files");
+        if fetched.is_ok() {
+            // A file that is left over harms nothing.
+            let _ = self.target.end(self.failed.borrow().len() == unread);
+        }
         for (folder, place) in folders.into_iter().rev() {
-            self.attempt(folder, stamp(&place, folder))?;
+            self.attempt(
+                folder,
+                self.target.close_folder(folder, &place, &self.stamper),
+            )?;
         }
         fetched?;
         if had_files {
             self.report_others();
         }
-        Ok(self.report.take())
+        let mut report = self.report.take();
+        report.notes = self.stamper.notes();
+        Ok(report)
     }
 
     /// Names the files of the target that do not fit the fetched ones.
@@ -124,7 +145,45 @@ impl<'a> Fetcher<'a> {
 
     async fn fetch_all(&self) -> Result<()> {
         let readable = self.found.files.iter().filter(|it| it.problem.is_none());
-        let mut files = Vec::from_iter(readable.filter(|it| paths::is_file(&it.path)));
+        let mut first_names = HashMap::new();
+        let mut further_names = Vec::new();
+        let mut files = Vec::new();
+        for file in readable.filter(|it| paths::is_file(&it.path)) {
+            let link = file.attributes.as_ref().and_then(|it| it.link.as_ref());
+            // Files of different snapshots may have been links at one time, and differ now.
+            let inode = link.map(|link| (link, &file.etag, file.mode, file.modified));
+            match inode.map(|it| *first_names.entry(it).or_insert(file)) {
+                Some(first) if first.path != file.path => further_names.push((file, first)),
+                _ => files.push(file),
+            }
+        }
+        self.fetch_files(files).await?;
+        let mut copies = BTreeMap::new();
+        for (file, first) in further_names {
+            // A log gets its name only when its database has the fetched state.
+            let is_open = |it: &str| copies.contains_key(it) || self.failed.borrow().contains(it);
+            let waits = paths::database_of(&file.path).is_some_and(is_open);
+            if waits || !self.link(file, first).unwrap_or(false) {
+                copies.insert(&*file.path, file);
+            }
+        }
+        self.fetch_files(copies.into_values().collect()).await
+    }
+
+    /// Gives a fetched file a further name, unless that is taken. Returns whether it has.
+    fn link(&self, file: &StoredFile, first: &StoredFile) -> io::Result<bool> {
+        let (place, there) = self.target.place(file)?;
+        if there.is_some() || self.failed.borrow().contains(&first.path) {
+            return Ok(false);
+        }
+        fs::hard_link(self.target.place(first)?.0, place)
+            .inspect_err(|_| self.stamper.note(Loss::HardLink, file))?;
+        self.done.update(|done| done + file.len);
+        self.report.borrow_mut().files += 1;
+        Ok(true)
+    }
+
+    async fn fetch_files(&self, mut files: Vec<&'a StoredFile>) -> Result<()> {
         files.sort_by_key(|&it| (it.is_lost, it.position, &it.etag));
         let mut bytes = 0;
         let batches = files.chunk_by(|one, next| {
@@ -213,10 +272,7 @@ impl<'a> Fetcher<'a> {
         part.empty(&self.done)?;
         self.download(slice::from_mut(part)).await?;
         if part::check(slice::from_ref(part)).await != [true] {
-            return part.refuse(
-                "it was written twice, and does not read back with its stored checksum; check \
-                 the target's disk, or name another target",
-            );
+            return part.refuse(FileError::Corrupted);
         }
         Ok(())
     }
@@ -239,16 +295,13 @@ impl<'a> Fetcher<'a> {
             }
             if self.is_same(file, &place, there).await? {
                 if self.force {
-                    stamp(&place, file)?;
+                    self.stamper.stamp(&place, file)?;
                 }
                 self.report.borrow_mut().unchanged += 1;
                 return Ok(None);
             }
             if !self.force {
-                let place = place.display();
-                return Err(Error::File(format!(
-                    "{place} exists and differs; name another target, or replace files with --force"
-                )));
+                return Err(FileError::Differs(place).into());
             }
         }
         let part = Part::find(file, place, there.is_some())?;
@@ -283,9 +336,9 @@ impl<'a> Fetcher<'a> {
                 Some(database)
                     if self.failed.borrow().contains(database) && part.lies_beside(database) =>
                 {
-                    part.refuse("it would corrupt any other state of its database")
+                    part.refuse(FileError::ForeignLog)
                 }
-                _ => part.finish(),
+                _ => part.finish(&self.stamper),
             };
             if let Some(bytes) = self.attempt(part.file, finished)? {
                 self.replaced
@@ -293,6 +346,7 @@ impl<'a> Fetcher<'a> {
                     .extend(part.replaces.then(|| path.clone()));
                 let mut report = self.report.borrow_mut();
                 report.files += 1;
+                report.links += u64::from(Kind::of(part.file) == Kind::Link);
                 report.bytes += bytes;
             }
         }
@@ -307,7 +361,7 @@ impl<'a> Fetcher<'a> {
     ) -> Result<Option<T>> {
         match done.map_err(Into::into) {
             Err(Error::File(why)) => {
-                self.fail(file, why);
+                self.fail(file, why.to_string());
                 Ok(None)
             }
             other => other.map(Some),

@@ -1,7 +1,7 @@
 //! Finds stored files: the present ones, those of an earlier time, or those of a snapshot.
 
 use crate::{
-    Error, Result, Store,
+    Error, Result, Store, Usage,
     paths::{Kind, folder, folders_of, typed},
 };
 use pocketmesh_api::{
@@ -58,6 +58,15 @@ impl<'a> Cursor<'a> {
     /// All paths that begin with `prefix`.
     pub fn under(store: &'a dyn Store, prefix: &str, view: &View) -> Self {
         Self::new(store, view.request(prefix, true))
+    }
+
+    /// The stored ones, also those that a later backup hides.
+    pub fn stored_under(store: &'a dyn Store, prefix: &str) -> Self {
+        let request = ListStored {
+            stored_only: true,
+            ..View::default().request(prefix, true)
+        };
+        Self::new(store, request)
     }
 
     pub async fn next(&mut self) -> Result<Option<StoredFile>> {
@@ -124,7 +133,7 @@ impl Found {
     /// For the last run of each backup, those of these present files that it no longer saw.
     pub async fn unseen(&self, store: &dyn Store) -> Result<Vec<(Snapshot, Vec<&str>)>> {
         let mut snapshots = store.snapshots().await?;
-        snapshots.sort_by_key(|it| it.time);
+        snapshots.sort_by_key(|it| it.order);
         let latest = BTreeMap::from_iter(snapshots.into_iter().map(|it| (it.path.clone(), it)));
         let mut all = Vec::new();
         for snapshot in latest.values() {
@@ -136,7 +145,7 @@ impl Found {
             for file in self.files.iter().filter(|it| covers(snapshot, &it.path)) {
                 if Kind::of(file) != Kind::Folder
                     && !nested.iter().any(|it| covers(it, &file.path))
-                    && file.stored <= Some(snapshot.time)
+                    && (file.stored <= Some(snapshot.time) || is_recorded(file))
                     && (seen.seek(&file.path).await?).is_none_or(|it| it.problem.is_some())
                 {
                     unseen.push(&*file.path);
@@ -146,6 +155,11 @@ impl Found {
         }
         Ok(all)
     }
+}
+
+/// Whether it comes from a snapshot, whose date may be of a wrong clock.
+fn is_recorded(file: &StoredFile) -> bool {
+    file.is_only_backed_up && file.attributes.is_some()
 }
 
 /// The snapshots below `outer` whose folders it lacks, as when it excludes them.
@@ -171,6 +185,24 @@ pub fn covers(snapshot: &Snapshot, path: &str) -> bool {
 pub(crate) async fn file(store: &dyn Store, path: &str, view: &View) -> Result<Option<StoredFile>> {
     let first = Cursor::new(store, view.request(path, false)).next().await?;
     Ok(first.filter(|file| file.path == path && !path.ends_with('/')))
+}
+
+/// Whether there is a readable file or folder at a path.
+pub(crate) async fn has(store: &dyn Store, path: &str, view: &View) -> Result<bool> {
+    let found = match file(store, path, view).await? {
+        None => {
+            Cursor::new(store, view.request(&folder(path), false))
+                .next()
+                .await?
+        }
+        file => file,
+    };
+    Ok(found.is_some_and(|it| it.problem.is_none() || it.path.len() > folder(path).len()))
+}
+
+/// The stored paths in a folder, also those that a later backup hides.
+pub async fn stored_under(store: &dyn Store, folder: &str) -> Result<Vec<StoredFile>> {
+    Cursor::stored_under(store, folder).all().await
 }
 
 /// What a person means by a path.
@@ -213,15 +245,13 @@ async fn unread_above(store: &dyn Store, path: &str, view: View) -> Result<Found
 }
 
 fn absent(path: &str, view: &View) -> Error {
-    let when = view.at.map_or("is", |_| "was at that time");
-    Error::Usage(match &view.snapshot {
-        Some(id) => format!(
-            "snapshot {id} has no {path}: `pocketmesh storage ls -r --snapshot {id}` shows what it has"
-        ),
-        None => format!(
-            "nothing {when} stored as {path}: `pocketmesh storage ls --versions` shows the times \
-             for --at, and `pocketmesh storage snapshots` the runs of backups"
-        ),
+    let path = path.into();
+    Error::Usage(match view.snapshot.clone() {
+        Some(id) => Usage::NotInSnapshot { path, id },
+        None => Usage::NotStored {
+            path,
+            is_past: view.at.is_some(),
+        },
     })
 }
 

@@ -6,9 +6,10 @@ use pocketmesh_types::text::count;
 use rustix::fs::FileType;
 use std::{
     ffi::{OsStr, OsString},
+    io,
     ops::RangeInclusive,
     os::unix::ffi::{OsStrExt, OsStringExt},
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
 };
 
 /// These private characters stand for the bytes from 0x80 on, in names that are not UTF-8.
@@ -81,6 +82,33 @@ pub fn typed(path: &str) -> &str {
     } else {
         path.trim_start_matches("./").trim_start_matches('/')
     }
+}
+
+/// One spelling for a place of this machine: absolute, and without `.` and `..`.
+///
+/// Links stay in it, so a source keeps its name when it moves behind one.
+pub fn normal(place: &Path) -> io::Result<PathBuf> {
+    let mut normal = PathBuf::new();
+    for part in std::path::absolute(place)?.components() {
+        if part == Component::ParentDir {
+            // The kernel leaves the target of a link, not the link.
+            if normal.is_symlink() {
+                normal = normal.canonicalize()?;
+            }
+            normal.pop();
+        } else {
+            normal.push(part);
+        }
+    }
+    Ok(normal)
+}
+
+/// Whether two paths of this machine lead to the same place, or are the same.
+pub fn is_same_place(one: &Path, other: &Path) -> bool {
+    one == other
+        || one
+            .canonicalize()
+            .is_ok_and(|one| other.canonicalize().is_ok_and(|it| it == one))
 }
 
 /// How the paths in a folder begin.

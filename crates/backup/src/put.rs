@@ -1,10 +1,11 @@
 //! One run of `storage put` or `storage backup`: it sends those files of a tree that the keepers do
 //! not have as they are. specs/protocol/backups.md §1 and §2.
 
+mod again;
 mod databases;
 mod file_systems;
+mod links;
 mod options;
-mod ownership;
 mod patterns;
 mod plan;
 mod reader;
@@ -13,20 +14,21 @@ mod removals;
 mod seen;
 mod send;
 mod tree;
+mod walk;
 
 pub use options::{Folders, Mode, Options};
 pub(crate) use tree::Root;
 
 use crate::{
-    Error, Keep, Report, Result, Store,
+    Keep, Report, Result, Settings, Store, Usage,
     listing::{Cursor, View},
     paths::{self, is_file},
+    series,
 };
-use ownership::Ownership;
 use patterns::Patterns;
 use plan::Plan;
 use pocketmesh_api::{
-    snapshot::{Snapshot, SnapshotSource},
+    snapshot::{RecordSnapshot, Snapshot, SnapshotSource, SnapshotView},
     storage::RESUMABLE_BYTES,
 };
 use pocketmesh_io::blocking;
@@ -34,12 +36,13 @@ use pocketmesh_types::text::count;
 use seen::Seen;
 use send::Sender;
 use std::{
-    collections::HashSet,
+    collections::{BTreeSet, HashSet},
     fs,
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
 };
 use tree::{Item, State, Tree};
+use walk::Walker;
 
 /// So many of the longest paths fit into a request, even with escapes.
 const REMOVALS_AT_ONCE: usize = 150;
@@ -48,8 +51,10 @@ const DELETE_SKIPPED: &str = "--delete is skipped, because some files are left o
 /// A run that has changed nothing yet.
 pub struct Run {
     plan: Plan,
-    mode: Mode,
+    settings: Settings,
+    utc_offset: i32,
     source: SnapshotSource,
+    /// The last snapshot of the series that it continues.
     previous: Option<Snapshot>,
     held_file: PathBuf,
     /// Unlike doubts, they are no reason to ask.
@@ -58,68 +63,95 @@ pub struct Run {
 
 impl Run {
     /// Compares the source with the storage.
+    #[tracing::instrument(skip_all, fields(source = %options.source.display()))]
     pub async fn prepare(store: &dyn Store, options: &Options, folders: Folders) -> Result<Self> {
+        let Options { mode, settings, .. } = options.clone();
         let root = options.root(store, &folders).await?;
         let source = SnapshotSource {
             source: paths::stored(options.source.as_os_str()),
             path: root.top.clone(),
         };
-        let baseline = match options.mode {
-            Mode::Put => None,
-            _ => Some(store.baseline(source.clone()).await?),
+        let (previous, namesake) = match mode {
+            Mode::Put => (None, None),
+            _ => predecessors(store, &source).await?,
         };
-        let patterns = Patterns::new(&options.exclude_from, &options.exclude, &root.place)?;
-        let seen = Seen::load(&folders.seen, &root.place, options.checksum);
+        let seen = Seen::load(&folders.seen, &root.place, settings.checksum);
         let held_file = folders.held_file(&root.top);
-        let tree = blocking(move || Tree::walk(root, patterns, |it| folders.is_of_peer(it))).await;
-        if let Some(why) = tree.get(&source.path).and_then(Item::problem)
-            && matches!(options.mode, Mode::Backup(_))
-        {
-            return Err(Error::File(format!("cannot read {}: {why}", source.source)));
-        }
-        let ownership = baseline.as_ref().map(|it| Ownership::new(store, it));
-        let mut run = Self {
-            plan: Plan::new(store, tree, seen, ownership).await?,
-            mode: options.mode,
-            source,
-            previous: baseline.and_then(|it| it.previous),
-            held_file,
-            warnings: Vec::new(),
+        let walker = Walker {
+            patterns: Patterns::new(&settings.exclude_from, &settings.exclude, &root.place)?,
+            root,
+            folders,
+            settings: settings.clone(),
+            reads_attributes: mode != Mode::Put,
         };
-        run.choose_removals(options.delete)?;
-        run.warn_of_conflicts();
+        let mut tree = Tree::walk(walker).await;
+        tracing::debug!(paths = tree.items.len(), "listed the source");
+        if mode == Mode::Backup {
+            tree.check_source()?;
+        }
+        let (warnings, tree) = blocking(move || (note_omissions(&mut tree, mode), tree)).await;
+        let mut run = Self {
+            plan: Plan::new(store, tree, seen, mode, previous.as_ref()).await?,
+            settings,
+            utc_offset: options.utc_offset,
+            source,
+            previous,
+            held_file,
+            warnings,
+        };
+        if let Some(other) = namesake.filter(|_| mode == Mode::Backup) {
+            let SnapshotSource { source, path } = &run.source;
+            run.plan.doubts.push(format!(
+                "{path} was stored from {other}, and {source} is another source; --as gives it another name"
+            ));
+        }
+        run.choose_removals()?;
+        tracing::debug!(
+            unsent = run.plan.tree.unsent().count(),
+            "compared it with the storage"
+        );
         Ok(run)
     }
 
-    fn choose_removals(&mut self, delete: bool) -> Result<()> {
+    fn choose_removals(&mut self) -> Result<()> {
+        let delete = self.settings.delete;
         let Plan {
             tree,
+            mode,
             removals,
             doubts,
             ..
         } = &mut self.plan;
         let empty = removals::unmounted(&tree.root.place).filter(|_| !removals.gone.is_empty());
         if delete && empty.is_some() {
-            return Err(Error::Usage(
-                "the folder is empty: mount its disk, or use `storage rm -r`".into(),
-            ));
+            return Err(Usage::EmptySource.into());
         }
         doubts.extend(empty);
-        // A snapshot has what the run removes, and is held if that is much.
-        let is_covered = self.previous.is_some() && self.mode != Mode::Unattended;
+        // Snapshots have what a backup no longer shows, and one is held if that is much.
+        if *mode == Mode::Backup {
+            removals.gone.retain(|it| delete && it.is_own);
+            return Ok(());
+        }
         if !delete {
-            if !is_covered {
-                self.warnings.extend(removals.emptied(tree));
-            }
+            self.warnings.extend(removals.emptied(tree));
             removals.gone.retain(|it| it.is_displaced);
         }
-        if !is_covered {
-            doubts.extend(removals.emptied(tree));
-            doubts.extend(removals.large(tree));
-        }
-        if self.mode != Mode::Put && (!doubts.is_empty() || self.held_file.exists()) {
+        doubts.extend(removals.emptied(tree));
+        doubts.extend(removals.large(tree));
+        if *mode == Mode::Unattended && (!doubts.is_empty() || self.held_file.exists()) {
             removals.gone.iter_mut().for_each(|it| it.is_own = false);
         }
+        let spared = removals
+            .gone
+            .iter()
+            .filter(|it| !it.is_own && is_file(&it.path));
+        self.warnings
+            .extend(paths::some(spared.map(|it| &*it.path)).map(|files| {
+                format!(
+                    "only the storage has {files}, of which nothing is removed; take them with \
+                 `storage get PATH`, or remove them with `storage put SOURCE --delete`"
+                )
+            }));
         self.spare_renamed();
         Ok(())
     }
@@ -127,7 +159,7 @@ impl Run {
     /// A file that was left out may be the new name of a stored one, which no snapshot has.
     fn spare_renamed(&mut self) {
         let gone = &mut self.plan.removals.gone;
-        if !matches!(self.mode, Mode::Backup(_))
+        if self.plan.mode != Mode::Backup
             && gone.iter().any(|it| !it.is_displaced)
             && self.plan.tree.problems().next().is_some()
         {
@@ -136,35 +168,9 @@ impl Run {
         }
     }
 
-    fn warn_of_conflicts(&mut self) {
-        let Plan { tree, removals, .. } = &self.plan;
-        let aside = tree.items.iter().filter(|it| it.is_aside);
-        self.warnings
-            .extend(paths::some(aside.map(|it| &*it.path)).map(|files| {
-            format!(
-                "conflict: the storage has a newer or another device's version of {files}, which \
-                 stays; fetch it with `storage get PATH TARGET --force`, replace it with `storage \
-                 put SOURCE`, or give this backup another path"
-            )
-        }));
-        let spared = removals
-            .gone
-            .iter()
-            .filter(|it| !it.is_own)
-            .map(|it| &*it.path);
-        self.warnings
-            .extend(paths::some(spared.filter(|it| is_file(it))).map(|files| {
-                format!(
-                    "only the storage has {files}, of which nothing is removed; take them with \
-                 `storage get PATH`, or remove them with `storage put SOURCE --delete`"
-                )
-            }));
-        if self.mode != Mode::Put && !tree.items.iter().any(|it| is_file(&it.path)) {
-            let source = &self.source.source;
-            self.warnings.push(format!(
-                "{source} has no files, or the patterns exclude all"
-            ));
-        }
+    /// The series that it continues.
+    pub fn series(&self) -> Option<&str> {
+        self.previous.as_ref().map(|it| &*it.series)
     }
 
     /// The stored path of the source.
@@ -194,8 +200,8 @@ impl Run {
     /// Which snapshots will stay.
     pub fn keep(&self) -> Keep {
         let before = self.previous.as_ref().and_then(|it| it.keep.parse().ok());
-        match self.mode {
-            Mode::Backup(chosen) => chosen.or(before).unwrap_or_default(),
+        match self.plan.mode {
+            Mode::Backup => self.settings.keep.or(before).unwrap_or_default(),
             Mode::Put | Mode::Unattended => before.unwrap_or(Keep::Retention),
         }
     }
@@ -207,7 +213,6 @@ impl Run {
     /// What the run would do with each file.
     pub fn planned(&self) -> impl Iterator<Item = (&str, &'static str)> {
         let sent = self.plan.tree.unsent().map(|item| match item.state {
-            _ if item.is_aside => (&*item.path, "spare"),
             State::New => (&*item.path, "add"),
             _ => (&*item.path, "replace"),
         });
@@ -222,6 +227,7 @@ impl Run {
         let planned = |verb| self.planned().filter(|it| it.1 == verb).count() as u64;
         Report {
             files: files().filter(|it| it.is_unsent()).count() as u64,
+            links: tree.unsent().filter(|it| it.is_link()).count() as u64,
             bytes: tree.unsent().map(|it| it.stat.len).sum(),
             unchanged: files()
                 .filter(|it| matches!(it.state, State::Stored(_)))
@@ -263,32 +269,17 @@ impl Run {
 
     /// Hands everything to the daemon, which then sends it to the keepers. `progress` counts the
     /// bytes that were read.
+    #[tracing::instrument(skip_all, fields(source = self.source.source))]
     pub async fn execute(mut self, store: &dyn Store, progress: Arc<AtomicU64>) -> Result<Report> {
-        let mut report = Report {
-            unchanged: self.forecast().unchanged,
-            ..Report::default()
-        };
-        let sender = Sender {
-            store,
-            databases: databases::with_logs(&self.plan.tree).collect(),
-            plan: &mut self.plan,
-            report: &mut report,
-            progress,
-        };
-        sender.send_all().await?;
+        let mut report = self.send(store, progress).await?;
+        tracing::debug!(report.files, report.bytes, "handed the files to the daemon");
         self.spare_renamed();
-        // Removals come last, so that moved files find their bytes still in use.
-        remove(store, &Vec::from_iter(self.removals().cloned())).await?;
         let done = self.forecast();
         report.removed = done.removed;
         report.problems = done.problems;
         report.warnings = done.warnings;
-
-        if self.mode != Mode::Put {
-            // Another run may have chosen what to keep meanwhile.
-            self.previous = store.baseline(self.source.clone()).await?.previous;
-        }
-        let keep = self.keep();
+        let removals = self.stored_removals();
+        let request = self.request(store).await?;
         let items = self.plan.tree.items;
         self.plan
             .seen
@@ -296,21 +287,124 @@ impl Run {
                 State::Stored(etag) if is_file(&item.path) => Some((&item.stat, &**etag)),
                 _ => None,
             }));
-        if self.mode == Mode::Put {
-            return Ok(report);
+        if let Some(request) = request {
+            let snapshot = record::send(store, request, items).await?;
+            tracing::debug!(snapshot.id, "recorded the snapshot");
+            // No snapshot has the files that it names, so later runs spare them anyway.
+            let _ = fs::remove_file(self.held_file);
+            if let lost @ 1.. = snapshot.unread.saturating_sub(report.problems.len() as u64) {
+                let files = count(lost, "file");
+                report.problems.push(format!(
+                    "another command has taken {files} back during the run"
+                ));
+            }
+            report.snapshot = Some(snapshot);
         }
-        let snapshot = record::send(store, self.source, keep, items).await?;
-        // No snapshot has the files that it names, so later runs spare them anyway.
-        let _ = fs::remove_file(self.held_file);
-        if let lost @ 1.. = snapshot.unread.saturating_sub(report.problems.len() as u64) {
-            let files = count(lost, "file");
-            report.problems.push(format!(
-                "another command has taken {files} back during the run"
-            ));
-        }
-        report.snapshot = Some(snapshot);
+        // Removals come last, so that moved files find their bytes still in use.
+        remove(store, &removals).await?;
         Ok(report)
     }
+
+    /// Sends what is unsent, and counts it.
+    async fn send(&mut self, store: &dyn Store, progress: Arc<AtomicU64>) -> Result<Report> {
+        let tree = &self.plan.tree;
+        // If the walk has found all as it was, nothing has changed under its hands.
+        let is_in_use = tree.has_lost_track || tree.unsent().next().is_some();
+        let mut report = Report::default();
+        let mut sender = Sender {
+            store,
+            plan: &mut self.plan,
+            report: &mut report,
+            progress,
+            databases: BTreeSet::new(),
+            settled: BTreeSet::new(),
+        };
+        sender.send_all().await?;
+        if sender.plan.mode == Mode::Backup && is_in_use {
+            self.warnings.extend(again::catch_up(&mut sender).await?);
+            // A file that is its own source is reported as unread.
+            if !self.plan.tree.root.is_file() || self.plan.tree.problems().next().is_none() {
+                self.plan.tree.check_source()?;
+            }
+        }
+        for item in self.plan.tree.items.iter().filter(|it| it.is_stored_file()) {
+            report.files += u64::from(item.is_sent);
+            report.links += u64::from(item.is_sent && item.is_link());
+            report.unchanged += u64::from(!item.is_sent);
+        }
+        Ok(report)
+    }
+
+    /// The snapshot of a backup takes care of those that only snapshots have.
+    fn stored_removals(&self) -> Vec<String> {
+        let gone = self.plan.removals.gone.iter();
+        let hidden = gone.filter(|it| self.plan.mode == Mode::Backup && it.is_only_backed_up);
+        let hidden = HashSet::<_>::from_iter(hidden.map(|it| &it.path));
+        self.removals()
+            .filter(|it| !hidden.contains(it))
+            .cloned()
+            .collect()
+    }
+
+    /// The first line of the snapshot, if the run records one.
+    async fn request(&mut self, store: &dyn Store) -> Result<Option<RecordSnapshot>> {
+        let view = match self.plan.mode {
+            Mode::Put => return Ok(None),
+            Mode::Unattended => SnapshotView::Stored,
+            Mode::Backup if self.settings.delete => SnapshotView::Replacing,
+            Mode::Backup => SnapshotView::Adding,
+        };
+        // Another run may have chosen what to keep meanwhile.
+        self.previous = predecessors(store, &self.source).await?.0;
+        Ok(Some(RecordSnapshot {
+            of: self.source.clone(),
+            keep: self.keep().to_string(),
+            utc_offset: self.utc_offset,
+            rows: 0,
+            series: self.series().map(String::from),
+            view,
+        }))
+    }
+}
+
+/// The last snapshot of the series that a run continues. If it begins one, the source of another
+/// series with the same path, if there is one.
+async fn predecessors(
+    store: &dyn Store,
+    run: &SnapshotSource,
+) -> Result<(Option<Snapshot>, Option<String>)> {
+    let device = store.baseline(run.clone()).await?.writer;
+    let all = store.snapshots().await?;
+    let previous = series::continued(&all, device, run).cloned();
+    let namesake = all
+        .iter()
+        .rfind(|it| it.path == run.path && previous.is_none());
+    Ok((previous, namesake.map(|it| it.source.clone())))
+}
+
+/// Notes what a run does not store of the things in its source, and returns the warnings. It blocks.
+fn note_omissions(tree: &mut Tree, mode: Mode) -> Vec<String> {
+    let links = links::to_other_folders(tree);
+    let source = tree.root.place.display();
+    let mut warnings = Vec::new();
+    if !links.is_empty() && links::are_all(tree) {
+        warnings.push(format!(
+            "{source} has only links, and none of their files is stored"
+        ));
+    } else if mode != Mode::Put && !tree.items.iter().any(|it| is_file(&it.path)) {
+        warnings.push(format!(
+            "{source} has no files, or the patterns exclude all"
+        ));
+    }
+    tree.notes.extend(links);
+    let lacking = tree.items.iter().filter(|it| it.lacks_attributes);
+    tree.notes
+        .extend(paths::some(lacking.map(|it| &*it.path)).map(|files| {
+        format!(
+            "some extended attributes of {files} are not stored: a file has room for 4 KiB of them"
+        )
+    }));
+    warnings
 }
 
 /// Removes any number of stored paths.

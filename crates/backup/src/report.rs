@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
+    /// The links are among them.
     pub files: u64,
+    pub links: u64,
     pub bytes: u64,
     pub unchanged: u64,
     /// One sentence for each that was left out.
@@ -17,6 +19,9 @@ pub struct Report {
     pub replaced: u64,
     pub removed: u64,
     pub warnings: Vec<String>,
+    /// What is left out or changed by design.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// What a dry run would do with each path.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub planned: BTreeMap<String, String>,

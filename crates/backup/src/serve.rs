@@ -9,9 +9,6 @@ pub mod uploads;
 use pocketmesh_api::{Answer, Code, Failure};
 use pocketmesh_storage::{Error, check_path};
 
-/// The header of a folder's entry that has its source. The colon keeps it out of S3.
-const SOURCE: &str = ":source";
-
 pub fn failure(error: Error) -> Failure {
     let code = match error {
         Error::NoLocker | Error::NotFound(_) | Error::Lost(_) => Code::NotFound,

@@ -11,19 +11,27 @@ import os
 import re
 import subprocess
 import tempfile
+import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from math import ceil
 from pathlib import Path
 
 from daemons import until
 from storage import MIB, NODES, Figures, Mesh, random_tree, run
 
+EDITS = 100
+# A backup reads again each file that has changed so lately. specs/protocol/backups.md §1.
+SETTLING_S = 75
+
 # Each of our figures, with that of restic by which it is divided.
 RATIOS = {
     "backup_cpu_s": "backup_cpu_s",
     "restore_cpu_s": "restore_cpu_s",
+    "unchanged_cpu_s": "unchanged_cpu_s",
+    "backup_peak_mib": "backup_peak_mib",
+    "edit_bytes": "edit_bytes",
     "stored_bytes": "stored_bytes",
     "sent_bytes": "stored_bytes",
     "fetched_bytes": "stored_bytes",
@@ -71,6 +79,22 @@ def assert_equal(tree: Path, back: Path) -> None:
     subprocess.run(["diff", "--recursive", "--brief", "--no-dereference", tree, back], check=True)
 
 
+def edit(tree: Path) -> None:
+    """Overwrites the first KiB of some files that are far apart."""
+    files = sorted(path for path in tree.rglob("*") if path.is_file())
+    for path in files[:: max(1, len(files) // EDITS)]:
+        with path.open("r+b") as file:
+            file.write(os.urandom(1024))
+
+
+@contextmanager
+def sparse_image(size: int) -> Iterator[Path]:
+    with tempfile.TemporaryDirectory() as folder:
+        with Path(folder, "image").open("wb") as image:
+            image.truncate(size)
+        yield Path(folder)
+
+
 def measure_owner(mesh: Mesh, step: str, *args: object) -> Figures:
     """The step lasts until all keepers have everything, though the command waits only for two."""
     pid = mesh.owner.process.pid
@@ -86,7 +110,7 @@ def measure_owner(mesh: Mesh, step: str, *args: object) -> Figures:
     return figures
 
 
-def pocketmesh(tree: Path) -> Figures:
+def pocketmesh(tree: Path, may_edit: bool) -> Figures:
     with ExitStack() as stack:
         mesh = Mesh(stack)
         mesh.owner.cli("storage", "with", *(keeper.id for keeper in mesh.keepers))
@@ -103,10 +127,17 @@ def pocketmesh(tree: Path) -> Figures:
         figures |= measure_owner(mesh, "restore", "get", tree.name, back, "--snapshot=latest")
         figures["fetched_bytes"] = (traffic(pid, "bytes_received") - before).total()
         assert_equal(tree, back)
-        return figures | measure_owner(mesh, "unchanged", "backup", tree)
+        figures |= measure_owner(mesh, "unchanged", "backup", tree)
+        if may_edit:
+            kept = mesh.nodes[0] / "storage/kept"
+            stored = file_bytes(kept)
+            edit(tree)
+            measure_owner(mesh, "edit", "backup", tree)
+            figures["edit_bytes"] = file_bytes(kept) - stored
+        return figures
 
 
-def restic(tree: Path) -> Figures:
+def restic(tree: Path, may_edit: bool) -> Figures:
     with tempfile.TemporaryDirectory() as folder:
         repository = Path(folder, "repository")
         back = Path(folder, "back")
@@ -117,7 +148,13 @@ def restic(tree: Path) -> Figures:
         figures["stored_bytes"] = file_bytes(repository)
         figures |= measure("restore", [*command, "restore", f"latest:{tree}", "-t", back], env)
         assert_equal(tree, back)
-        return figures | measure("unchanged", [*command, "backup", tree], env)
+        figures |= measure("unchanged", [*command, "backup", tree], env)
+        if may_edit:
+            stored = file_bytes(repository)
+            edit(tree)
+            run(*command, "backup", tree, env=env)
+            figures["edit_bytes"] = file_bytes(repository) - stored
+        return figures
 
 
 def report(work: str, system: str, figures: Figures) -> None:
@@ -130,8 +167,9 @@ def main() -> None:
     parser.add_argument(
         "works",
         nargs="*",
-        default=["tree", "small"],
-        help="some of: tree, small (100,000 files of 1 KiB), memory (500,000, without restic)",
+        default=["tree", "small", "sparse"],
+        help="some of: tree, small (100,000 files of 1 KiB), sparse (an empty image of 1 GiB), "
+        "memory (500,000 files, without restic)",
     )
     parser.add_argument("--tree", type=Path, default="/usr/include", help="a real folder")
     parser.add_argument("--scale", type=float, default=1, help="multiplies the numbers of files")
@@ -139,18 +177,22 @@ def main() -> None:
     trees: dict[str, AbstractContextManager[Path]] = {
         "tree": nullcontext(args.tree.resolve()),
         "small": random_tree(ceil(100_000 * args.scale), 1024),
+        "sparse": sparse_image(ceil(1024 * MIB * args.scale)),
         "memory": random_tree(ceil(500_000 * args.scale), 1024),
     }
     if unknown := set(args.works) - set(trees):
         parser.error(f"unknown works: {', '.join(unknown)}")
     for work in args.works:
         with trees[work] as tree:
-            ours = pocketmesh(tree)
+            if work != "tree" and args.scale >= 1:
+                time.sleep(SETTLING_S)
+            ours = pocketmesh(tree, may_edit=work == "small")
             report(work, "pocketmesh", ours)
             if work != "memory":
-                theirs = restic(tree)
+                theirs = restic(tree, may_edit=work == "small")
                 report(work, "restic", theirs)
-                report(work, "ratio", {it: ours[it] / theirs[by] for it, by in RATIOS.items()})
+                ratios = {it: ours[it] / theirs[by] for it, by in RATIOS.items() if it in ours}
+                report(work, "ratio", ratios)
 
 
 if __name__ == "__main__":

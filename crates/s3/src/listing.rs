@@ -41,7 +41,7 @@ pub async fn delete_bucket(
         let uploads = Upload::all(index, &folder)
             .into_iter()
             .flat_map(|(upload, _)| upload.abort(index));
-        Ok(uploads.chain([index.change(folder, None)]).collect())
+        Ok(uploads.chain(index.removals([folder.clone()])).collect())
     };
     locker.change(None, delete).await?;
     Ok(Default::default())

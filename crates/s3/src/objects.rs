@@ -310,10 +310,7 @@ pub fn tags(
 fn deletions(index: &Index, bucket: &str, paths: Vec<String>) -> Result<Vec<Change>> {
     let folder = path_of(bucket, "")?;
     check_bucket(index, &folder)?;
-    let present = paths
-        .into_iter()
-        .filter(|path| *path != folder && index.get(path, None).is_some());
-    let mut changes: Vec<_> = present.map(|path| index.change(path, None)).collect();
+    let mut changes = index.removals(paths.into_iter().filter(|path| *path != folder));
     if index.get(&folder, None).is_none() {
         changes.push(index.change(folder, Some(Entry::default())));
     }

@@ -126,7 +126,9 @@ def test_the_words_alone_open_an_export(mesh, tree, tmp_path, keepers, needed):
     assert (tmp_path / "rest/tree/a+b").read_text() == "changed"
 
 
-@pytest.mark.parametrize(("version", "snapshots"), [(1, []), (2, ["earlier", "files"])])
+@pytest.mark.parametrize(
+    ("version", "snapshots"), [(1, []), (2, ["earlier", "files"]), (3, ["earlier", "files"])]
+)
 def test_the_words_alone_open_an_export_of_each_format(mesh, tmp_path, version, snapshots):
     fixture = ROOT / f"bin/pocketmesh/tests/fixtures/storage-{version}.tar.gz"
     run("tar", "--no-same-owner", "-xpf", fixture, "-C", tmp_path)
@@ -145,6 +147,30 @@ def test_the_words_alone_open_an_export_of_each_format(mesh, tmp_path, version, 
         read_export(export, tmp_path / name, words, "--snapshot", name)
         assert survey(tmp_path / name / "files") == survey(tmp_path / original)
     assert "no snapshot" in read_export(export, tmp_path / "no", words, "--snapshot=x", code=1)
+
+
+def test_a_backup_is_a_bucket(mesh, tree):
+    owner = mesh.owner(keepers=3)
+    owner.cli("storage", "backup", tree)
+    client = owner.boto3()
+
+    def dates():
+        objects = client.list_objects_v2(Bucket="tree")["Contents"]
+        return {it["Key"]: it["LastModified"] for it in objects}
+
+    before = dates()
+    (tree / "a+b").write_text("changed")
+    owner.cli("storage", "backup", tree)
+    assert {key for key, date in dates().items() if date != before[key]} <= {"a+b"}
+    assert client.get_object(Bucket="tree", Key="a+b")["Body"].read() == b"changed"
+    client.copy_object(Bucket="tree", Key="copy", CopySource="tree/large")
+    client.delete_object(Bucket="tree", Key="large")
+    assert set(dates()) == set(before) - {"large"} | {"copy"}
+    for snapshot in owner.json("storage", "snapshots"):
+        owner.cli("storage", "snapshots", "forget", "--yes", snapshot["id"])
+    assert set(dates()) == {"copy"}
+    copy = client.get_object(Bucket="tree", Key="copy")["Body"].read()
+    assert copy == (tree / "large").read_bytes()
 
 
 def test_no_key_leads_the_reader_of_an_export_out_of_its_target(mesh, tree, tmp_path):

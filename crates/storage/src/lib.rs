@@ -43,11 +43,13 @@ pub use locker::{
     bulk::Bulk,
     check_path,
     draft::Draft,
-    index::{File, Index, Listed, Query},
+    index::{File, Index, Listed, Query, SOURCE},
     progress::Traffic,
     retention::Retention,
     snapshots,
-    uploads::{PART_BYTES, Upload},
+    uploads::{Layout, PART_BYTES, Upload, ZERO_PART_ETAG},
+    usage::{Amount, Usage},
+    view::View,
 };
 pub use service::{Access, Storage, saved_words};
 

@@ -16,6 +16,8 @@ mod shipment;
 pub mod snapshots;
 mod spool;
 pub mod uploads;
+pub mod usage;
+pub mod view;
 
 use crate::{
     Error, Result, Tenancy,
@@ -62,6 +64,7 @@ pub struct Locker {
     /// The packs in the spool whose changes the owner has taken back.
     cancelled: watch::Sender<HashSet<PackId>>,
     cancellations: AtomicU64,
+    pins: snapshots::Pins,
     hurry: Notify,
     safe: watch::Sender<Option<Head>>,
     /// After a failed sync, the system may have thrown away what it reports as written.
@@ -93,7 +96,10 @@ pub fn check_path(path: &str) -> Result<()> {
 
 /// The same for a file of this machine, which may be meant for a snapshot only.
 fn check_upload_path(path: &str) -> Result<()> {
-    check_path(path.strip_prefix(snapshots::ASIDE).unwrap_or(path))
+    match snapshots::staging::split(path) {
+        Some((top, rest)) => check_path(&[top, rest].concat()),
+        None => check_path(path.strip_prefix(snapshots::ASIDE).unwrap_or(path)),
+    }
 }
 
 fn too_large() -> Error {
@@ -121,6 +127,7 @@ impl Locker {
             progress: progress::Progress::default(),
             cancelled: watch::Sender::default(),
             cancellations: AtomicU64::new(0),
+            pins: snapshots::Pins::default(),
             hurry: Notify::new(),
             safe: watch::Sender::default(),
             broken: OnceLock::new(),

@@ -1,5 +1,6 @@
 //! Puts a real folder through random life, and backs it up with the real code in paused time.
 //! Every listed snapshot must restore equal to a plain copy, and retention must keep its promises.
+//! If the folder changes during a run, there is a copy of each of its states.
 //!
 //! `SNAPSHOTS` sets the number of histories, and `SNAPSHOTS_FROM` the first seed.
 #![cfg(test)]
@@ -14,6 +15,7 @@ mod programs;
 mod rules;
 mod steps;
 mod store;
+mod truth;
 mod world;
 
 use crate::histories::setting;
@@ -24,24 +26,31 @@ use world::World;
 const SHORT_FORM: u64 = 20;
 
 /// Histories without one of these would prove too little.
-const EVENTS: [&str; 17] = [
+const EVENTS: [&str; 24] = [
+    "brought back",
     "cancelled snapshot",
     "checked database",
     "checked repository",
     "compaction",
-    "conflict",
+    "commit in a run",
     "database changed in a run",
+    "folder changed in a run",
     "hold",
     "kept by a former choice",
     "kill in a run",
     "kill in an upload",
     "merge",
     "new chain",
+    "power cut in a restore",
+    "pruned in a restore",
     "restore",
     "restore after months",
+    "series continued",
+    "spared for a restore",
     "sweep",
     "thinning",
     "unread path",
+    "view with a deleted file",
 ];
 
 /// How often each event has occurred.

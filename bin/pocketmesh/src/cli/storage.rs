@@ -29,12 +29,13 @@ pub enum Storage {
         #[arg(long, conflicts_with = "yes")]
         unattended: bool,
     },
-    /// Back up a folder, and record a snapshot of its current state
+    /// Back up a folder: record a snapshot of its current state
     ///
-    /// If the folder has a schedule, the schedule's options apply too. Old snapshots are pruned
-    /// according to --keep. The exit code is 3 if a file could not be read.
+    /// For several folders, write `storage backup --each Documents Pictures`. If a folder has a
+    /// schedule, the schedule's options apply too. Old snapshots are pruned according to --keep. The
+    /// exit code is 3 if a file could not be read.
     Backup(Backup),
-    /// List the snapshots of backups; compare, accept or delete them
+    /// List the snapshots of backups; compare, accept, keep or delete them
     Snapshots(Snapshots),
     /// Discard all changes that are not uploaded yet, such as those of an interrupted put
     Cancel,
@@ -130,7 +131,7 @@ pub enum Storage {
     Words,
 }
 
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct Put {
     /// A file or a folder of this machine
     #[arg(value_parser = path())]
@@ -158,6 +159,12 @@ pub struct Selection {
     /// Read exclude patterns from a file, one per line; can be repeated
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub exclude_from: Vec<PathBuf>,
+    /// Exclude the contents of folders that are marked with a CACHEDIR.TAG
+    #[arg(long)]
+    pub exclude_caches: bool,
+    /// Exclude the contents of other file systems that are mounted in the source
+    #[arg(short = 'x', long)]
+    pub one_file_system: bool,
     /// Compare the contents of all files, even if their metadata is unchanged
     #[arg(short, long)]
     pub checksum: bool,
@@ -174,10 +181,27 @@ pub struct Backup {
     #[command(flatten)]
     pub put: Put,
     #[command(flatten)]
+    pub sources: Sources,
+    #[command(flatten)]
     pub policy: Policy,
     /// Ask nothing, and print how the run has ended for the daemon
     #[arg(long, hide = true)]
     pub scheduled: bool,
+}
+
+/// What follows the first two arguments of `backup` and `schedule`.
+#[derive(Debug, Args)]
+#[group(requires = "source")]
+pub struct Sources {
+    /// Further sources; with these, the second argument is a source too
+    #[arg(value_name = "MORE", value_parser = path())]
+    pub more: Vec<PathBuf>,
+    /// Treat every argument as a source, and back up each under its own name
+    #[arg(long)]
+    pub each: bool,
+    /// The destination in the storage, instead of the second argument
+    #[arg(long = "as", value_name = "PATH", conflicts_with_all = ["path", "each"])]
+    pub name: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -197,6 +221,9 @@ pub struct Policy {
 pub struct Snapshots {
     /// List only the snapshots of backups that contain this stored path
     pub path: Option<String>,
+    /// Also list the pruned snapshots that the keepers still have
+    #[arg(long)]
+    pub pruned: bool,
     #[command(subcommand)]
     pub action: Option<SnapshotAction>,
 }
@@ -214,6 +241,12 @@ pub enum SnapshotAction {
     Accept {
         /// Held snapshots [default: all]
         #[arg(value_name = "ID")]
+        ids: Vec<String>,
+    },
+    /// Keep snapshots until you delete them; this brings back one that was pruned in the last 7 days
+    Keep {
+        /// The ids, as `storage snapshots --pruned` shows them
+        #[arg(value_name = "ID", required = true)]
         ids: Vec<String>,
     },
     /// Delete snapshots, even one on hold or a folder's only snapshot
@@ -234,6 +267,8 @@ pub struct ScheduleArgs {
     pub source: Option<PathBuf>,
     /// The destination in the storage [default: the source's name]
     pub path: Option<String>,
+    #[command(flatten)]
+    pub sources: Sources,
     /// The time between two runs, e.g. 1h or 1d
     #[arg(long, value_name = "T", value_parser = quantity::duration, requires = "source")]
     pub every: Option<Duration>,

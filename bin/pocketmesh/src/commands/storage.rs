@@ -10,6 +10,7 @@ mod retention;
 mod s3;
 pub mod schedule;
 mod snapshots;
+mod sources;
 mod state;
 pub mod status;
 mod sync;
@@ -33,6 +34,7 @@ use pocketmesh_backup::{
     put::{Mode, remove},
 };
 use serde_json::json;
+use std::collections::BTreeSet;
 
 const CONTINUES: &str = "the same command continues";
 const PUT_CONTINUES: &str = "the same command continues; `pocketmesh storage cancel` takes back \
@@ -40,6 +42,9 @@ const PUT_CONTINUES: &str = "the same command continues; `pocketmesh storage can
 
 /// Runs one of the commands.
 pub async fn dispatch(context: &Context, command: Storage) -> Outcome {
+    if context.verbose > 1 {
+        backup::log_phases();
+    }
     let outcome = run(context, command).await;
     outcome.map_err(|error| error.aim_advice(&context.program, "storage"))
 }
@@ -166,7 +171,7 @@ fn shown(path: &str) -> String {
 }
 
 async fn rm(context: &Context, named: &[String], recursive: bool, patience: Patience) -> Outcome {
-    let mut all = Vec::new();
+    let mut all = BTreeSet::new();
     for path in named {
         // An unset variable of a shell must not empty the storage.
         if path.is_empty() {
@@ -178,8 +183,13 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
                 "{path} is a folder: remove it with -r"
             )));
         }
+        if let Some(folder) = &found.folder {
+            let stored = listing::stored_under(&context.client(), folder).await?;
+            all.extend(stored.into_iter().map(|file| file.path));
+        }
         all.extend(found.files.into_iter().map(|file| file.path));
     }
+    let all = Vec::from_iter(all);
     remove(&context.client(), &all).await?;
     let mut tops = snapshots::all(context).await?;
     tops.dedup_by(|one, other| one.path == other.path);

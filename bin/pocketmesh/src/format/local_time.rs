@@ -7,17 +7,37 @@ use jiff::{
     tz::TimeZone,
 };
 use pocketmesh_types::UnixTime;
+use std::{process::Command, sync::LazyLock};
+
+fn zone() -> TimeZone {
+    static ZONE: LazyLock<TimeZone> = LazyLock::new(|| {
+        let found = TimeZone::try_system().ok().or_else(zone_of_android);
+        found.unwrap_or(TimeZone::UTC)
+    });
+    ZONE.clone()
+}
+
+/// Android has no /etc/localtime.
+fn zone_of_android() -> Option<TimeZone> {
+    let asked = Command::new("getprop").arg("persist.sys.timezone").output();
+    TimeZone::get(String::from_utf8(asked.ok()?.stdout).ok()?.trim()).ok()
+}
+
+/// The seconds by which local time is ahead of UTC now.
+pub fn utc_offset() -> i32 {
+    zone().to_offset(Timestamp::now()).seconds()
+}
 
 /// For example `Tue 2030-01-29 18:00:05`.
 pub fn shown(time: UnixTime) -> String {
     let stamp = Timestamp::from_millisecond(time.0 as i64).unwrap_or_default();
-    let local = stamp.to_zoned_datetime(TimeZone::system());
+    let local = stamp.to_zoned_datetime(zone());
     local.strftime("%a %Y-%m-%d %H:%M:%S").to_string()
 }
 
 /// The last moment of the day, the minute or the second that a text names, or the start of an age.
 pub fn end_of(text: &str) -> Option<UnixTime> {
-    let stamp = parse(text, &ZonedDateTime::now())?;
+    let stamp = parse(text, &Timestamp::now().to_zoned_datetime(zone()))?;
     stamp.as_millisecond().try_into().ok().map(UnixTime)
 }
 

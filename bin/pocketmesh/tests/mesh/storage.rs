@@ -5,6 +5,7 @@ mod denial;
 mod evidence;
 mod files;
 mod history;
+mod in_use;
 mod keepers;
 mod kills;
 mod released;
@@ -80,11 +81,9 @@ impl Scene {
         PutStored {
             path: format!("/{name}"),
             len: about.len(),
-            offset: 0,
             mode: Some(about.mode()),
             modified: Some(format!("{}:{}", about.mtime(), about.mtime_nsec())),
-            source: None,
-            aside: false,
+            ..PutStored::default()
         }
     }
 
@@ -156,12 +155,10 @@ impl Scene {
     /// Asserts that a peer gets a stored folder exactly as it is here.
     #[track_caller]
     fn assert_has(&self, peer: usize, folder: &str) {
-        let target = tempfile::tempdir_in(self.mesh.dir()).expect("a folder");
-        self.ok(
-            peer,
-            &format!("storage get {folder} {}", target.path().display()),
-        );
-        assert_eq!(tree(target.path()), tree(&self.path(folder)));
+        let above = tempfile::tempdir_in(self.mesh.dir()).expect("a folder");
+        let target = above.path().join("new");
+        self.ok(peer, &format!("storage get {folder} {}", target.display()));
+        assert_eq!(tree(&target), tree(&self.path(folder)));
     }
 }
 

@@ -3,9 +3,9 @@
 //! Nothing is synced while it grows, so a power cut can leave it with its length and other bytes.
 //! Only [`check`] says whether it is right.
 
-use super::{names::clash, target::stamp};
+use super::{names::clash, stamp::Stamper};
 use crate::{
-    Error, Result, contents,
+    FileError, Result, contents,
     download::Download,
     paths::{self, Kind},
 };
@@ -21,10 +21,10 @@ use std::{
         ffi::OsStringExt,
         fs::{FileExt, OpenOptionsExt, symlink},
     },
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
-/// So many zeros are not written, and become a hole.
+/// Pieces of up to this length are not written if they have only zeros, and become holes.
 static HOLE: [u8; 64 << 10] = [0; _];
 
 pub struct Part<'a> {
@@ -94,7 +94,7 @@ impl<'a> Part<'a> {
         while let Some(chunk) = next {
             for piece in chunk.chunks(HOLE.len()) {
                 let end = self.len + piece.len() as u64;
-                if piece == HOLE {
+                if HOLE.starts_with(piece) {
                     out.set_len(end)?;
                 } else {
                     out.write_all_at(piece, self.len)?;
@@ -110,7 +110,7 @@ impl<'a> Part<'a> {
     /// The same from a whole part with the same bytes.
     pub async fn copy(&mut self, twin: &Self, done: &Cell<u64>) -> Result<()> {
         let (from, to) = (twin.temporary.clone(), self.temporary.clone());
-        self.len = blocking(move || fs::copy(from, to)).await?;
+        self.len = blocking(move || copy_with_holes(&from, &to)).await?;
         done.update(|done| done + self.len - self.inherited);
         Ok(())
     }
@@ -137,32 +137,50 @@ impl<'a> Part<'a> {
     }
 
     /// Removes it, and fails.
-    pub fn refuse<T>(&self, why: impl ToString) -> Result<T> {
+    pub fn refuse<T>(&self, why: FileError) -> Result<T> {
         fs::remove_file(&self.temporary)?;
-        Err(Error::File(why.to_string()))
+        Err(why.into())
     }
 
     /// Gives it its name. Returns the number of bytes that this command has written.
-    pub fn finish(&self) -> Result<u64> {
+    pub fn finish(&self, stamper: &Stamper) -> Result<u64> {
         let Self {
             place, temporary, ..
         } = self;
         if !self.replaces && place.symlink_metadata().is_ok() {
-            return self.refuse(clash(place));
+            return self.refuse(FileError::Io(clash(place)));
         }
         if Kind::of(self.file) == Kind::Link {
             let target = OsString::from_vec(fs::read(temporary)?);
             fs::remove_file(temporary)?;
             symlink(target, temporary)?;
         }
-        stamp(temporary, self.file)?;
+        stamper.stamp(temporary, self.file)?;
         if let Err(error) = fs::rename(temporary, place) {
-            return self.refuse(format!(
-                "the file system refuses this name ({error}); fetch it by itself, to another target"
-            ));
+            return self.refuse(FileError::RefusedName(error));
         }
         Ok(self.len - self.inherited)
     }
+}
+
+/// Returns the length.
+fn copy_with_holes(from: &Path, to: &Path) -> io::Result<u64> {
+    let source = File::open(from)?;
+    let about = source.metadata()?;
+    let out = File::create(to)?;
+    // FAT has no modes.
+    let _ = out.set_permissions(about.permissions());
+    let mut piece = vec![0; HOLE.len()];
+    let mut offset = contents::data_from(&source, 0)?;
+    while offset < about.len() {
+        let piece = &mut piece[..HOLE.len().min((about.len() - offset) as usize)];
+        source.read_exact_at(piece, offset)?;
+        if !HOLE.starts_with(piece) {
+            out.write_all_at(piece, offset)?;
+        }
+        offset = contents::data_from(&source, offset + piece.len() as u64)?;
+    }
+    out.set_len(about.len()).map(|()| about.len())
 }
 
 /// Whether each of these whole parts has the bytes of its stored file.

@@ -1,13 +1,16 @@
 //! The file or folder of this machine that gets stored files. All calls block.
 
-use super::names::{Names, in_the_way};
+use super::{
+    journal::Journal,
+    names::{Names, in_the_way},
+    stamp::{Stamper, set_time},
+};
 use crate::{
     listing::Found,
     paths::{self, Kind},
     put::Root,
 };
 use pocketmesh_api::storage::StoredFile;
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::{
     cell::RefCell,
     collections::HashSet,
@@ -23,16 +26,21 @@ const OWNER_BITS: u32 = 0o700;
 pub struct Target<'a> {
     found: &'a Found,
     top: &'a Path,
+    /// Whether folders that were there get their stored modes too.
+    force: bool,
+    journal: RefCell<Journal>,
     names: RefCell<Names>,
     /// Those inside `top` that are known to exist, and to be no links.
     folders: RefCell<HashSet<PathBuf>>,
 }
 
 impl<'a> Target<'a> {
-    pub fn new(found: &'a Found, top: &'a Path) -> Self {
+    pub fn new(found: &'a Found, top: &'a Path, force: bool) -> Self {
         Self {
             found,
             top,
+            force,
+            journal: RefCell::new(Journal::read(top)),
             names: RefCell::default(),
             folders: RefCell::default(),
         }
@@ -62,22 +70,84 @@ impl<'a> Target<'a> {
         Ok((place, there))
     }
 
+    fn stored_folders(&self) -> impl Iterator<Item = &'a StoredFile> {
+        let folders = self
+            .found
+            .files
+            .iter()
+            .filter(|it| Kind::of(it) == Kind::Folder);
+        folders.filter(|it| it.problem.is_none())
+    }
+
+    fn name_of<'f>(&self, file: &'f StoredFile) -> &'f str {
+        &file.path[self.found.folder.as_ref().map_or(0, String::len)..]
+    }
+
+    /// Notes which of the stored folders are not there yet.
+    pub fn begin(&self) -> io::Result<()> {
+        let is_missing = |it: &&StoredFile| {
+            self.inside(it)
+                .is_ok_and(|it| self.top.join(it).symlink_metadata().is_err())
+        };
+        let missing = Vec::from_iter(self.stored_folders().filter(is_missing));
+        if missing.is_empty() {
+            return Ok(());
+        }
+        create_folders(self.top)?;
+        let names = missing.into_iter().map(|it| self.name_of(it).to_owned());
+        self.journal.borrow_mut().add(names)
+    }
+
+    fn may_change(&self, folder: &StoredFile) -> bool {
+        self.force || self.journal.borrow().has(self.name_of(folder))
+    }
+
+    /// Forgets which folders were created, unless a repeated command must open one of them again.
+    pub fn end(&self, is_whole: bool) -> io::Result<()> {
+        let is_closed =
+            |it: &StoredFile| it.mode.is_some_and(|mode| mode & OWNER_BITS != OWNER_BITS);
+        if self.found.folder.is_none() || (!is_whole && self.stored_folders().any(is_closed)) {
+            return Ok(());
+        }
+        self.journal.borrow().remove()
+    }
+
+    /// Gives a folder what is stored of it, as far as it may.
+    pub fn close_folder(
+        &self,
+        folder: &StoredFile,
+        place: &Path,
+        stamper: &Stamper,
+    ) -> io::Result<()> {
+        if self.may_change(folder) {
+            return stamper.stamp(place, folder);
+        }
+        // The folder may belong to somebody else.
+        let _ = set_time(place, folder);
+        Ok(())
+    }
+
     /// Creates a stored folder. Until it is stamped, its owner can write to it, and others have no
     /// more rights than they will have then.
     pub fn open_folder(&self, folder: &StoredFile) -> io::Result<PathBuf> {
         let inside = self.inside(folder)?;
         self.create_folder(&inside)?;
         let place = self.top.join(inside);
-        if let Some(mode) = folder.mode {
+        if let Some(mode) = folder.mode.filter(|_| self.may_change(folder)) {
+            // Until the folder has its group and its ACL, the group's bits may mean other people.
+            let bits = if folder.attributes.is_some() {
+                0o700
+            } else {
+                0o755
+            };
             // Some file systems have no modes.
-            let _ = fs::set_permissions(&place, Permissions::from_mode(mode & 0o755 | OWNER_BITS));
+            let _ = fs::set_permissions(&place, Permissions::from_mode(mode & bits | OWNER_BITS));
         }
         Ok(place)
     }
 
     fn inside(&self, file: &StoredFile) -> io::Result<PathBuf> {
-        let start = self.found.folder.as_ref().map_or(0, String::len);
-        paths::local(&file.path[start..])
+        paths::local(self.name_of(file))
             .filter(|_| paths::is_file(&file.path) || file.len == 0)
             .ok_or_else(|| io::Error::other("no file can have this name; fetch it through S3"))
     }
@@ -127,7 +197,7 @@ impl<'a> Target<'a> {
                 .path()
                 .strip_prefix(self.top)
                 .is_ok_and(|it| folders.contains(it));
-            if !is_made && !self.found.has(&path) {
+            if !is_made && !self.found.has(&path) && !self.journal.borrow().is_at(entry.path()) {
                 others.push((entry.into_path(), path));
             }
         }
@@ -143,34 +213,4 @@ fn create_folders(folder: &Path) -> io::Result<()> {
             .find(|it| it.is_file())
             .map_or(error, in_the_way)
     })
-}
-
-/// An object of S3 has only the time at which it was stored.
-fn time_of(file: &StoredFile) -> (i64, u32) {
-    let stored = file.stored.unwrap_or_default().0;
-    file.modified
-        .unwrap_or(((stored / 1000) as i64, (stored % 1000) as u32 * 1_000_000))
-}
-
-pub fn stamp(place: &Path, file: &StoredFile) -> io::Result<()> {
-    // We do not store owners. With set-id bits, a program would run as the restoring user.
-    let bits = if Kind::of(file) == Kind::Folder {
-        0o7777
-    } else {
-        0o1777
-    };
-    if let Some(mode) = file.mode.filter(|_| Kind::of(file) != Kind::Link) {
-        // FAT and the shared storage of Android have no modes.
-        let _ = fs::set_permissions(place, Permissions::from_mode(mode & bits));
-    }
-    let (tv_sec, nanos) = time_of(file);
-    let time = Timespec {
-        tv_sec,
-        tv_nsec: nanos as _,
-    };
-    let times = Timestamps {
-        last_access: time,
-        last_modification: time,
-    };
-    Ok(utimensat(CWD, place, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }

@@ -3,6 +3,7 @@
 //! They fit together if the database is untouched from before it is read until after its logs are.
 
 use super::{
+    Mode,
     send::Sender,
     tree::{Item, State, Tree},
 };
@@ -65,15 +66,14 @@ async fn attempt(
 ) -> Result<Option<String>> {
     let tree = &sender.plan.tree;
     let place = tree.root.place_of(database);
-    let is_aside = tree.get(database).is_some_and(|it| it.is_aside);
     let before = Stat::at(&place).ok();
-    let mut problem = refresh(sender, database, before, is_aside).await?;
+    let mut problem = refresh(sender, database, before).await?;
     for log in logs {
         let tree = &mut sender.plan.tree;
         let beside = tree.root.place_of(log);
         let stat = Stat::at(&beside).ok();
         if !(tree.root.is_file() || tree.excludes(&beside, false)) {
-            problem = problem.or(refresh(sender, log, stat, is_aside).await?);
+            problem = problem.or(refresh(sender, log, stat).await?);
         } else if let Some(stat) = stat.filter(|it| it.len > 0 && log.ends_with("-wal")) {
             let at = tree.insert(log, stat);
             tree.items[at].fail(LOG_LEFT_OUT);
@@ -92,7 +92,6 @@ async fn refresh(
     sender: &mut Sender<'_>,
     path: &str,
     stat: Option<Stat>,
-    is_aside: bool,
 ) -> Result<Option<String>> {
     let plan = &mut *sender.plan;
     let found = plan.tree.search(path);
@@ -101,7 +100,16 @@ async fn refresh(
             && paths::database_of(path).is_some()
         {
             plan.tree.items[at].state = State::Gone;
-            plan.removals.logs.insert(path.into());
+            if plan.mode != Mode::Backup {
+                plan.removals.logs.insert(path.into());
+            }
+            return Ok(None);
+        }
+        if let Ok(at) = found
+            && plan.mode == Mode::Backup
+        {
+            plan.tree.items[at].state = State::Gone;
+            plan.tree.has_lost_track = true;
             return Ok(None);
         }
         return Ok(found.ok().map(|_| "it vanished during the run".into()));
@@ -111,7 +119,6 @@ async fn refresh(
     let item = &mut plan.tree.items[at];
     if item.stat != stat || !matches!(item.state, State::Stored(_)) {
         item.stat = stat;
-        item.is_aside = is_aside;
         sender.send(vec![at]).await?;
     }
     Ok(sender.plan.tree.items[at].problem().map(String::from))

@@ -2,24 +2,27 @@
 
 use super::tree::Root;
 use crate::{
-    Error, Keep, Result, Store,
+    Error, Result, Settings, Store, Usage,
     listing::{self, Cursor, View},
     paths,
 };
-use std::path::{Path, PathBuf};
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::ffi::OsStrExt,
+    path::{Path, PathBuf},
+};
 
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// An absolute path. With `path`, it names a series of snapshots.
+    /// A [normal](paths::normal) path.
     pub source: PathBuf,
     /// Its path in the storage, as a person has typed it. The default is its name.
     pub path: Option<String>,
     pub mode: Mode,
-    pub delete: bool,
-    pub exclude: Vec<String>,
-    pub exclude_from: Vec<PathBuf>,
-    /// Whether to read files that the file system calls untouched.
-    pub checksum: bool,
+    pub settings: Settings,
+    /// The seconds by which local time is ahead of UTC. Retention counts local days.
+    pub utc_offset: i32,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -27,10 +30,9 @@ pub enum Mode {
     /// It changes the stored folder as a person has asked, and records no snapshot.
     #[default]
     Put,
-    /// It records a snapshot, and spares stored files that are not its own. Without a choice of
-    /// what to keep, that of the run before holds.
-    Backup(Option<Keep>),
-    /// A backup that removes nothing where `Put` would ask.
+    /// It only records a snapshot.
+    Backup,
+    /// It does both, and removes nothing where `Put` would ask.
     Unattended,
 }
 
@@ -51,6 +53,15 @@ impl Folders {
         self.kept.as_deref() == Some(folder) || (self.is_data_folder)(folder)
     }
 
+    /// The file that a backup of a source locks. A snapshot ends the wait of all files that were
+    /// sent for its folder, also of those of a second run.
+    pub fn lock_of(&self, source: &Path) -> io::Result<File> {
+        let place = source.canonicalize().unwrap_or_else(|_| source.into());
+        let name = blake3::hash(place.as_os_str().as_bytes());
+        fs::create_dir_all(&self.seen)?;
+        File::create(self.seen.join(format!("{name}.lock")))
+    }
+
     pub(super) fn held_file(&self, top: &str) -> PathBuf {
         self.held.join(blake3::hash(top.as_bytes()).to_string())
     }
@@ -58,22 +69,20 @@ impl Folders {
 
 impl Options {
     pub(super) async fn root(&self, store: &dyn Store, folders: &Folders) -> Result<Root> {
-        let place = self.source.canonicalize()?;
+        let place = self.source.canonicalize().map_err(|cause| Error::Source {
+            place: self.source.clone(),
+            cause,
+        })?;
         let name = self.source.file_name().or(place.file_name());
         let name = paths::stored(name.unwrap_or_default());
         let path = self.path.as_deref().map_or(&*name, paths::typed);
         if paths::local(path).is_none() {
-            return Err(Error::Usage(format!(
-                "{path} is not a valid path: leave out `.`, `..` and doubled slashes"
-            )));
+            return Err(Usage::InvalidPath(path.into()).into());
         }
         if place.ancestors().any(|it| folders.is_of_peer(it))
             || !(place.is_dir() || place.is_file())
         {
-            let source = self.source.display();
-            return Err(Error::Usage(format!(
-                "{source} is a peer's data, or neither a file nor a folder: name another"
-            )));
+            return Err(Usage::InvalidSource(self.source.clone()).into());
         }
         // A pattern such as `*.txt` may have become two names.
         let second = self
@@ -81,9 +90,7 @@ impl Options {
             .as_ref()
             .and_then(|it| Path::new(it).canonicalize().ok());
         if second.is_some_and(|it| it.is_file() && it != place) {
-            return Err(Error::Usage(format!(
-                "{path} is another file here: put each by itself, or write storage:{path}"
-            )));
+            return Err(Usage::SecondFile(path.into()).into());
         }
         let present = &View::default();
         let folder = paths::folder(path);
@@ -95,10 +102,7 @@ impl Options {
         };
         for (end, _) in top.match_indices('/') {
             if let Some(file) = listing::file(store, &top[..end], present).await? {
-                let path = file.path;
-                return Err(Error::Usage(format!(
-                    "{path} is a stored file: name another path"
-                )));
+                return Err(Usage::StoredFile(file.path).into());
             }
         }
         Ok(Root { place, top })

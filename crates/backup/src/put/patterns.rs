@@ -1,6 +1,6 @@
 //! Which files to leave out: patterns as in `.gitignore`, and paths as people write them.
 
-use crate::{Error, Result};
+use crate::{Result, Usage};
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use pocketmesh_text::Limit;
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ impl Patterns {
         let mut lines = Vec::new();
         for file in files {
             let text = pocketmesh_text::read_file(file, PATTERNS);
-            let text = text.map_err(|error| Error::Usage(error.to_string()))?;
+            let text = text.map_err(|error| Usage::PatternFile(error.into()))?;
             for (number, line) in (1..).zip(text.lines()) {
                 let origin = format!("{}:{number}: ", file.display());
                 lines.extend((!line.starts_with('#')).then(|| Line::new(line, origin, root)));
@@ -57,14 +57,14 @@ impl Patterns {
         );
         let mut builder = GitignoreBuilder::new(".");
         for line in &lines {
-            line.add_to(&mut builder).map_err(|why| {
-                Error::Usage(format!(
-                    "{}{why}; write patterns as in .gitignore",
-                    line.origin
-                ))
+            line.add_to(&mut builder).map_err(|why| Usage::Pattern {
+                origin: line.origin.clone(),
+                why,
             })?;
         }
-        let matcher = builder.build().map_err(|it| Error::Usage(it.to_string()))?;
+        let matcher = builder
+            .build()
+            .map_err(|it| Usage::PatternFile(it.into()))?;
         let note = |line: &Line| {
             let flaw = line.flaw(&matcher, root)?;
             Some(format!("{}the pattern {} {flaw}", line.origin, line.text))

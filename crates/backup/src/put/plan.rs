@@ -1,8 +1,7 @@
 //! Compares a tree with the storage: what to send, and what is gone. specs/protocol/backups.md §1.
 
 use super::{
-    databases,
-    ownership::Ownership,
+    Mode, databases,
     removals::{Gone, Removals},
     seen::Seen,
     tree::{State, Tree},
@@ -12,12 +11,13 @@ use crate::{
     listing::{Cursor, View},
     paths,
 };
-use pocketmesh_api::storage::StoredFile;
+use pocketmesh_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_io::blocking;
 use std::collections::HashSet;
 
 pub struct Plan {
     pub tree: Tree,
+    pub mode: Mode,
     pub seen: Seen,
     pub removals: Removals,
     /// The stored folders that remember a place of this machine.
@@ -27,12 +27,13 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Without `ownership`, all stored files may be replaced and removed.
+    /// A run with snapshots removes only the stored files that the `previous` one has too.
     pub async fn new(
         store: &dyn Store,
         tree: Tree,
         seen: Seen,
-        mut ownership: Option<Ownership<'_>>,
+        mode: Mode,
+        previous: Option<&Snapshot>,
     ) -> Result<Self> {
         let root = tree.root.clone();
         // The top of the storage has no entry, so the folders in it remember their places too.
@@ -45,46 +46,63 @@ impl Plan {
         let mut plan = Self {
             origins: folders.filter(is_top).map(String::from).collect(),
             tree,
+            mode,
             seen,
             removals: Removals::default(),
             doubts: Vec::new(),
         };
+        let mut previous = previous.map(|it| Cursor::under(store, "", &View::of(it)));
+        let mut has_backup = false;
         let mut rows = Cursor::under(store, &root.top, &View::default());
         let is_meant = |row: &StoredFile| !root.is_file() || row.path == root.top;
         while let Some(stored) = rows.next().await?.filter(is_meant) {
+            has_backup |= stored.is_only_backed_up || stored.attributes.is_some();
             plan.removals.stored_files += usize::from(paths::is_file(&stored.path));
             match plan.tree.search(&stored.path) {
-                Ok(at) => plan.compare(at, stored, ownership.as_mut()).await?,
-                Err(_) => plan.miss(stored, ownership.as_mut()).await?,
+                Ok(at) => plan.compare(at, stored).await,
+                Err(_) => plan.miss(stored, previous.as_mut()).await?,
             }
         }
+        if has_backup && mode != Mode::Backup {
+            plan.miss_hidden(store).await?;
+        }
         Ok(plan)
+    }
+
+    /// Stored files that a snapshot hides would show again when it goes, beside the new ones.
+    async fn miss_hidden(&mut self, store: &dyn Store) -> Result<()> {
+        let gone = self.removals.gone.iter().map(|it| it.path.clone());
+        let known = HashSet::<_>::from_iter(gone.chain(self.removals.logs.iter().cloned()));
+        let mut rows = Cursor::stored_under(store, &self.tree.root.top);
+        while let Some(stored) = rows.next().await?.filter(|_| !self.tree.root.is_file()) {
+            if self.tree.get(&stored.path).is_none() && !known.contains(&stored.path) {
+                self.miss(stored, None).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The place that a stored folder will remember.
     pub fn origin(&self, path: &str) -> Option<String> {
         let place = || paths::stored(self.tree.root.place_of(path).as_os_str());
-        self.origins.contains(path).then(place)
+        (self.mode != Mode::Backup && self.origins.contains(path)).then(place)
     }
 
-    async fn compare(
-        &mut self,
-        at: usize,
-        stored: StoredFile,
-        ownership: Option<&mut Ownership<'_>>,
-    ) -> Result<()> {
+    async fn compare(&mut self, at: usize, stored: StoredFile) {
         let item = &mut self.tree.items[at];
+        // What `put` stores must outlast the snapshots that have it too.
+        let is_lasting = self.mode == Mode::Backup || !stored.is_only_backed_up;
         if stored.is_lost || !item.is_unsent() {
-            return Ok(());
+            return;
         }
         let stat = item.stat;
         let looks_same =
             (stored.len, stored.modified) == stat.likeness() && stored.mode == Some(stat.mode);
         if !paths::is_file(&stored.path) {
-            if self.has_same_origin(&stored) && looks_same {
+            if self.has_same_origin(&stored) && looks_same && is_lasting {
                 self.tree.items[at].state = State::Stored(stored.etag.into());
             }
-            return Ok(());
+            return;
         }
         let has_same_bytes = async || {
             let place = self.tree.root.place_of(&stored.path);
@@ -98,19 +116,18 @@ impl Plan {
             self.seen.note(&stat, &stored.etag);
             is_same = true;
         }
-        if is_same {
-            item.state = State::Stored(stored.etag.into());
-            return Ok(());
-        }
-        item.state = State::Changed(stored.len);
-        if let Some(ownership) = ownership {
-            item.is_aside =
-                !ownership.may_replace(&stored, &stat).await? && !has_same_bytes().await;
-        }
-        Ok(())
+        item.state = match (is_same, is_lasting) {
+            (true, true) => State::Stored(stored.etag.into()),
+            (true, false) => State::New,
+            (false, _) => State::Changed(stored.len),
+        };
     }
 
     fn has_same_origin(&mut self, StoredFile { path, source, .. }: &StoredFile) -> bool {
+        // A snapshot knows its source by itself.
+        if self.mode == Mode::Backup {
+            return true;
+        }
         self.origins.extend(source.as_ref().map(|_| path.clone()));
         let origin = self.origin(path);
         if let Some((former, origin)) = source.as_ref().zip(origin.as_ref())
@@ -123,25 +140,27 @@ impl Plan {
         *source == origin
     }
 
-    async fn miss(
-        &mut self,
-        stored: StoredFile,
-        ownership: Option<&mut Ownership<'_>>,
-    ) -> Result<()> {
+    async fn miss(&mut self, stored: StoredFile, previous: Option<&mut Cursor<'_>>) -> Result<()> {
         if self.tree.hides(&stored.path) {
             return Ok(());
         }
-        let is_own = match ownership {
-            Some(ownership) => ownership.may_remove(&stored).await?,
-            None => true,
+        let is_own = match (self.mode, previous) {
+            (Mode::Put, _) | (Mode::Unattended, None) => true,
+            (Mode::Backup, None) => false,
+            (_, Some(rows)) => rows
+                .seek(&stored.path)
+                .await?
+                .is_some_and(|it| it.etag == stored.etag),
         };
-        if is_own && databases::is_stale_log(&self.tree, &stored.path) {
+        if is_own && self.mode != Mode::Backup && databases::is_stale_log(&self.tree, &stored.path)
+        {
             self.removals.logs.insert(stored.path);
             return Ok(());
         }
         self.removals.gone.push(Gone {
             is_displaced: self.tree.displaces(&stored.path),
             is_own,
+            is_only_backed_up: stored.is_only_backed_up,
             likeness: (stored.len, stored.modified),
             path: stored.path,
         });

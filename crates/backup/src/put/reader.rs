@@ -1,7 +1,10 @@
 //! Reads one file, and never gives a mixture of two versions.
 
 use super::databases::MAGIC;
-use crate::{contents::Stat, paths::Kind};
+use crate::{
+    contents::{self, Stat},
+    paths::Kind,
+};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{Chunks, storage::RESUMABLE_BYTES};
 use pocketmesh_io::blocking;
@@ -15,6 +18,8 @@ pub struct Reader {
     pub file: File,
     pub opened: Stat,
     pub offset: u64,
+    /// For each part but the last, whether it is a hole, and is not read.
+    holes: Vec<bool>,
     digest: blake3::Hasher,
 }
 
@@ -22,15 +27,20 @@ impl Reader {
     pub fn open(place: &Path) -> io::Result<Self> {
         // Since the walk, a link or a pipe may have taken the file's place.
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
-        let file = File::from(rustix::fs::open(place, flags, Mode::empty())?);
+        let replaced = || io::Error::new(io::ErrorKind::NotFound, "it is no longer a file");
+        let file = match rustix::fs::open(place, flags, Mode::empty()) {
+            Err(rustix::io::Errno::LOOP) => return Err(replaced()),
+            opened => File::from(opened?),
+        };
         let opened = Stat::of(&file.metadata()?);
         if opened.kind() != Some(Kind::File) {
-            return Err(io::Error::other("it is no longer a file"));
+            return Err(replaced());
         }
         Ok(Self {
             file,
             opened,
             offset: 0,
+            holes: Vec::new(),
             digest: blake3::Hasher::new(),
         })
     }
@@ -39,6 +49,19 @@ impl Reader {
     pub fn start(&self) -> io::Result<[u8; MAGIC.len()]> {
         let mut start = [0; _];
         self.file.read_at(&mut start, 0).map(|_| start)
+    }
+
+    /// Leaves out the parts that are holes, and returns a digit for each part.
+    pub fn skip_holes(&mut self) -> io::Result<Option<String>> {
+        let whole_parts = self.opened.len.saturating_sub(1) / RESUMABLE_BYTES;
+        let holes = (0..whole_parts).map(|number| contents::is_hole(&self.file, number));
+        self.holes = holes.collect::<io::Result<_>>()?;
+        let digits = self.holes.iter().map(|&it| if it { '1' } else { '0' });
+        Ok(self.holes.contains(&true).then(|| digits.collect()))
+    }
+
+    fn is_skipped(&self, offset: u64) -> bool {
+        self.holes.get((offset / RESUMABLE_BYTES) as usize) == Some(&true)
     }
 
     pub fn read_all(mut self) -> io::Result<Vec<u8>> {
@@ -59,6 +82,9 @@ impl Reader {
     /// Withholds the last chunk unless the file still begins with all that was read.
     fn read(&mut self, most: u64) -> io::Result<Option<Vec<u8>>> {
         let len = self.opened.len;
+        while self.is_skipped(self.offset) {
+            self.offset += RESUMABLE_BYTES;
+        }
         if self.offset >= len {
             return Ok(None);
         }
@@ -89,6 +115,12 @@ impl Reader {
         // Only a second pass tells a log that grows from a database that also changes within.
         let mut again = blake3::Hasher::new();
         for start in (0..len).step_by(CHUNK_BYTES as usize) {
+            if self.is_skipped(start) {
+                if contents::data_from(&self.file, start)? < start + CHUNK_BYTES {
+                    return Ok(true);
+                }
+                continue;
+            }
             let mut chunk = vec![0; CHUNK_BYTES.min(len - start) as usize];
             match self.file.read_exact_at(&mut chunk, start) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(true),

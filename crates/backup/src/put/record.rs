@@ -1,38 +1,66 @@
 //! Tells the daemon what a run has seen, for its snapshot.
 
 use super::tree::{Item, State};
-use crate::{Keep, Result, Store, store::push_line};
+use crate::{Result, Store, store::push_line};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
-    snapshot::{RecordSnapshot, Snapshot, SnapshotSource},
-    storage::{ROWS_MAX, StoredFile},
+    snapshot::{RecordSnapshot, Snapshot},
+    storage::{FileAttributes, ROWS_MAX, StoredFile},
 };
+use std::collections::HashMap;
 
+/// It counts the rows of `request` itself.
 pub async fn send(
     store: &dyn Store,
-    of: SnapshotSource,
-    keep: Keep,
+    mut request: RecordSnapshot,
     mut items: Vec<Item>,
 ) -> Result<Snapshot> {
     items.retain(|item| !matches!(item.state, State::Gone));
-    let request = RecordSnapshot {
-        of,
-        keep: keep.to_string(),
-        utc_offset: jiff::ZonedDateTime::now().offset().seconds(),
-        rows: items.len(),
-    };
+    request.rows = items.len();
+    let links = HardLinks::of(&items);
     let mut first = Vec::new();
     push_line(&mut first, &request);
-    let rest = stream::iter(items).map(row).chunks(ROWS_MAX).map(|rows| {
-        let mut lines = Vec::new();
-        rows.iter().for_each(|row| push_line(&mut lines, row));
-        lines
-    });
+    let rest = stream::iter(items)
+        .map(move |it| row(it, &links))
+        .chunks(ROWS_MAX)
+        .map(|rows| {
+            let mut lines = Vec::new();
+            rows.iter().for_each(|row| push_line(&mut lines, row));
+            lines
+        });
     let body = stream::iter([first]).chain(rest).map(|it| Ok(it.into()));
     Ok(store.record(body.boxed()).await?)
 }
 
-fn row(item: Item) -> StoredFile {
+/// For each inode with several names in the source, its first path and the number of the others.
+struct HardLinks(HashMap<(u32, u64), (String, usize)>);
+
+impl HardLinks {
+    fn key(item: &Item) -> Option<(u32, u64)> {
+        let device = item.stat.linked_on.filter(|_| item.is_stored_file())?;
+        Some((device, item.stat.inode))
+    }
+
+    fn of(items: &[Item]) -> Self {
+        let mut all = HashMap::new();
+        for item in items {
+            if let Some(key) = Self::key(item) {
+                all.entry(key)
+                    .and_modify(|(_, others)| *others += 1)
+                    .or_insert_with(|| (item.path.to_string(), 0));
+            }
+        }
+        all.retain(|_, (_, others)| *others > 0);
+        Self(all)
+    }
+
+    fn first_path(&self, item: &Item) -> Option<String> {
+        Some(self.0.get(&Self::key(item)?)?.0.clone())
+    }
+}
+
+fn row(item: Item, links: &HardLinks) -> StoredFile {
+    let link = links.first_path(&item);
     match item.state {
         State::Stored(etag) => StoredFile {
             path: item.path.into(),
@@ -40,6 +68,11 @@ fn row(item: Item) -> StoredFile {
             etag: etag.into(),
             mode: Some(item.stat.mode),
             modified: Some(item.stat.modified()),
+            attributes: Some(Box::new(FileAttributes {
+                owner: item.stat.owner,
+                link,
+                extended: item.extended.map(|it| *it).unwrap_or_default(),
+            })),
             ..StoredFile::default()
         },
         _ => StoredFile {

@@ -19,7 +19,9 @@ pub struct Gone {
     pub likeness: Likeness,
     /// A file has become a folder, or the reverse. It goes even without `--delete`.
     pub is_displaced: bool,
+    /// Whether the run may remove it.
     pub is_own: bool,
+    pub is_only_backed_up: bool,
 }
 
 #[derive(Default)]
@@ -36,9 +38,13 @@ impl Removals {
     pub fn paths<'a>(&'a self, tree: &'a Tree) -> impl Iterator<Item = &'a String> {
         let is_stale = |log: &&String| {
             let database = paths::database_of(log).and_then(|it| tree.get(it));
-            database.is_some_and(|it| it.problem().is_none() && !it.is_aside)
+            database.is_some_and(|it| it.problem().is_none())
         };
-        let own = self.gone.iter().filter(|it| it.is_own);
+        // A file may have come back during the run.
+        let own = self
+            .gone
+            .iter()
+            .filter(|it| it.is_own && tree.get(&it.path).is_none());
         own.map(|it| &it.path)
             .chain(self.logs.iter().filter(is_stale))
     }

@@ -181,10 +181,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_file_in_tmpfs_is_never_known_however_old_it_is() {
-        use crate::put::{
-            patterns::Patterns,
-            tree::{Root, Tree},
-        };
+        use crate::put::{Folders, patterns::Patterns, tree::Root, walk::Walker};
 
         let folder = tempfile::tempdir().unwrap();
         let in_memory = tempfile::NamedTempFile::new_in("/dev/shm").unwrap();
@@ -195,8 +192,19 @@ mod tests {
                 place: place.into(),
                 top: "file".into(),
             };
-            let tree = Tree::walk(root, Patterns::new(&[], &[], place).unwrap(), |_| false);
-            let item = tree.get("file").unwrap();
+            let walker = Walker {
+                root,
+                patterns: Patterns::new(&[], &[], place).unwrap(),
+                folders: Folders {
+                    seen: PathBuf::new(),
+                    held: PathBuf::new(),
+                    kept: None,
+                    is_data_folder: |_| false,
+                },
+                settings: crate::Settings::default(),
+                reads_attributes: false,
+            };
+            let item = &walker.walk(place).items[0];
             let load = || Seen::load(folder.path(), place, false);
             let mut seen = load();
             seen.settled_before = i64::MAX;

@@ -3,13 +3,15 @@
 //! One request follows the other, so that neighbours in a folder are neighbours in a pack.
 
 use super::{
+    Mode,
     databases::{self, MAGIC},
     plan::Plan,
     reader::Reader,
     tree::State,
+    walk::has_vanished,
 };
 use crate::{
-    Error, Report, Result, Store,
+    Error, FileError, Report, Result, Store,
     contents::{self, Stat},
     paths::{self, Kind},
     store::push_line,
@@ -30,6 +32,8 @@ use std::{
 
 /// The rest of a request is for files that have grown since the walk.
 const BATCH_BYTES: u64 = BATCH_BYTES_MAX / 2;
+/// The MD5 of no bytes.
+const FOLDER_ETAG: &str = "d41d8cd98f00b204e9800998ecf8427e";
 
 pub struct Sender<'a> {
     pub store: &'a dyn Store,
@@ -37,8 +41,10 @@ pub struct Sender<'a> {
     pub report: &'a mut Report,
     /// The bytes that were read.
     pub progress: Arc<AtomicU64>,
-    /// The paths of the databases that it has met.
+    /// The paths of the databases that it has met, and not dealt with yet.
     pub databases: BTreeSet<String>,
+    /// The others.
+    pub settled: BTreeSet<String>,
 }
 
 /// An item as it is now.
@@ -49,7 +55,10 @@ enum Opened {
 }
 
 impl Sender<'_> {
-    pub async fn send_all(mut self) -> Result<()> {
+    pub async fn send_all(&mut self) -> Result<()> {
+        let with_logs = databases::with_logs(&self.plan.tree);
+        self.databases
+            .extend(with_logs.filter(|it| !self.settled.contains(it)));
         let mut batch = Vec::new();
         let mut bytes = 0;
         for at in 0..self.plan.tree.items.len() {
@@ -58,6 +67,11 @@ impl Sender<'_> {
             let is_log =
                 paths::database_of(&item.path).is_some_and(|it| self.databases.contains(it));
             if !item.is_unsent() || is_log || self.databases.contains(&*item.path) {
+                continue;
+            }
+            // A folder has no bytes, so it need not wait for its snapshot.
+            if self.plan.mode == Mode::Backup && !paths::is_file(&item.path) {
+                self.plan.tree.items[at].state = State::Stored(FOLDER_ETAG.into());
                 continue;
             }
             if batch.len() == ROWS_MAX || bytes + len > BATCH_BYTES {
@@ -69,12 +83,14 @@ impl Sender<'_> {
         }
         self.send(batch).await?;
         for database in mem::take(&mut self.databases) {
-            databases::settle(&mut self, &database).await?;
+            databases::settle(self, &database).await?;
+            self.settled.insert(database);
         }
+        self.databases.retain(|it| !self.settled.contains(it));
         Ok(())
     }
 
-    /// Leaves each of these items stored or unread.
+    /// Leaves each of these items stored, unread or gone.
     pub async fn send(&mut self, batch: Vec<usize>) -> Result<()> {
         let sources = Vec::from_iter(batch.iter().map(|&at| self.source(at)));
         let opened = blocking(move || open_all(sources)).await;
@@ -89,10 +105,10 @@ impl Sender<'_> {
                     sent.push((at, stat.len));
                 }
                 Opened::Large => match self.send_large(at).await {
-                    Err(Error::File(why)) => self.plan.tree.items[at].fail(why),
+                    Err(Error::File(FileError::Io(error))) => self.on_failed(at, error),
                     other => other?,
                 },
-                Opened::Failed(error) => self.plan.tree.items[at].fail(error),
+                Opened::Failed(error) => self.on_failed(at, error),
             }
         }
         if !sent.is_empty() {
@@ -114,6 +130,17 @@ impl Sender<'_> {
         (self.plan.tree.root.place_of(&item.path), item.stat)
     }
 
+    /// Only a backup looks for a vanished file under other names.
+    fn on_failed(&mut self, at: usize, error: io::Error) {
+        let tree = &mut self.plan.tree;
+        if self.plan.mode == Mode::Backup && has_vanished(&error) {
+            tree.items[at].state = State::Gone;
+            tree.has_lost_track = true;
+        } else {
+            tree.items[at].fail(error);
+        }
+    }
+
     fn on_opened(&mut self, at: usize, stat: Stat, start: &[u8]) {
         let item = &mut self.plan.tree.items[at];
         item.stat = stat;
@@ -125,9 +152,9 @@ impl Sender<'_> {
     fn on_sent(&mut self, at: usize, bytes: u64, etag: String) {
         let item = &mut self.plan.tree.items[at];
         if paths::is_file(&item.path) {
-            self.report.files += u64::from(!matches!(item.state, State::Stored(_)));
             self.report.replaced +=
-                u64::from(matches!(item.state, State::Changed(_)) && !item.is_aside);
+                u64::from(matches!(item.state, State::Changed(_)) && !item.is_sent);
+            item.is_sent = true;
             self.report.bytes += bytes;
             self.plan.seen.note(&item.stat, &etag);
         }
@@ -143,7 +170,11 @@ impl Sender<'_> {
         let file = reader.file.try_clone()?;
         request.offset = blocking(move || contents::common_start(&file, &etags)).await?;
         reader.offset = request.offset;
-        self.progress.fetch_add(request.offset, Relaxed);
+        request.holes = reader.skip_holes()?;
+        let holes = request.holes.iter().flat_map(|it| it.bytes());
+        let ahead = holes.skip((request.offset / RESUMABLE_BYTES) as usize);
+        let skipped = ahead.filter(|&it| it == b'1').count() as u64 * RESUMABLE_BYTES;
+        self.progress.fetch_add(request.offset + skipped, Relaxed);
 
         // To the daemon, a file that fails is only a request that breaks off.
         let problem = Arc::new(OnceLock::new());
@@ -160,7 +191,7 @@ impl Sender<'_> {
             .put(stream::iter([Ok(line.into())]).chain(chunks).boxed())
             .await;
         if let Some(why) = problem.get() {
-            return Err(Error::File(why.clone()));
+            return Err(io::Error::other(why.clone()).into());
         }
         self.on_sent(at, request.len - request.offset, etags?.concat());
         Ok(())
@@ -173,11 +204,11 @@ pub fn request(plan: &Plan, at: usize) -> PutStored {
     PutStored {
         path: format!("/{}", item.path),
         len: item.stat.len,
-        offset: 0,
         mode: Some(item.stat.mode),
         modified: Some(format!("{seconds}:{nanos}")),
         source: plan.origin(&item.path),
-        aside: item.is_aside,
+        backup: (plan.mode == Mode::Backup).then(|| plan.tree.root.top.clone()),
+        ..PutStored::default()
     }
 }
 
@@ -203,7 +234,13 @@ fn open(place: &Path, mut stat: Stat, spare: &mut u64) -> io::Result<Opened> {
     match stat.kind() {
         Some(Kind::Folder) => Ok(Opened::Read(stat, Vec::new())),
         Some(Kind::Link) => {
-            let target = fs::read_link(place)?.into_os_string().into_vec();
+            let target = fs::read_link(place).map_err(|error| match error.kind() {
+                io::ErrorKind::InvalidInput => {
+                    io::Error::new(io::ErrorKind::NotFound, "it is no longer a link")
+                }
+                _ => error,
+            });
+            let target = target?.into_os_string().into_vec();
             stat.len = target.len() as u64;
             Ok(Opened::Read(stat, target))
         }

@@ -1,14 +1,20 @@
 //! The files of this machine that a run stores, and how far each has got.
 
-use super::{file_systems::FileSystems, patterns::Patterns};
-use crate::{contents::Stat, paths};
-use pocketmesh_types::limits;
+use super::walk::{Walk, Walker};
+use crate::{
+    Error, Result,
+    attributes::Extended,
+    contents::Stat,
+    paths::{self, Kind},
+};
+use pocketmesh_io::blocking;
 use std::{
     collections::BTreeSet,
-    fs::Metadata,
+    io,
+    ops::Range,
     path::{Path, PathBuf},
+    sync::Arc,
 };
-use walkdir::WalkDir;
 
 /// A file, link or folder. There may be millions.
 pub struct Item {
@@ -17,8 +23,11 @@ pub struct Item {
     /// From before its bytes were read.
     pub stat: Stat,
     pub state: State,
-    /// Whether the storage has a version that the run must not replace.
-    pub is_aside: bool,
+    /// Whether this run has sent it.
+    pub is_sent: bool,
+    pub extended: Option<Box<Extended>>,
+    /// Whether it has extended attributes that do not fit.
+    pub lacks_attributes: bool,
     /// Whether its bytes may change at any time while `stat` stays the same.
     pub hides_writes: bool,
 }
@@ -31,7 +40,7 @@ pub enum State {
     Stored(Box<str>),
     /// With the reason.
     Unread(Box<str>),
-    /// A database's log that has gone since the walk.
+    /// It has vanished since the walk.
     Gone,
 }
 
@@ -41,13 +50,23 @@ impl Item {
             path: path.into(),
             stat,
             state: State::New,
-            is_aside: false,
+            is_sent: false,
+            extended: None,
+            lacks_attributes: false,
             hides_writes: false,
         }
     }
 
     pub fn is_unsent(&self) -> bool {
         matches!(self.state, State::New | State::Changed(_))
+    }
+
+    pub fn is_stored_file(&self) -> bool {
+        matches!(self.state, State::Stored(_)) && paths::is_file(&self.path)
+    }
+
+    pub fn is_link(&self) -> bool {
+        self.stat.kind() == Some(Kind::Link)
     }
 
     pub fn problem(&self) -> Option<&str> {
@@ -101,100 +120,56 @@ pub struct Tree {
     pub items: Vec<Item>,
     /// What is left out by design.
     pub notes: Vec<String>,
-    patterns: Patterns,
+    /// Whether something has vanished since the last walk began. It may have a new name.
+    pub has_lost_track: bool,
+    walker: Arc<Walker>,
     excluded: BTreeSet<String>,
-    file_systems: FileSystems,
 }
 
 impl Tree {
-    /// It blocks. `is_of_peer` names the folders that grow with all that is stored.
-    pub fn walk(root: Root, patterns: Patterns, is_of_peer: impl Fn(&Path) -> bool) -> Self {
-        let mut entries = WalkDir::new(&root.place).into_iter();
+    pub async fn walk(walker: Walker) -> Self {
         let mut tree = Self {
-            root,
+            root: walker.root.clone(),
             items: Vec::new(),
-            notes: patterns.notes.clone(),
-            patterns,
+            notes: walker.patterns.notes.clone(),
+            has_lost_track: false,
+            walker: Arc::new(walker),
             excluded: BTreeSet::new(),
-            file_systems: FileSystems::default(),
         };
-        // An error in the middle of a folder's listing has only a depth.
-        let mut folders = vec![tree.root.place.clone()];
-        while let Some(entry) = entries.next() {
-            let entry = match entry {
-                Ok(entry) => entry,
-                Err(error) => {
-                    let place = error.path().unwrap_or_else(|| &folders[error.depth()]);
-                    let is_folder = place.is_dir() || folders.last().is_some_and(|it| it == place);
-                    tree.add_unread(tree.root.path_of(place, is_folder), &error);
-                    continue;
-                }
-            };
-            let is_folder = entry.file_type().is_dir();
-            let path = tree.root.path_of(entry.path(), is_folder);
-            if entry.depth() > 0 && tree.excludes(entry.path(), is_folder) {
-                tree.excluded.insert(path);
-            } else if is_folder && is_of_peer(entry.path()) {
-                tree.skip(entry.path(), "a peer's data folder");
-            } else {
-                match entry.metadata() {
-                    Ok(about) => tree.add(path, entry.path(), &about),
-                    Err(error) => tree.add_unread(path, &error),
-                }
-                folders.truncate(entry.depth() + 1);
-                folders.push(entry.into_path());
-                continue;
-            }
-            if is_folder {
-                entries.skip_current_dir();
-            }
-        }
-        tree.sort();
+        let walk = tree.walk_again(&tree.root.top).await;
+        tree.items = walk.items;
+        tree.notes.extend(walk.notes);
+        tree.has_lost_track = walk.has_lost_track;
+        tree.excluded = walk.excluded;
         tree
     }
 
+    /// What is at a stored path now, and in it.
+    pub async fn walk_again(&self, path: &str) -> Walk {
+        let (walker, start) = (Arc::clone(&self.walker), self.root.place_of(path));
+        blocking(move || walker.walk(&start)).await
+    }
+
+    /// Fails unless the source itself was found and read.
+    pub fn check_source(&self) -> Result<()> {
+        let place = self.root.place.clone();
+        let cause = match self.get(&self.root.top).map(|it| &it.state) {
+            Some(State::Unread(why)) => io::Error::other(why.to_string()),
+            None if self.root.top.is_empty() && place.exists() => return Ok(()),
+            None | Some(State::Gone) => io::ErrorKind::NotFound.into(),
+            Some(_) => return Ok(()),
+        };
+        Err(Error::Source { place, cause })
+    }
+
     pub fn excludes(&self, place: &Path, is_folder: bool) -> bool {
-        let inside = place.strip_prefix(&self.root.place).unwrap_or(place);
-        self.patterns.excludes(inside, is_folder)
+        self.walker.excludes(place, is_folder)
     }
 
-    /// A folder that cannot be listed has come twice, and its problem counts.
-    fn sort(&mut self) {
-        self.items.sort_unstable_by(|one, other| {
-            (&one.path, one.is_unsent()).cmp(&(&other.path, other.is_unsent()))
-        });
-        self.items.dedup_by(|one, other| one.path == other.path);
-        self.items.shrink_to_fit();
-    }
-
-    fn add(&mut self, path: String, place: &Path, about: &Metadata) {
-        let stat = Stat::of(about);
-        if stat.kind().is_none() {
-            return self.skip(place, "a socket, a pipe or a device");
-        }
-        let mut item = Item::new(path, stat);
-        item.hides_writes = self.file_systems.hides_writes(place, about);
-        if item.path.len() > limits::STORED_PATH_BYTES_MAX
-            || stat.len > limits::STORED_FILE_BYTES_MAX
-        {
-            item.fail("a path has at most 4,096 bytes, and a file 1 TiB");
-        }
-        // The top of the storage has no entry.
-        self.items.extend((!item.path.is_empty()).then_some(item));
-    }
-
-    fn add_unread(&mut self, path: String, error: &walkdir::Error) {
-        let mut item = Item::new(path, Stat::default());
-        match error.io_error() {
-            Some(cause) => item.fail(cause),
-            None => item.fail(error),
-        }
-        self.items.push(item);
-    }
-
-    fn skip(&mut self, place: &Path, kind: &str) {
-        self.notes
-            .push(format!("skipped {}: it is {kind}", place.display()));
+    /// The positions of the paths with a prefix.
+    pub fn range_of(&self, prefix: &str) -> Range<usize> {
+        let start = self.search(prefix).unwrap_or_else(|at| at);
+        start..start + self.items[start..].partition_point(|it| it.path.starts_with(prefix))
     }
 
     /// The position of a path, or else the one at which it belongs.

@@ -95,6 +95,7 @@ impl Archive {
             offset: 0,
             at: None,
             snapshot: Some(self.snapshot.clone()),
+            etag: None,
         }));
         let request = ReadStored { files, offset: 0 };
         self.batch = Body::new(files::read(Arc::clone(&self.locker), request).await?);

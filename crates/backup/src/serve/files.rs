@@ -1,13 +1,15 @@
 //! Lists, reads and removes stored files.
 
-use super::{SOURCE, failure, path_of, snapshots};
+use super::{failure, path_of, snapshots};
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{
     Answer, Chunks, Failure,
     storage::{GetStored, ListStored, ROWS_MAX, ReadStored, StoredFile},
 };
 use pocketmesh_io::blocking;
-use pocketmesh_storage::{Entry, Error, Extent, File, Index, Listed, Locker, Query, check_path};
+use pocketmesh_storage::{
+    Entry, Error, Extent, File, Index, Listed, Locker, Query, SOURCE, View, check_path,
+};
 use std::{collections::HashSet, io, sync::Arc};
 
 pub(super) type LostPacks = HashSet<u64>;
@@ -29,6 +31,8 @@ fn row(
         path,
         stored,
         entry,
+        attributes,
+        is_only_backed_up,
     }: File,
     lost: &LostPacks,
 ) -> StoredFile {
@@ -40,6 +44,8 @@ fn row(
         etag: entry.etag,
         mode: entry.mode,
         modified: entry.modified,
+        is_only_backed_up,
+        attributes: attributes.map(|it| snapshots::shown_attributes(*it)),
         ..with_extents(&entry.extents, lost)
     }
 }
@@ -47,10 +53,12 @@ fn row(
 pub async fn list(locker: Arc<Locker>, request: ListStored) -> Answer<Vec<StoredFile>> {
     let lost = locker.tenancy().lost_packs();
     let Some(id) = &request.snapshot else {
+        if request.prefix.contains('\0') {
+            return Ok(Vec::new());
+        }
         let list = if request.versions { versions } else { files };
-        return locker
-            .view(|index| list(index, &request, &lost))
-            .map_err(failure);
+        let look = move || locker.view(|index| list(index, &request, &lost));
+        return blocking(look).await.map_err(failure);
     };
     if request.versions || request.at.is_some() {
         return Err(Failure::malformed(
@@ -62,6 +70,15 @@ pub async fn list(locker: Arc<Locker>, request: ListStored) -> Answer<Vec<Stored
     Ok(blocking(move || snapshots::files(&contents, &request, &lost)).await)
 }
 
+fn view_of<'a>(index: &'a Index, request: &ListStored) -> View<'a> {
+    let at = request.at.filter(|_| !request.versions);
+    if request.stored_only {
+        View::stored(index, at)
+    } else {
+        View::new(index, &request.prefix, at)
+    }
+}
+
 fn files(index: &Index, request: &ListStored, lost: &LostPacks) -> Vec<StoredFile> {
     let query = Query {
         prefix: &request.prefix,
@@ -69,26 +86,33 @@ fn files(index: &Index, request: &ListStored, lost: &LostPacks) -> Vec<StoredFil
         delimiter: (!request.recursive).then_some("/"),
         at: request.at,
     };
-    let rows = index.list(query).map(|listed| match listed {
-        Listed::File(file) => row(file, lost),
-        Listed::Prefix(path) => StoredFile {
-            path,
-            ..StoredFile::default()
-        },
-    });
+    let rows = view_of(index, request)
+        .list(query)
+        .map(|listed| match listed {
+            Listed::File(file) => row(file, lost),
+            Listed::Prefix(path) => StoredFile {
+                path,
+                ..StoredFile::default()
+            },
+        });
     rows.take(ROWS_MAX).collect()
 }
 
 fn versions(index: &Index, request: &ListStored, lost: &LostPacks) -> Vec<StoredFile> {
     let mut rows = Vec::new();
-    let mut paths = index.versions(&request.prefix, &request.after);
+    let mut paths = view_of(index, request).versions(&request.prefix, &request.after);
     while rows.len() < ROWS_MAX
         && let Some(files) = paths.next()
     {
-        rows.extend(files.take(ROWS_MAX).map(|(file, removed)| StoredFile {
-            removed,
-            ..row(file, lost)
-        }));
+        rows.extend(
+            files
+                .into_iter()
+                .take(ROWS_MAX)
+                .map(|(file, removed)| StoredFile {
+                    removed,
+                    ..row(file, lost)
+                }),
+        );
     }
     rows
 }
@@ -140,22 +164,35 @@ fn find(locker: &Locker, files: &[GetStored]) -> Answer<Vec<Option<Vec<Extent>>>
         return Ok(read.map(|item| Some(item?.extents)).collect());
     }
     let look = |index: &Index| {
-        let found = paths
-            .iter()
-            .zip(files)
-            .map(|(path, it)| index.get(path, it.at));
-        found.map(|file| Some(file?.entry.extents)).collect()
+        let present = View::new(index, "", None);
+        // In this order, each page of a snapshot is decoded once.
+        let mut sorted = Vec::from_iter(paths.iter().zip(files).enumerate());
+        sorted.sort_by_key(|(_, (path, _))| **path);
+        let mut found = vec![None; files.len()];
+        for (place, (path, file)) in sorted {
+            let entry = match &file.etag {
+                Some(etag) => with_etag(&present, path, etag),
+                None => index.get(path, file.at).map(|it| it.entry),
+            };
+            found[place] = entry.map(|it| it.extents);
+        }
+        found
     };
     locker.view(look).map_err(failure)
+}
+
+fn with_etag(view: &View<'_>, path: &str, etag: &str) -> Option<Entry> {
+    let shown = view.get(path).map(|it| it.entry);
+    shown
+        .into_iter()
+        .chain(view.entries_of(path))
+        .find(|it| it.etag == etag)
 }
 
 pub async fn remove(locker: Arc<Locker>, paths: Vec<String>) -> Answer<()> {
     let remove = |index: &Index| {
         paths.iter().try_for_each(|path| check_path(path))?;
-        let present = paths
-            .into_iter()
-            .filter(|path| index.get(path, None).is_some());
-        Ok(present.map(|path| index.change(path, None)).collect())
+        Ok(index.removals(paths))
     };
     locker.change(None, remove).await.map(drop).map_err(failure)
 }

@@ -8,27 +8,32 @@ use super::{
 use pocketmesh_api::{
     Answer, Chunks, Failure,
     snapshot::{
-        self as api, Baseline, CompareSnapshots, RecordSnapshot, SnapshotChange,
-        SnapshotDifference, SnapshotSource,
+        self as api, Baseline, CompareSnapshots, PruneSnapshots, RecordSnapshot, SnapshotChange,
+        SnapshotDifference, SnapshotSource, SnapshotView,
     },
-    storage::{ListStored, ROWS_MAX, StoredFile},
+    storage::{FileAttributes, ListStored, ROWS_MAX, StoredFile},
 };
 use pocketmesh_io::blocking;
 use pocketmesh_storage::{
-    Locker,
-    snapshots::{self, Contents, Difference, Item, Recording, Row, Snapshot, Source},
+    Index, Locker,
+    snapshots::{
+        self, Attributes, Contents, Difference, Item, Keep, Recording, Row, Run, Showing, Snapshot,
+        Source,
+    },
 };
 use pocketmesh_types::{UnixTime, limits, text::excerpt};
 use std::sync::Arc;
 
 const PROBLEM_CHARS_MAX: usize = 200;
-/// The path of a problem may be too long to be stored.
-const ROW_BYTES_MAX: usize = 4 * limits::STORED_PATH_BYTES_MAX;
+/// The path of a problem may be too long to be stored. A row has a link and attributes too.
+const ROW_BYTES_MAX: usize = 6 * limits::STORED_PATH_BYTES_MAX;
 
 fn shown(snapshot: Snapshot, is_damaged: bool) -> api::Snapshot {
     let record = snapshot.record;
     api::Snapshot {
         id: snapshot.id,
+        series: record.series(),
+        order: record.order().0,
         time: record.time,
         device: record.source.device,
         source: record.source.place,
@@ -43,12 +48,18 @@ fn shown(snapshot: Snapshot, is_damaged: bool) -> api::Snapshot {
         hold: snapshot.hold,
         is_pending: snapshot.is_pending,
         is_damaged,
+        is_kept: snapshot.is_kept,
+        pruned: snapshot.pruned,
     }
 }
 
 /// It blocks.
 pub fn all(locker: &Locker) -> Answer<Vec<api::Snapshot>> {
-    let all = locker.view(Snapshot::all).map_err(failure)?;
+    show_all(locker, Snapshot::all)
+}
+
+fn show_all(locker: &Locker, find: fn(&Index) -> Vec<Snapshot>) -> Answer<Vec<api::Snapshot>> {
+    let all = locker.view(find).map_err(failure)?;
     let damaged = snapshots::damaged(locker);
     let show = |it: Snapshot| {
         let is_damaged = damaged.contains(&it.id);
@@ -59,6 +70,14 @@ pub fn all(locker: &Locker) -> Answer<Vec<api::Snapshot>> {
 
 pub async fn list(locker: Arc<Locker>, (): ()) -> Answer<Vec<api::Snapshot>> {
     blocking(move || all(&locker)).await
+}
+
+pub async fn list_readable(locker: Arc<Locker>, (): ()) -> Answer<Vec<api::Snapshot>> {
+    blocking(move || show_all(&locker, Snapshot::with_pruned)).await
+}
+
+fn keep_of(text: &str) -> Answer<Keep> {
+    text.parse().map_err(|why| Failure::malformed("keep", why))
 }
 
 fn source_of(locker: &Locker, SnapshotSource { source, path }: SnapshotSource) -> Answer<Source> {
@@ -72,30 +91,37 @@ fn source_of(locker: &Locker, SnapshotSource { source, path }: SnapshotSource) -
 
 pub async fn baseline(locker: Arc<Locker>, source: SnapshotSource) -> Answer<Baseline> {
     let source = source_of(&locker, source)?;
-    let previous = locker.view(|index| Snapshot::previous(index, &source));
+    let previous =
+        locker.view(|index| Snapshot::previous(index, &Snapshot::series_of(index, &source)));
     Ok(Baseline {
         previous: previous.map_err(failure)?.map(|(it, _)| shown(it, false)),
         // A deed's term is its time.
         writer_since: UnixTime(locker.tenancy().outline().term),
+        writer: source.device,
     })
 }
 
 pub async fn record(locker: Arc<Locker>, lines: Chunks) -> Answer<api::Snapshot> {
     let mut body = Body::new(lines);
     let request: RecordSnapshot = body.required_line().await?;
-    let keep = request.keep.parse();
-    let keep = keep.map_err(|why| Failure::malformed("keep", why))?;
-    let source = source_of(&locker, request.of)?;
-    let mut recording = Recording::new(&locker, source, keep, request.utc_offset);
+    let run = Run {
+        keep: keep_of(&request.keep)?,
+        source: source_of(&locker, request.of)?,
+        series: request.series,
+        utc_offset: request.utc_offset,
+        showing: match request.view {
+            SnapshotView::Stored => Showing::Stored,
+            SnapshotView::Adding => Showing::Adding,
+            SnapshotView::Replacing => Showing::Replacing,
+        },
+    };
+    let mut recording = Recording::new(&locker, run).map_err(failure)?;
     for done in (0..request.rows).step_by(ROWS_MAX) {
         let mut rows = Vec::new();
         for _ in 0..ROWS_MAX.min(request.rows - done) {
             rows.push(row_of(body.required_line().await?)?);
         }
-        let push = move || {
-            rows.into_iter().try_for_each(|row| recording.push(row))?;
-            Ok(recording)
-        };
+        let push = move || recording.push(rows).map(|()| recording);
         recording = blocking(push).await.map_err(failure)?;
     }
     let id = recording.finish().await.map_err(failure)?;
@@ -104,7 +130,21 @@ pub async fn record(locker: Arc<Locker>, lines: Chunks) -> Answer<api::Snapshot>
 }
 
 fn row_of(file: StoredFile) -> Answer<Row> {
-    if file.path.len() + file.etag.len() > ROW_BYTES_MAX || file.path.contains('\0') {
+    let attributes = file.attributes.map(|it| Attributes {
+        owner: it.owner,
+        link: it.link,
+        extended: it.extended,
+    });
+    let more = attributes.iter().flat_map(|it| {
+        let extended = it
+            .extended
+            .iter()
+            .map(|(name, value)| 2 + name.len() + value.len());
+        extended.chain(it.link.as_ref().map(String::len))
+    });
+    if file.path.len() + file.etag.len() + more.sum::<usize>() > ROW_BYTES_MAX
+        || file.path.contains('\0')
+    {
         return Err(Failure::malformed("path", "it is too long, or has a zero"));
     }
     Ok(Row {
@@ -114,6 +154,16 @@ fn row_of(file: StoredFile) -> Answer<Row> {
         mode: file.mode,
         modified: file.modified,
         problem: file.problem.map(|why| excerpt(&why, PROBLEM_CHARS_MAX)),
+        stored: None,
+        attributes: attributes.map(Box::new),
+    })
+}
+
+pub(super) fn shown_attributes(attributes: Attributes) -> Box<FileAttributes> {
+    Box::new(FileAttributes {
+        owner: attributes.owner,
+        link: attributes.link,
+        extended: attributes.extended,
     })
 }
 
@@ -125,6 +175,7 @@ fn file_of(Item { row, extents }: Item, lost: &LostPacks) -> StoredFile {
         mode: row.mode,
         modified: row.modified,
         problem: row.problem,
+        attributes: row.attributes.map(|it| shown_attributes(*it)),
         ..with_extents(&extents, lost)
     }
 }
@@ -205,4 +256,25 @@ pub async fn accept(locker: Arc<Locker>, ids: Vec<String>) -> Answer<()> {
 
 pub async fn forget(locker: Arc<Locker>, ids: Vec<String>) -> Answer<()> {
     snapshots::forget(&locker, ids).await.map_err(failure)
+}
+
+pub async fn keep(locker: Arc<Locker>, ids: Vec<String>) -> Answer<()> {
+    let kept = snapshots::keep_forever(&locker, ids.into_iter().collect());
+    kept.await.map_err(failure)
+}
+
+pub async fn prune(locker: Arc<Locker>, request: PruneSnapshots) -> Answer<Vec<String>> {
+    let pruned = snapshots::prune(&locker, request.series, keep_of(&request.keep)?);
+    pruned.await.map_err(failure)
+}
+
+pub async fn pin(locker: Arc<Locker>, ids: Vec<String>) -> Answer<()> {
+    let pin_all = move || ids.iter().for_each(|id| snapshots::pin(&locker, id));
+    blocking(pin_all).await;
+    Ok(())
+}
+
+pub async fn unpin(locker: Arc<Locker>, ids: Vec<String>) -> Answer<()> {
+    ids.iter().for_each(|id| snapshots::unpin(&locker, id));
+    Ok(())
 }

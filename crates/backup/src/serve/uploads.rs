@@ -1,19 +1,27 @@
 //! Takes the files that a command sends.
 
-use super::{SOURCE, body::Body, failure, files::with_extents, path_of};
+use super::{body::Body, failure, files::with_extents, path_of};
 use pocketmesh_api::{
     Answer, Chunks, Failure,
     storage::{BATCH_BYTES_MAX, PutStored, RESUMABLE_BYTES, ROWS_MAX},
 };
-use pocketmesh_storage::{Bulk, Entry, Locker, PART_BYTES, Upload, snapshots::ASIDE};
+use pocketmesh_storage::{
+    Bulk, Entry, Layout, Locker, PART_BYTES, SOURCE, Upload,
+    snapshots::{ASIDE, staging},
+};
 use pocketmesh_types::limits;
 use std::sync::Arc;
 
 const _: () = assert!(RESUMABLE_BYTES == PART_BYTES);
 
 fn destination(request: &PutStored) -> Answer<String> {
-    let prefix = if request.aside { ASIDE } else { "" };
-    Ok([prefix, path_of(&request.path)?].concat())
+    let path = path_of(&request.path)?;
+    match &request.backup {
+        Some(top) => staging::path_in(top, path)
+            .ok_or_else(|| Failure::malformed("backup", "the path must begin with it")),
+        None if request.aside => Ok([ASIDE, path].concat()),
+        None => Ok(path.into()),
+    }
 }
 
 fn entry_of(request: &PutStored) -> Answer<Entry> {
@@ -49,8 +57,13 @@ pub async fn one(locker: Arc<Locker>, (request, body): (PutStored, Chunks)) -> A
 }
 
 async fn stream(locker: &Arc<Locker>, request: &PutStored, body: Chunks) -> Answer<String> {
-    let range = request.offset..request.len;
-    let put = locker.put(destination(request)?, entry_of(request)?, range, body);
+    let digits = request.holes.iter().flat_map(|it| it.bytes());
+    let layout = Layout {
+        offset: request.offset,
+        len: request.len,
+        holes: digits.map(|digit| digit == b'1').collect(),
+    };
+    let put = locker.put(destination(request)?, entry_of(request)?, layout, body);
     put.await.map_err(failure)
 }
 

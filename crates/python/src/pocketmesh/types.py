@@ -204,6 +204,15 @@ class Figure(TypedDict):
     value: float
 
 
+OwnerItem: TypeAlias = int
+
+
+class FileAttributes(TypedDict):
+    extended: NotRequired[dict[str, str]]
+    link: NotRequired[str | None]
+    owner: tuple[OwnerItem, OwnerItem]
+
+
 class FileForm(TypedDict):
     file: bytes
     purpose: Literal["batch"]
@@ -584,6 +593,11 @@ class ProxyPort(TypedDict):
     place: Place
     port: int
     price: PerGib
+
+
+class PruneSnapshots(TypedDict):
+    keep: str
+    series: str
 
 
 class PythonEnvironment(TypedDict):
@@ -1246,6 +1260,7 @@ class Function(TypedDict):
 
 class GetStored(TypedDict):
     at: NotRequired[UnixTime | None]
+    etag: NotRequired[str | None]
     offset: NotRequired[int]
     path: str
     snapshot: NotRequired[str | None]
@@ -1411,6 +1426,7 @@ class ListStored(TypedDict):
     prefix: NotRequired[str]
     recursive: NotRequired[bool]
     snapshot: NotRequired[str | None]
+    stored_only: NotRequired[bool]
     versions: NotRequired[bool]
 
 
@@ -1771,10 +1787,14 @@ class Snapshot(TypedDict):
     hold: str | None
     id: str
     is_damaged: bool
+    is_kept: bool
     is_pending: bool
     keep: str
+    order: int
     path: str
+    pruned: NotRequired[UnixTime | None]
     replaced: int
+    series: str
     source: str
     time: UnixTime
     unread: int
@@ -1797,8 +1817,10 @@ class StorageRetention(TypedDict):
 
 
 class StoredFile(TypedDict):
+    attributes: NotRequired[FileAttributes | None]
     etag: str
     is_lost: bool
+    is_only_backed_up: NotRequired[bool]
     len: int
     mode: int | None
     modified: tuple[int, ModifiedItem] | None
@@ -1971,6 +1993,7 @@ class Backup(TypedDict):
 
 class Baseline(TypedDict):
     previous: Snapshot | None
+    writer: PeerId
     writer_since: UnixTime
 
 
@@ -2224,6 +2247,8 @@ class Locker(TypedDict):
     keepers: list[Keeper]
     lost_files: int
     room: int | None
+    stored_bytes: int
+    stored_files: int
     waiting_bytes: int
     writer: PeerId
 

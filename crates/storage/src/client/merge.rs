@@ -13,7 +13,7 @@ use crate::{
         lineage::{self, Lineage},
         version::is_same,
     },
-    locker::snapshots::pages,
+    locker::snapshots::{pages, spare_protected},
 };
 use pocketmesh_types::{
     Hash, UnixTime,
@@ -115,6 +115,7 @@ impl Merge {
         index.make_way(&mut changes);
         changes.retain(|it| it.path != lineage::PATH && index.version(&it.path, it.at).is_none());
         changes.retain(|it| pages::id_of(&it.path).is_none());
+        spare_protected(index, &branch.index, &mut changes);
         changes.extend(self.missing_pages(branch, &changes));
         changes
     }
@@ -170,7 +171,11 @@ impl Merge {
     /// The later of two changes stays present. But nobody removes a version without seeing it.
     fn resolve(&mut self, rivals: [Change; 2]) {
         let path = rivals[0].path.clone();
-        let present = self.main.index.get(&path, None).map(|file| file.entry);
+        let present = self
+            .main
+            .index
+            .get_stored(&path, None)
+            .map(|file| file.entry);
         let mut hidden = Vec::from(rivals);
         hidden.retain(|it| it.entry.is_some() && !is_same(it.entry.as_ref(), present.as_ref()));
         if present.is_none()

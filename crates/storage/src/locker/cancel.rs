@@ -5,7 +5,7 @@
 use super::{
     Locker,
     index::{HIDDEN, Index},
-    snapshots::{self, pages},
+    snapshots::{self, GONE, pages, staging::STAGED},
 };
 use crate::{
     Error, Result,
@@ -35,12 +35,16 @@ fn extents(change: &Change) -> &[Extent] {
     change.entry.as_ref().map_or(&[], |entry| &entry.extents)
 }
 
-/// Of the hidden entries, these are snapshots and the parts of uploads. Pages go with their
-/// snapshots.
+fn is_of_file(path: &str) -> bool {
+    !path.starts_with(HIDDEN) || path.starts_with(STAGED) || path.starts_with(GONE)
+}
+
+/// Of the hidden entries, these are what backups have sent and recorded, and the parts of uploads.
+/// Pages go with their snapshots.
 fn is_reverted(change: &Change) -> bool {
     let path = &change.path;
     let is_upload = !extents(change).is_empty() && pages::id_of(path).is_none();
-    !path.starts_with(HIDDEN) || snapshots::is_record(path) || is_upload
+    is_of_file(path) || snapshots::is_record(path) || is_upload
 }
 
 /// The packs that only new versions use. Compaction moves safe versions, whose packs must be sent.
@@ -68,11 +72,15 @@ impl Locker {
         let paths = waiting.iter().map(|it| it.path.clone()).collect();
         let committed = blocking(move || this.committed(paths)).await?;
         let packs = new_packs(&waiting, &committed);
+        let is_sent = |it: &&Change| it.path.starts_with(STAGED) && it.entry.is_some();
+        let sent = BTreeSet::from_iter(waiting.iter().filter(is_sent).map(|it| &it.path)).len();
         let revert = move |index: &Index| {
             let mut changes = Vec::new();
             for (path, change) in committed {
                 let entry = change.and_then(|change| change.entry);
-                let present = index.get(&path, None).map(|it| without_extents(it.entry));
+                let present = index
+                    .get_stored(&path, None)
+                    .map(|it| without_extents(it.entry));
                 if present != entry.clone().map(without_extents) {
                     changes.push(index.change(path, entry));
                 }
@@ -85,10 +93,11 @@ impl Locker {
         let changes = self.change(None, revert).await?;
         self.cancelled.send_modify(|all| all.extend(packs));
         self.hurry();
-        Ok(changes
+        let paths = changes
             .iter()
-            .filter(|it| !it.path.starts_with(HIDDEN))
-            .count())
+            .map(|it| it.path.strip_prefix(GONE).unwrap_or(&it.path));
+        let visible = BTreeSet::from_iter(paths.filter(|it| !it.starts_with(HIDDEN)));
+        Ok(visible.len() + sent)
     }
 
     /// How often changes were taken back. If it has risen, an empty spool does not prove them safe.
@@ -96,20 +105,29 @@ impl Locker {
         self.cancellations.load(SeqCst)
     }
 
-    /// Reads all commits.
+    /// Reads all commits. It adds the files that wait for a snapshot at the keepers, because one in
+    /// the spool may have dropped them here.
     fn committed(&self, paths: Vec<String>) -> Result<Committed> {
         let mut latest: Committed = paths.into_iter().map(|path| (path, None)).collect();
+        let mut backups = Index::default();
         let commits = self.tenancy.state().commits.clone();
         for (hash, _) in commits {
             let (mut commit, _) = Commit::read(&self.tenancy.folder, hash)?
                 .ok_or_else(|| Error::Disk("a commit is gone".into()))?;
             for change in commit.open(&self.keys.content)? {
+                if change.path.starts_with(STAGED) || snapshots::is_record(&change.path) {
+                    backups.apply(change.clone());
+                }
                 if let Some(known) = latest.get_mut(&change.path)
+                    && !change.path.starts_with(STAGED)
                     && known.as_ref().is_none_or(|known| known.at <= change.at)
                 {
                     *known = Some(change);
                 }
             }
+        }
+        for file in backups.under(STAGED) {
+            latest.insert(file.path.clone(), backups.last_change(&file.path));
         }
         Ok(latest)
     }

@@ -63,6 +63,27 @@ impl Draft {
         })
     }
 
+    /// A finished draft of whole chunks of zeros. Only one of them is cut and hashed.
+    pub(super) async fn of_zeros(
+        locker: &Arc<Locker>,
+        len: u64,
+        etag: &'static str,
+    ) -> Result<(Self, Entry)> {
+        locker.wait_for_room().await?;
+        let mut draft = Self::of_local_files(locker);
+        blocking(move || {
+            draft.store([&*vec![0; CHUNK_BYTES_MAX]].into_iter())?;
+            draft.sync()?;
+            let entry = Entry {
+                extents: draft.stored.extents.repeat(len as usize / CHUNK_BYTES_MAX),
+                etag: etag.into(),
+                ..Entry::default()
+            };
+            Ok((draft, entry))
+        })
+        .await
+    }
+
     /// Appends bytes that the locker has.
     pub(super) fn hold(&mut self, index: &mut Index, extents: &[Extent]) {
         index.hold(extents);

@@ -1,6 +1,6 @@
 //! Whether the present files are safe, by what the keepers say now. specs/protocol/storage.md §4.
 
-use super::{Locker, index::HIDDEN};
+use super::{Locker, index::HIDDEN, snapshots::staging, view::View};
 use crate::{
     Error, Result,
     client::{
@@ -15,18 +15,27 @@ use crate::{
     },
 };
 use pocketmesh_types::{UnixTime, rental::Head, text::count};
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
-/// The present files with bytes in any of these packs.
+/// The present files with bytes in any of these packs. Of a backup, the last snapshot counts.
 fn files_in(state: &State, packs: &HashSet<PackId>) -> Vec<String> {
     if packs.is_empty() {
         return Vec::new();
     }
     let is_meant = |Extent(pack, ..): &Extent| packs.contains(pack);
     let present = state.index.extents_since(UnixTime(u64::MAX));
-    present
-        .filter(|(path, _, extents)| !path.starts_with(HIDDEN) && extents.iter().any(is_meant))
-        .map(|(path, ..)| path.to_owned())
+    let view = View::new(&state.index, "", None);
+    let mut paths = BTreeSet::from_iter(view.latest_paths(is_meant));
+    for (path, ..) in present.filter(|(.., extents)| extents.iter().any(is_meant)) {
+        match staging::split(path) {
+            Some((top, rest)) => paths.insert([top, rest].concat()),
+            None => !path.starts_with(HIDDEN) && paths.insert(path.into()),
+        };
+    }
+    let files = paths.iter().filter_map(|path| view.get(path));
+    files
+        .filter(|file| file.entry.extents.iter().any(is_meant))
+        .map(|file| file.path)
         .collect()
 }
 

@@ -8,9 +8,12 @@ use super::{
     chunks::Chunks,
     retention::Retention,
     snapshots::{
-        self,
+        self, Attributes, GONE,
+        catalog::{self, Catalog},
         pages::{self, PageId, Pages, Slot},
+        staging::{self, STAGED},
     },
+    view::View,
 };
 use crate::{
     client::clock::Clock,
@@ -23,7 +26,8 @@ use lineage::Lineage;
 use packed::Packed;
 use pocketmesh_types::UnixTime;
 use std::{
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque, btree_map},
+    iter,
     ops::Bound,
     sync::Arc,
     time::Duration,
@@ -32,6 +36,8 @@ use version::{DATE_PREFIX, Version, dated};
 
 /// Paths that begin with this hold snapshots, unfinished uploads and the like. No file's path can.
 pub const HIDDEN: char = '\0';
+/// The header of a folder's entry that has its place on the writer. The colon keeps it out of S3.
+pub const SOURCE: &str = ":source";
 /// A version may be this far ahead of the clock before its date counts as wrong.
 const DATE_SLACK: Duration = Duration::from_secs(1);
 
@@ -45,6 +51,7 @@ pub struct Index {
     /// The packs that the last head has kept for earlier versions.
     pub(super) retained: HashSet<PackId>,
     pub(crate) pages: Pages,
+    pub(super) catalog: Catalog,
     /// Changes that are not safe yet, in their order.
     pub(crate) pending: VecDeque<Change>,
     pub(super) chunks: Chunks,
@@ -60,6 +67,10 @@ pub struct File {
     /// The date for people. [`Index::get`] finds this version by it.
     pub stored: UnixTime,
     pub entry: Entry,
+    /// What a snapshot has besides the entry.
+    pub attributes: Option<Box<Attributes>>,
+    /// Whether it goes with its last snapshot.
+    pub is_only_backed_up: bool,
 }
 
 /// Which paths to list.
@@ -90,16 +101,13 @@ impl Listed {
     }
 }
 
-fn file(path: &str, versions: &[Version], at: Option<UnixTime>) -> Option<File> {
-    let found = dated(versions).find(|&(date, _)| at.is_none_or(|at| date <= at))?;
-    file_of(path, found)
-}
-
 fn file_of(path: &str, (stored, version): (UnixTime, &Version)) -> Option<File> {
     Some(File {
         entry: version.entry()?,
         path: path.into(),
         stored,
+        attributes: None,
+        is_only_backed_up: false,
     })
 }
 
@@ -125,69 +133,78 @@ fn extents(versions: &[Version]) -> &[Extent] {
 }
 
 impl Index {
-    /// The file at `path`, now or at an earlier time.
+    /// The file at `path`, now or at an earlier time. It may be of a backup.
     pub fn get(&self, path: &str, at: Option<UnixTime>) -> Option<File> {
-        file(path, self.paths.get(path)?, at)
+        View::new(self, path, at).get(path)
+    }
+
+    /// The same without the files of backups.
+    pub fn get_stored(&self, path: &str, at: Option<UnixTime>) -> Option<File> {
+        self.stored_at(path, at).map(|(_, file)| file)
+    }
+
+    fn version_at(&self, path: &str, at: Option<UnixTime>) -> Option<(UnixTime, &Version)> {
+        dated(self.paths.get(path)?).find(|&(date, _)| at.is_none_or(|at| date <= at))
+    }
+
+    /// A stored file, with the `at` of its change.
+    pub(super) fn stored_at(&self, path: &str, at: Option<UnixTime>) -> Option<(UnixTime, File)> {
+        let found @ (_, version) = self.version_at(path, at)?;
+        Some((version.at, file_of(path, found)?))
+    }
+
+    /// Only the `at`.
+    pub(super) fn present_since(&self, path: &str, at: Option<UnixTime>) -> Option<UnixTime> {
+        let (_, version) = self.version_at(path, at)?;
+        version.packed.as_ref().map(|_| version.at)
+    }
+
+    /// The last entry of a hidden path, and whether it is still present.
+    pub(super) fn last_entry(&self, path: &str) -> Option<(&Entry, bool)> {
+        let versions = self.paths.get(path)?;
+        let last = versions.iter().rev().find_map(|it| it.packed.as_ref())?;
+        Some((last.as_entry()?, present(versions).is_some()))
+    }
+
+    fn paths_from(&self, start: &str) -> btree_map::Range<'_, String, Vec<Version>> {
+        self.paths
+            .range::<str, _>((Bound::Included(start), Bound::Unbounded))
+    }
+
+    /// It may have been removed.
+    pub(super) fn first_path_from(&self, start: &str) -> Option<&str> {
+        self.paths_from(start).next().map(|(path, _)| &**path)
+    }
+
+    /// The folders whose backups have files waiting for a snapshot.
+    pub(super) fn staged_folders(&self) -> impl Iterator<Item = &str> {
+        let folder_from = |start: &str| Some(staging::split(self.first_path_from(start)?)?.0);
+        iter::successors(folder_from(STAGED), move |top| {
+            folder_from(&format!("{STAGED}{top}\u{1}"))
+        })
     }
 
     /// Lists files and common prefixes, sorted by the bytes of their names.
     pub fn list<'a>(&'a self, query: Query<'a>) -> impl Iterator<Item = Listed> {
-        let Query {
-            prefix,
-            after,
-            delimiter,
-            at,
-        } = query;
-        let from = |start: &str| {
-            self.paths
-                .range::<str, _>((Bound::Included(start), Bound::Unbounded))
-        };
-        let first = if prefix.is_empty() { "\u{1}" } else { prefix };
-        let mut paths = from(first.max(after));
-        let mut last = after;
-        std::iter::from_fn(move || {
-            loop {
-                let (path, versions) = paths.next()?;
-                let rest = path.strip_prefix(prefix)?;
-                let end = delimiter.and_then(|it| Some(prefix.len() + rest.find(it)? + it.len()));
-                let name = &path[..end.unwrap_or(path.len())];
-                let Some(file) = (name > last).then(|| file(path, versions, at)).flatten() else {
-                    continue;
-                };
-                last = name;
-                if end.is_none() {
-                    return Some(Listed::File(file));
-                }
-                paths = from(&format!("{name}{}", char::MAX));
-                return Some(Listed::Prefix(name.into()));
-            }
-        })
+        View::new(self, query.prefix, query.at).list(query)
     }
 
-    /// For each later path with this prefix, its entries of the time of retention, the newest first.
-    /// An entry that a removal has ended comes with the date of that.
-    pub fn versions<'a>(
-        &'a self,
-        prefix: &'a str,
-        after: &'a str,
-    ) -> impl Iterator<Item = impl Iterator<Item = (File, Option<UnixTime>)>> {
-        let horizon = Retention::at_least(self).horizon(self.clock.confirmed());
-        let paths = self
-            .paths
-            .range::<str, _>((Bound::Included(prefix.max(after)), Bound::Unbounded));
-        let paths = paths.take_while(move |(path, _)| path.starts_with(prefix));
-        paths
-            .filter(move |(path, _)| *path != after && !path.starts_with(HIDDEN))
-            .map(move |(path, versions)| {
-                let oldest = versions.iter().rposition(|it| it.at < horizon).unwrap_or(0);
-                let mut removed = None;
-                dated(&versions[oldest..]).filter_map(move |(date, version)| {
-                    if version.packed.is_none() {
-                        removed = Some(date);
-                    }
-                    Some((file_of(path, (date, version))?, removed.take()))
-                })
-            })
+    /// The entries of a path within the retention, the newest first. An entry that a removal has
+    /// ended comes with the date of that.
+    pub(super) fn stored_versions(
+        &self,
+        path: &str,
+    ) -> impl Iterator<Item = (File, Option<UnixTime>)> {
+        let horizon = Retention::complete_since(self);
+        let versions = self.paths.get(path).map_or(&[][..], Vec::as_slice);
+        let oldest = versions.iter().rposition(|it| it.at < horizon).unwrap_or(0);
+        let mut removed = None;
+        dated(&versions[oldest..]).filter_map(move |(date, version)| {
+            if version.packed.is_none() {
+                removed = Some(date);
+            }
+            Some((file_of(path, (date, version))?, removed.take()))
+        })
     }
 
     /// All present entries whose paths begin with `prefix`.
@@ -202,14 +219,14 @@ impl Index {
         })
     }
 
-    /// The length of each file and link.
-    pub fn sizes(&self) -> impl Iterator<Item = u64> {
-        let files = self
-            .paths
-            .iter()
-            .filter(|(path, _)| !path.starts_with(HIDDEN) && !path.ends_with('/'));
+    /// The path and the length of each file and link that is stored, or waits for a snapshot.
+    pub(super) fn sizes(&self) -> impl Iterator<Item = (&str, u64)> {
+        let is_file = |path: &str| {
+            !path.ends_with('/') && (!path.starts_with(HIDDEN) || path.starts_with(STAGED))
+        };
+        let files = self.paths.iter().filter(move |(path, _)| is_file(path));
         let size = |it: &Packed| it.extents().iter().map(|it| u64::from(it.2)).sum();
-        files.filter_map(move |(_, versions)| present(versions).map(size))
+        files.filter_map(move |(path, versions)| Some((&**path, size(present(versions)?))))
     }
 
     /// The date of the latest change. Dates in the future count only if there is no other.
@@ -218,20 +235,64 @@ impl Index {
         let visible = self
             .paths
             .iter()
-            .filter(|(path, _)| !path.starts_with(HIDDEN));
+            .filter(|(path, _)| !path.starts_with(HIDDEN) || path.starts_with(STAGED));
         let dates = visible.flat_map(|(_, versions)| dated(versions).map(|(date, _)| date));
-        let latest = dates.max_by_key(|&date| (date <= now + DATE_SLACK, date))?;
+        let runs = catalog::known(self, UnixTime(u64::MAX), |_| true).map(|it| it.record.time);
+        let latest = dates
+            .chain(runs)
+            .max_by_key(|&date| (date <= now + DATE_SLACK, date))?;
         Some(latest.min(now))
     }
 
     /// The change that gives a path this entry from now on, even if the clock was set back.
     pub fn change(&self, path: String, entry: Option<Entry>) -> Change {
         let last = self.paths.get(&path).and_then(|versions| versions.last());
-        let at = self
+        let mut at = self
             .clock
             .latest()
             .max(UnixTime(last.map_or(0, |last| last.at.0 + 1)));
+        let is_in_view = || match path.starts_with(HIDDEN) {
+            true => path.starts_with(STAGED) || path.starts_with(GONE),
+            false => self.catalog.covers(&path),
+        };
+        if self.catalog.latest() >= at && is_in_view() {
+            at = UnixTime(self.catalog.latest().0 + 1);
+        }
         Change { path, at, entry }
+    }
+
+    /// The changes that remove these paths, as far as they exist. Snapshots keep their copies.
+    pub fn removals(&self, paths: impl IntoIterator<Item = String>) -> Vec<Change> {
+        let view = View::new(self, "", None);
+        let folders = Vec::from_iter(self.staged_folders());
+        let mut changes = Vec::new();
+        for path in paths {
+            if view.is_backed_up(&path) {
+                changes.push(self.change(format!("{GONE}{path}"), Some(Entry::default())));
+            }
+            let staged = folders
+                .iter()
+                .filter_map(|top| staging::path_in(top, &path));
+            let mut entries = Vec::from_iter(staged);
+            entries.push(path);
+            entries.retain(|it| self.present_since(it, None).is_some());
+            changes.extend(entries.into_iter().map(|it| self.change(it, None)));
+        }
+        changes
+    }
+
+    /// A time after all that a view of this folder has, whatever the clock did.
+    pub(super) fn next_order(&self, top: &str) -> UnixTime {
+        let prefixes = [top.to_owned(), staging::prefix(top), format!("{GONE}{top}")];
+        let changes = prefixes.iter().flat_map(|prefix| {
+            let first = if prefix.is_empty() { "\u{1}" } else { prefix };
+            let paths = self
+                .paths_from(first)
+                .take_while(move |it| it.0.starts_with(prefix));
+            paths.filter_map(|(_, versions)| Some(versions.last()?.at))
+        });
+        let last = changes.fold(self.catalog.latest(), UnixTime::max);
+        self.clock.latest().max(UnixTime(last.0 + 1))
     }
 
     /// Returns `changes`, and the date of each new version that is ahead of the clock.
@@ -250,7 +311,7 @@ impl Index {
     }
 
     /// All that a path is known to have held, the newest first.
-    pub(super) fn entries_of(&self, path: &str) -> impl Iterator<Item = Entry> {
+    pub(super) fn entries_of<'a>(&'a self, path: &str) -> impl Iterator<Item = Entry> + use<'a> {
         let versions = self.paths.get(path).into_iter().flatten();
         versions.rev().filter_map(Version::entry)
     }
@@ -304,6 +365,11 @@ impl Index {
         if !snapshots::is_record(&path) {
             return self.add_version(path, at, entry);
         }
+        let record = entry.as_ref().and_then(|it| self.catalog.learn(&path, it));
+        if let Some(record) = record.filter(|it| it.is_in_view()) {
+            let (prefix, order) = (staging::prefix(&record.source.path), record.order());
+            self.drop_staged(prefix, order);
+        }
         let before = self.pages_at(&path);
         self.add_version(path.clone(), at, entry);
         for id in self.pages_at(&path) {
@@ -311,6 +377,16 @@ impl Index {
         }
         for id in before {
             self.update_page(id, |slot| slot.users -= 1);
+        }
+    }
+
+    /// Forgets the files that have waited for a snapshot with this order.
+    fn drop_staged(&mut self, prefix: String, order: UnixTime) {
+        let end = format!("{}\u{1}", &prefix[..prefix.len() - 1]);
+        let is_earlier =
+            |_: &String, versions: &mut Vec<Version>| versions.iter().all(|it| it.at < order);
+        for (_, versions) in self.paths.extract_if(prefix..end, is_earlier) {
+            release(&mut self.live, extents(&versions));
         }
     }
 
@@ -362,6 +438,7 @@ impl Index {
     /// Forgets all paths, before a new chain is applied.
     pub(crate) fn clear(&mut self) {
         self.chunks = Chunks::default();
+        self.catalog = Catalog::default();
         for (_, _, page) in std::mem::take(&mut self.pages).used() {
             release(&mut self.live, &page.extents);
         }
@@ -388,8 +465,8 @@ impl Index {
         release(&mut self.live, extents);
     }
 
-    /// The bytes of the present entries, also hidden ones, and of the versions of files that ended
-    /// after `since`. Each comes with its path and the `at` of its change.
+    /// The bytes of the present entries, also hidden ones, and of the versions and snapshots that
+    /// ended after `since`. Each comes with its path and the `at` of its change.
     pub(super) fn extents_since(
         &self,
         since: UnixTime,
@@ -399,14 +476,18 @@ impl Index {
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
             kept.filter_map(move |it| Some((path.as_str(), it.at, it.packed.as_ref()?.extents())))
         });
-        let pages = self.pages.used();
+        let pages = self.pages_since(since);
         versions.chain(pages.map(|(path, at, page)| (path, at, &page.extents[..])))
+    }
+
+    fn pages_since(&self, since: UnixTime) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
+        self.pages.used().chain(catalog::pruned_pages(self, since))
     }
 
     /// The entry of one of these.
     pub(super) fn entry_at(&self, path: &str, at: UnixTime) -> Option<Entry> {
         match pages::id_of(path) {
-            Some(id) => self.pages.get(id).map(|page| Entry::clone(page)),
+            Some(id) => self.pages.known(id).map(|page| Entry::clone(page)),
             None => self.version(path, at)?.entry(),
         }
     }
@@ -415,7 +496,9 @@ impl Index {
     fn recent(&self, now: UnixTime) -> impl Iterator<Item = (&String, &Version)> {
         let horizon = Retention::at_least(self).horizon(now);
         self.paths.iter().flat_map(move |(path, versions)| {
-            let is_old = |version: &Version| version.at < horizon || path.starts_with(HIDDEN);
+            let has_past = !path.starts_with(HIDDEN) || path.starts_with(GONE);
+            let is_pruned = catalog::is_pruned(self, path, horizon);
+            let is_old = |it: &Version| !is_pruned && (it.at < horizon || !has_past);
             let kept = versions[versions.iter().rposition(is_old).unwrap_or(0)..].iter();
             kept.skip_while(|version| version.packed.is_none())
                 .map(move |version| (path, version))
@@ -436,7 +519,8 @@ impl Index {
                     .map(|clock| version::date_record(path, it.at, clock)),
             );
         }
-        changes.extend(self.pages.used().map(|(path, at, page)| Change {
+        let horizon = Retention::at_least(self).horizon(now);
+        changes.extend(self.pages_since(horizon).map(|(path, at, page)| Change {
             path: path.into(),
             at,
             entry: Some(page.clone()),
@@ -451,8 +535,7 @@ impl Index {
             .map(|(path, it)| 30 + path.len() + it.packed.as_ref().map_or(0, Packed::encoded_bytes))
             .sum::<usize>()
             + self
-                .pages
-                .used()
+                .pages_since(Retention::at_least(self).horizon(now))
                 .map(|(.., page)| packed::encoded_bytes(page))
                 .sum::<usize>()
             + self.chunks.listed_bytes(|pack| self.is_used(pack))

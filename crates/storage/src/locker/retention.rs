@@ -38,7 +38,7 @@ impl Retention {
 
     /// Fails if the owner has chosen, but this release cannot read the choice.
     pub fn of(index: &Index) -> Result<Self> {
-        let Some(file) = index.get(PATH, None) else {
+        let Some(file) = index.get_stored(PATH, None) else {
             return Ok(Self::LEAST);
         };
         Self::parse(&file.entry.etag).ok_or_else(|| {

@@ -1,45 +1,62 @@
-//! Snapshots: what one folder of one device held in one run of a backup.
+//! Snapshots: what one folder held in one run of a backup.
 //! specs/protocol/backups.md §3.
 //!
 //! A snapshot is a hidden entry that names *pages*. A page lists some consecutive files, and its
 //! extents are their bytes. So compaction, merges and exports treat it like any file.
 
+pub(crate) mod catalog;
 mod changes;
 mod contents;
+mod holds;
 mod keep;
-mod page;
+pub(crate) mod layer;
+pub(crate) mod page;
 pub(crate) mod pages;
+mod pins;
+mod pruning;
 mod recording;
+pub mod staging;
 
 pub use changes::{Changes, LOG_SUFFIXES};
 pub use contents::{Contents, Difference};
 pub use keep::Keep;
-pub use page::{Item, Row};
-pub use recording::Recording;
+pub use page::{Attributes, Item, Row};
+pub(crate) use pins::Pins;
+pub use pins::{pin, unpin};
+pub(crate) use pruning::spare_protected;
+pub use pruning::{keep_forever, prune};
+pub use recording::{Recording, Run, Showing};
 
-use super::{
-    Locker,
-    index::{File, Index},
-};
+use super::{Locker, index::Index, retention::Retention};
 use crate::{
     Error, Result,
     format::commit::{Change, Entry, Extent},
 };
+use catalog::Known;
 use pages::PageId;
 use pocketmesh_types::{Bytes, Hash, PeerId, UnixTime};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize};
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 /// The path of a snapshot is this and its id.
 const RECORDS: &str = "\0s";
 /// An entry with this and an id holds that snapshot. Its `etag` has the reason.
 const HOLDS: &str = "\0h";
-/// A file whose path has this in front waits for a snapshot, and replaces no stored file.
+/// The same for one that the owner wants to keep.
+const KEPT: &str = "\0k";
+/// The same for one that retention has removed.
+const PRUNED: &str = "\0d";
+/// An entry with this and a path hides what earlier backups have found there.
+pub(crate) const GONE: &str = "\0g";
+/// Clients of release 0.5.0 send a file for the next snapshot with this in front of its path.
 pub const ASIDE: &str = "\0x";
 const ID_BYTES: usize = 6;
 
-/// What a series of snapshots shows. Retention treats each series by itself.
+/// What a run has read.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Source {
     pub device: PeerId,
@@ -49,11 +66,21 @@ pub struct Source {
     pub path: String,
 }
 
+impl Source {
+    /// The id of a series that begins with a run of this source.
+    fn series(&self) -> String {
+        hex::encode(&Hash::of(&cbor::encode(self)).0[..ID_BYTES])
+    }
+}
+
 /// The unchangeable facts of a snapshot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Record {
     pub source: Source,
-    /// Orders the snapshots of a source, whatever its clock does.
+    /// The id of its series. Release 0.5.0 had one for each source, and recorded none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) series: Option<String>,
+    /// Counts the runs of its series.
     pub number: u64,
     pub time: UnixTime,
     /// The seconds by which the device's zone was ahead of UTC.
@@ -67,9 +94,43 @@ pub struct Record {
     pub unread: u64,
     /// Since the snapshot before.
     pub changes: Changes,
+    /// Whether these may be the start of damage that a later run finds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_suspicious: bool,
+    /// Later than any earlier snapshot, and than the `at` of each earlier change in its folder.
+    /// Release 0.5.0 recorded none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    order: Option<UnixTime>,
+    /// The [view](super::view) shows the snapshots of its path from this order on. `None` if the
+    /// run has stored its files too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    view_from: Option<UnixTime>,
 }
 
 impl Record {
+    /// Retention treats each series by itself.
+    pub fn series(&self) -> String {
+        self.series.clone().unwrap_or_else(|| self.source.series())
+    }
+
+    /// Orders snapshots, whatever a clock does.
+    pub fn order(&self) -> UnixTime {
+        self.order.unwrap_or(self.time)
+    }
+
+    pub(crate) fn is_in_view(&self) -> bool {
+        self.view_from.is_some()
+    }
+
+    /// Whether its run, or one before it, has taken an earlier snapshot out of the view.
+    pub(crate) fn hides(&self, earlier: &Self) -> bool {
+        self.source.path == earlier.source.path && self.view_from > Some(earlier.order())
+    }
+
+    fn decode(entry: &Entry) -> Option<Self> {
+        cbor::decode(&hex::decode(&entry.etag).ok()?, usize::MAX).ok()
+    }
+
     /// An empty folder may be a missing disk.
     fn is_complete(&self) -> bool {
         self.unread == 0 && self.files > 0
@@ -99,54 +160,88 @@ pub struct Snapshot {
     pub hold: Option<String>,
     /// Whether it has not reached the keepers yet.
     pub is_pending: bool,
+    /// Whether the owner has exempted it from retention.
+    pub is_kept: bool,
+    /// When retention has removed it.
+    pub pruned: Option<UnixTime>,
 }
 
 impl Snapshot {
-    /// Sorted by source, and then the oldest first.
+    /// The listed ones. Series are sorted by source, and each has its oldest first.
     pub fn all(index: &Index) -> Vec<Self> {
-        let pending = index.pending.iter().map(|change| &change.path);
-        let pending: HashSet<_> = pending.filter(|it| it.starts_with(RECORDS)).collect();
-        let decode = |File { path, entry, .. }| {
-            let id = &path[RECORDS.len()..];
-            let hold = index.get(&format!("{HOLDS}{id}"), None);
-            Some(Self {
-                record: cbor::decode(&hex::decode(entry.etag).ok()?, usize::MAX).ok()?,
-                hold: hold.map(|file| file.entry.etag),
-                is_pending: pending.contains(&path),
+        Self::since(index, UnixTime(u64::MAX))
+    }
+
+    /// The same with the pruned ones that can still be read.
+    pub fn with_pruned(index: &Index) -> Vec<Self> {
+        Self::since(index, Retention::complete_since(index))
+    }
+
+    fn since(index: &Index, since: UnixTime) -> Vec<Self> {
+        let pending = index.pending.iter().map(|change| &*change.path);
+        let pending: HashSet<_> = pending.filter_map(|it| it.strip_prefix(RECORDS)).collect();
+        let mut series = BTreeMap::<String, Vec<Self>>::new();
+        for Known {
+            id, record, pruned, ..
+        } in catalog::known(index, since, |_| true)
+        {
+            let marker = |prefix| index.get_stored(&format!("{prefix}{id}"), None);
+            series.entry(record.series()).or_default().push(Self {
                 id: id.into(),
-            })
-        };
-        let mut all = Vec::from_iter(index.under(RECORDS).filter_map(decode));
-        all.sort_by_cached_key(|Self { record, .. }| {
-            (record.source.clone(), record.number, record.time)
-        });
+                record: record.clone(),
+                hold: marker(HOLDS).map(|file| file.entry.etag),
+                is_pending: pruned.is_none() && pending.contains(id),
+                is_kept: marker(KEPT).is_some(),
+                pruned,
+            });
+        }
+        let mut series = Vec::from_iter(series.into_values());
+        for one in &mut series {
+            one.sort_by_key(|it| (it.record.order, it.record.number, it.record.time));
+        }
+        series.sort_by(|one, other| one[0].record.source.cmp(&other[0].record.source));
+        series.concat()
+    }
+
+    /// The series of the last run of exactly this source, or else a new one.
+    pub fn series_of(index: &Index, source: &Source) -> String {
+        let runs = catalog::known(index, UnixTime(u64::MAX), |it| it.source == *source);
+        let last = runs.max_by_key(|it| it.record.order());
+        last.map_or_else(|| source.series(), |it| it.record.series())
+    }
+
+    /// Those of one series, also pruned ones, the oldest first.
+    fn series(index: &Index, series: &str) -> Vec<Self> {
+        let mut all = Self::with_pruned(index);
+        all.retain(|it| it.record.series() == series);
         all
     }
 
-    /// Those of one source, the oldest first.
-    pub fn series(index: &Index, source: &Source) -> Vec<Self> {
-        let mut all = Self::all(index);
-        all.retain(|it| it.record.source == *source);
-        all
-    }
-
-    /// The one with which the next run of a source is compared.
-    pub fn previous(index: &Index, source: &Source) -> Option<(Self, Contents)> {
-        Self::series(index, source)
+    /// The one with which the next run of a series is compared.
+    pub fn previous(index: &Index, series: &str) -> Option<(Self, Contents)> {
+        let listed = Self::series(index, series)
             .into_iter()
+            .filter(Self::is_listed);
+        listed
             .rev()
             .find_map(|it| Contents::of(index, &it.id).ok().map(|found| (it, found)))
     }
+
+    fn is_listed(&self) -> bool {
+        self.pruned.is_none()
+    }
 }
 
-/// Whether a hidden path is that of a snapshot or of its hold.
+/// Whether a hidden path is that of a snapshot, or of a mark on one.
 pub(super) fn is_record(path: &str) -> bool {
-    path.starts_with(RECORDS) || path.starts_with(HOLDS)
+    [RECORDS, HOLDS, KEPT, PRUNED]
+        .iter()
+        .any(|it| path.starts_with(it))
 }
 
-fn entry_of(index: &Index, id: &str) -> Result<Entry> {
-    let file = index.get(&format!("{RECORDS}{id}"), None);
-    file.map(|file| file.entry).ok_or_else(|| {
+/// A listed snapshot, or one that was pruned lately.
+fn readable<'a>(index: &'a Index, id: &str) -> Result<Known<'a>> {
+    catalog::find(index, id, Retention::complete_since(index)).ok_or_else(|| {
         Error::Invalid(format!(
             "there is no snapshot {}: `pocketmesh storage snapshots` lists them",
             id.escape_debug()
@@ -154,9 +249,18 @@ fn entry_of(index: &Index, id: &str) -> Result<Entry> {
     })
 }
 
+fn mark(index: &Index, prefix: &str, id: &str, etag: String) -> Change {
+    let entry = Entry {
+        etag,
+        ..Entry::default()
+    };
+    index.change(format!("{prefix}{id}"), Some(entry))
+}
+
 fn removal(index: &Index, prefix: &str, id: &str) -> Option<Change> {
-    let file = index.get(&format!("{prefix}{id}"), None)?;
-    Some(index.change(file.path, None))
+    let path = format!("{prefix}{id}");
+    index.present_since(&path, None)?;
+    Some(index.change(path, None))
 }
 
 async fn remove(
@@ -167,7 +271,7 @@ async fn remove(
     let decide = move |index: &Index| {
         let mut changes = Vec::new();
         for id in &ids {
-            entry_of(index, id)?;
+            readable(index, id)?;
             changes.extend(prefixes.iter().filter_map(|it| removal(index, it, id)));
         }
         Ok(changes)
@@ -175,9 +279,9 @@ async fn remove(
     locker.change(None, decide).await.map(drop)
 }
 
-/// Deletes snapshots, held or not.
+/// Deletes snapshots, be they held, kept or pruned.
 pub async fn forget(locker: &Arc<Locker>, ids: Vec<String>) -> Result<()> {
-    remove(locker, &[RECORDS, HOLDS], ids).await
+    remove(locker, &[RECORDS, HOLDS, KEPT, PRUNED], ids).await
 }
 
 /// Leaves held snapshots to retention.
@@ -194,9 +298,8 @@ pub fn damaged(locker: &Locker) -> HashSet<String> {
         (state.packs.contains_key(pack) && !lost.contains(pack)) || spool.has(*pack)
     };
     let whole = state.index.pages.such(|page| page.extents.iter().all(has));
-    let records = state.index.under(RECORDS);
-    records
-        .filter(|it| !pages::named_by(&it.entry).all(|id| whole.contains(&id)))
-        .map(|it| it.path[RECORDS.len()..].to_owned())
+    catalog::known(&state.index, UnixTime(0), |_| true)
+        .filter(|it| !it.pages().all(|id| whole.contains(&id)))
+        .map(|it| it.id.to_owned())
         .collect()
 }

@@ -15,10 +15,40 @@ use futures::{Stream, TryStreamExt};
 use md5::{Digest, Md5};
 use pocketmesh_types::{Hash, UnixTime, limits, rental::RETENTION};
 use pocketmesh_wire::cbor;
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
 
 /// The size of a part. An interrupted upload sends at most this many bytes again.
 pub const PART_BYTES: u64 = 64 << 20;
+/// The MD5 of a part that has only zeros.
+pub const ZERO_PART_ETAG: &str = "7f614da9329cd3aebf59b91aadc30bf0";
+
+/// Which bytes of a file a request brings.
+#[derive(Debug, Clone, Default)]
+pub struct Layout {
+    /// Where the body begins.
+    pub offset: u64,
+    /// The length of the whole file.
+    pub len: u64,
+    /// For each part, whether it has only zeros, and is left out of the body. The last is not.
+    pub holes: Vec<bool>,
+}
+
+impl From<Range<u64>> for Layout {
+    fn from(Range { start, end }: Range<u64>) -> Self {
+        Self {
+            offset: start,
+            len: end,
+            holes: Vec::new(),
+        }
+    }
+}
+
+impl Layout {
+    fn is_hole(&self, number: u32) -> bool {
+        let is_last = u64::from(number + 1) * PART_BYTES >= self.len;
+        !is_last && self.holes.get(number as usize) == Some(&true)
+    }
+}
 
 /// One unfinished file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,19 +180,18 @@ impl Upload {
 }
 
 impl Locker {
-    /// Stores the bytes of a file from `offset` to `len`, with the mode and the time of `entry`.
-    /// Returns its ETag.
+    /// Stores the bytes of a file, with the mode and the time of `entry`. Returns its ETag.
     pub async fn put(
         self: &Arc<Self>,
         path: String,
         entry: Entry,
-        std::ops::Range {
-            start: mut offset,
-            end: len,
-        }: std::ops::Range<u64>,
+        layout: Layout,
         body: impl Stream<Item = io::Result<Bytes>> + Unpin,
     ) -> Result<String> {
         check_upload_path(&path)?;
+        let Layout {
+            mut offset, len, ..
+        } = layout;
         if len > limits::STORED_FILE_BYTES_MAX {
             return Err(super::too_large());
         }
@@ -177,25 +206,15 @@ impl Locker {
         let mut draft = Draft::of_local_files(self);
         for number in (offset / PART_BYTES) as u32.. {
             let end = len.min(u64::from(number + 1) * PART_BYTES);
-            while offset < end {
-                let piece = body.read(end - offset).await.ok_or_else(broken)?;
-                draft = draft.write(&piece).await?;
-                offset += piece.len() as u64;
-            }
-            // The sender breaks off at the very end if the file has changed while it was read.
-            if end == len && !body.has_ended().await {
-                return Err(broken());
-            }
-            // If the body breaks here, this part is still kept for the next attempt.
-            let mut ahead = Vec::new();
-            let ahead_end = len.min(end + CHUNK_BYTES_MAX as u64);
-            while offset < ahead_end
-                && let Some(piece) = body.read(ahead_end - offset).await
-            {
-                ahead.extend_from_slice(&piece);
-                offset += piece.len() as u64;
-            }
-            let (finished, part, next) = draft.finish_before(ahead).await?;
+            let (finished, part, next) = if layout.is_hole(number) {
+                offset = end;
+                let (finished, part) = Draft::of_zeros(self, PART_BYTES, ZERO_PART_ETAG).await?;
+                (finished, part, draft)
+            } else {
+                let reach = if layout.is_hole(number + 1) { end } else { len };
+                body.read_part(draft, &mut offset, end, reach, end == len)
+                    .await?
+            };
             draft = next;
             let upload = upload.clone();
             let entry = entry.clone();
@@ -237,6 +256,37 @@ impl<S: Stream<Item = io::Result<Bytes>> + Unpin> Body<S> {
             self.stream = Some(stream);
         }
         Some(self.rest.split_to(self.rest.len().min(most as usize)))
+    }
+
+    /// Adds the bytes from `offset` to `end` to a draft, and finishes it. The last chunk may take
+    /// bytes up to `reach`.
+    async fn read_part(
+        &mut self,
+        mut draft: Draft,
+        offset: &mut u64,
+        end: u64,
+        reach: u64,
+        is_last: bool,
+    ) -> Result<(Draft, Entry, Draft)> {
+        while *offset < end {
+            let piece = self.read(end - *offset).await.ok_or_else(broken)?;
+            draft = draft.write(&piece).await?;
+            *offset += piece.len() as u64;
+        }
+        // The sender breaks off at the very end if the file has changed while it was read.
+        if is_last && !self.has_ended().await {
+            return Err(broken());
+        }
+        // If the body breaks here, this part is still kept for the next attempt.
+        let mut ahead = Vec::new();
+        let ahead_end = reach.min(end + CHUNK_BYTES_MAX as u64);
+        while *offset < ahead_end
+            && let Some(piece) = self.read(ahead_end - *offset).await
+        {
+            ahead.extend_from_slice(&piece);
+            *offset += piece.len() as u64;
+        }
+        draft.finish_before(ahead).await
     }
 
     /// Whether it ends here, and without an error.

@@ -39,7 +39,9 @@ async fn storing(needed: usize, mode: Mode, bytes: &[u8]) -> Scene {
     let scene = Scene::new(needed, mode).await;
     let body = stream::iter([Ok(bytes.to_vec().into())]);
     let all = 0..bytes.len() as u64;
-    let put = scene.locker.put("file".into(), Entry::default(), all, body);
+    let put = scene
+        .locker
+        .put("file".into(), Entry::default(), all.into(), body);
     put.await.unwrap();
     scene.assert_has("file", bytes).await;
     scene.settle().await;

@@ -317,7 +317,7 @@ impl Scene {
             .fill(&mut bytes);
         let body = stream::iter([Ok(bytes.clone().into())]);
         self.locker
-            .put(path.into(), Entry::default(), 0..len, body)
+            .put(path.into(), Entry::default(), (0..len).into(), body)
             .await
             .unwrap();
         bytes

@@ -47,7 +47,7 @@ impl Owner {
         let range = 0..bytes.len() as u64;
         let body = stream::iter([Ok(bytes.into())]);
         self.locker()
-            .put(path, Entry::default(), range, body)
+            .put(path, Entry::default(), range.into(), body)
             .await
             .map(drop)
     }
@@ -101,7 +101,7 @@ impl Owner {
     pub fn versions(&self) -> Vec<File> {
         self.locker()
             .view(|index| {
-                index
+                pocketmesh_storage::View::new(index, "", None)
                     .versions("", "")
                     .flatten()
                     .map(|(file, _)| file)

@@ -16,6 +16,16 @@ pub struct Node {
     pub bytes: Option<Vec<u8>>,
 }
 
+impl Node {
+    /// The time of a folder changes with its files.
+    pub fn is_version_like(&self, other: &Self) -> bool {
+        let is_file = self.about.is_file();
+        self.bytes == other.bytes
+            && self.about.mode() == other.about.mode()
+            && (!is_file || self.about.modified().ok() == other.about.modified().ok())
+    }
+}
+
 /// Its paths are relative, and that of the folder itself is empty.
 #[derive(Clone, Default)]
 pub struct PlainCopy {
@@ -65,7 +75,20 @@ impl PlainCopy {
             && !paths.any(|it| it.parent() == Some(path))
     }
 
-    /// Compares names, bytes, kinds, modes and times.
+    /// The groups of paths that are one file.
+    fn hard_links(&self, is_exempt: impl Fn(&Path) -> bool) -> BTreeSet<Vec<&PathBuf>> {
+        let mut names = BTreeMap::<u64, Vec<_>>::new();
+        for (path, node) in self
+            .nodes
+            .iter()
+            .filter(|it| it.1.about.is_file() && !is_exempt(it.0))
+        {
+            names.entry(node.about.ino()).or_default().push(path);
+        }
+        names.into_values().collect()
+    }
+
+    /// Compares names, bytes, kinds, modes, times and hard links.
     pub fn assert_equals(&self, restored: &Self, is_exempt: impl Fn(&Path) -> bool) {
         assert_eq!(restored.unread, BTreeSet::new());
         for path in restored.nodes.keys().filter(|it| !is_exempt(it)) {
@@ -83,5 +106,6 @@ impl PlainCopy {
                 "{path:?}"
             );
         }
+        assert_eq!(self.hard_links(&is_exempt), restored.hard_links(&is_exempt));
     }
 }

@@ -107,14 +107,30 @@ impl Device {
     /// `rm -r`
     pub async fn remove(&self, folder: &str) {
         let list = |index: &Index| Vec::from_iter(index.under(folder).map(|it| it.path));
-        let paths = self.owner.locker().view(list).unwrap();
+        let mut paths = self.owner.locker().view(list).unwrap();
+        let hidden = listing::stored_under(&self.store(), folder).await.unwrap();
+        paths.extend(hidden.into_iter().map(|it| it.path));
+        paths.sort();
+        paths.dedup();
         put::remove(&self.store(), &paths).await.unwrap();
+    }
+
+    /// The pruned ones are among them.
+    pub async fn readable(&self) -> Vec<Snapshot> {
+        serve::snapshots::list_readable(self.owner.locker(), ())
+            .await
+            .unwrap()
     }
 
     /// `get --snapshot`. Returns the paths that it names as unread, and allows no other problem.
     pub async fn get(&self, snapshot: &Snapshot, folder: &str, target: &Path) -> BTreeSet<PathBuf> {
+        self.fetch(View::of(snapshot), folder, target).await
+    }
+
+    /// The same for any view.
+    pub async fn fetch(&self, view: View, folder: &str, target: &Path) -> BTreeSet<PathBuf> {
         let store = self.store();
-        let found = listing::find(&store, folder, true, View::of(snapshot))
+        let found = listing::find(&store, folder, true, view.clone())
             .await
             .unwrap();
         let downloads = Downloads::new(&store, Some(Duration::from_secs(10)))
@@ -124,7 +140,7 @@ impl Device {
         let problems = fetcher.run().await.unwrap().problems;
         let unread = problems.iter().map(|problem| {
             let Some((path, _)) = problem.split_once(": the backup could not read it") else {
-                panic!("{problem}, in {snapshot:?}");
+                panic!("{problem}, in {view:?}");
             };
             paths::local(&path[folder.len()..]).unwrap()
         });

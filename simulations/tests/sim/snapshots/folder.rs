@@ -93,6 +93,22 @@ pub fn remove(place: &Path) {
     }
 }
 
+/// Leaves each partial file with its length and other bytes. Returns whether there was any.
+pub fn cut_power(target: &Path) -> bool {
+    let copy = PlainCopy::of(target);
+    let parts = copy
+        .files()
+        .filter(|it| it.0.extension().is_some_and(|it| it == "part"));
+    // The list of folders is synced.
+    let parts = Vec::from_iter(parts.filter(|it| !it.0.ends_with(".pocketmesh-folders.part")));
+    for (path, bytes) in &parts {
+        let place = target.join(path);
+        fs::remove_file(&place).unwrap();
+        fs::write(place, vec![b'?'; bytes.len() / 2]).unwrap();
+    }
+    !parts.is_empty()
+}
+
 impl Folder {
     pub fn new(seed: u64, home: PathBuf) -> Self {
         let mut folder = Self {

@@ -16,7 +16,9 @@ pub fn promised(keep: &str, series: &[&Snapshot]) -> Ids {
     complete.retain(|it| it.files > 0 && it.unread == 0);
     let mut kept = Vec::new();
     for some in [series, &complete] {
-        kept.extend(some.last().copied());
+        let last_of_device =
+            |one: &&Snapshot| some.iter().rfind(|it| it.device == one.device).copied();
+        kept.extend(some.iter().filter_map(last_of_device));
         kept.extend(keep.split(',').flat_map(|rule| kept_by(rule, some, now)));
     }
     kept.into_iter().map(|it| it.id.clone()).collect()
@@ -46,15 +48,15 @@ fn period(unit: &str, snapshot: &Snapshot) -> String {
         "monthly" => "%Y %m",
         _ => "%Y",
     };
-    // A run takes its offset from the machine's real clock.
-    let zone = TimeZone::fixed(jiff::ZonedDateTime::now().offset());
     let time = Timestamp::from_millisecond(snapshot.time.0 as i64).unwrap();
-    time.to_zoned_datetime(zone).strftime(format).to_string()
+    time.to_zoned_datetime(TimeZone::UTC)
+        .strftime(format)
+        .to_string()
 }
 
-/// Whether a run must hold the snapshot before it. `None` if that depends on the borders of chunks.
-/// No folder here has 1,000 files or 1 MiB.
-pub fn holds(old: &PlainCopy, new: &PlainCopy) -> Option<bool> {
+/// Whether a run must hold the snapshot before it. `None` if that depends on the borders of chunks,
+/// or on single folders. No folder here has 1,000 files or 1 MiB.
+pub fn holds(old: &PlainCopy, new: &PlainCopy, is_handover: bool) -> Option<bool> {
     let arrived = Vec::from_iter(
         new.files()
             .filter(|&(path, bytes)| old.file(path) != Some(bytes)),
@@ -70,12 +72,13 @@ pub fn holds(old: &PlainCopy, new: &PlainCopy) -> Option<bool> {
     let mut folders = vanished.keys().flat_map(|it| it.ancestors().skip(1));
     if (vanished.len() >= 3 && is_much)
         || (replaced.len() >= 10 && 4 * replaced.len() >= files)
+        || (is_handover && !vanished.is_empty())
         || folders.any(|it| is_hollow(new, it))
     {
         return Some(true);
     }
     let are_all = files >= 3 && replaced.len() == files;
-    (replaced.len() < 10 && !are_all).then_some(false)
+    (replaced.len() < 10 && !are_all && replaced.len() + vanished.len() < 20).then_some(false)
 }
 
 fn is_log(path: &Path) -> bool {

@@ -34,6 +34,17 @@ const CHANGES: [Change; 16] = [
     Change::ToggleLock,
     Change::ToggleDisk,
 ];
+/// Those that take one step, so that each state of a file is in a copy.
+const CHANGES_IN_RUNS: [Change; 8] = [
+    Change::Create,
+    Change::Edit,
+    Change::Delete,
+    Change::Move,
+    Change::Move,
+    Change::Move,
+    Change::Symlink,
+    Change::Transform,
+];
 
 #[derive(Debug, Clone, Copy)]
 pub enum Step {
@@ -53,7 +64,7 @@ pub enum Step {
     /// `rm -r`
     Remove(&'static str),
     Cancel,
-    /// The owner accepts all holds of this device.
+    /// The owner accepts all holds.
     Accept,
     /// The owner deletes a snapshot that has a successor.
     Forget,
@@ -71,6 +82,16 @@ pub enum Step {
     Fork,
     /// `check --all`, which hears the other history.
     Merge,
+    /// A restore of the last snapshot of `home` loses its power after this many turns of
+    /// the scheduler. A device that only reads cannot pin it.
+    BeginRestore {
+        turns: u64,
+        pins: bool,
+    },
+    /// The same command again.
+    EndRestore,
+    /// The owner keeps the snapshot that was pruned last.
+    BringBack,
     /// Every listed snapshot is restored.
     Verify,
 }
@@ -83,6 +104,8 @@ pub enum Fate {
     DaemonKilled(u64),
     /// The database is written during those uploads of the run whose bits are set.
     Raced(Verb, u8),
+    /// The same for a change of the folder, or else a commit.
+    InUse(Option<Change>, u8),
 }
 
 struct Author {
@@ -200,9 +223,38 @@ impl Author {
             }
             6..10 => self.command(),
             10..13 => self.backup(),
+            13..16 => self.restore_while_pruning(),
+            16 => self.steps.push(Step::BringBack),
             _ => {}
         }
         self.backup();
+    }
+
+    /// A new choice of what to keep takes a week.
+    fn restore_while_pruning(&mut self) {
+        let run = [
+            Step::Begin {
+                source: "home",
+                keep: Some("last=1"),
+                delete: false,
+            },
+            Step::Finish(Fate::Calm),
+            Step::Sync,
+        ];
+        self.steps.extend(run);
+        self.steps
+            .extend([Step::Minutes(8 * DAY_MINUTES), Step::Accept]);
+        let (turns, pins) = (self.rng.below(80), self.rng.chance(0.5));
+        self.steps.push(Step::BeginRestore { turns, pins });
+        self.work();
+        self.steps.extend(run);
+        self.maybe(0.3, Step::Ballast);
+        self.steps.extend([
+            Step::Sync,
+            Step::Minutes(self.rng.below(6 * DAY_MINUTES)),
+            Step::Sync,
+            Step::EndRestore,
+        ]);
     }
 
     fn command(&mut self) {
@@ -231,10 +283,13 @@ impl Author {
         let source = SOURCES[self.pick(&[0, 0, 0, 0, 0, 1, 1, 2])];
         self.begin(source, 0.35);
         self.interlude();
+        let bits = self.pick(&[1, 2, 3, 4, 6, 255]);
         let fate = match self.rng.below(10) {
             0 => Fate::RunKilled(self.rng.below(16)),
             1 => Fate::DaemonKilled(self.rng.below(16)),
-            2..6 if self.has_database => Fate::Raced(self.verb(), self.pick(&[1, 2, 3, 4, 6, 255])),
+            2..5 if self.has_database => Fate::Raced(self.verb(), bits),
+            5..8 if self.has_repository => Fate::InUse(None, bits),
+            3..7 => Fate::InUse(Some(self.pick(&CHANGES_IN_RUNS)), bits),
             _ => Fate::Calm,
         };
         self.steps.push(Step::Finish(fate));
@@ -261,6 +316,13 @@ impl Author {
                 self.command();
                 self.maybe(0.3, Step::Minutes(9 * DAY_MINUTES));
             }
+            2..5 => {
+                for _ in 0..3 {
+                    let change = self.pick(&CHANGES_IN_RUNS);
+                    self.steps.push(Step::Local(change));
+                }
+            }
+            5 | 6 if self.has_repository => self.steps.push(Step::Commit),
             _ => {}
         }
     }

@@ -4,21 +4,24 @@ use super::{
     Tally,
     copy::PlainCopy,
     device::{Device, within},
-    folder::{self, Folder},
+    folder::{self, Change, Folder},
     keepers::{KEEPERS, Keepers},
-    model::{Model, Truth},
+    model::Model,
     programs::{self, Sqlite, Verb},
     steps::{CHOSEN, Fate, Step},
     store::Direct,
+    truth::Truth,
 };
 use crate::histories::{
     daemon::{Mesh, settle},
     disks,
     owner::Access,
 };
+use parking_lot::Mutex;
 use pocketmesh_api::snapshot::Snapshot;
 use pocketmesh_backup::{
-    Error, Report,
+    Error, Report, Settings,
+    listing::{self, View},
     put::{Mode, Options, Run},
     serve,
 };
@@ -37,15 +40,16 @@ use tokio::time::{advance, sleep};
 const IDLE: Duration = Duration::from_secs(3);
 
 pub struct World<'a> {
-    folder: Folder,
+    folder: Mutex<Folder>,
     root: TempDir,
     mesh: Arc<Mesh>,
     keepers: Keepers,
     device: Device,
     /// The backups that have begun. `None` for one that was rightly refused.
     begun: Vec<Option<(Run, Truth)>>,
-    /// Whether the device has yet to hear the keepers with the other history.
-    is_forked: bool,
+    /// The one whose restore was interrupted.
+    restoring: Option<Snapshot>,
+    has_merged: bool,
     model: Model,
     sqlite: &'a Sqlite,
     rows: AtomicU64,
@@ -62,13 +66,14 @@ impl<'a> World<'a> {
         device.owner.init(keepers.running()).await;
         settle().await;
         Self {
-            folder: Folder::new(seed, root.path().join("home")),
+            folder: Mutex::new(Folder::new(seed, root.path().join("home"))),
             root,
             mesh,
             keepers,
             device,
             begun: Vec::new(),
-            is_forked: false,
+            restoring: None,
+            has_merged: false,
             model: Model::default(),
             sqlite,
             rows: AtomicU64::new(0),
@@ -84,8 +89,8 @@ impl<'a> World<'a> {
 
     pub async fn take(&mut self, step: Step) {
         match step {
-            Step::Local(change) => return self.folder.change(change),
-            Step::Commit => return programs::commit(&self.folder.home),
+            Step::Local(change) => return self.work_between(Some(change)),
+            Step::Commit => return self.work_between(None),
             Step::Database(verb) => return self.write_database(verb),
             Step::Begin {
                 source,
@@ -119,20 +124,42 @@ impl<'a> World<'a> {
             Step::Keepers(running) => {
                 self.keepers.run_only(running).await;
                 self.device.visit().await;
+                // The device may hear the other history already.
+                if self.model.is_forked() {
+                    return;
+                }
             }
             Step::NewDevice => self.replace_device(None).await,
             Step::Fork => self.fork().await,
             Step::Merge => self.merge().await,
+            Step::BeginRestore { .. } | Step::EndRestore if self.is_offline() => {}
+            Step::BeginRestore { turns, pins } => self.begin_restore(turns, pins).await,
+            Step::EndRestore => self.end_restore().await,
+            Step::BringBack => self.bring_back().await,
             Step::Verify => {
                 for snapshot in self.device.snapshots() {
                     self.verify(&snapshot).await;
                 }
             }
         }
-        let listed = self.device.snapshots();
-        self.model.check_own(&listed);
-        if !self.is_forked {
-            self.model.check_inherited(&listed);
+        self.model.check(&self.device.snapshots());
+    }
+
+    /// A change of the folder, or else a commit.
+    fn work(&self, change: Option<Change>) {
+        let mut folder = self.folder.lock();
+        match change {
+            Some(change) => folder.change(change),
+            None => programs::commit(&folder.home),
+        }
+    }
+
+    /// The same between the two halves of any runs that have begun.
+    fn work_between(&mut self, change: Option<Change>) {
+        self.work(change);
+        for (_, truth) in self.begun.iter_mut().flatten() {
+            truth.note_change();
+            self.tally.note("commit in a run", change.is_none());
         }
     }
 
@@ -142,7 +169,7 @@ impl<'a> World<'a> {
 
     fn write_database(&self, verb: Verb) {
         self.rows
-            .store(self.sqlite.tell(verb, &self.folder.home), Relaxed);
+            .store(self.sqlite.tell(verb, &self.folder.lock().home), Relaxed);
     }
 
     fn disturb(&mut self) {
@@ -152,13 +179,14 @@ impl<'a> World<'a> {
     }
 
     /// `None` if `--delete` refuses an empty source.
-    async fn prepare(&self, source: &str, mode: Mode, delete: bool) -> Option<Run> {
+    async fn prepare(&self, source: &str, mode: Mode, settings: Settings) -> Option<Run> {
+        let delete = settings.delete;
         let options = Options {
             source: self.root.path().join(source),
             path: Some(source.into()),
             mode,
-            delete,
-            ..Options::default()
+            settings,
+            utc_offset: 0,
         };
         let is_empty = options.source.read_dir().unwrap().next().is_none();
         match self.device.prepare(&options).await {
@@ -168,7 +196,11 @@ impl<'a> World<'a> {
     }
 
     async fn put(&self, source: &str) {
-        if let Some(run) = self.prepare(source, Mode::Put, true).await {
+        let settings = Settings {
+            delete: true,
+            ..Settings::default()
+        };
+        if let Some(run) = self.prepare(source, Mode::Put, settings).await {
             run.execute(&self.device.store(), Arc::default())
                 .await
                 .unwrap();
@@ -178,24 +210,37 @@ impl<'a> World<'a> {
     async fn begin(&mut self, source: &str, keep: Option<&'static str>, delete: bool) {
         let rows = self.rows.load(Relaxed);
         let truth = Truth {
+            source: self.root.path().join(source),
             copy: PlainCopy::of(&self.root.path().join(source)),
+            later: Vec::new(),
+            has_warned: false,
             keep,
             rows: rows..=rows,
             is_disturbed: false,
         };
-        let mode = Mode::Backup(keep.map(|it| it.parse().unwrap()));
-        let run = self.prepare(source, mode, delete).await;
+        let keep = keep.map(|it| it.parse().unwrap());
+        let settings = Settings {
+            delete,
+            keep,
+            ..Settings::default()
+        };
+        let run = self.prepare(source, Mode::Backup, settings).await;
         self.begun.push(run.map(|run| (run, truth)));
     }
 
     /// `None` if it is killed.
-    async fn execute(&self, run: Run, fate: Fate) -> Option<Report> {
+    async fn execute(&self, run: Run, fate: Fate, truth: &mut Truth) -> Option<Report> {
+        let truth = Mutex::new(truth);
         let uploads = AtomicU32::new(0);
         let on_put = || {
-            if let Fate::Raced(verb, bits) = fate
-                && bits.rotate_right(uploads.fetch_add(1, Relaxed)) & 1 == 1
-            {
-                self.write_database(verb);
+            let is_due = |bits: u8| bits.rotate_right(uploads.fetch_add(1, Relaxed)) & 1 == 1;
+            match fate {
+                Fate::Raced(verb, bits) if is_due(bits) => self.write_database(verb),
+                Fate::InUse(change, bits) if is_due(bits) => {
+                    self.work(change);
+                    truth.lock().note_change();
+                }
+                _ => {}
             }
         };
         let store = Direct {
@@ -205,7 +250,7 @@ impl<'a> World<'a> {
         let work = run.execute(&store, Arc::default());
         let report = match fate {
             Fate::RunKilled(turns) | Fate::DaemonKilled(turns) => within(turns, work).await?,
-            Fate::Calm | Fate::Raced(..) => work.await,
+            Fate::Calm | Fate::Raced(..) | Fate::InUse(..) => work.await,
         };
         Some(report.unwrap())
     }
@@ -215,7 +260,9 @@ impl<'a> World<'a> {
             return;
         };
         let began = self.mesh.now();
-        let report = self.execute(run, fate).await;
+        let report = self.execute(run, fate, &mut truth).await;
+        self.tally
+            .note("folder changed in a run", !truth.later.is_empty());
         if matches!(fate, Fate::DaemonKilled(_)) {
             self.device.kill().await;
         }
@@ -226,23 +273,158 @@ impl<'a> World<'a> {
         // A killed run leaves a whole snapshot, or none.
         let listed = self.device.snapshots();
         let new = listed.iter().find(|it| self.model.truth(&it.id).is_none());
-        if let Some(report) = report {
+        if let Some(report) = &report {
             let new = new.expect("the snapshot of a finished run is listed");
-            assert_eq!(report.snapshot.unwrap().id, new.id);
+            assert_eq!(report.snapshot.as_ref().unwrap().id, new.id);
             assert_eq!(report.problems.is_empty(), new.unread == 0);
-            let has_conflict = report.warnings.iter().any(|it| it.starts_with("conflict"));
-            self.tally.note("conflict", has_conflict);
+            truth.has_warned = report
+                .warnings
+                .iter()
+                .any(|it| it.contains("moved whenever"));
         }
         let Some(new) = new else { return };
         assert!((began..=self.mesh.now()).contains(&new.time));
+        // The command line lets two runs of one folder take turns.
+        for (_, other) in self.begun.iter_mut().flatten() {
+            other.is_disturbed |= other.source == truth.source;
+        }
         self.model.add(new.clone(), truth, &listed, self.tally);
         if !self.is_offline() {
             self.verify(new).await;
+            self.verify_view(new).await;
+        }
+    }
+
+    /// Right after a run, a plain `get` gives all files of its snapshot, and no file in the way of
+    /// another. What else it gives is stored, or in a listed snapshot, or waits for one.
+    async fn verify_view(&mut self, snapshot: &Snapshot) {
+        let store = self.device.store();
+        let find = async |view| {
+            listing::find(&store, &snapshot.path, true, view)
+                .await
+                .unwrap()
+                .files
+        };
+        let (shown, own) = (find(View::default()).await, find(View::of(snapshot)).await);
+        for file in own.iter().filter(|it| it.problem.is_none()) {
+            let same = shown.iter().find(|it| it.path == file.path);
+            assert_eq!(
+                same.map(|it| (&it.etag, it.mode)),
+                Some((&file.etag, file.mode)),
+                "{}",
+                file.path
+            );
+        }
+        let mut recorded = Vec::new();
+        for other in self.device.snapshots() {
+            let rows = listing::find(&store, "", true, View::of(&other))
+                .await
+                .unwrap()
+                .files;
+            recorded.extend(rows.into_iter().map(|it| (it.path, it.etag)));
+        }
+        let of_snapshots = shown
+            .iter()
+            .filter(|it| it.is_only_backed_up && it.attributes.is_some());
+        for file in of_snapshots {
+            assert!(
+                recorded.contains(&(file.path.clone(), file.etag.clone())),
+                "{}",
+                file.path
+            );
+            self.tally.note(
+                "view with a deleted file",
+                own.iter().all(|it| it.path != file.path),
+            );
+        }
+        // After a merge, `put` may have stored a file on one side, and a folder on the other.
+        let stored = Vec::from_iter(shown.iter().filter(|it| !it.is_only_backed_up));
+        let is_folder_too = |name: &str| {
+            stored
+                .iter()
+                .any(|it| it.path.starts_with(&format!("{name}/")))
+        };
+        if stored.iter().any(|it| is_folder_too(&it.path)) && self.has_merged {
+            return;
+        }
+        let target = self.root.path().join("restored");
+        self.device
+            .fetch(View::default(), &snapshot.path, &target)
+            .await;
+        if snapshot.unread == 0 {
+            let truth = self.model.truth(&snapshot.id).unwrap();
+            truth.check_database(&target, self.sqlite);
+        }
+        folder::remove(&target);
+    }
+
+    async fn begin_restore(&mut self, turns: u64, pins: bool) {
+        let Some(snapshot) = self
+            .device
+            .snapshots()
+            .into_iter()
+            .rfind(|it| it.path == "home/")
+        else {
+            return;
+        };
+        if pins {
+            serve::snapshots::pin(self.device.owner.locker(), vec![snapshot.id.clone()])
+                .await
+                .unwrap();
+            self.model.pinned = Some(snapshot.id.clone());
+        }
+        let target = self.root.path().join("interrupted");
+        if within(turns, self.device.get(&snapshot, "home/", &target))
+            .await
+            .is_none()
+            && target.exists()
+        {
+            self.tally
+                .note("power cut in a restore", folder::cut_power(&target));
+        } else {
+            folder::remove(&target);
+        }
+        self.restoring = Some(snapshot);
+    }
+
+    async fn end_restore(&mut self) {
+        let Some(snapshot) = self.restoring.take() else {
+            return;
+        };
+        let is_listed = self
+            .device
+            .snapshots()
+            .iter()
+            .any(|it| it.id == snapshot.id);
+        self.tally.note("pruned in a restore", !is_listed);
+        self.verify_in(&snapshot, "interrupted").await;
+        let ids = Vec::from_iter(self.model.pinned.take());
+        serve::snapshots::unpin(self.device.owner.locker(), ids)
+            .await
+            .unwrap();
+    }
+
+    async fn bring_back(&mut self) {
+        let readable = self.device.readable().await.into_iter();
+        let pruned = readable
+            .filter(|it| it.pruned.is_some())
+            .max_by_key(|it| it.pruned);
+        if let Some(Snapshot { id, .. }) = pruned.filter(|_| !self.is_offline()) {
+            self.model.change().insert(id.clone(), false);
+            serve::snapshots::keep(self.device.owner.locker(), vec![id])
+                .await
+                .unwrap();
+            self.tally.note("brought back", true);
+            self.sync().await;
         }
     }
 
     async fn verify(&mut self, snapshot: &Snapshot) {
-        let target = self.root.path().join("restored");
+        self.verify_in(snapshot, "restored").await;
+    }
+
+    async fn verify_in(&mut self, snapshot: &Snapshot, folder: &str) {
+        let target = self.root.path().join(folder);
         let unread = self.device.get(snapshot, &snapshot.path, &target).await;
         assert_eq!(snapshot.unread, unread.len() as u64);
         let truth = self.model.truth(&snapshot.id).unwrap();
@@ -267,9 +449,8 @@ impl<'a> World<'a> {
     }
 
     async fn forget(&mut self) {
-        let mut listed = self.device.snapshots();
-        listed.retain(|it| self.model.is_own(&it.id));
-        if let Some(pair) = listed.windows(2).rfind(|it| it[0].has_source_of(&it[1])) {
+        let listed = self.device.snapshots();
+        if let Some(pair) = listed.windows(2).rfind(|it| it[0].has_series_of(&it[1])) {
             let id = pair[0].id.clone();
             self.model.change().remove(&id);
             serve::snapshots::forget(self.device.owner.locker(), vec![id])
@@ -302,29 +483,30 @@ impl<'a> World<'a> {
 
     async fn replace_device(&mut self, keepers: Option<&[u8]>) {
         let lost = self.device.owner.0.stop().await;
-        self.model.on_device_lost();
         if let Some(running) = keepers {
             self.keepers.run_only(running).await;
         }
         self.device = Device::start(&self.mesh, self.root.path(), lost.identity + 1).await;
         self.device.owner.restore(Access::Write).await.unwrap();
         settle().await;
+        self.model
+            .on_device_replaced(&self.device.snapshots(), keepers.is_some());
     }
 
     async fn fork(&mut self) {
         self.replace_device(Some(&[0, 3, 4])).await;
-        self.is_forked = true;
         self.device.owner.check(true).await;
         let listed = self.device.snapshots();
         let latest = listed.iter().rfind(|it| it.path == "home/").unwrap();
         let target = self.root.path().join("restored");
         self.device.get(latest, "home/docs/", &target).await;
-        self.folder.replace_docs(&target);
+        self.folder.lock().replace_docs(&target);
     }
 
     async fn merge(&mut self) {
         self.device.owner.check(false).await;
-        self.is_forked = false;
+        self.has_merged = true;
+        self.model.on_merged(&self.device.snapshots());
         let history = self.device.owner.locker().tenancy().history();
         self.tally.note("merge", history.merged.is_some());
     }

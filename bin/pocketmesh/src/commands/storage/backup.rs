@@ -1,48 +1,159 @@
-//! `storage backup`: one run with a snapshot, for a person or for a schedule.
+//! `storage backup`: a run with a snapshot for each source, for a person or for a schedule.
 
-use super::{put, schedule};
+use super::{
+    put::{self, Request},
+    schedule,
+    sources::{self, Runs},
+    tally,
+};
 use crate::{
-    cli::storage::Backup,
+    cli::storage::{Backup, Policy, Put},
     context::Context,
+    format::terminal::{EscapedFields, one_line},
     outcome::{Error, Exit, Outcome},
     output,
     ui::activity::Activity,
 };
-use pocketmesh_backup::{Ending, put::Mode};
+use pocketmesh_backup::{Ending, Report, put::Mode};
 use std::{
-    fs::File,
-    io,
+    fs::{File, TryLockError},
+    io, mem,
     os::unix::fs::FileExt,
     path::Path,
     process::{ExitStatus, Stdio},
+    time::Duration,
 };
-use tokio::process::Command;
+use tokio::{process::Command, time::sleep};
+use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 /// How much of the end of a failed command's output is quoted.
 const QUOTED_BYTES: u64 = 300;
+const LOCK_POLL: Duration = Duration::from_millis(200);
 
-pub async fn run(context: &Context, mut args: Backup) -> Outcome {
-    if !args.scheduled {
-        schedule::inherit(context, &mut args)?;
+pub async fn run(context: &Context, args: Backup) -> Outcome {
+    if args.scheduled {
+        return run_scheduled(context, args.put).await;
     }
-    let mode = Mode::Backup(args.policy.keep);
-    let command = args.policy.before.filter(|_| !args.put.dry_run);
-    let prepared = before(context, command.as_deref(), &args.put.source).await;
-    if !args.scheduled {
-        prepared?;
-        return put::run(context, &args.put, mode).await;
+    let mut runs = Runs::new(context, args.put, args.sources)?;
+    if runs.is_list {
+        return run_each(context, runs.each, &args.policy).await;
     }
+    let (mut report, line) = run_one(context, runs.each.remove(0), &args.policy).await?;
+    report.warnings.splice(..0, runs.warnings);
+    tally::conclude(context, &report, line)
+}
+
+/// A source that fails does not keep the others from their turn.
+async fn run_each(context: &Context, runs: Vec<Put>, policy: &Policy) -> Outcome {
+    let mut reports = Vec::new();
+    for args in runs {
+        let source = args.source.display().to_string();
+        let (report, line) = run_one(context, args, policy)
+            .await
+            .unwrap_or_else(|error| {
+                let report = Report {
+                    problems: vec![format!("{source}: {}", error.message())],
+                    ..Report::default()
+                };
+                (report, format!("{source} is not backed up"))
+            });
+        context.note(one_line(&tally::complete(context, &report, line)));
+        reports.push(report);
+    }
+    if context.json {
+        output::json(&reports)?;
+    }
+    let is_whole = reports.iter().all(|it| it.problems.is_empty());
+    Ok(if is_whole {
+        Exit::Complete
+    } else {
+        Exit::Partial
+    })
+}
+
+/// A run by hand has the settings of its folder's schedule too. Both make snapshots of one series,
+/// and what the schedule excludes may be private.
+async fn run_one(
+    context: &Context,
+    mut args: Put,
+    policy: &Policy,
+) -> Result<(Report, String), Error> {
+    let mut settings = sources::settings(&args.selection, Some(policy))?;
+    if let Some(schedule) = schedule::of(context, &args)? {
+        context.note("this run has the options of the folder's schedule too");
+        let own = mem::replace(&mut settings, schedule.run_settings());
+        settings.extend(own);
+        args.source = schedule.source.into();
+        args.path = Some(format!("storage:/{}", schedule.path));
+    }
+    let request = Request {
+        args: &args,
+        mode: Mode::Backup,
+        settings,
+    };
+    let _turn = begin(context, &request).await?;
+    put::perform(context, &request).await
+}
+
+async fn run_scheduled(context: &Context, mut args: Put) -> Outcome {
+    log_phases();
     // The daemon may have a terminal, at which nobody waits.
-    args.put.selection.yes = true;
+    args.selection.yes = true;
     let stored = async {
-        prepared?;
-        put::store(context, &args.put, mode).await
+        let schedule = schedule::of(context, &args)?;
+        let schedule = schedule.ok_or_else(|| Error::failed("its schedule has ended"))?;
+        let request = Request {
+            args: &args,
+            mode: Mode::Backup,
+            settings: schedule.run_settings(),
+        };
+        let _turn = begin(context, &request).await?;
+        put::store(context, &request).await
     };
     output::json(&match stored.await {
         Ok((_, report)) => Ending::Stored(report.into()),
         Err(error) => Ending::Failed(error.message().into()),
     })?;
     Ok(Exit::Complete)
+}
+
+/// Has the phases of a run or a fetch written to standard error.
+pub fn log_phases() {
+    let filter = Targets::new().with_target("pocketmesh_backup", tracing::Level::DEBUG);
+    let lines = fmt::layer()
+        .fmt_fields(EscapedFields)
+        .with_ansi(false)
+        .with_writer(io::stderr);
+    // With -vv, this has happened already.
+    let _ = tracing_subscriber::registry()
+        .with(filter)
+        .with(lines.log_internal_errors(false))
+        .try_init();
+}
+
+/// Waits for any other backup of the source, and runs `--before`. The next waits for the result.
+async fn begin(context: &Context, request: &Request<'_>) -> Result<Option<File>, Error> {
+    if request.args.dry_run {
+        return Ok(None);
+    }
+    let source = &request.args.source;
+    // Without a lock, a run still names each file that another has taken from it.
+    let lock = put::folders(context)
+        .lock_of(&sources::normal(source)?)
+        .ok();
+    let is_taken = |lock: &File| matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
+    if lock.as_ref().is_some_and(is_taken) {
+        let activity = Activity::new(context, &[]);
+        activity.show("waiting for another backup of this folder");
+        let free = async {
+            while lock.as_ref().is_some_and(is_taken) {
+                sleep(LOCK_POLL).await;
+            }
+        };
+        activity.wait_for(free).await;
+    }
+    before(context, request.settings.before.as_deref(), source).await?;
+    Ok(lock)
 }
 
 /// Runs the command of `--before`, if there is one.
@@ -53,7 +164,7 @@ pub async fn before(context: &Context, command: Option<&str>, source: &Path) -> 
     let activity = Activity::new(context, &[]);
     activity.show("running the command of --before");
     let why = match activity
-        .wait_for(shell(command, &put::absolute(source)?))
+        .wait_for(shell(command, &sources::normal(source)?))
         .await
     {
         Ok((status, _)) if status.success() => return Ok(()),

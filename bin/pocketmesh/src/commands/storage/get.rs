@@ -13,7 +13,11 @@ use crate::{
     output,
     ui::activity::Activity,
 };
-use pocketmesh_api::{storage::StorageTransfers, transfer::Wait};
+use pocketmesh_api::{
+    snapshot::{PIN_SNAPSHOTS, UNPIN_SNAPSHOTS},
+    storage::StorageTransfers,
+    transfer::Wait,
+};
 use pocketmesh_backup::{Report, download::Downloads, get::Fetcher, listing::Found, paths};
 use std::{
     collections::BTreeSet,
@@ -65,6 +69,9 @@ async fn get_several(context: &Context, args: &Get, tops: &BTreeSet<&str>) -> Ou
     }
     for (inside, state) in parts {
         let report = fetch(context, &state.found, &target.join(inside), args.how).await?;
+        total.warnings.extend(state.substitutes(context).await?);
+        total.notes.extend(report.notes);
+        total.links += report.links;
         total.files += report.files;
         total.bytes += report.bytes;
         total.unchanged += report.unchanged;
@@ -77,7 +84,8 @@ async fn get_several(context: &Context, args: &Get, tops: &BTreeSet<&str>) -> Ou
 
 async fn get_one(context: &Context, args: &Get) -> Outcome {
     let state = State::find(context, &args.path, true, &args.when).await?;
-    let leftovers = state.leftovers(context, &args.path).await?;
+    let mut warnings = state.leftovers(context, &args.path).await?;
+    warnings.extend(state.substitutes(context).await?);
     let found = &state.found;
     let log = found.missing_log(&context.client()).await?.map(|log| {
         let remedy = log
@@ -89,20 +97,21 @@ async fn get_one(context: &Context, args: &Get) -> Outcome {
         )
     });
     if found.folder.is_none() && args.target.as_ref().is_some_and(|it| *it == *"-") {
-        tally::warn(leftovers.into_iter().chain(log));
-        return print(context, found, args.how).await;
+        tally::warn(warnings.into_iter().chain(log));
+        return pinned(context, found, print(context, found, args.how)).await;
     }
     let target = target(args, found.folder.is_some())?;
     let mut report = fetch(context, found, &target, args.how).await?;
     report.snapshot = state.snapshot;
     report.problems.splice(..0, state.gap.or(log));
-    report.warnings.extend(leftovers);
+    report.warnings.extend(warnings);
     conclude(context, &report, &target)
 }
 
 fn conclude(context: &Context, report: &Report, target: &Path) -> Outcome {
     tally::warn(&report.warnings);
-    tally::report(context, report, &format!("fetched to {}", target.display()))
+    let line = tally::line(report, &format!("fetched to {}", target.display()));
+    tally::conclude(context, report, line)
 }
 
 fn target(args: &Get, is_folder: bool) -> Result<PathBuf, Error> {
@@ -143,7 +152,42 @@ async fn print(context: &Context, found: &Found, how: Retrieval) -> Outcome {
     sink.finish().map(|()| Exit::Complete)
 }
 
+/// Keeps the snapshots with these files from being pruned, until `work` has ended. After an
+/// interruption they stay protected, since the command will be repeated.
+async fn pinned<T>(
+    context: &Context,
+    found: &Found,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let mut ids = Vec::from_iter(found.view.snapshot.clone());
+    if let Some(file) = found.files.iter().find(|it| it.is_only_backed_up) {
+        let path = found.folder.as_ref().unwrap_or(&file.path);
+        let all = snapshots::all(context).await?.into_iter();
+        ids.extend(
+            all.filter(|it| path.starts_with(&it.path) || it.path.starts_with(path))
+                .map(|it| it.id),
+        );
+    }
+    if ids.is_empty() {
+        return work.await;
+    }
+    context.client().call(PIN_SNAPSHOTS, &ids).await?;
+    let done = work.await?;
+    // If the daemon has stopped, it has forgotten them.
+    let _ = context.client().call(UNPIN_SNAPSHOTS, &ids).await;
+    Ok(done)
+}
+
 pub(super) async fn fetch(
+    context: &Context,
+    found: &Found,
+    target: &Path,
+    how: Retrieval,
+) -> Result<Report, Error> {
+    pinned(context, found, write(context, found, target, how)).await
+}
+
+async fn write(
     context: &Context,
     found: &Found,
     target: &Path,

@@ -1,34 +1,56 @@
 //! `storage put` and `storage backup`: the questions, the progress and the report of a run.
 
-use super::{shown, status, sync, tally};
+use super::{shown, sources, status, sync, tally};
 use crate::{
     cli::storage::Put,
     context::Context,
-    format::{progress, quantity::count, terminal::one_line},
+    format::{local_time, progress, quantity::count, terminal::one_line},
     outcome::{Error, Outcome},
     output,
     ui::{activity::Activity, question},
 };
-use pocketmesh_api::storage::{SURVEY_STORAGE, StorageTransfers};
+use pocketmesh_api::{
+    snapshot::{PRUNE_SNAPSHOTS, PruneSnapshots},
+    storage::{SURVEY_STORAGE, StorageTransfers},
+};
 use pocketmesh_backup::{
-    Report,
-    put::{Mode, Options, Run},
+    Report, Settings,
+    put::{Folders, Mode, Options, Run},
 };
 use pocketmesh_node::Home;
 use pocketmesh_types::size::Size;
-use std::{
-    path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
 };
 
+/// One run, as a person or a schedule asks for it.
+pub struct Request<'a> {
+    pub args: &'a Put,
+    pub mode: Mode,
+    pub settings: Settings,
+}
+
 pub async fn run(context: &Context, args: &Put, mode: Mode) -> Outcome {
-    if args.dry_run {
-        return rehearse(context, &prepare(context, args, mode).await?).await;
+    let settings = sources::settings(&args.selection, None)?;
+    let (report, line) = perform(
+        context,
+        &Request {
+            args,
+            mode,
+            settings,
+        },
+    )
+    .await?;
+    tally::conclude(context, &report, line)
+}
+
+/// Returns the report, and the start of its last line.
+pub async fn perform(context: &Context, request: &Request<'_>) -> Result<(Report, String), Error> {
+    if request.args.dry_run {
+        return rehearse(context, &prepare(context, request).await?).await;
     }
-    let (top, report) = store(context, args, mode).await?;
+    let (top, report) = store(context, request).await?;
     let mut done = format!("safe at the keepers, as {top}");
     if let Some(snapshot) = &report.snapshot {
         done += &format!(
@@ -38,16 +60,19 @@ pub async fn run(context: &Context, args: &Put, mode: Mode) -> Outcome {
         );
         super::snapshots::warn_of_holds(context, snapshot).await?;
     }
-    if report.files == 0 && report.unchanged > 0 && report.problems.is_empty() {
-        return tally::conclude(context, &report, format!("nothing new; all is {done}"));
-    }
-    tally::report(context, &report, &done)
+    let line = if report.files == 0 && report.unchanged > 0 && report.problems.is_empty() {
+        format!("nothing new; all is {done}")
+    } else {
+        tally::line(&report, &done)
+    };
+    Ok((report, line))
 }
 
 /// Returns when the keepers have confirmed the run, with the stored path for people.
-pub async fn store(context: &Context, args: &Put, mode: Mode) -> Result<(String, Report), Error> {
+pub async fn store(context: &Context, request: &Request<'_>) -> Result<(String, Report), Error> {
+    let args = request.args;
     let cancellations = sync::Cancellations::so_far(&context.client()).await?;
-    let run = vet(context, args, mode).await?;
+    let run = vet(context, request).await?;
     let top = top_of(&run);
     let forecast = run.forecast();
     let report = cancellations
@@ -70,14 +95,15 @@ pub async fn store(context: &Context, args: &Put, mode: Mode) -> Result<(String,
 }
 
 /// Stores nothing. Fails if the run cannot fit, or if the person declines it.
-pub async fn vet(context: &Context, args: &Put, mode: Mode) -> Result<Run, Error> {
-    let run = prepare(context, args, mode).await?;
+pub async fn vet(context: &Context, request: &Request<'_>) -> Result<Run, Error> {
+    let run = prepare(context, request).await?;
     let forecast = run.forecast();
-    if !args.selection.ignore_room
+    if !request.settings.ignore_room
         && let Some(lack) = lack_of_room(context, &run, forecast.bytes).await?
     {
+        let pruned = prune(context, request, &run).await?;
         return Err(sync::partial(format!(
-            "nothing was stored, because {lack}: ask their owners for more `keep space` or for \
+            "nothing was stored, because {lack}{pruned}: ask their owners for more `keep space` or for \
              `keep allow` (their `keep list` says if a setting excludes you), leave files out with \
              --exclude, or try with --ignore-room if the files compress well"
         )));
@@ -86,44 +112,59 @@ pub async fn vet(context: &Context, args: &Put, mode: Mode) -> Result<Run, Error
     if run.has_doubts() && question::terminal().is_some() {
         let replaced = count(forecast.replaced, "stored file");
         let question = format!("go on, replace {replaced} and remove {}?", forecast.removed);
-        question::confirm(&question, args.selection.yes)?;
+        question::confirm(&question, request.args.selection.yes)?;
     }
     Ok(run)
 }
 
-async fn prepare(context: &Context, args: &Put, mode: Mode) -> Result<Run, Error> {
+/// Otherwise full keepers would stay full. Returns a part of a sentence, if any snapshot goes.
+async fn prune(context: &Context, request: &Request<'_>, run: &Run) -> Result<String, Error> {
+    let Some(series) = run.series().filter(|_| request.mode == Mode::Backup) else {
+        return Ok(String::new());
+    };
+    let choice = PruneSnapshots {
+        series: series.into(),
+        keep: run.keep().to_string(),
+    };
+    let ids = context.client().call(PRUNE_SNAPSHOTS, &choice).await?;
+    if ids.is_empty() {
+        return Ok("; a lower --keep frees the room of old snapshots within 7 days".into());
+    }
+    let snapshots = count(ids.len() as u64, "snapshot");
+    Ok(format!(
+        "; {snapshots} pruned, whose room is free in 7 days"
+    ))
+}
+
+pub fn folders(context: &Context) -> Folders {
+    pocketmesh_node::backup_folders(&context.dir, Home::is_data_folder)
+}
+
+async fn prepare(context: &Context, request: &Request<'_>) -> Result<Run, Error> {
+    let args = request.args;
     let client = &context.client();
     args.source
         .canonicalize()
         .map_err(|error| Error::unreadable("the source", &args.source, &error))?;
     let options = Options {
-        source: absolute(&args.source)?,
+        source: sources::normal(&args.source)?,
         path: args.path.clone(),
-        mode,
-        delete: args.selection.delete,
-        exclude: args.selection.exclude.clone(),
-        exclude_from: args.selection.exclude_from.clone(),
-        checksum: args.selection.checksum,
+        mode: request.mode,
+        settings: request.settings.clone(),
+        utc_offset: local_time::utc_offset(),
     };
     let activity = Activity::new(context, &[]);
     activity.show("asking the keepers what they have");
     activity.wait_for(client.call(SURVEY_STORAGE, ())).await?;
     activity.show("comparing the files with the storage");
-    let folders = pocketmesh_node::backup_folders(&context.dir, Home::is_data_folder);
     let run = activity
-        .wait_for(Run::prepare(client, &options, folders))
+        .wait_for(Run::prepare(client, &options, folders(context)))
         .await?;
     drop(activity);
     for note in run.notes() {
         context.note(one_line(note));
     }
     Ok(run)
-}
-
-/// Links stay in it, so a source keeps its snapshots when it moves behind one.
-pub fn absolute(path: &Path) -> Result<PathBuf, Error> {
-    let whole = std::path::absolute(path).map_err(Error::usage)?;
-    Ok(whole.components().collect())
 }
 
 fn top_of(run: &Run) -> String {
@@ -148,7 +189,7 @@ async fn lack_of_room(context: &Context, run: &Run, bytes: u64) -> Result<Option
 }
 
 /// Prints what a run would do.
-async fn rehearse(context: &Context, run: &Run) -> Outcome {
+async fn rehearse(context: &Context, run: &Run) -> Result<(Report, String), Error> {
     let mut report = run.forecast();
     report
         .warnings
@@ -163,11 +204,8 @@ async fn rehearse(context: &Context, run: &Run) -> Outcome {
         output::text(String::from_iter(lines))?;
     }
     tally::warn(&report.warnings);
-    tally::report(
-        context,
-        &report,
-        &format!("would be stored, as {}", top_of(run)),
-    )
+    let line = tally::line(&report, &format!("would be stored, as {}", top_of(run)));
+    Ok((report, line))
 }
 
 async fn execute(context: &Context, run: Run, total: u64) -> Result<Report, Error> {

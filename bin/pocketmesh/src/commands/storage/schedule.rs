@@ -1,9 +1,13 @@
 //! `storage schedule` and `storage unschedule`: backups that the daemon runs.
 //! specs/protocol/backups.md §7.
 
-use super::{backup, put};
+use super::{
+    backup,
+    put::{self, Request},
+    sources::{self, Runs},
+};
 use crate::{
-    cli::storage::{self as cli, Put, ScheduleArgs, Selection},
+    cli::storage::{Policy, Put, ScheduleArgs},
     context::Context,
     format::{
         quantity::{count, span},
@@ -19,10 +23,10 @@ use pocketmesh_api::{
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
     reason,
 };
-use pocketmesh_backup::{Keep, paths, put::Mode};
-use pocketmesh_node::{Schedule, Schedules};
+use pocketmesh_backup::{Schedule, paths, put::Mode};
+use pocketmesh_node::Schedules;
 use pocketmesh_types::{UnixTime, size::Size};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::{io, path::Path, time::Duration};
 
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -43,38 +47,103 @@ pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
         selection: args.selection,
         ..Put::default()
     };
-    if !put.source.exists() {
-        backup::before(context, args.policy.before.as_deref(), &put.source).await?;
+    let runs = Runs::new(context, put, args.sources)?;
+    // Nothing is scheduled unless all can be.
+    let mut drafts = Vec::new();
+    for put in &runs.each {
+        drafts.push(draft(context, put, &args.policy, every, args.on_alert.clone()).await?);
     }
-    let run = put::vet(context, &put, Mode::Backup(args.policy.keep)).await?;
-    let others = Schedules::read(&context.dir).valid;
-    let replaced = others.iter().find(|it| it.path == run.top());
-    let former = replaced.and_then(|it| it.keep().parse::<Keep>().ok());
-    let keep = args.policy.keep.or(former).unwrap_or(run.keep());
-    let mut options = options(&put.selection)?;
-    options.push(format!("--keep={keep}"));
-    options.extend(args.policy.before.map(|it| format!("--before={it}")));
-    let schedule = Schedule {
+    let mut answers = Vec::new();
+    let mut lines = Vec::new();
+    for draft in drafts {
+        let (answer, line) = install(context, draft).await?;
+        answers.push(answer);
+        lines.push(line);
+    }
+    let answer = if runs.is_list {
+        json!(answers)
+    } else {
+        answers.remove(0)
+    };
+    report(context, answer, lines.join("\n"))
+}
+
+/// A schedule that is checked, and not saved yet.
+struct Draft {
+    schedule: Schedule,
+    replaced: Option<Schedule>,
+    /// The number of files in the source, and their bytes.
+    size: (u64, u64),
+}
+
+async fn draft(
+    context: &Context,
+    put: &Put,
+    policy: &Policy,
+    every: Duration,
+    on_alert: Option<String>,
+) -> Result<Draft, Error> {
+    if !put.source.exists() {
+        backup::before(context, policy.before.as_deref(), &put.source).await?;
+    }
+    let settings = sources::settings(&put.selection, Some(policy))?;
+    let request = Request {
+        args: put,
+        mode: Mode::Backup,
+        settings,
+    };
+    let run = put::vet(context, &request).await?;
+    let mut others = Schedules::read(&context.dir).valid.into_iter();
+    let replaced = others.find(|it| it.path == run.top());
+    let former = replaced.as_ref().map(Schedule::keep);
+    let mut schedule = Schedule {
         path: run.top().into(),
         source: absolute(&put.source)?,
-        options,
+        settings: request.settings,
         every,
-        on_alert: args.on_alert,
+        on_alert,
         created: UnixTime(wait::since(UnixTime(0)).as_millis() as u64),
     };
+    schedule.settings.keep = policy.keep.or(former).or(Some(run.keep()));
+    for file in &schedule.settings.exclude_from {
+        absolute(file)?;
+    }
     let Schedule { source, path, .. } = &schedule;
-    if let Some(other) = replaced.filter(|it| it.source != *source) {
+    if let Some(other) = replaced
+        .as_ref()
+        .filter(|it| !has_source(it, Path::new(source)))
+    {
         return Err(Error::usage(format!(
             "{} is already backed up as /{path}: name another path, or `storage unschedule` it",
             other.source
         )));
     }
-    schedule.save(&context.dir).map_err(unwritable)?;
+    Ok(Draft {
+        schedule,
+        replaced,
+        size: run.size(),
+    })
+}
+
+/// Returns what to say of it.
+async fn install(context: &Context, draft: Draft) -> Result<(Value, String), Error> {
+    let Draft {
+        schedule,
+        replaced,
+        size: (files, bytes),
+    } = draft;
+    Schedules::save(&context.dir, &schedule).map_err(unwritable)?;
     context.client().call(RELOAD_BACKUPS, ()).await?;
     if let Some(old) = replaced {
-        name_changes(context, old, &schedule);
+        name_changes(context, &old, &schedule);
     }
-    let (files, bytes) = run.size();
+    let Schedule {
+        source,
+        path,
+        every,
+        settings,
+        ..
+    } = schedule;
     let note = format!(
         "the daemon stores {source} ({}) as /{path} now, and then every {}; `{} storage schedule` \
          shows how it goes",
@@ -82,21 +151,24 @@ pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
         span(every),
         context.program
     );
-    report(
-        context,
-        json!({ "source": source, "path": path, "files": files, "bytes": bytes, "keep": keep }),
-        one_line(&note),
-    )
+    let keep = settings.keep;
+    let answer =
+        json!({ "source": source, "path": path, "files": files, "bytes": bytes, "keep": keep });
+    Ok((answer, one_line(&note)))
+}
+
+fn has_source(schedule: &Schedule, place: &Path) -> bool {
+    paths::is_same_place(Path::new(&schedule.source), place)
 }
 
 /// `name` is a source, or else a stored path.
 pub async fn remove(context: &Context, name: &Path) -> Outcome {
-    let source = absolute(name)?;
+    let source = sources::normal(name)?;
     let name = name.to_string_lossy();
     let path = paths::folder(paths::typed(&name));
     let mut meant = Schedules::read(&context.dir).valid;
-    if meant.iter().any(|it| it.source == source) {
-        meant.retain(|it| it.source == source);
+    if meant.iter().any(|it| has_source(it, &source)) {
+        meant.retain(|it| has_source(it, &source));
     } else {
         meant.retain(|it| paths::folder(&it.path) == path);
     }
@@ -107,7 +179,7 @@ pub async fn remove(context: &Context, name: &Path) -> Outcome {
         )));
     }
     for schedule in &meant {
-        schedule.withdraw(&context.dir).map_err(unwritable)?;
+        Schedules::withdraw(&context.dir, schedule).map_err(unwritable)?;
     }
     match context.client().call(RELOAD_BACKUPS, ()).await {
         Ok(()) | Err(ClientError::NoDaemon(_)) => {}
@@ -121,75 +193,20 @@ pub async fn remove(context: &Context, name: &Path) -> Outcome {
     )
 }
 
-/// The arguments with which `storage backup` makes the same selection, from any folder.
-fn options(selection: &Selection) -> Result<Vec<String>, Error> {
-    let Selection {
-        delete,
-        exclude,
-        exclude_from,
-        checksum,
-        ignore_room,
-        yes: _,
-    } = selection;
-    let mut options = Vec::from_iter(exclude.iter().map(|it| format!("--exclude={it}")));
-    for file in exclude_from {
-        options.push(format!("--exclude-from={}", absolute(file)?));
-    }
-    options.extend(delete.then(|| "--delete".to_owned()));
-    options.extend(checksum.then(|| "--checksum".to_owned()));
-    options.extend(ignore_room.then(|| "--ignore-room".to_owned()));
-    Ok(options)
-}
-
-/// Adds the options of its schedule to a run by hand. Both make snapshots of one series, and what
-/// the schedule excludes may be private.
-pub fn inherit(
-    context: &Context,
-    cli::Backup { put, policy, .. }: &mut cli::Backup,
-) -> Result<(), Error> {
-    let source = put::absolute(&put.source)?;
+/// The schedule of a run's source, if it has one for the run's path.
+pub fn of(context: &Context, put: &Put) -> Result<Option<Schedule>, Error> {
+    let source = sources::normal(&put.source)?;
     let path = put
         .path
         .as_deref()
         .map(|it| paths::folder(paths::typed(it)));
-    let is_meant = |it: &Schedule| {
-        source == *it.source
+    let mut all = Schedules::read(&context.dir).valid.into_iter();
+    Ok(all.find(|it| {
+        has_source(it, &source)
             && path
                 .as_ref()
                 .is_none_or(|path| *path == paths::folder(&it.path))
-    };
-    let Some(schedule) = Schedules::read(&context.dir)
-        .valid
-        .into_iter()
-        .find(is_meant)
-    else {
-        return Ok(());
-    };
-    let values = |flag: &'static str| {
-        schedule
-            .options
-            .iter()
-            .filter_map(move |it| it.strip_prefix(flag))
-    };
-    let has = |flag| values(flag).next().is_some();
-    let selection = &mut put.selection;
-    selection
-        .exclude
-        .splice(..0, values("--exclude=").map(Into::into));
-    selection
-        .exclude_from
-        .splice(..0, values("--exclude-from=").map(Into::into));
-    selection.delete |= has("--delete");
-    selection.checksum |= has("--checksum");
-    selection.ignore_room |= has("--ignore-room");
-    policy.keep = policy.keep.or(schedule.keep().parse().ok());
-    policy.before = policy
-        .before
-        .take()
-        .or(values("--before=").next().map(Into::into));
-    put.path = Some(format!("storage:/{}", schedule.path));
-    context.note("this run has the options of the folder's schedule too");
-    Ok(())
+    }))
 }
 
 /// All that a person has chosen for a schedule, but for its interval.
@@ -198,7 +215,7 @@ fn all_options(schedule: &Schedule) -> Vec<String> {
         .on_alert
         .iter()
         .map(|it| format!("--on-alert={it}"));
-    schedule.options.iter().cloned().chain(alert).collect()
+    schedule.settings.flags().into_iter().chain(alert).collect()
 }
 
 fn name_changes(context: &Context, old: &Schedule, new: &Schedule) {
@@ -218,7 +235,7 @@ fn name_changes(context: &Context, old: &Schedule, new: &Schedule) {
 }
 
 fn absolute(path: &Path) -> Result<String, Error> {
-    let whole = put::absolute(path)?;
+    let whole = sources::normal(path)?;
     let text = whole.to_str().map(String::from);
     text.ok_or_else(|| {
         Error::usage(format!(

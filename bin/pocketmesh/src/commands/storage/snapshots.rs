@@ -1,6 +1,6 @@
-//! `storage snapshots`: lists, compares, releases and deletes the runs of backups.
+//! `storage snapshots`: lists, compares, releases, keeps and deletes the runs of backups.
 
-use super::{shown, state, sync, tally};
+use super::{shown, state, status, sync, tally};
 use crate::{
     cli::storage::{Patience, SnapshotAction, Snapshots},
     context::Context,
@@ -16,12 +16,16 @@ use crate::{
 };
 use pocketmesh_api::{
     snapshot::{
-        ACCEPT_SNAPSHOTS, COMPARE_SNAPSHOTS, CompareSnapshots, FORGET_SNAPSHOTS, LIST_SNAPSHOTS,
-        Snapshot, SnapshotChange, SnapshotDifference,
+        ACCEPT_SNAPSHOTS, COMPARE_SNAPSHOTS, CompareSnapshots, FORGET_SNAPSHOTS, KEEP_SNAPSHOTS,
+        LIST_READABLE_SNAPSHOTS, LIST_SNAPSHOTS, Snapshot, SnapshotChange, SnapshotDifference,
     },
     storage::ROWS_MAX,
 };
-use pocketmesh_backup::{listing::covers, paths};
+use pocketmesh_backup::{
+    listing::covers,
+    paths,
+    series::{self, Choice},
+};
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -32,9 +36,13 @@ const ID_CHARS_MIN: usize = 4;
 
 pub async fn run(context: &Context, args: Snapshots) -> Outcome {
     state::refresh(context).await?;
-    let all = all(context).await?;
+    let mut all = readable(context).await?;
     match args.action {
-        None => list(context, &all, &args.path.unwrap_or_default()),
+        None => {
+            all.retain(|it| args.pruned || it.pruned.is_none());
+            list(context, &all, &args.path.unwrap_or_default())
+        }
+        Some(SnapshotAction::Keep { ids }) => keep(context, &all, &ids).await,
         Some(SnapshotAction::Diff { from, to }) => diff(context, &all, &from, to.as_deref()).await,
         Some(SnapshotAction::Accept { ids }) => accept(context, &all, &ids).await,
         Some(SnapshotAction::Forget { ids, yes }) => forget(context, &all, &ids, yes).await,
@@ -43,6 +51,11 @@ pub async fn run(context: &Context, args: Snapshots) -> Outcome {
 
 pub async fn all(context: &Context) -> Result<Vec<Snapshot>, Error> {
     Ok(context.client().call(LIST_SNAPSHOTS, ()).await?)
+}
+
+/// The pruned ones are among them.
+pub async fn readable(context: &Context) -> Result<Vec<Snapshot>, Error> {
+    Ok(context.client().call(LIST_READABLE_SNAPSHOTS, ()).await?)
 }
 
 pub fn title(snapshot: &Snapshot) -> String {
@@ -65,7 +78,7 @@ fn by_id<'a>(all: &'a [Snapshot], start: &str) -> Result<&'a Snapshot, Error> {
     match Vec::from_iter(all.iter().filter(is_meant))[..] {
         [only] => Ok(only),
         [] => Err(Error::usage(format!(
-            "no snapshot has the id {start}: {LISTED_BY}"
+            "no snapshot has the id {start}: {LISTED_BY}, and with --pruned those of the last 7 days too"
         ))),
         _ => Err(Error::usage(format!(
             "several ids begin with {start}: write the whole one"
@@ -87,15 +100,20 @@ pub fn time_of(name: &str) -> Option<UnixTime> {
 
 /// The paths of the backups below `path`. There are none if one backup has all of it.
 pub fn tops_below<'a>(all: &'a [Snapshot], path: &str) -> BTreeSet<&'a str> {
-    if all.iter().any(|it| covers(it, path)) {
+    if series::newest(all).any(|it| covers(it, path)) {
         return BTreeSet::new();
     }
-    let below = all.iter().filter(|it| is_below(it, path));
+    let below = series::newest(all).filter(|it| is_below(it, path));
     below.map(|it| &*it.path).collect()
 }
 
 /// `name` is an id, `latest`, or a local time. The last two choose among the snapshots of `path`.
-pub fn choose<'a>(all: &'a [Snapshot], name: &str, path: &str) -> Result<&'a Snapshot, Error> {
+pub async fn choose<'a>(
+    context: &Context,
+    all: &'a [Snapshot],
+    name: &str,
+    path: &str,
+) -> Result<&'a Snapshot, Error> {
     let Some(until) = time_of(name) else {
         let advice = "or write latest, tuesday, 3d or '2030-01-31 18:00'";
         return by_id(all, name).map_err(|error| error.advise(advice));
@@ -109,28 +127,41 @@ pub fn choose<'a>(all: &'a [Snapshot], name: &str, path: &str) -> Result<&'a Sna
     }
     let top = tops.first().unwrap_or(&path);
     let meant = Vec::from_iter(all.iter().filter(|it| covers(it, top)));
-    let Some(oldest) = meant.iter().map(|it| it.time).min() else {
+    let listed = meant.iter().filter(|it| it.pruned.is_none());
+    let Some(oldest) = listed.map(|it| it.time).min() else {
         let message = format!("no snapshot has /{path}: {LISTED_BY}");
         return Err(Error::usage(message).with_unknown_name(name));
     };
-    // Within a series, the order of the runs counts, whatever the clock did.
-    let series = meant.chunk_by(|one, next| one.has_source_of(next));
-    let newest = series.filter_map(|series| series.iter().rfind(|it| it.time <= until));
-    newest.copied().max_by_key(|it| it.time).ok_or_else(|| {
-        let oldest = local_time::shown(oldest);
-        Error::usage(format!(
-            "the oldest snapshot of /{path} is of {oldest}: name a later time"
-        ))
-    })
+    let writer = status::own(context).await?.writer;
+    match series::choose(&context.client(), all, top, until, writer).await? {
+        Choice::One(chosen) => Ok(chosen),
+        Choice::Doubt(choices) => {
+            let line = |it: &&Snapshot| {
+                format!("\n  {}: {}", one_line(&title(it)), count(it.files, "file"))
+            };
+            Err(Error::usage(format!(
+                "--snapshot {name} may mean any of these, so name one by its id:{}",
+                String::from_iter(choices.iter().map(line))
+            )))
+        }
+        Choice::None => Err(Error::usage(format!(
+            "the oldest snapshot of /{path} is of {}: name a later time",
+            local_time::shown(oldest)
+        ))),
+    }
 }
 
 /// The newest snapshot may be of after an accident, or of a device that had old files.
 pub fn name_alternatives(context: &Context, all: &[Snapshot], chosen: &Snapshot, path: &str) {
-    for series in all.chunk_by(Snapshot::has_source_of) {
-        let mut earlier = series.iter().filter(|it| it.time < chosen.time);
-        if series[0].has_source_of(chosen) {
-            tally::warn(earlier.filter_map(|it| hold(context, it)));
-        } else if let Some(other) = earlier.next_back().filter(|it| covers(it, path)) {
+    for series in all.chunk_by(Snapshot::has_series_of) {
+        let mut earlier = series
+            .iter()
+            .filter(|it| it.order < chosen.order && it.pruned.is_none());
+        if series[0].has_series_of(chosen) {
+            tally::warn(earlier.clone().filter_map(|it| hold(context, it)));
+        }
+        let is_other = |it: &&Snapshot| !it.has_series_of(chosen) || it.device != chosen.device;
+        if let Some(other) = earlier.rfind(is_other).filter(|it| covers(it, path)) {
             context.note(one_line(&format!(
                 "another backup has this path too: {}",
                 title(other)
@@ -162,7 +193,7 @@ fn list(context: &Context, all: &[Snapshot], name: &str) -> Outcome {
             "no snapshot has /{path}: {LISTED_BY}"
         )));
     } else {
-        let sections = meant.chunk_by(Snapshot::has_source_of).map(section);
+        let sections = meant.chunk_by(Snapshot::has_series_of).map(section);
         output::text(Vec::from_iter(sections).join("\n"))?;
         context.note(format!(
             "\n`{program} storage get PATH NEW_FOLDER --snapshot ID` fetches one"
@@ -203,6 +234,8 @@ fn remarks(snapshot: &Snapshot) -> String {
     ];
     let states = [
         (snapshot.hold.is_some(), "HELD"),
+        (snapshot.is_kept, "kept"),
+        (snapshot.pruned.is_some(), "pruned"),
         (snapshot.is_damaged, "DAMAGED"),
         (snapshot.is_pending, "not sent yet"),
     ];
@@ -225,18 +258,18 @@ fn hold(context: &Context, snapshot: &Snapshot) -> Option<String> {
 /// Names the held snapshots of the same source.
 pub async fn warn_of_holds(context: &Context, newest: &Snapshot) -> Result<(), Error> {
     let all = all(context).await?;
-    let series = all.iter().filter(|it| it.has_source_of(newest));
+    let series = all.iter().filter(|it| it.has_series_of(newest));
     tally::warn(series.filter_map(|it| hold(context, it)));
     Ok(())
 }
 
 async fn diff(context: &Context, all: &[Snapshot], from: &str, to: Option<&str>) -> Outcome {
-    let from = choose(all, from, "")?;
+    let from = choose(context, all, from, "").await?;
     let to = match to {
-        Some(name) if name != "latest" => choose(all, name, &from.path)?,
+        Some(name) if name != "latest" => choose(context, all, name, &from.path).await?,
         _ => all
             .iter()
-            .rfind(|it| it.has_source_of(from))
+            .rfind(|it| it.has_series_of(from) && it.pruned.is_none())
             .unwrap_or(from),
     };
     context.note(one_line(&format!("from {}", title(from))));
@@ -289,6 +322,19 @@ async fn accept(context: &Context, all: &[Snapshot], ids: &[String]) -> Outcome 
     context.client().call(ACCEPT_SNAPSHOTS, &ids).await?;
     let note = format!("{} no longer held", count(ids.len() as u64, "snapshot"));
     report(context, json!({ "accepted": ids }), note)
+}
+
+async fn keep(context: &Context, all: &[Snapshot], ids: &[String]) -> Outcome {
+    super::require_writer(context).await?;
+    let ids = Vec::from_iter(named(all, ids)?.into_iter().map(|it| it.id.clone()));
+    context.client().call(KEEP_SNAPSHOTS, &ids).await?;
+    sync::until_sent(context, Patience::default()).await?;
+    let snapshots = count(ids.len() as u64, "snapshot");
+    let note = format!(
+        "{snapshots} kept until `{} storage snapshots forget`",
+        context.program
+    );
+    report(context, json!({ "kept": ids }), note)
 }
 
 async fn forget(context: &Context, all: &[Snapshot], ids: &[String], yes: bool) -> Outcome {

@@ -10,12 +10,14 @@ use crate::{
 use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
 use pocketmesh_backup::{
     listing::{self, Found, View},
-    paths,
+    paths, series,
 };
 use std::time::Duration;
 
 /// A time that is further ahead was probably meant in another zone.
 const AHEAD_MAX: Duration = Duration::from_secs(60);
+/// Each costs a request for every earlier snapshot.
+const UNREAD_TRACED_MAX: usize = 20;
 
 /// Some files of the present, of a time or of a snapshot.
 pub struct State {
@@ -48,9 +50,15 @@ impl State {
         let client = context.client();
         let mut snapshot = None;
         if let Some(name) = &when.snapshot {
-            let all = snapshots::all(context).await?;
-            let chosen = snapshots::choose(&all, name, paths::typed(path))?;
+            let all = snapshots::readable(context).await?;
+            let chosen = snapshots::choose(context, &all, name, paths::typed(path)).await?;
             context.note(one_line(&snapshots::title(chosen)));
+            if chosen.pruned.is_some() {
+                context.note(format!(
+                    "it is pruned, and the keepers will delete it; `{} storage snapshots keep {}` brings it back",
+                    context.program, chosen.id
+                ));
+            }
             if !chosen.id.starts_with(name) {
                 snapshots::name_alternatives(context, &all, chosen, paths::typed(path));
             }
@@ -67,6 +75,29 @@ impl State {
             snapshot,
             gap,
         })
+    }
+
+    /// For files that the snapshot's run could not read, the last snapshots that have them.
+    pub async fn substitutes(&self, context: &Context) -> Result<Vec<String>, Error> {
+        let unread = self.found.files.iter().filter(|it| it.problem.is_some());
+        let Some(snapshot) = self.snapshot.as_ref().filter(|it| it.unread > 0) else {
+            return Ok(Vec::new());
+        };
+        let all = snapshots::readable(context).await?;
+        let mut sentences = Vec::new();
+        for file in unread.take(UNREAD_TRACED_MAX) {
+            let last = series::last_with(&context.client(), &all, snapshot, &file.path).await?;
+            sentences.push(match last {
+                Some(it) => format!(
+                    "the last snapshot with {} is {}, of {}",
+                    file.path,
+                    it.id,
+                    local_time::shown(it.time)
+                ),
+                None => format!("no earlier snapshot has {} either", file.path),
+            });
+        }
+        Ok(sentences)
     }
 
     /// Warnings about present files that the last run of their backup no longer saw.

@@ -80,7 +80,12 @@ pub async fn show(context: &Context) -> Outcome {
         output::json(&lockers)?;
     } else {
         let sending = sending(context).await.unwrap_or_default();
-        output::page(page(&lockers) + &sending + &super::schedule::page(context).await)?;
+        let has_snapshots = super::snapshots::all(context)
+            .await
+            .is_ok_and(|it| !it.is_empty());
+        output::page(
+            page(&lockers, has_snapshots) + &sending + &super::schedule::page(context).await,
+        )?;
     }
     Ok(Exit::Complete)
 }
@@ -164,7 +169,7 @@ pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcom
             let pay = if_priced(", and is not paid for it");
             format!("{} had lost data{pay}\n", table::peer(it))
         });
-        output::page(String::from_iter(lines) + &page(&lockers))?;
+        output::page(String::from_iter(lines) + &page(&lockers, false))?;
     }
     let is_whole = all(&lockers).all(|it| it.health.is_some_and(|it| it.whole == it.places));
     let has_lost = all(&lockers).any(|it| it.lost_files > 0);
@@ -220,13 +225,20 @@ pub fn summary(locker: &Locker) -> String {
     format!("{}\n{}", line(locker), findings(&locker.findings))
 }
 
-fn page(lockers: &Lockers) -> String {
+fn page(lockers: &Lockers, has_snapshots: bool) -> String {
     let own = lockers.own.iter().map(|own| {
         let mut about = format!(
             "{}, {}",
             quantity::count(own.files, "file"),
             Size(own.bytes)
         );
+        if own.stored_files > 0 && has_snapshots {
+            let files = quantity::count(own.stored_files, "file");
+            about += &format!(
+                "; outside of snapshots, {files} ({}) stay until you `storage rm` them",
+                Size(own.stored_bytes)
+            );
+        }
         about.extend(
             own.changed
                 .map(|at| format!("; last changed {} UTC", quantity::utc(at))),

@@ -19,17 +19,30 @@ pub fn warn(warnings: impl IntoIterator<Item = impl AsRef<str>>) {
     }
 }
 
-pub fn report(context: &Context, tally: &Report, done: &str) -> Outcome {
-    let files = quantity::count(tally.files, "file");
-    conclude(
-        context,
-        tally,
-        format!("{files} ({}) {done}", Size(tally.bytes)),
-    )
+/// What was moved, and what has become of it.
+pub fn line(tally: &Report, done: &str) -> String {
+    let mut files = quantity::count(tally.files - tally.links, "file");
+    if tally.links > 0 {
+        files += &format!(" and {}", quantity::count(tally.links, "link"));
+    }
+    format!("{files} ({}) {done}", Size(tally.bytes))
 }
 
-/// Names the problems, and prints `line` with the other counts.
-pub fn conclude(context: &Context, tally: &Report, mut line: String) -> Outcome {
+/// Names the problems, and prints `line` with the other counts, or else JSON.
+pub fn conclude(context: &Context, tally: &Report, line: String) -> Outcome {
+    crate::ui::report::report(context, json!(tally), complete(context, tally, line))?;
+    Ok(if tally.problems.is_empty() {
+        Exit::Complete
+    } else {
+        Exit::Partial
+    })
+}
+
+/// Prints the notes and the problems, and adds the other counts to `line`.
+pub fn complete(context: &Context, tally: &Report, mut line: String) -> String {
+    for note in &tally.notes {
+        context.note(one_line(note));
+    }
     for problem in tally.problems.iter().take(if context.verbose > 0 {
         usize::MAX
     } else {
@@ -51,10 +64,5 @@ pub fn conclude(context: &Context, tally: &Report, mut line: String) -> Outcome 
     if tally.problems.len() > PROBLEMS_SHOWN {
         line += ", of which -v names all";
     }
-    crate::ui::report::report(context, json!(tally), line)?;
-    Ok(if tally.problems.is_empty() {
-        Exit::Complete
-    } else {
-        Exit::Partial
-    })
+    line
 }

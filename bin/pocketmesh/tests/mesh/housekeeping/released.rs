@@ -96,6 +96,11 @@ fn a_schedule_of_release_2440a13f_also_keeps_its_snapshot() {
     assert_schedule_goes_on("schedule-2440a13f.tar.gz", Some("snapshots.json"));
 }
 
+#[test]
+fn a_schedule_of_format_2_has_typed_settings_and_only_its_snapshot() {
+    assert_schedule_goes_on("schedule-2.tar.gz", Some("snapshots.json"));
+}
+
 /// `snapshots` names the release's list of them, if it has recorded any.
 fn assert_schedule_goes_on(archive: &str, snapshots: Option<&str>) {
     let _turn = Testnet::turn();
@@ -119,8 +124,8 @@ fn assert_schedule_goes_on(archive: &str, snapshots: Option<&str>) {
     assert_includes(&schedules(), &expected, "schedules");
     let first = owner.ok(&["storage", "get", "letters/edited", "-"]);
     assert_eq!(first, b"first\n");
-    // A scheduled run removes nothing until the owner has confirmed the new place.
-    owner.ok(&["storage", "put", &source, "--exclude", "*.tmp"]);
+    // The first run at the new place begins a series, and removes nothing.
+    owner.ok(&["storage", "backup", &source]);
     drop(daemon);
 
     fs::write(path("letters/edited"), "second\n").expect("written");

@@ -2,17 +2,18 @@
 
 use super::{OWNER, Scene, noise, tree};
 use crate::program::{assert_contains, list, text_of};
+use serde_json::json;
 use std::{
     fs::{self, File},
     os::unix::fs::{MetadataExt, symlink},
 };
 
 /// Returns the id of the snapshot.
-fn back_up(scene: &Scene, arguments: &str) -> String {
+pub fn back_up(scene: &Scene, arguments: &str) -> String {
     text_of(&scene.json(OWNER, &format!("storage backup {arguments}"))["snapshot"]["id"])
 }
 
-fn ids(scene: &Scene, path: &str) -> Vec<String> {
+pub fn ids(scene: &Scene, path: &str) -> Vec<String> {
     let snapshots = scene.json(OWNER, &format!("storage snapshots {path}"));
     list(&snapshots)
         .iter()
@@ -142,6 +143,7 @@ fn a_run_by_hand_obeys_the_schedule(scene: &Scene) {
     scene.write("p/private", b"secret");
     scene.ok(OWNER, "storage schedule p --every 1h --exclude private");
     scene.fails(OWNER, "storage backup p", 0, "has 0 files");
+    scene.fails(OWNER, "storage backup p/../p/.", 0, "has 0 files");
     scene.fails(
         OWNER,
         "storage schedule p --every 1h",
@@ -151,31 +153,38 @@ fn a_run_by_hand_obeys_the_schedule(scene: &Scene) {
     scene.ok(OWNER, "storage unschedule p");
 }
 
-/// The newcomer's folder is older than what the keepers have.
-fn a_successor_spares_newer_files(scene: &Scene) {
-    scene.write("w/thesis", b"final");
-    scene.write("w/chapter", b"new");
-    scene.ok(OWNER, "storage put w");
+/// The newcomer backs up its folder before it has fetched the files.
+fn a_successor_continues_the_series_and_loses_nothing(scene: &Scene) {
+    for name in ["thesis", "chapter", "notes"] {
+        scene.write(&format!("w/{name}"), b"final");
+    }
+    let whole = back_up(scene, "w --keep last=1");
     fs::remove_file(scene.path("w/chapter")).expect("removed");
     scene.write("w/thesis", b"draft");
-    let draft = File::open(scene.path("w/thesis")).expect("a file");
-    draft.set_modified(std::time::UNIX_EPOCH).expect("set");
+    scene.write("w/notes", b"draft");
     let heir = scene.newcomer;
     scene.fails(heir, "storage restore", 0, "--snapshot latest");
-    for text in ["draft", "edited"] {
-        scene.fails(heir, "storage backup w --delete", 0, "conflict");
-        assert_eq!(
-            scene.ok(heir, "storage get w/thesis - --snapshot latest"),
-            text
-        );
-        scene.write("w/thesis", b"edited");
-    }
+    scene.fails(
+        heir,
+        "storage backup w",
+        0,
+        "another device continued the backup without 1 file",
+    );
+    scene.fails(heir, "storage get w back --snapshot latest", 2, &whole);
+    assert!(!scene.path("back").exists());
+    scene.ok(heir, "storage snapshots accept");
     // A file of several parts takes other requests.
-    let large = File::create(scene.path("w/thesis")).expect("made");
+    let large = File::create(scene.path("w/large")).expect("made");
     large.set_len(65 << 20).expect("grown");
-    scene.fails(heir, "storage backup w --ignore-room", 0, "conflict");
-    assert_eq!(scene.ok(heir, "storage get w/thesis -"), "final");
-    assert_eq!(scene.ok(heir, "storage get w/chapter -"), "new");
+    let report = scene.json(heir, "storage backup w --ignore-room");
+    assert_eq!(report["warnings"], json!([]));
+    assert_eq!(
+        scene.ok(heir, "storage get w/thesis - --snapshot latest"),
+        "draft"
+    );
+    let listed = scene.json(heir, "storage snapshots w");
+    assert_eq!((list(&listed).len(), &listed[0]["id"]), (2, &json!(whole)));
+    assert_eq!(listed[0]["series"], listed[1]["series"]);
 }
 
 #[test]
@@ -186,5 +195,5 @@ fn a_backup_gives_back_the_folder_as_it_was() {
     the_state_before_ransomware_is_held(&scene);
     a_database_and_its_log_stay_together(&scene);
     a_run_by_hand_obeys_the_schedule(&scene);
-    a_successor_spares_newer_files(&scene);
+    a_successor_continues_the_series_and_loses_nothing(&scene);
 }

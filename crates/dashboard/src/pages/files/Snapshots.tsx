@@ -12,8 +12,8 @@ import { Table, useFirst } from "../../ui/Table";
 import { Badge, Foreign, Problem } from "../../ui/text";
 import { Opened } from "./Opened";
 
-/** Equal for the snapshots of one source. */
-const sourceOf = ({ device, source, path }: Snapshot) => JSON.stringify([device, source, path]);
+/** Equal for the snapshots of one folder. */
+const sourceOf = ({ path, series }: Snapshot) => JSON.stringify([path, series]);
 
 const ofSource = (all: Snapshot[], one: Snapshot) =>
   all.filter((it) => sourceOf(it) === sourceOf(one));
@@ -32,7 +32,7 @@ interface Props {
 
 async function load() {
   const all = await answer(api.GET("/v1/storage/snapshots"));
-  return all.sort((one, other) => other.time - one.time);
+  return all.sort((one, other) => other.order - one.order);
 }
 
 export function Snapshots({ onChanged }: { onChanged: () => void }) {
@@ -66,7 +66,7 @@ function Holds({ all, onOpen, onAccept }: Props & { onAccept: (id: string) => Pr
   const { shown, more } = useFirst(all.filter((it) => it.hold));
   if (shown.length === 0) return null;
   function compareWithNext(held: Snapshot) {
-    const later = ofSource(all, held).filter((it) => it.time > held.time);
+    const later = ofSource(all, held).filter((it) => it.order > held.order);
     onOpen({ id: held.id, against: later.at(-1)?.id });
   }
   return (
@@ -99,7 +99,7 @@ function Holds({ all, onOpen, onAccept }: Props & { onAccept: (id: string) => Pr
 }
 
 function History({ all, onOpen }: Props) {
-  const sources = new Map(all.map((it) => [sourceOf(it), it]));
+  const sources = new Map([...all].reverse().map((it) => [sourceOf(it), it]));
   const [chosen, setChosen] = useState(sourceOf(all[0]!));
   const source = sources.get(chosen) ?? all[0]!;
   const [day, setDay] = useState("");

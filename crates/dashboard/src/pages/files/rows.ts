@@ -6,7 +6,9 @@ const S_IFMT = 0o170000;
 const S_IFLNK = 0o120000;
 
 /** The client's answers have arrays where the schema has tuples. */
-export type Row = Omit<StoredFile, "modified" | "position"> & { modified?: number[] | null };
+export type Row = Omit<StoredFile, "attributes" | "modified" | "position"> & {
+  modified?: number[] | null;
+};
 
 export const isFolder = (row: Row) => row.path.endsWith("/");
 export const isLink = (row: Row) => ((row.mode ?? 0) & S_IFMT) === S_IFLNK;

@@ -15,11 +15,11 @@ use pocketmesh_api::{
     reason,
     snapshot::Snapshot,
 };
-use pocketmesh_backup::{put::Folders, serve};
+use pocketmesh_backup::{Schedule, put::Folders, serve};
 use pocketmesh_device::Reason;
 use pocketmesh_io::{OnDamage, StateFile};
 use record::Record;
-use schedule::{Schedule, Schedules};
+use schedule::Schedules;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -146,6 +146,7 @@ impl Backups {
             }
         };
         self.update(schedule, Record::begin);
+        tracing::debug!(source = schedule.source, "a backup begins");
         let ending = tokio::select! {
             ending = process::back_up(&self.data_folder, schedule) => Some(ending),
             () = paused => None,
@@ -191,7 +192,11 @@ impl Backups {
         };
         let mut all = serve::snapshots::list(locker, ()).await.unwrap_or_default();
         let ours = (self.host.context.me(), &schedule.source, &schedule.path);
-        all.retain(|it| (it.device, &it.source, &it.path) == ours);
+        let runs = all
+            .iter()
+            .filter(|it| (it.device, &it.source, &it.path) == ours);
+        let series = runs.max_by_key(|it| it.order).map(|it| it.series.clone());
+        all.retain(|it| Some(&it.series) == series.as_ref());
         all
     }
 

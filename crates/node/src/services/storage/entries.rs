@@ -1,6 +1,6 @@
 //! What storage keeps in the data folder.
 
-use super::backups::{Records, schedule::Schedule};
+use super::backups::{Records, schedule};
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_storage::check;
 
@@ -87,7 +87,7 @@ pub const SCHEDULES: Entry = Entry {
     restore: Restore::Kept,
     checks: &[Check {
         files: "storage/schedules/*",
-        read: Schedule::check_file,
+        read: schedule::check_file,
         remedy: SCHEDULE_AGAIN,
     }],
 };

@@ -35,6 +35,16 @@ pub(super) fn register(api: &mut Api, host: &Arc<Host>) {
     on_locker(api, snapshot::GET_ARCHIVE, host, archive::read);
     on_locker(api, snapshot::ACCEPT_SNAPSHOTS, host, snapshots::accept);
     on_locker(api, snapshot::FORGET_SNAPSHOTS, host, snapshots::forget);
+    on_locker(
+        api,
+        snapshot::LIST_READABLE_SNAPSHOTS,
+        host,
+        snapshots::list_readable,
+    );
+    on_locker(api, snapshot::KEEP_SNAPSHOTS, host, snapshots::keep);
+    on_locker(api, snapshot::PRUNE_SNAPSHOTS, host, snapshots::prune);
+    on_locker(api, snapshot::PIN_SNAPSHOTS, host, snapshots::pin);
+    on_locker(api, snapshot::UNPIN_SNAPSHOTS, host, snapshots::unpin);
 }
 
 /// Has a function of the own locker answer a request.

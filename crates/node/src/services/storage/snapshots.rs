@@ -3,16 +3,22 @@
 use pocketmesh_api::{Finding, reason, snapshot::Snapshot};
 use pocketmesh_types::text::count;
 
-/// For each source with held snapshots, a finding about the newest. `snapshots` are sorted.
+/// For each series with held snapshots, a finding with the last reason. `snapshots` are sorted.
 pub fn held(snapshots: &[Snapshot]) -> impl Iterator<Item = Finding> {
-    let finding = |Snapshot {
-                       id, source, hold, ..
-                   }: &Snapshot| {
-        let text = format!("in {source}, {}, so snapshot {id} is held", hold.as_ref()?);
-        Some(reason::storage::SNAPSHOT_HELD.saying(text))
-    };
-    let series = snapshots.chunk_by(Snapshot::has_source_of);
-    series.filter_map(move |series| series.iter().rev().find_map(finding))
+    snapshots
+        .chunk_by(Snapshot::has_series_of)
+        .filter_map(|series| {
+            let mut held = series.iter().filter(|it| it.hold.is_some());
+            let Snapshot {
+                id, source, hold, ..
+            } = held.next_back()?;
+            let mut text = format!("in {source}, {}, so snapshot {id} is held", hold.as_ref()?);
+            text.extend(
+                held.next()
+                    .map(|it| format!("; the oldest held one is {}", it.id)),
+            );
+            Some(reason::storage::SNAPSHOT_HELD.saying(text))
+        })
 }
 
 pub fn damaged(snapshots: &[Snapshot]) -> Option<Finding> {

@@ -14,7 +14,7 @@ use pocketmesh_api::{
     transfer::Wait,
 };
 use pocketmesh_protocol::services::storage::{Client, Contact, Health, Tab};
-use pocketmesh_storage::{Error, Heard, Storage};
+use pocketmesh_storage::{Error, Heard, Storage, Usage};
 use pocketmesh_types::{
     LockerId, PeerId, UnixTime,
     rental::{GRACE_MIN, Outline, Set},
@@ -85,6 +85,8 @@ fn blank(id: LockerId, outline: Outline) -> Locker {
         chosen: outline.chosen,
         files: 0,
         bytes: 0,
+        stored_files: 0,
+        stored_bytes: 0,
         changed: None,
         waiting_bytes: 0,
         room: None,
@@ -140,10 +142,9 @@ fn own(locker: &pocketmesh_storage::Locker) -> Locker {
     shown.room = locker.room();
     // An index that cannot be read is the obstacle below.
     let _ = locker.view(|index| {
-        for size in index.sizes() {
-            shown.files += 1;
-            shown.bytes += size;
-        }
+        let Usage { all, stored } = Usage::of(index);
+        (shown.files, shown.bytes) = (all.files, all.bytes);
+        (shown.stored_files, shown.stored_bytes) = (stored.files, stored.bytes);
         shown.changed = index.changed();
     });
     shown.waiting_bytes = locker.backlog().borrow().bytes;

@@ -54,6 +54,14 @@ impl Packed {
         }
     }
 
+    /// `None` for a small file.
+    pub fn as_entry(&self) -> Option<&Entry> {
+        match self {
+            Self::Small { .. } => None,
+            Self::Other(entry) => Some(entry),
+        }
+    }
+
     pub fn extents(&self) -> &[Extent] {
         match self {
             Self::Small { extent, .. } => slice::from_ref(extent),

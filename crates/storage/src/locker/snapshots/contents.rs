@@ -1,9 +1,9 @@
 //! Lists, finds and compares the files of snapshots. It needs neither a keeper nor a lock.
 
 use super::{
-    entry_of,
     page::{self, Item},
-    pages::{self, PageId},
+    pages::PageId,
+    readable,
 };
 use crate::{Entry, Error, Index, Result};
 use std::{cmp::Ordering, collections::HashSet, iter, sync::Arc};
@@ -19,9 +19,10 @@ pub struct Difference {
 }
 
 impl Contents {
+    /// The snapshot may be pruned.
     pub fn of(index: &Index, id: &str) -> Result<Self> {
-        let find = |page| Some((page, Arc::clone(index.pages.get(page)?)));
-        let found: Option<_> = pages::named_by(&entry_of(index, id)?).map(find).collect();
+        let find = |page| Some((page, Arc::clone(index.pages.known(page)?)));
+        let found: Option<_> = readable(index, id)?.pages().map(find).collect();
         let lost = || Error::Lost(format!("the listing of snapshot {id}"));
         found.map(Self).ok_or_else(lost)
     }
@@ -77,7 +78,8 @@ impl Contents {
             })
         });
         pairs.filter(|Difference { before, after }| {
-            before.as_ref().map(|it| &it.row) != after.as_ref().map(|it| &it.row)
+            let both = before.as_ref().zip(after.as_ref());
+            both.is_none_or(|(before, after)| !before.row.is_like(&after.row))
         })
     }
 

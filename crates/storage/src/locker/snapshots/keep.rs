@@ -1,4 +1,4 @@
-//! Which snapshots of a source stay. specs/protocol/backups.md §4.
+//! Which snapshots of a series stay. specs/protocol/backups.md §4.
 //!
 //! It counts periods that have a snapshot, and never asks for the present time. So a device that
 //! was off for a year, or whose clock is wrong, loses no history.
@@ -34,12 +34,13 @@ const PERIODS: [(Period, &str); 6] = [
 ];
 
 impl Period {
-    /// Numbers the period of a snapshot, in the local time of its device.
-    fn of(self, record: &Record) -> i64 {
+    /// Numbers the period of a snapshot, in the local time of its device. Merged histories may have
+    /// the same numbers for different runs, so `position` counts those.
+    fn of(self, position: usize, record: &Record) -> i64 {
         let seconds = (record.time.0 / 1000) as i64 + i64::from(record.utc_offset);
         let date = Offset::UTC.to_datetime(Timestamp::from_second(seconds).unwrap_or_default());
         match self {
-            Self::Run => record.number as i64,
+            Self::Run => position as i64,
             Self::Hour => seconds / HOUR_SECONDS,
             Self::Day => seconds / DAY_SECONDS,
             Self::Week => (seconds / DAY_SECONDS + MONDAY_SHIFT) / 7,
@@ -49,8 +50,8 @@ impl Period {
     }
 }
 
-/// The owner's choice for one source.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The owner's choice for one series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Keep {
     /// The newest snapshot in each of so many runs, hours, days, weeks, months and years.
@@ -85,7 +86,7 @@ impl Keep {
                 let newest = some
                     .iter()
                     .rev()
-                    .filter(|(_, it)| seen.insert(period.of(it)));
+                    .filter(|&&(at, it)| seen.insert(period.of(at, it)));
                 // While there is room for it, the oldest stays too.
                 let chosen = newest.chain(some.first()).take(count as usize);
                 kept.extend(chosen.map(|&(at, _)| at));

@@ -2,17 +2,20 @@
 
 use super::pages::PageId;
 use crate::format::commit::{Entry, Extent};
-use pocketmesh_types::{Bytes, Hash};
+use pocketmesh_types::{Bytes, Hash, UnixTime};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize};
-use std::{io, mem, sync::Arc};
+use std::{collections::BTreeMap, io, mem, sync::Arc};
 
-/// One path in 256 ends a page, so few reach this. Paths decide, so that a new file changes only
-/// the page that gets it.
+/// A path ends its page if its hash begins with a lesser byte, as one in 64 does. Paths decide, so
+/// that a new file changes only the page that gets it. A changed file costs its page, and each page
+/// costs 16 bytes in each snapshot.
+const CUT_BELOW: u8 = 4;
+/// Few pages reach this.
 const ROWS_MAX: usize = 1024;
 /// A larger file has a page of its own, so that a change beside it does not repeat its extents.
 const SHARED_BYTES_MAX: u64 = 64 << 20;
-/// Twice the rows with the longest paths and problems.
+/// More than the rows with the longest paths and attributes.
 const LISTING_BYTES_MAX: usize = 32 << 20;
 
 /// A file, a link or a folder. The fields are those of an [`Entry`].
@@ -26,6 +29,24 @@ pub struct Row {
     /// Why the run could not read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// When this version was first stored. Release 0.5.0 has recorded none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<UnixTime>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attributes: Option<Box<Attributes>>,
+}
+
+/// What a snapshot knows of a file, and a stored entry does not.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attributes {
+    /// The numbers of the user and the group.
+    pub owner: (u32, u32),
+    /// Hard links to one file all have the first of their paths here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
+    /// Extended attributes, with their values in hexadecimal. ACLs are among them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub extended: BTreeMap<String, String>,
 }
 
 impl Row {
@@ -35,6 +56,15 @@ impl Row {
             problem: Some(why.into()),
             ..Self::default()
         }
+    }
+
+    /// Whether both show the same state of a path, as far as both know it.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        let facts = |it: &Self| (it.len, it.mode, it.modified);
+        let attributes = self.attributes.as_ref().zip(other.attributes.as_ref());
+        (&self.etag, &self.problem) == (&other.etag, &other.problem)
+            && facts(self) == facts(other)
+            && attributes.is_none_or(|(one, other)| one == other)
     }
 
     /// Whether it is a file or a link, and was read.
@@ -69,7 +99,9 @@ pub fn items(page: &Entry) -> Vec<Item> {
 }
 
 fn rows(page: &Entry) -> Option<Vec<Row>> {
-    let listing = zstd::bulk::decompress(&page.inline.as_ref()?.0, LISTING_BYTES_MAX).ok()?;
+    let frame = &page.inline.as_ref()?.0;
+    let len = zstd::zstd_safe::get_frame_content_size(frame).ok()??;
+    let listing = zstd::bulk::decompress(frame, LISTING_BYTES_MAX.min(len as usize)).ok()?;
     cbor::decode(&listing, LISTING_BYTES_MAX).ok()
 }
 
@@ -88,7 +120,7 @@ impl Writer {
         if is_large {
             self.cut()?;
         }
-        let is_last = is_large || Hash::of(row.path.as_bytes()).0[0] == 0;
+        let is_last = is_large || Hash::of(row.path.as_bytes()).0[0] < CUT_BELOW;
         extents.into_iter().for_each(|it| self.open.push(it));
         self.rows.push(row);
         if is_last || self.rows.len() == ROWS_MAX {

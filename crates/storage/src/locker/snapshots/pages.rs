@@ -6,7 +6,7 @@
 use crate::format::commit::{Change, Entry, Extent};
 use pocketmesh_types::UnixTime;
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
 };
 
@@ -80,17 +80,30 @@ impl Pages {
         self.0.get(&id)?.used()
     }
 
+    /// The same for one that only pruned snapshots may name.
+    pub fn known(&self, id: PageId) -> Option<&Arc<Entry>> {
+        self.0.get(&id)?.page.as_ref()
+    }
+
+    /// Those of some pages that are not in use, as the path, the time and the entry of a change.
+    pub fn unused(&self, ids: BTreeSet<PageId>) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
+        let slots = ids.into_iter().filter_map(|id| self.0.get(&id));
+        slots
+            .filter(|slot| slot.users == 0)
+            .filter_map(|slot| Some((&*slot.path, AT, &**slot.page.as_ref()?)))
+    }
+
     /// All that are in use, as the path, the time and the entry of a change.
     pub fn used(&self) -> impl Iterator<Item = (&str, UnixTime, &Entry)> {
         let slots = self.0.values();
         slots.filter_map(|slot| Some((&*slot.path, AT, &**slot.used()?)))
     }
 
-    /// Those in use that pass a test.
+    /// Those that pass a test.
     pub fn such(&self, passes: impl Fn(&Entry) -> bool) -> HashSet<PageId> {
         let slots = self.0.iter();
         slots
-            .filter_map(|(&id, slot)| passes(slot.used()?).then_some(id))
+            .filter_map(|(&id, slot)| passes(slot.page.as_ref()?).then_some(id))
             .collect()
     }
 }

@@ -1,15 +1,37 @@
 //! Makes a snapshot of files whose bytes the locker has, and thins out the earlier ones.
 
 use super::{
-    ASIDE, Changes, Contents, HOLDS, Item, Keep, RECORDS, Record, Row, Snapshot, Source,
-    changes::Comparison, page, pages, removal,
+    ASIDE, Changes, Contents, Item, Keep, RECORDS, Record, Row, Snapshot, Source,
+    holds::{Baselines, Verdict},
+    page, pages, pruning,
 };
-use crate::{Change, Draft, Entry, Error, Extent, Index, Locker, Result, Retention, client::State};
+use crate::{Change, Draft, Entry, Error, Extent, Index, Locker, Result, View, client::State};
 use pocketmesh_io::blocking;
 use pocketmesh_types::{UnixTime, rental::RETENTION};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::HashSet, sync::Arc};
 
 const GONE: &str = "another command has replaced or removed its stored copy during the run";
+
+/// What a client says of its run, besides the rows.
+pub struct Run {
+    pub source: Source,
+    /// The series that it continues. The default is that of the last run of this source.
+    pub series: Option<String>,
+    pub keep: Keep,
+    pub utc_offset: i32,
+    pub showing: Showing,
+}
+
+/// How the files of a snapshot appear among the stored ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Showing {
+    /// The run has stored them itself.
+    Stored,
+    /// They are added to those of earlier snapshots.
+    Adding,
+    /// They take the place of these.
+    Replacing,
+}
 
 /// A snapshot under way. Nothing is changed before [`finish`](Self::finish).
 pub struct Recording {
@@ -18,122 +40,192 @@ pub struct Recording {
     draft: Draft,
     writer: page::Writer,
     record: Record,
+    showing: Showing,
     last_path: String,
+    lost: HashSet<u64>,
 }
 
 impl Recording {
-    pub fn new(locker: &Arc<Locker>, source: Source, keep: Keep, utc_offset: i32) -> Self {
-        Self {
+    pub fn new(locker: &Arc<Locker>, run: Run) -> Result<Self> {
+        let source = run.source;
+        let (series, time) = locker.view(|index| {
+            let series = run
+                .series
+                .unwrap_or_else(|| Snapshot::series_of(index, &source));
+            let members = Snapshot::series(index, &series);
+            if members
+                .iter()
+                .any(|it| it.record.source.path != source.path)
+            {
+                return Err(Error::Invalid(
+                    "that series has another path: name none".into(),
+                ));
+            }
+            Ok((series, index.clock.now()))
+        })??;
+        Ok(Self {
             locker: Arc::clone(locker),
             draft: Draft::new(locker),
             writer: page::Writer::default(),
             record: Record {
                 source,
+                series: Some(series),
                 number: 0,
-                time: UnixTime(0),
-                utc_offset,
-                keep,
+                time,
+                utc_offset: run.utc_offset,
+                keep: run.keep,
                 former: Vec::new(),
                 files: 0,
                 bytes: 0,
                 unread: 0,
                 changes: Changes::default(),
+                is_suspicious: false,
+                order: None,
+                view_from: None,
             },
+            showing: run.showing,
             last_path: String::new(),
-        }
+            lost: locker.tenancy.lost_packs(),
+        })
     }
 
-    /// Adds the next row in the order of paths. Its bytes are those of the version of its path
-    /// with the same ETag. It blocks.
-    pub fn push(&mut self, row: Row) -> Result<()> {
-        if row.path <= self.last_path || !row.path.starts_with(&self.record.source.path) {
-            return Err(Error::Invalid(
-                "the paths of a snapshot must rise, and begin with its own: sort them".into(),
-            ));
+    /// Adds the next rows in the order of paths. The bytes of each are those of a version of its
+    /// path with the same ETag. It blocks.
+    pub fn push(&mut self, rows: Vec<Row>) -> Result<()> {
+        for row in &rows {
+            if row.path <= self.last_path || !row.path.starts_with(&self.record.source.path) {
+                return Err(Error::Invalid(
+                    "the paths of a snapshot must rise, and begin with its own: sort them".into(),
+                ));
+            }
+            self.last_path.clone_from(&row.path);
         }
-        self.last_path.clone_from(&row.path);
         let mut state = self.locker.tenancy.state();
-        let item = match extents_of(&state, &row) {
-            Some(extents) => Item { row, extents },
+        let view = View::new(&state.index, &self.record.source.path, None);
+        let items = Vec::from_iter(rows.into_iter().map(|row| self.item(&state, &view, row)));
+        drop(view);
+        for item in &items {
+            self.draft.hold(&mut state.index, &item.extents);
+        }
+        drop(state);
+        for item in items {
+            self.record.files += u64::from(item.row.is_file());
+            self.record.bytes += item.row.len;
+            self.record.unread += u64::from(item.row.problem.is_some());
+            self.writer.push(item)?;
+        }
+        Ok(())
+    }
+
+    /// Another run may have replaced the version meanwhile, and its packs may be dropped since.
+    fn item(&self, state: &State, view: &View<'_>, mut row: Row) -> Item {
+        let shown = view.get(&row.path);
+        if row.problem.is_none() {
+            let is_same = |it: &Entry| {
+                (&it.etag, it.mode, it.modified) == (&row.etag, row.mode, row.modified)
+            };
+            let same = shown.as_ref().filter(|it| is_same(&it.entry));
+            row.stored = Some(same.map_or(self.record.time, |it| it.stored));
+        }
+        if row.len == 0 {
+            let extents = Vec::new();
+            return Item { row, extents };
+        }
+        let fits = |it: &Entry| {
+            it.etag == row.etag
+                && it.size() == row.len
+                && it.extents.iter().all(|it| is_kept(state, it))
+        };
+        let is_whole = |it: &Entry| !is_lost(&self.lost, &it.extents);
+        let versions = || view.entries_of(&row.path).filter(fits);
+        let shown = shown
+            .map(|it| it.entry)
+            .filter(|it| fits(it) && is_whole(it));
+        let found = shown
+            .or_else(|| versions().find(is_whole))
+            .or_else(|| versions().next());
+        match found {
+            Some(Entry { extents, .. }) => Item { row, extents },
             None => Item {
                 row: Row::unread(row.path, GONE),
                 extents: Vec::new(),
             },
-        };
-        self.draft.hold(&mut state.index, &item.extents);
-        drop(state);
-        self.record.files += u64::from(item.row.is_file());
-        self.record.bytes += item.row.len;
-        self.record.unread += u64::from(item.row.problem.is_some());
-        Ok(self.writer.push(item)?)
+        }
     }
 
-    /// Returns the id of the snapshot. It is added in the same change that holds and deletes
-    /// earlier ones, so the keepers get all of that or nothing.
+    /// Returns the id of the snapshot. It is added in the same change that holds and prunes earlier
+    /// ones, so the keepers get all of that or nothing.
     pub async fn finish(self) -> Result<String> {
         let Self {
             locker,
             draft,
             writer,
             mut record,
+            showing,
+            lost,
             ..
         } = self;
         let contents = Contents(writer.finish()?);
-        let previous = locker.view(|index| Snapshot::previous(index, &record.source))?;
-        let compare = move || {
-            let compared = previous.map(|(it, old)| (it, Comparison::new(&old, &contents)));
-            (contents, compared)
-        };
-        let (contents, compared) = blocking(compare).await;
+        let baselines = locker.view(|index| Baselines::of(index, &record.series()))?;
+        let judged = record.clone();
+        let judge = move || (baselines.map(|it| it.judge(&judged, &contents)), contents);
+        let (verdict, contents) = blocking(judge).await;
+        let this = Arc::clone(&locker);
         let decide = move |index: &Index| {
-            let mut series = Snapshot::series(index, &record.source);
-            follow(&mut record, series.last(), index);
+            let mut series = Snapshot::series(index, &record.series());
+            follow(&mut record, &series, index, showing);
             let mut changes = Vec::new();
             record.changes.added = record.files;
-            if let Some((previous, comparison)) = compared {
-                record.changes = comparison.changes;
-                let alarm = comparison.alarm(&previous.record, &series);
-                let held = series.iter_mut().find(|it| it.id == previous.id);
-                changes.extend(held.zip(alarm).map(|(it, why)| hold(index, it, why)));
+            if let Some(verdict) = verdict {
+                note_changes(&mut record, &verdict);
+                changes.extend(verdict.holds(index, &mut series));
             }
-            changes.extend(thin_out(index, &series, &record));
+            changes.extend(pruning::sweep(index, &record.source.path));
+            changes.extend(pruning::thin_out(index, &this.pins, &series, &record));
+            changes.extend(repairs(index, &contents, &lost));
             changes.extend(additions(index, &record, &contents));
             Ok::<_, Error>(changes)
         };
         let changes = locker.change(Some(draft), decide).await?;
         let added = changes.last().expect("the snapshot is the last change");
-        Ok(added.path[RECORDS.len()..].into())
+        let id = &added.path[RECORDS.len()..];
+        tracing::info!(id, "a backup has recorded its snapshot");
+        Ok(id.into())
     }
 }
 
-/// Another run may have replaced the version meanwhile, and its packs may be dropped since.
-fn extents_of(state: &State, row: &Row) -> Option<Vec<Extent>> {
-    if row.len == 0 {
-        return Some(Vec::new());
-    }
-    let index = &state.index;
-    let is_recent = |dropped: UnixTime| dropped + RETENTION / 2 > index.clock.latest();
-    let is_kept = |&Extent(id, ..): &Extent| {
-        let pack = state.packs.get(&id);
-        index.live(id) > 0 || pack.is_some_and(|it| it.dropped.is_none_or(is_recent))
-    };
-    let aside = format!("{ASIDE}{}", row.path);
-    let waiting = index.get(&aside, None).map(|file| file.entry);
-    let versions = index.entries_of(&row.path).chain(index.entries_of(&aside));
-    let mut candidates = waiting.into_iter().chain(versions);
-    candidates
-        .find(|it| it.etag == row.etag && it.size() == row.len && it.extents.iter().all(is_kept))
-        .map(|entry| entry.extents)
+fn is_kept(state: &State, &Extent(id, ..): &Extent) -> bool {
+    let is_recent = |dropped: UnixTime| dropped + RETENTION / 2 > state.index.clock.latest();
+    let pack = state.packs.get(&id);
+    state.index.live(id) > 0 || pack.is_some_and(|it| it.dropped.is_none_or(is_recent))
+}
+
+fn is_lost(lost: &HashSet<u64>, extents: &[Extent]) -> bool {
+    extents.iter().any(|Extent(pack, ..)| lost.contains(pack))
 }
 
 /// Makes `record` the next of its series. A replaced choice of what to keep applies for another
 /// week, so that the owner can take a slip back.
-fn follow(record: &mut Record, last: Option<&Snapshot>, index: &Index) {
-    record.time = index.clock.now();
-    let Some(Snapshot { record: last, .. }) = last else {
+fn follow(record: &mut Record, series: &[Snapshot], index: &Index, showing: Showing) {
+    record.number = series
+        .iter()
+        .map(|it| it.record.number + 1)
+        .max()
+        .unwrap_or(0);
+    record.order = Some(index.next_order(&record.source.path));
+    let before = series.iter().filter_map(|it| it.record.view_from).max();
+    record.view_from = match showing {
+        Showing::Stored => None,
+        Showing::Adding => Some(before.unwrap_or_default()),
+        Showing::Replacing => record.order,
+    };
+    let last = series
+        .iter()
+        .rfind(|it| it.is_listed())
+        .map(|it| &it.record);
+    let Some(last) = last else {
         return;
     };
-    record.number = last.number + 1;
     let replaced = (last.keep, index.clock.latest() + RETENTION);
     let choices = last.former.iter().copied().chain([replaced]);
     record.former = choices
@@ -141,30 +233,42 @@ fn follow(record: &mut Record, last: Option<&Snapshot>, index: &Index) {
         .collect();
 }
 
-fn hold(index: &Index, snapshot: &mut Snapshot, why: String) -> Change {
-    snapshot.hold = Some(why.clone());
-    let entry = Entry {
-        etag: why,
-        ..Entry::default()
-    };
-    index.change(format!("{HOLDS}{}", snapshot.id), Some(entry))
+/// A run that raises an alarm ends a streak of suspicious ones: the owner hears of it.
+fn note_changes(record: &mut Record, verdict: &Verdict) {
+    record.changes = verdict.comparison.changes;
+    record.is_suspicious = verdict.comparison.is_suspicious && !verdict.has_alarm();
 }
 
-fn thin_out(index: &Index, series: &[Snapshot], newest: &Record) -> Vec<Change> {
-    let now = index.clock.confirmed();
-    let horizon = Retention::of(index).map_or(UnixTime(0), |it| it.horizon(now));
-    let records = Vec::from_iter(series.iter().map(|it| &it.record).chain([newest]));
-    let choices = newest.former.iter().map(|it| it.0).chain([newest.keep]);
-    let kept = BTreeSet::from_iter(choices.flat_map(|keep| keep.select(&records, horizon)));
-    // The packs of a pending one must still be sent: a head will name it before its removal.
-    let numbered = series.iter().enumerate();
-    numbered
-        .filter(|(at, it)| !kept.contains(at) && it.hold.is_none() && !it.is_pending)
-        .filter_map(|(_, it)| removal(index, RECORDS, &it.id))
-        .collect()
+/// Gives the lost files of earlier snapshots the bytes that a run has sent again.
+fn repairs(index: &Index, new: &Contents, lost: &HashSet<u64>) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for (path, at, page) in index.pages.used().filter(|it| is_lost(lost, &it.2.extents)) {
+        let items = page::items(page);
+        let paths = Vec::from_iter(items.iter().map(|it| &*it.row.path));
+        let mut mended = Entry {
+            extents: Vec::new(),
+            ..page.clone()
+        };
+        for (old, new) in items.iter().zip(new.find(&paths)) {
+            let is_same = |it: &Item| (&it.row.etag, it.row.len) == (&old.row.etag, old.row.len);
+            let again = new.filter(|it| is_lost(lost, &old.extents) && is_same(it));
+            for &extent in &again.as_ref().unwrap_or(old).extents {
+                mended.push(extent);
+            }
+        }
+        // A page in an unknown format has no rows.
+        if mended.extents != page.extents && mended.size() == page.size() {
+            changes.push(Change {
+                path: path.into(),
+                at,
+                entry: Some(mended),
+            });
+        }
+    }
+    changes
 }
 
-/// A known page is repeated if its bytes were sent again, which mends earlier snapshots too.
+/// A known page is repeated if its bytes are elsewhere now.
 fn additions(index: &Index, record: &Record, Contents(all): &Contents) -> Vec<Change> {
     let aside = format!("{ASIDE}{}", record.source.path);
     let mut changes = Vec::from_iter(index.under(&aside).map(|it| index.change(it.path, None)));

@@ -1,8 +1,7 @@
 //! Decides when a backup is due, and when it is overdue.
 
-use super::schedule::Schedule;
 use pocketmesh_api::{Finding, reason};
-use pocketmesh_backup::Ending;
+use pocketmesh_backup::{Ending, Schedule};
 use pocketmesh_device::Reason;
 use pocketmesh_types::{UnixTime, text::span};
 use serde::{Deserialize, Serialize};
@@ -144,7 +143,7 @@ mod tests {
         Schedule {
             source: "/photos".into(),
             path: "photos/".into(),
-            options: Vec::new(),
+            settings: Default::default(),
             every: 60 * MINUTE,
             on_alert: None,
             created: minute(0),

@@ -1,0 +1,117 @@
+//! Which arguments of `storage backup` and `storage schedule` are sources, and their settings.
+
+use super::tally;
+use crate::{
+    cli::storage::{Policy, Put, Selection, Sources},
+    context::Context,
+    outcome::Error,
+    ui::question,
+};
+use pocketmesh_backup::{Settings, paths};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+/// The runs of one command.
+pub struct Runs {
+    pub each: Vec<Put>,
+    /// Whether the person has used the form for several sources. JSON is a list then.
+    pub is_list: bool,
+    /// They are printed already.
+    pub warnings: Vec<String>,
+}
+
+impl Runs {
+    pub fn new(context: &Context, mut first: Put, sources: Sources) -> Result<Self, Error> {
+        let mut warnings = Vec::new();
+        let mut is_list = sources.each || !sources.more.is_empty();
+        if let Some(second) = second_folder(&first).filter(|_| !is_list) {
+            let one = first.source.display();
+            let question = format!(
+                "{second} is a folder here. Back up both folders, instead of storing {one} under the name {second}?"
+            );
+            match question::person(context).filter(|_| !first.selection.yes) {
+                Some(terminal) => {
+                    is_list = question::ask(&terminal, &question).map_err(Error::failed)?
+                }
+                None => warnings.push(format!(
+                    "the folder {second} is not read: {one} is stored under that name. For both \
+                     folders add --each; for only the name write --as {second}"
+                )),
+            }
+        }
+        tally::warn(&warnings);
+        let second = first.path.take_if(|_| is_list).map(PathBuf::from);
+        first.path = sources
+            .name
+            .map(|it| format!("storage:{}", paths::typed(&it)))
+            .or(first.path);
+        let further = second.into_iter().chain(sources.more);
+        let further = Vec::from_iter(further.map(|source| Put {
+            source,
+            ..first.clone()
+        }));
+        let each = [vec![first], further].concat();
+        check_names(&each)?;
+        Ok(Self {
+            each,
+            is_list,
+            warnings,
+        })
+    }
+}
+
+/// The second argument, if it names another folder of this machine.
+fn second_folder(put: &Put) -> Option<&str> {
+    let second = put.path.as_deref()?;
+    // These are the usual ways to write the top of the storage.
+    let is_top = paths::typed(second).is_empty();
+    let place = Path::new(second);
+    (!is_top && place.is_dir() && !paths::is_same_place(place, &put.source)).then_some(second)
+}
+
+fn check_names(runs: &[Put]) -> Result<(), Error> {
+    let mut names = BTreeMap::new();
+    for Put { source, .. } in runs {
+        let name = normal(source)?.file_name().map(ToOwned::to_owned);
+        if let Some(other) = names.insert(name, source) {
+            return Err(Error::usage(format!(
+                "{} and {} would be stored under one name: back up one of them by itself, with --as",
+                other.display(),
+                source.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub fn normal(place: &Path) -> Result<PathBuf, Error> {
+    paths::normal(place).map_err(|error| Error::unreadable("the path", place, &error))
+}
+
+/// They mean the same from any folder.
+pub fn settings(selection: &Selection, policy: Option<&Policy>) -> Result<Settings, Error> {
+    let Selection {
+        delete,
+        ref exclude,
+        ref exclude_from,
+        exclude_caches,
+        one_file_system,
+        checksum,
+        ignore_room,
+        yes: _,
+    } = *selection;
+    let files = exclude_from.iter().map(|it| normal(it));
+    Ok(Settings {
+        exclude: exclude.clone(),
+        exclude_from: files.collect::<Result<_, _>>()?,
+        exclude_caches,
+        one_file_system,
+        delete,
+        checksum,
+        ignore_room,
+        keep: policy.and_then(|it| it.keep),
+        before: policy.and_then(|it| it.before.clone()),
+    })
+}

@@ -1,0 +1,48 @@
+//! Reads and writes the extended attributes of files, and so their ACLs. All calls block.
+
+use rustix::fs::{XattrFlags, lgetxattr, llistxattr, llistxattr_query, lsetxattr};
+use std::{collections::BTreeMap, path::Path};
+
+/// The most bytes of the names and values of one file. That is all that ext4 takes by default.
+pub const BYTES_MAX: usize = 4096;
+/// With this, the group's bits of a mode are only a limit for the named users and groups.
+pub const ACL: &str = "system.posix_acl_access";
+/// Each machine gives its files their labels.
+const LABEL: &[u8] = b"security.selinux";
+
+/// By name, with values in hexadecimal.
+pub type Extended = BTreeMap<String, String>;
+
+/// Also returns whether any is left out, because it is too long or its name is no text.
+pub fn read(place: &Path) -> (Extended, bool) {
+    let mut extended = Extended::new();
+    // Most files have none, and some file systems know none.
+    let Ok(len @ 1..) = llistxattr_query(place) else {
+        return (extended, false);
+    };
+    let mut names = vec![0_u8; len];
+    let Ok(len) = llistxattr(place, &mut names[..]) else {
+        return (extended, true);
+    };
+    let names = names[..len].split(|&byte| byte == 0);
+    let mut names = Vec::from_iter(names.filter(|it| !it.is_empty() && *it != LABEL));
+    names.sort_by_key(|&name| (name != ACL.as_bytes(), name));
+    let mut room = BYTES_MAX;
+    for &name in &names {
+        let mut value = vec![0_u8; room.saturating_sub(name.len())];
+        if let Ok(text) = str::from_utf8(name)
+            && !value.is_empty()
+            && let Ok(len) = lgetxattr(place, name, &mut value[..])
+        {
+            room -= name.len() + len;
+            extended.insert(text.into(), hex::encode(&value[..len]));
+        }
+    }
+    let lacks_some = extended.len() < names.len();
+    (extended, lacks_some)
+}
+
+/// Returns whether the file has it now.
+pub fn write(place: &Path, name: &str, value: &str) -> bool {
+    hex::decode(value).is_ok_and(|it| lsetxattr(place, name, &it, XattrFlags::empty()).is_ok())
+}

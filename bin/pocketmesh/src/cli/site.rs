@@ -97,6 +97,9 @@ pub struct Publish {
     /// Publish files that are excluded by default, such as .nojekyll or '*.pem'; can be repeated
     #[arg(long, value_name = "PATTERN")]
     pub include: Vec<glob::Pattern>,
+    /// Leave out files or folders, such as .htaccess or 'drafts/*'; can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<glob::Pattern>,
     /// Only list the files that would be published
     #[arg(long)]
     pub dry_run: bool,

@@ -14,7 +14,21 @@ use unicode_normalization::UnicodeNormalization;
 /// A file that is too long for edges may still ask for protection.
 pub const REVIEWED_BYTES_MAX: u64 = 64 << 20;
 pub const NETLIFY: &str = "netlify.toml";
-const APACHE: &str = ".htaccess";
+/// Files with which other servers protect pages. Each has a language of its own, so any such file
+/// may be all that keeps a page private.
+const FOREIGN: [(&str, &str); 11] = [
+    (".htaccess", "Apache"),
+    (".htpasswd", "Apache"),
+    ("_middleware.js", "Cloudflare"),
+    ("_middleware.ts", "Cloudflare"),
+    ("_worker.js", "Cloudflare"),
+    ("caddyfile", "Caddy"),
+    ("firebase.json", "Firebase"),
+    ("nginx.conf", "nginx"),
+    ("staticwebapp.config.json", "Azure"),
+    ("vercel.json", "Vercel"),
+    ("web.config", "IIS"),
+];
 /// Where browsers give up.
 const HOPS_MAX: usize = 20;
 const STOPS_SHOWN: usize = 8;
@@ -25,6 +39,8 @@ pub struct Review {
     /// A sentence for each rule that will not work as written.
     pub notes: Vec<String>,
     stops: Vec<String>,
+    /// A further stop for each name of another server's file.
+    foreign: BTreeMap<String, String>,
     /// The file behind each path that readers can ask for.
     files: BTreeMap<String, String>,
     rules: Rules,
@@ -35,6 +51,7 @@ impl Review {
     pub fn new(files: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let mut review = Self::default();
         for file in files.into_iter().filter(|it| !is_rule_file(it.as_ref())) {
+            review.note_file(file.as_ref());
             let file = String::from_iter(file.as_ref().nfc());
             review
                 .files
@@ -43,9 +60,21 @@ impl Review {
         review
     }
 
+    /// Takes the path of a file in the folder. [`new`](Self::new) does so for the published ones.
+    pub fn note_file(&mut self, path: &str) {
+        // Cloudflare takes a folder of that name too.
+        for name in path.split('/') {
+            if let Some((_, server)) = FOREIGN.iter().find(|it| it.0.eq_ignore_ascii_case(name)) {
+                self.foreign.entry(name.into()).or_insert_with(|| {
+                    format!("{path} may protect pages at {server}, but edges ignore it; if it protects none, add --exclude {name}")
+                });
+            }
+        }
+    }
+
     /// Whether a file may have rules, for edges or for another host.
     pub fn wants(path: &str) -> bool {
-        [HEADERS, REDIRECTS, NETLIFY, APACHE].contains(&split(path).1)
+        [HEADERS, REDIRECTS, NETLIFY].contains(&split(path).1)
     }
 
     /// Reads a file that it [wants](Self::wants). The path of one above the site begins with `../`.
@@ -59,7 +88,6 @@ impl Review {
         let text =
             pocketmesh_text::clean(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into());
         let (folder, name) = split(path);
-        let has_sections = text.to_lowercase().contains("<files");
         if name == NETLIFY && lines(&text).any(|(line, _)| begins_netlify_rule(line)) {
             self.notes.push(format!(
                 "the rules of {path} are ignored, even those that protect pages: move them to \
@@ -80,8 +108,6 @@ impl Review {
                     named(self.matching(scope).map(|(_, file)| file))
                         .unwrap_or_else(|| "what it is for".into())
                 )),
-                // Templates deny names in `<Files>`, whether or not such files exist.
-                _ if name == APACHE && denies(&lower) && !has_sections => self.hidden(scope, false),
                 REDIRECTS if hides(&lower) => self.hidden(scope, is_followed),
                 HEADERS
                     if !is_followed
@@ -105,7 +131,8 @@ impl Review {
 
     /// Why the site must not be published, if so.
     pub fn refusal(&self) -> Option<String> {
-        let shown = self.stops.chunks(STOPS_SHOWN).next()?.join(";\n");
+        let stops = Vec::from_iter(self.foreign.values().chain(&self.stops).cloned());
+        let shown = stops.chunks(STOPS_SHOWN).next()?.join(";\n");
         Some(format!(
             "nothing is published, because edges cannot protect the site as its rules ask:\n\
              {shown}.\nMove private files out of the folder, and correct or remove such lines"
@@ -194,16 +221,7 @@ fn asks_for_login(name: &str, line: &str) -> bool {
         REDIRECTS => {
             words(line).any(|it| it.split('=').next() == Some("role") && !it.contains("=:"))
         }
-        NETLIFY => dense.contains("basic-auth=") || dense.contains("role=["),
-        _ => [
-            "authuserfile",
-            "requirevalid-user",
-            "requireuser",
-            "requiregroup",
-            "requireip",
-        ]
-        .iter()
-        .any(|it| dense.starts_with(it)),
+        _ => dense.contains("basic-auth=") || dense.contains("role=["),
     }
 }
 
@@ -212,10 +230,6 @@ fn begins_netlify_rule(line: &str) -> bool {
     ["headers", "redirects", "edge_functions"]
         .iter()
         .any(|it| key.starts_with(it))
-}
-
-fn denies(line: &str) -> bool {
-    words(line).eq(["deny", "from", "all"]) || words(line).eq(["require", "all", "denied"])
 }
 
 /// Whether a line of `_redirects` turns readers away even where a file exists.

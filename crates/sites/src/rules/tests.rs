@@ -20,8 +20,6 @@ fn a_rule_that_restricts_access_stops_the_publication_and_names_the_file() {
         (REDIRECTS, "/in/* /login 401!"),
         (REDIRECTS, "/in/pay /404.html 404!"),
         (REDIRECTS, "/in/* /404.html 451! Country=de"),
-        ("in/.htaccess", "Require valid-user"),
-        ("in/.htaccess", "Deny from all"),
         ("in/netlify.toml", "conditions = {Role = ['admin']}"),
     ] {
         let refusal = review(name, text).refusal().expect(text);
@@ -30,6 +28,26 @@ fn a_rule_that_restricts_access_stops_the_publication_and_names_the_file() {
             "{refusal}"
         );
     }
+}
+
+#[test]
+fn any_file_for_another_servers_protection_stops_it_unread() {
+    for (path, name) in [
+        ("in/.htaccess", ".htaccess"),
+        ("staticwebapp.config.json", "staticwebapp.config.json"),
+        ("_worker.js/index.js", "_worker.js"),
+        ("Web.config", "Web.config"),
+    ] {
+        let refusal = Review::new(["index.html", path]).refusal().expect(path);
+        assert!(
+            refusal.contains(path) && refusal.contains(&format!("--exclude {name}")),
+            "{refusal}"
+        );
+    }
+    assert_eq!(
+        Review::new(["service_worker.js", "web.config.html"]).refusal(),
+        None
+    );
 }
 
 #[test]
@@ -60,7 +78,6 @@ fn a_rule_that_exposes_nothing_does_not_stop_it() {
         (REDIRECTS, "/* /404.html 404\n/404 /404.html 404!"),
         (REDIRECTS, "/wp-admin/* / 403!\n/gone / 410!"),
         (REDIRECTS, "/jobs role=:role /:role 301 # Role=admin"),
-        (".htaccess", "<Files *.bak>\nRequire all denied\n</Files>"),
     ] {
         assert_eq!(review(name, text).refusal(), None);
     }

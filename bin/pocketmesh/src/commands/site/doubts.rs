@@ -23,6 +23,9 @@ pub fn review_rules(dir: &Path, folder: &Folder) -> Result<(), Error> {
     let mut review = site_rules::Review::new(folder.files.keys());
     let above = netlify_file_above(dir);
     // A `.htaccess` is left out, unlike the files that it protects.
+    for path in &folder.left_out {
+        review.note_file(path);
+    }
     for path in folder.files.keys().chain(&folder.left_out).chain(&above) {
         let place = dir.join(path);
         if site_rules::Review::wants(path) && place.is_file() {

@@ -52,6 +52,7 @@ impl Source {
 #[derive(Default)]
 pub struct Folder {
     pub files: BTreeMap<String, Source>,
+    /// Without those that the owner has excluded.
     pub left_out: Vec<String>,
 }
 
@@ -85,7 +86,7 @@ fn is_peers_data(place: &Path) -> bool {
 }
 
 /// It fails if anything cannot be read: an update without that file would delete it.
-pub fn read(dir: &Path, include: &[Pattern]) -> Result<Folder, Error> {
+pub fn read(dir: &Path, include: &[Pattern], exclude: &[Pattern]) -> Result<Folder, Error> {
     let root = dir
         .canonicalize()
         .map_err(|error| Error::unreadable("the folder", dir, &error))?;
@@ -122,9 +123,15 @@ pub fn read(dir: &Path, include: &[Pattern]) -> Result<Folder, Error> {
             Err(error) => return Err(Error::usage(format!("{error}: check its permissions"))),
         };
         let path = relative(entry.path());
-        let is_named = include
-            .iter()
-            .any(|it| it.matches_path(&path) || it.matches_path(entry.file_name().as_ref()));
+        let matches =
+            |it: &Pattern| it.matches_path(&path) || it.matches_path(entry.file_name().as_ref());
+        if exclude.iter().any(matches) {
+            if about.is_dir() {
+                entries.skip_current_dir();
+            }
+            continue;
+        }
+        let is_named = include.iter().any(matches);
         let is_forbidden =
             (about.is_dir() || entry.path_is_symlink()) && is_peers_data(entry.path());
         if is_forbidden

@@ -37,7 +37,7 @@ const LEFT_OUT_SHOWN: usize = 8;
 
 pub async fn run(context: &Context, args: Publish) -> Outcome {
     let domains = domains(args.domain)?;
-    let mut folder = folder::read(&args.dir, &args.include)?;
+    let mut folder = folder::read(&args.dir, &args.include, &args.exclude)?;
     if !folder.files.contains_key(INDEX) {
         if args.spa == Some(true) {
             return Err(Error::usage(

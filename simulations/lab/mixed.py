@@ -187,6 +187,10 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     owner.stop()
     heir = at_home(lab, binary=server)
     heir.cli("storage", "restore", input=words)
+    # Release 0.5.0 has no view of later snapshots, and says where to look.
+    if server == RELEASE:
+        assert "storage snapshots" in heir.cli("storage", "get", "files", code=2).stderr
+        heir.cli("storage", "put", lab.folder / "back", "files")
     heir.cli("storage", "get", "files", lab.folder / "restored")
     heir.cli("storage", "get", "files", lab.folder / "snapshot", "--snapshot=latest")
     for folder in ("back", "restored", "snapshot"):

@@ -134,8 +134,8 @@ pub struct Baseline {
     pub previous: Option<Snapshot>,
     /// Files that were stored before this time may be another device's.
     pub writer_since: UnixTime,
-    /// This device.
-    pub writer: PeerId,
+    /// This device. Release 0.5.0 does not name it.
+    pub writer: Option<PeerId>,
 }
 
 /// The first line of [`RECORD_SNAPSHOT`].

@@ -374,6 +374,7 @@ async fn predecessors(
     run: &SnapshotSource,
 ) -> Result<(Option<Snapshot>, Option<String>)> {
     let device = store.baseline(run.clone()).await?.writer;
+    let device = device.ok_or(Usage::OldDaemon)?;
     let all = store.snapshots().await?;
     let previous = series::continued(&all, device, run).cloned();
     let namesake = all

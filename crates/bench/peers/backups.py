@@ -22,8 +22,6 @@ from daemons import until
 from storage import MIB, NODES, Figures, Mesh, random_tree, run
 
 EDITS = 100
-# A backup reads again each file that has changed so lately. specs/protocol/backups.md §1.
-SETTLING_S = 75
 
 # Each of our figures, with that of restic by which it is divided.
 RATIOS = {
@@ -77,6 +75,12 @@ def file_bytes(folder: Path) -> int:
 
 def assert_equal(tree: Path, back: Path) -> None:
     subprocess.run(["diff", "--recursive", "--brief", "--no-dereference", tree, back], check=True)
+
+
+def settling_seconds() -> float:
+    """A backup reads again each file that has changed so lately. specs/protocol/backups.md §1."""
+    delays = (Path(f"/proc/sys/vm/dirty_{it}_centisecs") for it in ("expire", "writeback"))
+    return 4 + 2 * sum(int(it.read_text()) for it in delays) / 100
 
 
 def edit(tree: Path) -> None:
@@ -185,7 +189,7 @@ def main() -> None:
     for work in args.works:
         with trees[work] as tree:
             if work != "tree" and args.scale >= 1:
-                time.sleep(SETTLING_S)
+                time.sleep(settling_seconds())
             ours = pocketmesh(tree, may_edit=work == "small")
             report(work, "pocketmesh", ours)
             if work != "memory":

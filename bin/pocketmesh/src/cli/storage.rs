@@ -150,7 +150,7 @@ pub struct Put {
 #[derive(Debug, Clone, Default, Args)]
 #[group(requires = "source")]
 pub struct Selection {
-    /// Delete stored files that no longer exist in the source
+    /// Remove files that the source no longer has; a backup only hides them, and snapshots keep them
     #[arg(long)]
     pub delete: bool,
     /// Exclude paths by a .gitignore pattern, e.g. '*.tmp' or /cache/; can be repeated

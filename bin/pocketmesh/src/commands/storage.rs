@@ -184,8 +184,9 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
             )));
         }
         if let Some(folder) = &found.folder {
-            let stored = listing::stored_under(&context.client(), folder).await?;
-            all.extend(stored.into_iter().map(|file| file.path));
+            // A daemon of an earlier release hides none, and refuses the question.
+            let stored = listing::stored_under(&context.client(), folder).await;
+            all.extend(stored.into_iter().flatten().map(|file| file.path));
         }
         all.extend(found.files.into_iter().map(|file| file.path));
     }
@@ -197,7 +198,7 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
         .iter()
         .any(|it| all.iter().any(|path| listing::covers(it, path)))
     {
-        context.note("snapshots keep their copies: `storage snapshots forget` deletes those");
+        context.note("snapshots keep their copies of backed-up files: `storage snapshots forget` deletes those");
     }
     sync::until_sent(context, patience).await?;
     let count = quantity::count(all.len() as u64, "path");

@@ -95,6 +95,17 @@ async fn pass(sender: &mut Sender<'_>, folder: &str) -> Result<Vec<String>> {
     sender
         .settled
         .retain(|it| !it.starts_with(folder) || is_present(it));
+    // Most passes find nothing, and then need no third list in memory.
+    let old = &tree.items[range.clone()];
+    let is_same = |(old, new): (&Item, &Item)| {
+        old.path == new.path
+            && old.stat == new.stat
+            && old.problem() == new.problem()
+            && !matches!(old.state, State::Gone)
+    };
+    if old.len() == walk.items.len() && old.iter().zip(&walk.items).all(is_same) {
+        return Ok(Vec::new());
+    }
     let mut merge = Merge {
         settled: &sender.settled,
         items: Vec::with_capacity(walk.items.len()),

@@ -13,7 +13,12 @@ use crate::{
 };
 use pocketmesh_api::{snapshot::Snapshot, storage::StoredFile};
 use pocketmesh_io::blocking;
-use std::collections::HashSet;
+use std::{collections::HashSet, iter, mem};
+
+/// Handing each small file to another thread would cost more than reading it.
+const READ_AT_ONCE: usize = 256;
+/// An interrupted run reads at most this much again, and one more file.
+const READ_BYTES_AT_ONCE: u64 = 16 << 20;
 
 pub struct Plan {
     pub tree: Tree,
@@ -53,16 +58,21 @@ impl Plan {
         };
         let mut previous = previous.map(|it| Cursor::under(store, "", &View::of(it)));
         let mut has_backup = false;
+        let mut suspects = Vec::new();
         let mut rows = Cursor::under(store, &root.top, &View::default());
         let is_meant = |row: &StoredFile| !root.is_file() || row.path == root.top;
         while let Some(stored) = rows.next().await?.filter(is_meant) {
             has_backup |= stored.is_only_backed_up || stored.attributes.is_some();
             plan.removals.stored_files += usize::from(paths::is_file(&stored.path));
             match plan.tree.search(&stored.path) {
-                Ok(at) => plan.compare(at, stored).await,
+                Ok(at) => suspects.extend(plan.compare(at, stored)),
                 Err(_) => plan.miss(stored, previous.as_mut()).await?,
             }
+            if suspects.len() == READ_AT_ONCE {
+                plan.read(mem::take(&mut suspects)).await;
+            }
         }
+        plan.read(suspects).await;
         if has_backup && mode != Mode::Backup {
             plan.miss_hidden(store).await?;
         }
@@ -88,35 +98,58 @@ impl Plan {
         (self.mode != Mode::Backup && self.origins.contains(path)).then(place)
     }
 
-    async fn compare(&mut self, at: usize, stored: StoredFile) {
-        let item = &mut self.tree.items[at];
-        // What `put` stores must outlast the snapshots that have it too.
-        let is_lasting = self.mode == Mode::Backup || !stored.is_only_backed_up;
+    /// Returns a file that only its contents can tell from the stored one.
+    fn compare(&mut self, at: usize, stored: StoredFile) -> Option<(usize, StoredFile)> {
+        let item = &self.tree.items[at];
         if stored.is_lost || !item.is_unsent() {
-            return;
+            return None;
         }
         let stat = item.stat;
         let looks_same =
             (stored.len, stored.modified) == stat.likeness() && stored.mode == Some(stat.mode);
         if !paths::is_file(&stored.path) {
-            if self.has_same_origin(&stored) && looks_same && is_lasting {
-                self.tree.items[at].state = State::Stored(stored.etag.into());
+            if self.has_same_origin(&stored) && looks_same {
+                self.conclude(at, stored, true);
             }
-            return;
+        } else if looks_same && !self.seen.knows(item, &stored.etag) {
+            return Some((at, stored));
+        } else {
+            self.conclude(at, stored, looks_same);
         }
-        let has_same_bytes = async || {
-            let place = self.tree.root.place_of(&stored.path);
-            let etag = stored.etag.clone();
-            // If the file cannot be read, sending it reports why.
-            let compare = move || contents::has_etag(&place, &etag).unwrap_or(false);
-            stored.len == stat.len && blocking(compare).await
-        };
-        let mut is_same = looks_same && self.seen.knows(item, &stored.etag);
-        if looks_same && !is_same && has_same_bytes().await {
-            self.seen.note(&stat, &stored.etag);
-            is_same = true;
+        None
+    }
+
+    /// Compares files by their contents.
+    async fn read(&mut self, suspects: Vec<(usize, StoredFile)>) {
+        let mut suspects = suspects.into_iter().peekable();
+        while suspects.peek().is_some() {
+            let mut bytes = 0;
+            let batch = Vec::from_iter(iter::from_fn(|| {
+                let next = suspects.next_if(|_| bytes < READ_BYTES_AT_ONCE)?;
+                bytes += next.1.len;
+                Some(next)
+            }));
+            let root = self.tree.root.clone();
+            // If a file cannot be read, sending it reports why.
+            let compare = move |(at, stored): (usize, StoredFile)| {
+                let is_same = contents::has_etag(&root.place_of(&stored.path), &stored.etag);
+                (at, stored, is_same.unwrap_or(false))
+            };
+            for (at, stored, is_same) in
+                blocking(|| Vec::from_iter(batch.into_iter().map(compare))).await
+            {
+                if is_same {
+                    self.seen.note(&self.tree.items[at].stat, &stored.etag);
+                }
+                self.conclude(at, stored, is_same);
+            }
         }
-        item.state = match (is_same, is_lasting) {
+    }
+
+    fn conclude(&mut self, at: usize, stored: StoredFile, is_same: bool) {
+        // What `put` stores must outlast the snapshots that have it too.
+        let is_lasting = self.mode == Mode::Backup || !stored.is_only_backed_up;
+        self.tree.items[at].state = match (is_same, is_lasting) {
             (true, true) => State::Stored(stored.etag.into()),
             (true, false) => State::New,
             (false, _) => State::Changed(stored.len),

@@ -97,7 +97,7 @@ pub async fn baseline(locker: Arc<Locker>, source: SnapshotSource) -> Answer<Bas
         previous: previous.map_err(failure)?.map(|(it, _)| shown(it, false)),
         // A deed's term is its time.
         writer_since: UnixTime(locker.tenancy().outline().term),
-        writer: source.device,
+        writer: Some(source.device),
     })
 }
 

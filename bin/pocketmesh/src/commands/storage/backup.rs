@@ -55,7 +55,7 @@ async fn run_each(context: &Context, runs: Vec<Put>, policy: &Policy) -> Outcome
                     problems: vec![format!("{source}: {}", error.message())],
                     ..Report::default()
                 };
-                (report, format!("{source} is not backed up"))
+                (report, format!("the backup of {source} has not succeeded"))
             });
         context.note(one_line(&tally::complete(context, &report, line)));
         reports.push(report);

@@ -114,8 +114,9 @@ async fn draft(
         .filter(|it| !has_source(it, Path::new(source)))
     {
         return Err(Error::usage(format!(
-            "{} is already backed up as /{path}: name another path, or `storage unschedule` it",
-            other.source
+            "{} is already backed up as /{path}: choose another name with --as, or end that schedule \
+             with `{} storage unschedule {path}`",
+            other.source, context.program
         )));
     }
     Ok(Draft {

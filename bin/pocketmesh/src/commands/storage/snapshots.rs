@@ -55,7 +55,16 @@ pub async fn all(context: &Context) -> Result<Vec<Snapshot>, Error> {
 
 /// The pruned ones are among them.
 pub async fn readable(context: &Context) -> Result<Vec<Snapshot>, Error> {
-    Ok(context.client().call(LIST_READABLE_SNAPSHOTS, ()).await?)
+    if let Ok(all) = context.client().call(LIST_READABLE_SNAPSHOTS, ()).await {
+        return Ok(all);
+    }
+    // A daemon of an earlier release prunes at once, and has a series for each source.
+    let mut listed = all(context).await?;
+    for snapshot in listed.iter_mut().filter(|it| it.series.is_empty()) {
+        snapshot.series = json!([snapshot.device, snapshot.source, snapshot.path]).to_string();
+        snapshot.order = snapshot.time.0;
+    }
+    Ok(listed)
 }
 
 pub fn title(snapshot: &Snapshot) -> String {

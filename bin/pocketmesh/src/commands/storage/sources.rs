@@ -28,12 +28,15 @@ impl Runs {
         let mut is_list = sources.each || !sources.more.is_empty();
         if let Some(second) = second_folder(&first).filter(|_| !is_list) {
             let one = first.source.display();
-            let question = format!(
-                "{second} is a folder here. Back up both folders, instead of storing {one} under the name {second}?"
-            );
             match question::person(context).filter(|_| !first.selection.yes) {
                 Some(terminal) => {
-                    is_list = question::ask(&terminal, &question).map_err(Error::failed)?
+                    let question =
+                        format!("{second} is a folder here. Back up both {one} and {second}?");
+                    is_list = question::ask(&terminal, &question).map_err(Error::failed)?;
+                    question::confirm(
+                        &format!("Store only {one}, under the name {second}?"),
+                        is_list,
+                    )?;
                 }
                 None => warnings.push(format!(
                     "the folder {second} is not read: {one} is stored under that name. For both \

@@ -9,6 +9,7 @@ use crate::{
 };
 use pocketmesh_api::{reason, snapshot::Snapshot, storage::GET_RETENTION};
 use pocketmesh_backup::{
+    Error as BackupError,
     listing::{self, Found, View},
     paths, series,
 };
@@ -68,7 +69,22 @@ impl State {
             at: when.at,
             snapshot: snapshot.as_ref().map(|it| it.id.clone()),
         };
-        let found = listing::find(&client, path, recursive, view).await?;
+        let found = match (
+            listing::find(&client, path, recursive, view).await,
+            &snapshot,
+        ) {
+            (Err(error @ BackupError::Usage(_)), Some(lacking)) => {
+                let all = snapshots::readable(context).await?;
+                let last = series::last_with(&client, &all, lacking, paths::typed(path)).await?;
+                return Err(match last {
+                    Some(it) => {
+                        Error::from(error).advise(format!("the last one with it is {}", it.id))
+                    }
+                    None => error.into(),
+                });
+            }
+            (found, _) => found?,
+        };
         let gap = gap(context, &found).await;
         Ok(Self {
             found,
@@ -115,7 +131,7 @@ impl State {
                 &snapshot.path
             };
             Some(format!(
-                "this brings back {files} that the last backup, of {}, no longer saw; `{} storage \
+                "this brings back {files} that the last backup, of {}, did not find; `{} storage \
                  get '/{}' NEW_FOLDER --snapshot {}` gives the folder as it was",
                 local_time::shown(snapshot.time),
                 context.program,

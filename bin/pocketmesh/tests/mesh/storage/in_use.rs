@@ -118,6 +118,12 @@ fn the_view_answers_like_a_stored_folder(scene: &Scene) {
     fs::remove_file(scene.path("v/b")).expect("removed");
     let second = back_up(scene, "v");
     assert_eq!(dates()[1..], before[1..]);
+    scene.fails(
+        OWNER,
+        "storage get v/b - --snapshot latest",
+        2,
+        &format!("with it is {first}"),
+    );
     assert_eq!(
         scene.ok(OWNER, &format!("storage get v/a - --at {then}")),
         "a"
@@ -166,7 +172,7 @@ fn each_argument_can_be_a_source(scene: &Scene) {
         OWNER,
         "storage backup Documents missing Music",
         3,
-        "missing is not backed up",
+        "of missing has not succeeded",
     );
     ["Documents", "Pictures", "Music"]
         .iter()

@@ -40,6 +40,7 @@ HASH_BYTES = 32
 FRAME_BYTES = 128 * 1024
 CONTENTS_BYTES_MAX = 64 * 1024 * 1024
 PAGE_ID_BYTES = 16
+SKIPPABLE_HEADER_BYTES = 8
 # How the paths of hidden entries begin.
 HIDDEN = "\0"
 SNAPSHOT = "\0s"
@@ -160,10 +161,17 @@ class Export:
         return unpack(stored, pack["frames"]) if pack.get("frames") else stored
 
 
+def record_of(entry: Any) -> Any:
+    record = cbor2.loads(bytes.fromhex(entry["etag"]))
+    if extension := entry.get("headers", {}).get(":extension"):
+        record |= cbor2.loads(bytes.fromhex(extension))
+    return record
+
+
 def snapshots(export: Export) -> dict[str, Any]:
     """Returns their records by their ids, the oldest first."""
     records = [
-        (path.removeprefix(SNAPSHOT), cbor2.loads(bytes.fromhex(entry["etag"])))
+        (path.removeprefix(SNAPSHOT), record_of(entry))
         for path, entry in export.entries.items()
         if path.startswith(SNAPSHOT)
     ]
@@ -177,10 +185,22 @@ def describe(record: Any) -> str:
     return f"{time}  {source}  {record['files']} files, {record['bytes']} bytes{unread}"
 
 
+def listing(frames: bytes) -> Any:
+    """Returns the rows of a page. A skippable frame after them has their attributes."""
+    found = cbor2.loads(decompress(frames, CONTENTS_BYTES_MAX))
+    reader = zstandard.ZstdDecompressor().decompressobj()
+    reader.decompress(frames)
+    if skipped := reader.unused_data[SKIPPABLE_HEADER_BYTES:]:
+        extensions = cbor2.loads(decompress(skipped, CONTENTS_BYTES_MAX))
+        for row, (_, attributes) in zip(found, extensions, strict=True):
+            row["attributes"] = attributes or {}
+    return found
+
+
 def rows(page: Any) -> Iterator[Any]:
     """Gives each row of a page the next of the page's bytes, as its `extents`."""
     extents = deque(page["extents"])
-    for row in cbor2.loads(decompress(page["inline"], CONTENTS_BYTES_MAX)):
+    for row in listing(page["inline"]):
         row["extents"] = []
         missing = row["len"]
         while missing:
@@ -202,7 +222,8 @@ def present(export: Export) -> dict[str, Any]:
     }
 
     def add(path: str, time: int, entry: Any) -> None:
-        if max(found.get(path, (0, None))[0], export.times.get(GONE + path, 0)) >= time:
+        removed = int(export.entries.get(GONE + path, {"etag": 0})["etag"])
+        if max(found.get(path, (0, None))[0], removed) >= time:
             return
         found[path] = time, entry
         # An earlier log would corrupt a database.
@@ -210,7 +231,8 @@ def present(export: Export) -> dict[str, Any]:
             if log in found and found[log][0] < time:
                 del found[log]
 
-    backups = {name: it for name, it in snapshots(export).items() if "view_from" in it}
+    records = snapshots(export).items()
+    backups = {name: it for name, it in records if it.get("view_from") is not None}
     for name in {it["series"]: name for name, it in backups.items()}.values():
         for path, row in select(export, name).items():
             add(path, backups[name]["order"], row)

@@ -1,12 +1,14 @@
 //! Reads and writes the extended attributes of files, and so their ACLs. All calls block.
 
-use rustix::fs::{XattrFlags, lgetxattr, llistxattr, llistxattr_query, lsetxattr};
+use rustix::fs::{XattrFlags, lgetxattr, llistxattr, llistxattr_query, lremovexattr, lsetxattr};
 use std::{collections::BTreeMap, path::Path};
 
 /// The most bytes of the names and values of one file. That is all that ext4 takes by default.
 pub const BYTES_MAX: usize = 4096;
 /// With this, the group's bits of a mode are only a limit for the named users and groups.
 pub const ACL: &str = "system.posix_acl_access";
+/// A folder passes this on to what is created in it.
+const DEFAULT_ACL: &str = "system.posix_acl_default";
 /// Each machine gives its files their labels.
 const LABEL: &[u8] = b"security.selinux";
 
@@ -45,4 +47,17 @@ pub fn read(place: &Path) -> (Extended, bool) {
 /// Returns whether the file has it now.
 pub fn write(place: &Path, name: &str, value: &str) -> bool {
     hex::decode(value).is_ok_and(|it| lsetxattr(place, name, &it, XattrFlags::empty()).is_ok())
+}
+
+/// Removes the ACLs that a file has got from its folder, or since the backup.
+pub fn remove_other_acls(place: &Path, is_folder: bool, wanted: &Extended) {
+    let names = if is_folder {
+        &[ACL, DEFAULT_ACL][..]
+    } else {
+        &[ACL]
+    };
+    for name in names.iter().filter(|it| !wanted.contains_key(**it)) {
+        // Most files have none.
+        let _ = lremovexattr(place, *name);
+    }
 }

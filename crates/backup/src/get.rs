@@ -27,6 +27,7 @@ use std::{
     collections::{BTreeMap, HashMap, HashSet},
     fs::{self, Metadata},
     io,
+    os::unix::fs::MetadataExt,
     path::Path,
     slice,
 };
@@ -170,16 +171,28 @@ impl<'a> Fetcher<'a> {
         self.fetch_files(copies.into_values().collect()).await
     }
 
-    /// Gives a fetched file a further name, unless that is taken. Returns whether it has.
+    /// Gives a fetched file a further name. Returns whether it has that now.
     fn link(&self, file: &StoredFile, first: &StoredFile) -> io::Result<bool> {
-        let (place, there) = self.target.place(file)?;
-        if there.is_some() || self.failed.borrow().contains(&first.path) {
+        if self.failed.borrow().contains(&first.path) {
             return Ok(false);
         }
-        fs::hard_link(self.target.place(first)?.0, place)
-            .inspect_err(|_| self.stamper.note(Loss::HardLink, file))?;
+        let (original, about) = self.target.place(first)?;
+        let (place, there) = self.target.place(file)?;
+        let inode = |it: &Option<Metadata>| it.as_ref().map(|it| (it.dev(), it.ino()));
+        let is_linked = there.is_some() && inode(&there) == inode(&about);
+        let linked = match there {
+            _ if is_linked => Ok(()),
+            None => fs::hard_link(original, place),
+            Some(there) if self.force && there.is_file() => {
+                Part::find(file, place, true)?.link_to(&original)
+            }
+            Some(_) => Err(io::ErrorKind::AlreadyExists.into()),
+        };
+        linked.inspect_err(|_| self.stamper.note(Loss::HardLink, file))?;
         self.done.update(|done| done + file.len);
-        self.report.borrow_mut().files += 1;
+        let mut report = self.report.borrow_mut();
+        report.files += u64::from(!is_linked);
+        report.unchanged += u64::from(is_linked);
         Ok(true)
     }
 

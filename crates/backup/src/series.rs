@@ -106,13 +106,17 @@ fn decide<'a>(
 }
 
 /// A new device may have backed up its folder before it has fetched the files.
-fn held_at_handover<'a>(all: &'a [Snapshot], last: &Snapshot) -> Option<&'a Snapshot> {
+/// Then all held snapshots of the devices before are choices too.
+fn held_at_handover<'a>(all: &'a [Snapshot], last: &Snapshot) -> Vec<&'a Snapshot> {
     let series = all.iter().filter(|it| it.has_series_of(last));
     let earlier = series.take_while(|it| it.id != last.id);
     let of_others = earlier.filter(|it| it.device != last.device && it.pruned.is_none());
-    of_others
+    let mut of_others = Vec::from_iter(of_others);
+    let is_doubtful = of_others
         .last()
-        .filter(|it| it.hold.is_some() && it.files > last.files)
+        .is_some_and(|it| it.hold.is_some() && it.files > last.files);
+    of_others.retain(|it| is_doubtful && it.hold.is_some());
+    of_others
 }
 
 /// The last snapshot before `lacking`, in its series, that has a file.

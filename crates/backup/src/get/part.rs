@@ -115,6 +115,13 @@ impl<'a> Part<'a> {
         Ok(())
     }
 
+    /// Puts a further name of a fetched file in its place.
+    pub fn link_to(self, original: &Path) -> io::Result<()> {
+        unless_absent(fs::remove_file(&self.temporary))?;
+        fs::hard_link(original, &self.temporary)?;
+        fs::rename(self.temporary, self.place)
+    }
+
     /// Drops all its bytes, and takes their number from `done`.
     pub fn empty(&mut self, done: &Cell<u64>) -> io::Result<()> {
         unless_absent(fs::remove_file(&self.temporary))?;

@@ -40,6 +40,9 @@ impl Stamper {
         if !self.set_owner(place, file) && kind != Kind::Folder {
             mode &= !SET_ID_BITS;
         }
+        if let Some(stored) = file.attributes.as_ref().filter(|_| kind != Kind::Link) {
+            attributes::remove_other_acls(place, kind == Kind::Folder, &stored.extended);
+        }
         for (name, value) in file.attributes.iter().flat_map(|it| &it.extended) {
             if name != ACL && !attributes::write(place, name, value) {
                 self.note(Loss::Attributes, file);
@@ -99,7 +102,7 @@ impl Stamper {
                     count(number, "extended attribute")
                 ),
                 Loss::HardLink => {
-                    format!("{files} had a hard link that the target refuses, and is a copy now")
+                    format!("{files} had a hard link, and is a separate file in the target")
                 }
             }
         };

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{Result, contents::Stat, paths};
 use pocketmesh_api::storage::RESUMABLE_BYTES;
-use std::{cmp::Ordering, collections::BTreeSet};
+use std::{cmp::Ordering, collections::BTreeSet, mem};
 
 /// Some folders never rest.
 const PASSES: usize = 2;
@@ -23,14 +23,24 @@ const BUSY_REPOSITORY: &str = "the git repository changed whenever it was read, 
 pub async fn catch_up(sender: &mut Sender<'_>) -> Result<Option<String>> {
     let top = sender.plan.tree.root.top.clone();
     let mut changed = Vec::new();
+    let mut before = Vec::new();
     for number in 1..=PASSES_MAX {
-        changed = pass(sender, &top).await?;
+        before = mem::replace(&mut changed, pass(sender, &top).await?);
         tracing::debug!(number, changed = changed.len(), "read the source again");
         if (changed.is_empty() || number >= PASSES) && !sender.plan.tree.has_lost_track {
             break;
         }
     }
     let tree = &sender.plan.tree;
+    let is_busy = |path: &&String| {
+        before.binary_search(path).is_ok() && tree.get(path).is_some_and(Item::is_stored_file)
+    };
+    if let Some(files) = paths::some(changed.iter().filter(is_busy).map(String::as_str)) {
+        sender.report.notes.push(format!(
+            "{files} kept changing, and may be stored in the middle of a write; a program's \
+             dump, made with --before, is safer"
+        ));
+    }
     let warning = moving_folder(tree).map(|place| {
         format!("{place} moved whenever it was read, so the snapshot may lack files of it")
     });

@@ -1993,7 +1993,7 @@ class Backup(TypedDict):
 
 class Baseline(TypedDict):
     previous: Snapshot | None
-    writer: PeerId
+    writer: PeerId | None
     writer_since: UnixTime
 
 

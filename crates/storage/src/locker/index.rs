@@ -159,6 +159,25 @@ impl Index {
         version.packed.as_ref().map(|_| version.at)
     }
 
+    /// The change that marks a hidden path with its time. `cancel` may repeat the entry much later.
+    pub(super) fn mark(&self, path: String) -> Change {
+        let change = self.change(path, None);
+        let entry = Entry {
+            etag: change.at.0.to_string(),
+            ..Entry::default()
+        };
+        Change {
+            entry: Some(entry),
+            ..change
+        }
+    }
+
+    /// That time.
+    pub(super) fn marked(&self, path: &str, at: Option<UnixTime>) -> Option<UnixTime> {
+        let entry = self.version_at(path, at)?.1.packed.as_ref()?.as_entry()?;
+        entry.etag.parse().ok().map(UnixTime)
+    }
+
     /// The last entry of a hidden path, and whether it is still present.
     pub(super) fn last_entry(&self, path: &str) -> Option<(&Entry, bool)> {
         let versions = self.paths.get(path)?;
@@ -268,7 +287,7 @@ impl Index {
         let mut changes = Vec::new();
         for path in paths {
             if view.is_backed_up(&path) {
-                changes.push(self.change(format!("{GONE}{path}"), Some(Entry::default())));
+                changes.push(self.mark(format!("{GONE}{path}")));
             }
             let staged = folders
                 .iter()

@@ -36,7 +36,7 @@ use catalog::Known;
 use pages::PageId;
 use pocketmesh_types::{Bytes, Hash, PeerId, UnixTime};
 use pocketmesh_wire::cbor;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, HashSet},
     sync::Arc,
@@ -54,6 +54,7 @@ const PRUNED: &str = "\0d";
 pub(crate) const GONE: &str = "\0g";
 /// Clients of release 0.5.0 send a file for the next snapshot with this in front of its path.
 pub const ASIDE: &str = "\0x";
+const EXTENSION: &str = ":extension";
 const ID_BYTES: usize = 6;
 
 /// What a run has read.
@@ -78,7 +79,7 @@ impl Source {
 pub struct Record {
     pub source: Source,
     /// The id of its series. Release 0.5.0 had one for each source, and recorded none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip)]
     pub(crate) series: Option<String>,
     /// Counts the runs of its series.
     pub number: u64,
@@ -95,16 +96,29 @@ pub struct Record {
     /// Since the snapshot before.
     pub changes: Changes,
     /// Whether these may be the start of damage that a later run finds.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip)]
     is_suspicious: bool,
     /// Later than any earlier snapshot, and than the `at` of each earlier change in its folder.
     /// Release 0.5.0 recorded none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip)]
     order: Option<UnixTime>,
     /// The [view](super::view) shows the snapshots of its path from this order on. `None` if the
     /// run has stored its files too.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip)]
     view_from: Option<UnixTime>,
+}
+
+/// The fields that release 0.5.0 would refuse in a record. It passes over a header.
+#[derive(Serialize, Deserialize)]
+struct Extension {
+    series: Option<String>,
+    is_suspicious: bool,
+    order: Option<UnixTime>,
+    view_from: Option<UnixTime>,
+}
+
+fn from_hex<T: Serialize + DeserializeOwned>(text: &str) -> Option<T> {
+    cbor::decode(&hex::decode(text).ok()?, usize::MAX).ok()
 }
 
 impl Record {
@@ -128,7 +142,23 @@ impl Record {
     }
 
     fn decode(entry: &Entry) -> Option<Self> {
-        cbor::decode(&hex::decode(&entry.etag).ok()?, usize::MAX).ok()
+        let record = from_hex(&entry.etag)?;
+        let Some(text) = entry.headers.get(EXTENSION) else {
+            return Some(record);
+        };
+        let Extension {
+            series,
+            is_suspicious,
+            order,
+            view_from,
+        } = from_hex(text)?;
+        Some(Self {
+            series,
+            is_suspicious,
+            order,
+            view_from,
+            ..record
+        })
     }
 
     /// An empty folder may be a missing disk.
@@ -139,11 +169,18 @@ impl Record {
     /// The id of a snapshot with these pages, and its entry.
     fn encode(&self, pages: &[PageId]) -> (String, Entry) {
         let record = cbor::encode(self);
-        let Hash(mut id) = Hash::of(&[&record, pages.as_flattened()].concat());
+        let extension = cbor::encode(&Extension {
+            series: self.series.clone(),
+            is_suspicious: self.is_suspicious,
+            order: self.order,
+            view_from: self.view_from,
+        });
+        let Hash(mut id) = Hash::of(&[&record, &extension, pages.as_flattened()].concat());
         // An id that begins with a letter passes neither for a number nor for an age such as `3d`.
         id[0] |= 0xc0;
         let entry = Entry {
             etag: hex::encode(record),
+            headers: [(EXTENSION.into(), hex::encode(extension))].into(),
             inline: Some(Box::new(Bytes(pages.concat()))),
             ..Entry::default()
         };

@@ -205,7 +205,7 @@ impl<'a> View<'a> {
         let latest = all
             .filter(|it| it.order > since)
             .max_by_key(|it| it.order)?;
-        let removed = self.index.present_since(&format!("{GONE}{path}"), self.at);
+        let removed = self.index.marked(&format!("{GONE}{path}"), self.at);
         (removed < Some(latest.order)).then_some(latest)
     }
 

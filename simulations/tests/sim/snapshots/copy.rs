@@ -69,6 +69,12 @@ impl PlainCopy {
         self.nodes.get(path)?.bytes.as_deref()
     }
 
+    /// Whether a file with these bytes has several names.
+    pub fn is_linked(&self, bytes: &[u8]) -> bool {
+        let mut nodes = self.nodes.values();
+        nodes.any(|it| it.bytes.as_deref() == Some(bytes) && it.about.nlink() > 1)
+    }
+
     pub fn is_empty_folder(&self, path: &Path) -> bool {
         let mut paths = self.nodes.keys().chain(&self.unread);
         self.nodes.get(path).is_some_and(|it| it.about.is_dir())

@@ -40,6 +40,7 @@ pub struct Model {
     unconfirmed: Vec<Listing>,
     /// The same for a device whose history is not merged yet, with the listing that its successor found.
     forked: Option<(Vec<Listing>, Listing)>,
+    pub forgotten: Ids,
     /// The one that is being restored.
     pub pinned: Option<String>,
 }
@@ -94,7 +95,9 @@ impl Model {
             self.hold(&mut next, previous, holds, &found);
         }
 
+        // Two histories may each have begun a series.
         let earlier = self.of_folder(&snapshot.path).map(|it| &it.snapshot);
+        let earlier = earlier.filter(|it| it.has_series_of(&snapshot));
         let series = Vec::from_iter(
             earlier
                 .filter(|it| next.contains_key(&it.id))
@@ -194,7 +197,7 @@ impl Model {
             own.iter().all(|(id, &is_held)| match common.get(id) {
                 Some(&was_held) => {
                     let is_wanted = other.contains_key(id) || (is_held && !was_held);
-                    merged.contains_key(id) || !is_wanted
+                    merged.contains_key(id) || !is_wanted || self.forgotten.contains(id)
                 }
                 None => merged.get(id).is_some_and(|&it| it || !is_held),
             })

@@ -6,6 +6,7 @@ use pocketmesh_api::snapshot::Snapshot;
 use pocketmesh_types::UnixTime;
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
+const OBJECTS: &str = "code/.git/objects";
 pub const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
 pub const DEFAULT_KEEP: &str = "last=10,hourly=24,daily=14,weekly=8,monthly=12";
 
@@ -61,10 +62,21 @@ pub fn holds(old: &PlainCopy, new: &PlainCopy, is_handover: bool) -> Option<bool
         new.files()
             .filter(|&(path, bytes)| old.file(path) != Some(bytes)),
     );
+    let is_repacked = arrived
+        .iter()
+        .any(|it| it.0.starts_with(OBJECTS) && it.0.extension().is_some_and(|it| it == "pack"));
     let lost = old.files().filter(|&(path, bytes)| {
+        if is_repacked && path.starts_with(OBJECTS) && new.file(path).is_none() {
+            return false;
+        }
         new.file(path) != Some(bytes) && !is_log(path) && !arrived.iter().any(|it| it.1 == bytes)
     });
     let (replaced, vanished): (BTreeMap<_, _>, _) = lost.partition(|it| new.file(it.0).is_some());
+    // The other name of a hard link changes with it, and so may count as its new place.
+    let mut contents = vanished.values().chain(replaced.values());
+    if contents.any(|lost| old.is_linked(lost)) {
+        return None;
+    }
     let files = old.files().count();
     let bytes: usize = old.files().map(|it| it.1.len()).sum();
     let vanished_bytes: usize = vanished.values().map(|it| it.len()).sum();

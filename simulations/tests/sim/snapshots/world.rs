@@ -453,6 +453,7 @@ impl<'a> World<'a> {
         if let Some(pair) = listed.windows(2).rfind(|it| it[0].has_series_of(&it[1])) {
             let id = pair[0].id.clone();
             self.model.change().remove(&id);
+            self.model.forgotten.insert(id.clone());
             serve::snapshots::forget(self.device.owner.locker(), vec![id])
                 .await
                 .unwrap();

@@ -58,7 +58,7 @@ pub async fn perform(context: &Context, request: &Request<'_>) -> Result<(Report
             snapshot.id,
             count(snapshot.files, "file")
         );
-        super::snapshots::warn_of_holds(context, snapshot).await?;
+        tally::warn(super::snapshots::holds(context, |it| it.has_series_of(snapshot)).await?);
     }
     let line = if report.files == 0 && report.unchanged > 0 && report.problems.is_empty() {
         format!("nothing new; all is {done}")

@@ -145,12 +145,16 @@ pub async fn choose<'a>(
     match series::choose(&context.client(), all, top, until, writer).await? {
         Choice::One(chosen) => Ok(chosen),
         Choice::Doubt(choices) => {
-            let line = |it: &&Snapshot| {
-                format!("\n  {}: {}", one_line(&title(it)), count(it.files, "file"))
-            };
+            for it in choices {
+                let held = if it.hold.is_some() { ", held" } else { "" };
+                output::note(one_line(&format!(
+                    "{}: {}{held}",
+                    title(it),
+                    count(it.files, "file")
+                )));
+            }
             Err(Error::usage(format!(
-                "--snapshot {name} may mean any of these, so name one by its id:{}",
-                String::from_iter(choices.iter().map(line))
+                "--snapshot {name} may mean any of these for /{top}: fetch that folder by itself, with one of their ids"
             )))
         }
         Choice::None => Err(Error::usage(format!(
@@ -220,7 +224,7 @@ fn section(series: &[Snapshot]) -> String {
             local_time::shown(snapshot.time),
             grouped(snapshot.files),
             Size(snapshot.bytes).to_string(),
-            remarks(snapshot),
+            remarks(snapshot, &series[series.len() - 1]),
         ]);
     }
     let Snapshot {
@@ -234,7 +238,7 @@ fn section(series: &[Snapshot]) -> String {
     format!("{}\n{table}", shown(&head))
 }
 
-fn remarks(snapshot: &Snapshot) -> String {
+fn remarks(snapshot: &Snapshot, newest: &Snapshot) -> String {
     let counts = [
         (snapshot.added, "added"),
         (snapshot.replaced, "changed"),
@@ -252,6 +256,9 @@ fn remarks(snapshot: &Snapshot) -> String {
     let mut remarks =
         Vec::from_iter(counts.map(|(count, fate)| format!("{} {fate}", grouped(count))));
     remarks.extend(states.into_iter().filter(|it| it.0).map(|it| it.1.into()));
+    if snapshot.device != newest.device {
+        remarks.push(format!("on {}", snapshot.device.short()));
+    }
     remarks.join(", ")
 }
 
@@ -259,17 +266,19 @@ fn hold(context: &Context, snapshot: &Snapshot) -> Option<String> {
     let (id, program) = (&snapshot.id, &context.program);
     Some(format!(
         "snapshot {id} is held, because after it {}: see `{program} storage snapshots diff {id}`, \
-         fetch what you miss, and then run `{program} storage snapshots accept {id}`",
+         fetch what you miss with `get --snapshot {id}`, and then run `snapshots accept {id}`",
         snapshot.hold.as_ref()?
     ))
 }
 
-/// Names the held snapshots of the same source.
-pub async fn warn_of_holds(context: &Context, newest: &Snapshot) -> Result<(), Error> {
+/// A sentence for each held snapshot among some.
+pub async fn holds(
+    context: &Context,
+    is_meant: impl Fn(&Snapshot) -> bool,
+) -> Result<Vec<String>, Error> {
     let all = all(context).await?;
-    let series = all.iter().filter(|it| it.has_series_of(newest));
-    tally::warn(series.filter_map(|it| hold(context, it)));
-    Ok(())
+    let meant = all.iter().filter(|it| is_meant(it));
+    Ok(meant.filter_map(|it| hold(context, it)).collect())
 }
 
 async fn diff(context: &Context, all: &[Snapshot], from: &str, to: Option<&str>) -> Outcome {
@@ -327,6 +336,7 @@ async fn accept(context: &Context, all: &[Snapshot], ids: &[String]) -> Outcome 
         named(all, ids)?
     };
     let held = meant.into_iter().filter(|it| it.hold.is_some());
+    let held = held.inspect(|it| context.note(one_line(&title(it))));
     let ids = Vec::from_iter(held.map(|it| it.id.clone()));
     context.client().call(ACCEPT_SNAPSHOTS, &ids).await?;
     let note = format!("{} no longer held", count(ids.len() as u64, "snapshot"));
@@ -340,7 +350,7 @@ async fn keep(context: &Context, all: &[Snapshot], ids: &[String]) -> Outcome {
     sync::until_sent(context, Patience::default()).await?;
     let snapshots = count(ids.len() as u64, "snapshot");
     let note = format!(
-        "{snapshots} kept until `{} storage snapshots forget`",
+        "{snapshots} kept until `{} storage snapshots forget ID`",
         context.program
     );
     report(context, json!({ "kept": ids }), note)

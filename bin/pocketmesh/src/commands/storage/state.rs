@@ -116,7 +116,7 @@ impl State {
         Ok(sentences)
     }
 
-    /// Warnings about present files that the last run of their backup no longer saw.
+    /// Warnings about present files that the last run of their backup did not find, or found damaged.
     pub async fn leftovers(&self, context: &Context, path: &str) -> Result<Vec<String>, Error> {
         if self.snapshot.is_some() || self.found.view.at.is_some() {
             return Ok(Vec::new());
@@ -140,7 +140,12 @@ impl State {
             ))
         };
         let unseen = self.found.unseen(&context.client()).await?;
-        Ok(unseen.into_iter().filter_map(warning).collect())
+        let mut warnings = Vec::from_iter(unseen.into_iter().filter_map(warning));
+        let path = paths::typed(path);
+        let overlaps =
+            |it: &Snapshot| listing::covers(it, path) || it.path.starts_with(&paths::folder(path));
+        warnings.extend(snapshots::holds(context, overlaps).await?);
+        Ok(warnings)
     }
 }
 

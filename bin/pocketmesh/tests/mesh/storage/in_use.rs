@@ -218,6 +218,7 @@ fn an_attack_over_two_runs_holds_the_state_before_both(scene: &Scene) {
         0,
         &format!("snapshot {whole} is held"),
     );
+    scene.fails(OWNER, "storage get r/0 noise", 0, "is held");
     scene.ok(
         OWNER,
         &format!("storage get r r --force --snapshot {whole}"),
@@ -261,6 +262,9 @@ fn links_attributes_and_holes_come_back(scene: &Scene) {
     let mut source = tree(&scene.path("m"));
     source.retain(|path, _| !path.ends_with("CACHEDIR.TAG"));
     assert_eq!(tree(&scene.path("back")), source);
+    scene.write("back/one", b"damaged");
+    scene.ok(OWNER, "storage get m back --snapshot latest --force");
+    assert_eq!(about("one").ino(), about("two").ino());
     let mut value = [0; 3];
     let read = getxattr(scene.path("back/two"), "user.tag", &mut value[..]);
     assert_eq!(read.is_ok() && value == *b"red", has_attributes);
@@ -280,6 +284,34 @@ fn folders_that_exist_keep_their_modes(scene: &Scene) {
     assert_eq!(
         scene.path("private").read_dir().expect("a folder").count(),
         2
+    );
+}
+
+/// The kernel's form of `user::rwx,user:999:rwx,group::r-x,mask::rwx,other::---`.
+const ACL: &str =
+    "0200000001000700ffffffff02000700e703000004000500ffffffff10000700ffffffff20000000ffffffff";
+
+fn acls_are_restored_and_not_inherited(scene: &Scene) {
+    let acl = hex::decode(ACL).expect("hexadecimal");
+    scene.write("acl/shared", b"");
+    scene.write("acl/private", b"");
+    scene.write("club/other", b"");
+    let set = |path, name| setxattr(scene.path(path), name, &acl, XattrFlags::empty()).is_ok();
+    let has_acls =
+        set("acl/shared", "system.posix_acl_access") && set("club", "system.posix_acl_default");
+    back_up(scene, "acl");
+    scene.ok(OWNER, "storage get acl club/acl --snapshot latest");
+    let has = |path| {
+        getxattr(
+            scene.path(path),
+            "system.posix_acl_access",
+            &mut [0; 64][..],
+        )
+        .is_ok()
+    };
+    assert_eq!(
+        ["club/acl/shared", "club/acl/private", "club/acl"].map(has),
+        [has_acls, false, false]
     );
 }
 
@@ -337,6 +369,7 @@ fn a_restore_gives_what_users_of_restic_expect() {
     let scene = Scene::new(3);
     links_attributes_and_holes_come_back(&scene);
     folders_that_exist_keep_their_modes(&scene);
+    acls_are_restored_and_not_inherited(&scene);
     links_to_other_folders_are_named(&scene);
     an_unread_file_is_traced_to_its_last_snapshot(&scene);
     bytes_that_are_sent_again_mend_older_snapshots(&scene);

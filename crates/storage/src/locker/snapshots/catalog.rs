@@ -72,7 +72,7 @@ pub fn find<'a>(index: &'a Index, id: &str, since: UnixTime) -> Option<Known<'a>
     let pruned = if is_listed {
         None
     } else {
-        let marked = index.present_since(&format!("{PRUNED}{id}"), None);
+        let marked = index.marked(&format!("{PRUNED}{id}"), None);
         Some(marked.filter(|&at| at > since)?)
     };
     Some(Known {

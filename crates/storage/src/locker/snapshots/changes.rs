@@ -93,16 +93,21 @@ impl Comparison {
     pub fn new(old: &Contents, new: &Contents, top: &str) -> Self {
         let mut this = Self::default();
         let is_file = |item: &Option<Item>| item.as_ref().is_some_and(|it| it.row.is_file());
-        let added = old
-            .compare(new, "")
-            .filter(|it| !is_file(&it.before) && is_file(&it.after));
-        this.changes.added = added.count() as u64;
+        let mut repacked = Vec::new();
+        for Difference { before, after } in old.compare(new, "") {
+            if !is_file(&before) && is_file(&after) {
+                this.changes.added += 1;
+                repacked.extend(after.and_then(|it| objects_of_pack(&it.row.path)));
+            }
+        }
         let mut inventory = None;
         let mut folders = BTreeMap::<String, Changes>::new();
         for (before, after) in losses(old, new) {
             this.changes.add_loss(&before, after.as_ref());
             let inventory = inventory.get_or_insert_with(|| Inventory::of(old, top));
-            if inventory.is_cache(&before.row.path) {
+            let is_packed =
+                after.is_none() && repacked.iter().any(|it| before.row.path.starts_with(it));
+            if is_packed || inventory.is_cache(&before.row.path) {
                 continue;
             }
             this.judged.add_loss(&before, after.as_ref());
@@ -201,6 +206,13 @@ impl Comparison {
         }
         self.hollow_folder.clone().or(self.ruined_folder.clone())
     }
+}
+
+/// The folder of a git repository's objects, if a path is one of its packs. `git gc` moves the
+/// other files in there into a new pack.
+fn objects_of_pack(path: &str) -> Option<String> {
+    let (repository, _) = path.strip_suffix(".pack")?.rsplit_once("objects/pack/")?;
+    Some(format!("{repository}objects/"))
 }
 
 fn is_log(item: &Item) -> bool {

@@ -4,8 +4,9 @@ use super::pages::PageId;
 use crate::format::commit::{Entry, Extent};
 use pocketmesh_types::{Bytes, Hash, UnixTime};
 use pocketmesh_wire::cbor;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, io, mem, sync::Arc};
+use zstd::zstd_safe;
 
 /// A path ends its page if its hash begins with a lesser byte, as one in 64 does. Paths decide, so
 /// that a new file changes only the page that gets it. A changed file costs its page, and each page
@@ -17,6 +18,11 @@ const ROWS_MAX: usize = 1024;
 const SHARED_BYTES_MAX: u64 = 64 << 20;
 /// More than the rows with the longest paths and attributes.
 const LISTING_BYTES_MAX: usize = 32 << 20;
+/// Begins a frame that zstd passes over, and so does release 0.5.0. Source: RFC 8878 §3.1.2.
+const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
+
+/// The fields of a row that release 0.5.0 would refuse.
+type Extension = (Option<UnixTime>, Option<Box<Attributes>>);
 
 /// A file, a link or a folder. The fields are those of an [`Entry`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,9 +36,9 @@ pub struct Row {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// When this version was first stored. Release 0.5.0 has recorded none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip)]
     pub stored: Option<UnixTime>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip)]
     pub attributes: Option<Box<Attributes>>,
 }
 
@@ -99,10 +105,23 @@ pub fn items(page: &Entry) -> Vec<Item> {
 }
 
 fn rows(page: &Entry) -> Option<Vec<Row>> {
-    let frame = &page.inline.as_ref()?.0;
-    let len = zstd::zstd_safe::get_frame_content_size(frame).ok()??;
-    let listing = zstd::bulk::decompress(frame, LISTING_BYTES_MAX.min(len as usize)).ok()?;
-    cbor::decode(&listing, LISTING_BYTES_MAX).ok()
+    let frames = &page.inline.as_ref()?.0;
+    let first_len = zstd_safe::find_frame_compressed_size(frames).ok()?;
+    let (first, rest) = frames.split_at_checked(first_len)?;
+    let mut rows: Vec<Row> = decode(first)?;
+    if let Some(skipped) = rest.strip_prefix(&SKIPPABLE) {
+        let extensions: Vec<Extension> = decode(skipped.get(size_of::<u32>()..)?)?;
+        for (row, extension) in rows.iter_mut().zip(extensions) {
+            (row.stored, row.attributes) = extension;
+        }
+    }
+    Some(rows)
+}
+
+fn decode<T: Serialize + DeserializeOwned>(frame: &[u8]) -> Option<T> {
+    let len = zstd_safe::get_frame_content_size(frame).ok()??;
+    let plain = zstd::bulk::decompress(frame, LISTING_BYTES_MAX.min(len as usize)).ok()?;
+    cbor::decode(&plain, LISTING_BYTES_MAX).ok()
 }
 
 /// Cuts sorted items into pages.
@@ -135,14 +154,18 @@ impl Writer {
             return Ok(());
         };
         let listing = cbor::encode(&rows);
-        let mut compressed = zstd::bulk::compress(&listing, zstd::DEFAULT_COMPRESSION_LEVEL)?;
-        compressed.shrink_to_fit();
+        let extensions = Vec::from_iter(rows.iter().map(|it| (it.stored, &it.attributes)));
+        let extensions = cbor::encode(&extensions);
+        let compress = |plain| zstd::bulk::compress(plain, zstd::DEFAULT_COMPRESSION_LEVEL);
+        let skipped = compress(&extensions)?;
+        let skipped_len = (skipped.len() as u32).to_le_bytes();
+        let frames = [&compress(&listing)?[..], &SKIPPABLE, &skipped_len, &skipped].concat();
         let page = Entry {
             etag: last.path.clone(),
-            inline: Some(Box::new(Bytes(compressed))),
+            inline: Some(Box::new(Bytes(frames))),
             ..mem::take(&mut self.open)
         };
-        let Hash(hash) = Hash::of(&listing);
+        let Hash(hash) = Hash::of(&[listing, extensions].concat());
         let id = *hash.first_chunk().expect("an id is shorter than a hash");
         self.pages.push((id, Arc::new(page)));
         Ok(())

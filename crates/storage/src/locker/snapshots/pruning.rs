@@ -36,7 +36,7 @@ pub(super) fn thin_out(
         }
         tracing::debug!(id, keep = %newest.keep, "pruning a snapshot");
         changes.extend(removal(index, RECORDS, id));
-        changes.push(mark(index, PRUNED, id, String::new()));
+        changes.push(index.mark(format!("{PRUNED}{id}")));
     }
     changes
 }
@@ -71,7 +71,7 @@ pub(super) fn sweep(index: &Index, top: &str) -> Vec<Change> {
         (&gone, oldest.unwrap_or(UnixTime(u64::MAX))),
     ] {
         let marks = index.under(prefix).map(|it| it.path);
-        let stale = marks.filter(|it| index.present_since(it, None) < Some(limit));
+        let stale = marks.filter(|it| index.marked(it, None) < Some(limit));
         changes.extend(stale.map(|it| index.change(it, None)));
     }
     changes

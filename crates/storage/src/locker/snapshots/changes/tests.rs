@@ -106,3 +106,19 @@ fn ordinary_work_is_no_alarm_and_the_start_of_an_attack_is_suspicious() {
     let begun = home.against(&home.clone().with("Documents", 0..300, "noise"));
     assert!(begun.is_suspicious && begun.alarm(&[]).is_none());
 }
+
+#[test]
+fn git_may_pack_its_objects_but_not_lose_them() {
+    let home = Home::default().with("code", 0..10, "source").with(
+        "code/.git/objects/ab",
+        0..2000,
+        "object",
+    );
+    let mut later = home.clone().without("code/.git/objects/ab", 0..2000);
+    assert!(home.against(&later).alarm(&[]).is_some());
+    later.0.insert(
+        "home/code/.git/objects/pack/pack-1.pack".into(),
+        "all".into(),
+    );
+    assert!(home.against(&later).is_harmless());
+}

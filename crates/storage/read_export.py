@@ -3,11 +3,11 @@
     pip install blake3 cbor2 cryptography mnemonic zstandard
     python read_export.py EXPORT --snapshots            # lists the snapshots of backups
     python read_export.py EXPORT TARGET --snapshot ID   # restores one
-    python read_export.py EXPORT TARGET                 # restores the stored files and the last backups
+    python read_export.py EXPORT TARGET                 # restores all files as they were last
 
 It asks for the twelve words. TARGET must be new or empty. If a file cannot be restored, this names
-it, restores the others, and exits with 1. It holds the index and one pack in memory, and restores no
-owners, hard links or extended attributes.
+it, restores the others, and exits with 1. It holds the index and one pack in memory, and restores
+no owners, hard links or extended attributes.
 specs/protocol/storage.md §1-2 and specs/protocol/backups.md have the formats.
 """
 

@@ -83,6 +83,14 @@ def settling_seconds() -> float:
     return 4 + 2 * sum(int(it.read_text()) for it in delays) / 100
 
 
+def warm(tree: Path) -> None:
+    """Otherwise only the first system would read from the disk."""
+    for path in tree.rglob("*"):
+        if path.is_file():
+            with path.open("rb") as file:
+                file.read(MIB)
+
+
 def edit(tree: Path) -> None:
     """Overwrites the first KiB of some files that are far apart."""
     files = sorted(path for path in tree.rglob("*") if path.is_file())
@@ -122,6 +130,7 @@ def pocketmesh(tree: Path, may_edit: bool) -> Figures:
         pid = mesh.owner.process.pid
         back = mesh.folder / "back"
 
+        warm(tree)
         before = traffic(pid, "bytes_acked")
         figures = measure_owner(mesh, "backup", "backup", tree)
         figures["sent_bytes"] = (traffic(pid, "bytes_acked") - before).total()
@@ -148,6 +157,7 @@ def restic(tree: Path, may_edit: bool) -> Figures:
         env = {"PATH": os.environ["PATH"], "RESTIC_PASSWORD": "bench"}
         command = ["restic", "--quiet", f"--repo={repository}", f"--cache-dir={folder}/cache"]
         run(*command, "init", env=env)
+        warm(tree)
         figures = measure("backup", [*command, "backup", tree], env)
         figures["stored_bytes"] = file_bytes(repository)
         figures |= measure("restore", [*command, "restore", f"latest:{tree}", "-t", back], env)

@@ -31,8 +31,9 @@ pub struct Stat {
     pub mode: u32,
     /// The numbers of the user and the group.
     pub owner: (u32, u32),
-    /// The device, if a file has several names.
-    pub linked_on: Option<u32>,
+    pub device: u32,
+    /// Whether it is a file with several names.
+    pub is_linked: bool,
     modified_seconds: i64,
     modified_nanos: u32,
     changed_seconds: i64,
@@ -49,7 +50,8 @@ impl Stat {
             mode: about.mode(),
             owner: (about.uid(), about.gid()),
             // Linux has 32 bits for the numbers of devices.
-            linked_on: (about.is_file() && about.nlink() > 1).then(|| about.dev() as u32),
+            device: about.dev() as u32,
+            is_linked: about.is_file() && about.nlink() > 1,
             modified_seconds: about.mtime(),
             modified_nanos: about.mtime_nsec() as u32,
             changed_seconds: about.ctime(),

@@ -8,7 +8,11 @@ use super::{
     send::Sender,
     tree::{Item, State, Tree},
 };
-use crate::{Result, contents::Stat, paths};
+use crate::{
+    Result,
+    contents::Stat,
+    paths::{self, Kind},
+};
 use pocketmesh_api::storage::RESUMABLE_BYTES;
 use std::{cmp::Ordering, collections::BTreeSet, mem};
 
@@ -17,6 +21,7 @@ const PASSES: usize = 2;
 /// A pass that has missed a file is followed by another, for the new name.
 const PASSES_MAX: usize = 5;
 const REPOSITORY_PASSES: usize = 5;
+const OTHER_DISK: &str = "its disk was unmounted or replaced during the run";
 const BUSY_REPOSITORY: &str = "the git repository changed whenever it was read, and may be broken";
 
 /// Returns a warning if files may be missing.
@@ -195,6 +200,10 @@ impl Merge<'_> {
             return self.items.extend(old);
         }
         match (old, new) {
+            (Some(mut old), Some(new)) if is_on_another_disk(&old, &new) => {
+                old.fail(OTHER_DISK);
+                self.items.push(old);
+            }
             (Some(old), Some(new)) if !needs_reading(&old, &new) => {
                 // Only what is in a folder has bytes.
                 let is_fresh = !paths::is_file(&path) && old.problem().is_none();
@@ -222,6 +231,12 @@ impl Merge<'_> {
     }
 }
 
+/// The files of a disk that is unplugged have not vanished.
+fn is_on_another_disk(old: &Item, new: &Item) -> bool {
+    let is_folder = |it: &Item| it.stat.kind() == Some(Kind::Folder);
+    is_folder(old) && is_folder(new) && old.stat.device != new.stat.device
+}
+
 fn needs_reading(old: &Item, new: &Item) -> bool {
     if !paths::is_file(&old.path) {
         return old.problem().is_some() != new.problem().is_some();
@@ -230,4 +245,31 @@ fn needs_reading(old: &Item, new: &Item) -> bool {
     let is_large = old.stat.len > RESUMABLE_BYTES && old.stat.inode == new.stat.inode;
     let facts = |it: &Stat| (it.inode, it.len, it.mode, it.modified(), it.changed());
     facts(&old.stat) != facts(&new.stat) && !is_large
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mount_point_that_has_lost_its_disk_stays_unread() {
+        let empty = Stat::at(&std::env::temp_dir().canonicalize().unwrap()).unwrap();
+        let mut mounted = empty;
+        mounted.device ^= 1;
+        let mut items = vec![Item::new("disk/".into(), mounted)];
+        for _ in 0..PASSES {
+            let mut merge = Merge {
+                settled: &BTreeSet::new(),
+                items: Vec::new(),
+                changed: Vec::new(),
+                earlier: Vec::new(),
+            };
+            merge.run(
+                items.into_iter(),
+                [Item::new("disk/".into(), empty)].into_iter(),
+            );
+            items = merge.items;
+            assert_eq!(items[0].problem(), Some(OTHER_DISK));
+        }
+    }
 }

@@ -37,8 +37,8 @@ struct HardLinks(HashMap<(u32, u64), (String, usize)>);
 
 impl HardLinks {
     fn key(item: &Item) -> Option<(u32, u64)> {
-        let device = item.stat.linked_on.filter(|_| item.is_stored_file())?;
-        Some((device, item.stat.inode))
+        (item.stat.is_linked && item.is_stored_file())
+            .then_some((item.stat.device, item.stat.inode))
     }
 
     fn of(items: &[Item]) -> Self {

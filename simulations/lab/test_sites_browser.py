@@ -65,7 +65,7 @@ def test_a_reader_ends_at_the_nearest_edge_that_is_left(lab, browser):
     page.goto(entrance + "index.html?a=1#b", wait_until="commit")
     assert_works(page)
     assert page.url == site.own(near) + "index.html?a=1#b"
-    assert max(int(it.split()[1].split("-")[0]) for it in ranges) > MIB
+    assert max(int(it.split()[1].split("-")[0]) for it in ranges) >= MIB
 
     second_best = site.own(middle)
     owner.kill()

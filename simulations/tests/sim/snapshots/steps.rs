@@ -255,6 +255,9 @@ impl Author {
             Step::Sync,
             Step::EndRestore,
         ]);
+        if !pins && turns.is_multiple_of(2) {
+            self.steps.push(Step::BringBack);
+        }
     }
 
     fn command(&mut self) {

@@ -26,6 +26,8 @@ from dialects import (
 from recordings import Exchange, recorded
 
 DIMENSIONS = 768
+# The holder knows an embedding model by the vector of this text.
+SAMPLE = ["On Monday, 12 boats carried salt and old maps down the river."]
 
 
 class Asked(NamedTuple):
@@ -63,7 +65,7 @@ class StandIn(ThreadingHTTPServer):
         """The requests since the last call, without the holder's checks of the model."""
         requests, self.requests = self.requests, []
         checks = "GET /v1/models", "GET /api/tags", "GET /api/ps"
-        return [it for it in requests if it.route not in checks]
+        return [it for it in requests if it.route not in checks and not is_sample(it.body)]
 
     def answer(self, route: str, body: Json | None) -> tuple[int, Json | Iterator[Json]]:
         known = self.description.get(route)
@@ -76,6 +78,8 @@ class StandIn(ThreadingHTTPServer):
             return 200, {}
         if self.error:
             return 500, {"error": {"message": self.error}}
+        if is_sample(body):
+            return 200, vectors(route, [vector_of(*SAMPLE)], 1)
         if (it := self.replayed) and route in VECTOR_ROUTES:
             # The holder asks in its own way, whichever the client has chosen.
             rows = it.answer[0].get("embeddings") or [r["embedding"] for r in it.answer[0]["data"]]
@@ -97,6 +101,10 @@ class StandIn(ThreadingHTTPServer):
             time.sleep(self.pause_s)
             yield piece(route, f" {number}") | {"model": model}
         yield from (it | {"model": model} for it in closing(route, self.tokens))
+
+
+def is_sample(request: Json | None) -> bool:
+    return request is not None and request.get("input") == SAMPLE
 
 
 def texts_of(request: Json) -> list[str]:

@@ -221,6 +221,16 @@ def test_vectors_are_those_of_a_direct_request(scene: Scene) -> None:
             client.embeddings.create(model="vectors", input="a " * CONTEXT)
     assert [it.embedding for it in shared] == [it.embedding for it in direct]
 
+    # Neither the name nor any size shows this change.
+    with llama.killed():
+        llama.flags = "--embeddings", "--pooling", "cls"
+    with scene.ben.openai() as client:
+        with pytest.raises(APIStatusError, match="has replaced the model"):
+            client.embeddings.create(model="vectors", input=texts)
+        scene.share("vectors", llama.url, "--embeddings")
+        changed = client.embeddings.create(model="vectors", input=texts).data
+    assert changed[0].embedding != shared[0].embedding
+
 
 @pytest.mark.parametrize("stream", [False, True])
 def test_too_long_a_prompt_is_a_bad_request(scene: Scene, stream: bool) -> None:

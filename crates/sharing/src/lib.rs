@@ -17,5 +17,5 @@ mod share;
 pub use asker::{Asker, Choices, Receipt};
 pub use holder::{Holder, Permission, Policy};
 pub use host::{Delivery, Host, Ran, Standing, Task};
-pub use server::{Server, ServerError, Software};
+pub use server::{Sample, Server, ServerError, Software};
 pub use share::{Audience, Engine, PARALLEL_MAX, Share, Shares};

@@ -13,10 +13,12 @@ mod filter;
 mod http;
 mod inspect;
 mod prompt;
+mod sample;
 mod schema;
 mod whole;
 
 pub use inspect::Software;
+pub use sample::Sample;
 
 use crate::message::{Call, Facts, Question, Refusal};
 use crate::progress::Progress;
@@ -47,6 +49,9 @@ pub struct Server {
     /// `None` if release 0.5.0 has shared it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
+    /// Empty unless it is an embedding model, and the server has no digest of it.
+    #[serde(default, skip_serializing_if = "Sample::is_empty")]
+    pub sample: Sample,
 }
 
 /// Why a server has not answered, in words for its owner.
@@ -82,7 +87,7 @@ impl Server {
         inspect::models(self).await
     }
 
-    /// Asks the server about the model, and tries one request. Sets `facts`, and perhaps `kind`.
+    /// Asks the server about the model, and tries one request. Sets `facts`, `sample` and `kind`.
     pub async fn inspect(&mut self) -> Result<(), ServerError> {
         inspect::inspect(self).await
     }
@@ -101,7 +106,11 @@ impl Server {
     pub(crate) async fn loaded(&self) -> Result<Loaded, ServerError> {
         let mut loaded = inspect::loaded(self).await?;
         let facts = self.facts();
-        if facts.fingerprint.is_some_and(|it| it != loaded.fingerprint) {
+        let fingerprint = loaded.fingerprint(&self.sample);
+        if facts.fingerprint.is_some_and(|it| it != fingerprint) {
+            return Err(ServerError::OtherModel);
+        }
+        if !self.sample.is_empty() && !self.sample.is_near(&embed::sample(self, &loaded).await?) {
             return Err(ServerError::OtherModel);
         }
         if loaded.context == 0 {

@@ -145,7 +145,8 @@ async fn end(mut stream: Framed, reply: &Reply) -> io::Result<()> {
     stream.close().await
 }
 
-/// Succeeds once the asker wants no more.
+/// Sends the answer from `offset` on, and waits until the asker has confirmed its end or has
+/// cancelled. After an error, the asker may still resume.
 async fn send(
     mut stream: Framed,
     offset: usize,

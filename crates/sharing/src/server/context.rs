@@ -9,6 +9,8 @@ use super::{Request, Server, ServerError, http};
 use serde_json::{Value, json};
 
 const MARK: &str = "[first]";
+/// Ollama counts the same number of tokens for each picture, without opening it.
+const ANY_PICTURE: &str = "AA==";
 /// The keys under which the routes have texts that a template shows.
 const SHOWN: [&str; 9] = [
     "system",
@@ -21,6 +23,13 @@ const SHOWN: [&str; 9] = [
     "input",
     "output",
 ];
+
+/// What a message adds to a prompt.
+#[derive(Default, PartialEq, Eq)]
+struct Turn {
+    text: String,
+    pictures: usize,
+}
 
 /// Whether this server could cut the request's prompt without a word.
 pub fn may_cut(loaded: &Loaded, request: &Request) -> bool {
@@ -40,25 +49,19 @@ pub fn exceeded(loaded: &Loaded) -> ServerError {
 }
 
 pub async fn check(server: &Server, loaded: &Loaded, request: &Request) -> Result<(), ServerError> {
-    // A token has at least one byte.
-    if !may_cut(loaded, request) || request.body.len() < loaded.context as usize {
+    if !may_cut(loaded, request) {
         return Ok(());
     }
     let asked: Value = serde_json::from_str(&request.body).unwrap_or_default();
-    let turns = asked.get("messages").unwrap_or(&asked["input"]).as_array();
-    let mut texts = vec![MARK.to_owned()];
-    match turns {
-        None => texts.push(text_of(&asked)),
-        Some(turns) => {
-            let others = [&asked["system"], &asked["instructions"]].into_iter();
-            texts.extend(others.chain(turns).map(text_of).filter(|it| !it.is_empty()));
-        }
+    // A token of a text has at least one byte.
+    if request.body.len() < loaded.context as usize && pictures_in(&asked) == 0 {
+        return Ok(());
     }
     // Ollama would join the messages of one role.
     let roles = ["user", "assistant"].into_iter().cycle();
-    let messages = roles
-        .zip(texts)
-        .map(|(role, text)| json!({"role": role, "content": text}));
+    let messages = roles.zip(marked_turns(&asked)).map(|(role, turn)| {
+        json!({"role": role, "content": turn.text, "images": vec![ANY_PICTURE; turn.pictures]})
+    });
     let tools = asked["tools"].as_array().into_iter().flatten();
     let probe = json!({
         "model": server.model,
@@ -76,6 +79,35 @@ pub async fn check(server: &Server, loaded: &Loaded, request: &Request) -> Resul
     match shown["_debug_info"]["rendered_template"].as_str() {
         Some(prompt) if !prompt.contains(MARK) => Err(exceeded(loaded)),
         _ => Ok(()),
+    }
+}
+
+fn marked_turns(asked: &Value) -> Vec<Turn> {
+    let turn = |value| Turn {
+        text: text_of(value),
+        pictures: pictures_in(value),
+    };
+    let mark = Value::from(MARK);
+    let mut parts = vec![&mark];
+    match asked.get("messages").unwrap_or(&asked["input"]).as_array() {
+        None => parts.push(asked),
+        Some(messages) => {
+            parts.extend([&asked["system"], &asked["instructions"]]);
+            parts.extend(messages);
+        }
+    }
+    let turns = parts.into_iter().map(turn);
+    turns.filter(|it| *it != Turn::default()).collect()
+}
+
+fn pictures_in(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(pictures_in).sum(),
+        Value::Object(fields) => match value["type"].as_str() {
+            Some("image_url" | "input_image" | "image") => 1,
+            _ => fields.values().map(pictures_in).sum(),
+        },
+        _ => 0,
     }
 }
 

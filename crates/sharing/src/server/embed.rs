@@ -1,7 +1,7 @@
 //! Gets the vectors of texts from a server.
 
 use super::inspect::{Loaded, Software};
-use super::{Server, ServerError, http};
+use super::{Server, ServerError, http, sample};
 use crate::{lines::Embedded, message::Question, progress::Progress};
 use serde::Deserialize;
 use serde_json::json;
@@ -85,10 +85,10 @@ pub async fn answer(
     Ok(())
 }
 
-/// Tries the model, and returns the length of its vectors.
-pub async fn dimensions(server: &Server, loaded: &Loaded) -> Result<u32, ServerError> {
+/// The vector of the text by which a model is known.
+pub async fn sample(server: &Server, loaded: &Loaded) -> Result<Vec<f32>, ServerError> {
     let embedder = Embedder::new(server, loaded, Options::default());
-    Ok(embedder.single("Hi".into()).await?.embedding.len() as u32)
+    Ok(embedder.single(sample::TEXT.into()).await?.embedding)
 }
 
 impl<'a> Embedder<'a> {

@@ -1,6 +1,6 @@
 //! Asks a server what it is, and what its model is. specs/protocol/sharing.md §6.
 
-use super::{Request, Server, ServerError, embed, events::Events, http};
+use super::{Request, Sample, Server, ServerError, embed, events::Events, http};
 use crate::{message::Facts, progress::Progress};
 use pocketmesh_api::{ModelKind, sharing::ServerRoute};
 use pocketmesh_types::Hash;
@@ -22,7 +22,8 @@ pub enum Software {
 /// What a server has under the model's name just now.
 pub struct Loaded {
     pub software: Software,
-    pub fingerprint: Hash,
+    /// What the server says of the model's identity.
+    marks: String,
     /// 0 if the server does not say it.
     pub context: u32,
 }
@@ -32,6 +33,20 @@ struct List {
     /// Ollama writes `null` if it has no model.
     #[serde(deserialize_with = "Option::deserialize")]
     data: Option<Vec<Value>>,
+}
+
+impl Software {
+    /// Whether it has a digest of a model's weights. The others say only names and sizes.
+    pub fn has_digests(self) -> bool {
+        self == Self::Ollama
+    }
+}
+
+impl Loaded {
+    pub fn fingerprint(&self, sample: &Sample) -> Hash {
+        let bytes = Vec::from_iter(self.marks.bytes().chain(sample.bytes()));
+        Hash::of_parts("pocketmesh model fingerprint 1", &[&bytes])
+    }
 }
 
 impl std::fmt::Display for Software {
@@ -67,16 +82,16 @@ pub async fn loaded(server: &Server) -> Result<Loaded, ServerError> {
             (marks, number(&entry["max_model_len"]))
         }
     };
-    let marks = marks.to_string();
     Ok(Loaded {
         software,
-        fingerprint: Hash::of_parts("pocketmesh model fingerprint 1", &[marks.as_bytes()]),
+        marks: marks.to_string(),
         context,
     })
 }
 
 pub async fn inspect(server: &mut Server) -> Result<(), ServerError> {
     server.facts = None;
+    let earlier = std::mem::take(&mut server.sample);
     let before = loaded(server).await?;
     let mut facts = server.facts();
     match before.software {
@@ -97,13 +112,20 @@ pub async fn inspect(server: &mut Server) -> Result<(), ServerError> {
         }
     } else {
         facts.routes.clear();
-        facts.dimensions = embed::dimensions(server, &before).await?;
+        let vector = embed::sample(server, &before).await?;
+        facts.dimensions = vector.len() as u32;
+        if earlier.is_near(&vector) {
+            // Rounding alone must not change the fingerprint.
+            server.sample = earlier;
+        } else if !before.software.has_digests() {
+            server.sample = Sample::new(&vector);
+        }
     }
     // Ollama decides on the context when it loads a model.
     if let context @ 1.. = loaded(server).await?.context {
         facts.context = context;
     }
-    facts.fingerprint = Some(before.fingerprint);
+    facts.fingerprint = Some(before.fingerprint(&server.sample));
     server.facts = Some(facts);
     Ok(())
 }

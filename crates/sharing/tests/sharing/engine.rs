@@ -29,6 +29,8 @@ pub struct Script {
     software: Software,
     /// The digest in Ollama, and the size in llama.cpp.
     pub version: u32,
+    /// Each number of a vector is off by this share. No page shows it.
+    pub deviation: f32,
     /// It ignores every limit, and writes this many tokens, with this pause before each.
     pub tokens: usize,
     pub pause: Duration,
@@ -60,7 +62,7 @@ impl Script {
         if let Some((status, body)) = self.replies.pop_front() {
             return (status, body.into());
         } else if path.contains("embed") {
-            return vectors(&asked);
+            return vectors(&asked, self.deviation);
         } else if asked["stream"] == false {
             let whole = json!({"type": "message", "model": MODEL, "content": [{"text": "0 1 "}]});
             return (StatusCode::OK, whole.to_string().into());
@@ -98,11 +100,12 @@ impl Script {
                 json!({"models": [{"name": MODEL, "context_length": CONTEXT}]})
             }
             (Software::Ollama, "/api/show") => json!({"capabilities": ["completion", "thinking"]}),
-            // Here, a token is a word.
+            // Here, a token is a word, and a picture has a hundred.
             (Software::Ollama, "/api/chat") if asked["_debug_render_only"] == true => {
                 let mut prompt = String::new();
                 for message in asked["messages"].as_array()?.iter().rev() {
-                    let longer = format!("{} {prompt}", message["content"].as_str()?);
+                    let pictures = "dot ".repeat(100 * message["images"].as_array()?.len());
+                    let longer = format!("{pictures}{} {prompt}", message["content"].as_str()?);
                     if longer.split(' ').count() > CONTEXT && !prompt.is_empty() {
                         break;
                     }
@@ -126,14 +129,19 @@ pub fn vector(text: &str) -> Vec<f32> {
     numbers.collect()
 }
 
-fn vectors(asked: &Value) -> (StatusCode, Body) {
+fn vectors(asked: &Value, deviation: f32) -> (StatusCode, Body) {
     let texts = asked["input"].as_array().expect("a list").iter();
     let texts = Vec::from_iter(texts.filter_map(Value::as_str));
     if texts.iter().any(|it| it.len() > CONTEXT) && asked["truncate"] != true {
         let error = json!({"error": "the input length exceeds the context length"});
         return (StatusCode::BAD_REQUEST, error.to_string().into());
     }
-    let vectors = texts.iter().map(|it| vector(it));
+    let deviate = |(number, sign): (f32, f32)| number * (1.0 + sign * deviation);
+    let signs = [1.0, -1.0].into_iter().cycle();
+    let vectors = texts
+        .iter()
+        .map(|it| vector(it).into_iter().zip(signs.clone()));
+    let vectors = vectors.map(|it| Vec::from_iter(it.map(deviate)));
     let answer = match asked.get("truncate") {
         Some(_) => json!({"embeddings": Vec::from_iter(vectors), "prompt_eval_count": 3}),
         None => json!({"data": Vec::from_iter(vectors.map(|it| json!({"embedding": it})))}),
@@ -192,6 +200,7 @@ impl Scene {
         let script = Arc::new(Mutex::new(Script {
             software,
             version: 1,
+            deviation: 0.0,
             tokens: 2,
             pause: Duration::ZERO,
             replies: VecDeque::new(),
@@ -212,6 +221,7 @@ impl Scene {
             parallel: 1,
             max_tokens: MAX_TOKENS as u64,
             facts: None,
+            sample: Default::default(),
         };
         let mut scene = Self {
             rig: Rig::unchosen(names),

@@ -187,6 +187,37 @@ async fn a_prompt_that_ollama_would_cut_is_refused() {
 }
 
 #[tokio::test]
+async fn pictures_count_towards_the_context_of_ollama() {
+    let scene = Scene::new(Software::Ollama).await;
+    let address = "data:image/png;base64,AAAA";
+    let source = json!({"type": "base64", "media_type": "image/png", "data": "AAAA"});
+    for (route, name, picture) in [
+        (
+            Chat,
+            "messages",
+            json!({"type": "image_url", "image_url": {"url": address}}),
+        ),
+        (
+            Messages,
+            "messages",
+            json!({"type": "image", "source": source}),
+        ),
+        (
+            Responses,
+            "input",
+            json!({"type": "input_image", "image_url": address}),
+        ),
+    ] {
+        let turn = json!({"role": "user", "content": [picture]});
+        let fields = |count| format!(r#""{name}": {}"#, json!(vec![&turn; count]));
+        let heard = scene.ask(route, &fields(3)).await;
+        assert!(heard.error().contains("maximum context length of 256"));
+        scene.ask(route, &fields(2)).await;
+        scene.arrived();
+    }
+}
+
+#[tokio::test]
 async fn vectors_travel_in_their_own_size_and_a_long_text_is_marked_or_fails_alone() {
     for software in [Software::Ollama, Software::LlamaCpp] {
         let scene = Scene::of(software, ModelKind::Embed, &["ana"]).await;
@@ -210,7 +241,7 @@ async fn vectors_travel_in_their_own_size_and_a_long_text_is_marked_or_fails_alo
                 (vector(text), &json!(false))
             );
         }
-        assert!(scene.script.lock().requests.len() < 10);
+        assert!(scene.script.lock().requests.len() < 15);
         assert!(state.lock().sent.load(Ordering::Relaxed) < texts.len() * DIMENSIONS * 4 * 11 / 10);
     }
 }
@@ -259,5 +290,30 @@ async fn a_replaced_model_gets_no_prompt_until_the_asker_has_chosen_it() {
             .assert_failed("has replaced the model");
         scene.rig.choose().await;
         assert_eq!(scene.ask(Chat, "").await.text(), text(2));
+    }
+}
+
+#[tokio::test]
+async fn other_vectors_under_the_same_name_and_size_need_a_new_choice_and_rounding_does_not() {
+    for software in [Software::LlamaCpp, Software::Other] {
+        let mut scene = Scene::of(software, ModelKind::Embed, &["ana"]).await;
+        let embed = async |scene: &Scene| {
+            let request = scene.rig.request(vec![json!("a hill").to_string()]);
+            scene.rig.hear(request).await
+        };
+        let first = scene.server.clone();
+        scene.script.lock().deviation = 0.01;
+        assert!(embed(&scene).await.answers[0]["embedding"].is_array());
+        scene.share().await;
+        assert!(scene.server == first);
+
+        scene.script.lock().deviation = 0.1;
+        embed(&scene).await.assert_failed("has replaced the model");
+        assert_eq!(scene.arrived()["input"].as_array().unwrap().len(), 1);
+        scene.share().await;
+        scene.rig.list().await;
+        embed(&scene).await.assert_failed("has replaced the model");
+        scene.rig.choose().await;
+        assert!(embed(&scene).await.answers[0]["embedding"].is_array());
     }
 }

@@ -8,7 +8,7 @@ use crate::outcome::Error;
 use crate::ui::activity::Activity;
 use crate::{output, system::whole_file};
 use pocketmesh_api::{Model, ModelKind};
-use pocketmesh_sharing::{Server, Software};
+use pocketmesh_sharing::{Sample, Server, Software};
 use pocketmesh_text::Limit;
 use pocketmesh_types::Hash;
 use std::path::Path;
@@ -19,6 +19,8 @@ const KEY: Limit = Limit {
     of: "a key",
     remedy: "name a file that holds only the key",
 };
+const UNNOTICED: &str = "this server tells models apart only by name and size. If you load a \
+    fine-tuned or updated one, repeat this command with a new --label, so that its users learn of it";
 
 /// Whether the command has an option that only a server takes.
 pub fn has_options(args: &ShareModel) -> bool {
@@ -52,6 +54,9 @@ pub async fn of(
     let software = inspected?;
     server.label = label(context, name, args, &server, earlier)?;
     context.note(row("found", describe(software, &server)));
+    if server.kind == ModelKind::Generate && !software.has_digests() {
+        context.note(format!("warning: {UNNOTICED}"));
+    }
     Ok(server)
 }
 
@@ -65,6 +70,7 @@ fn with_options(args: &ShareModel, earlier: Option<&Server>) -> Result<Server, E
         parallel: 1,
         max_tokens: MAX_TOKENS,
         facts: None,
+        sample: Sample::default(),
     });
     if let Some(address) = &args.from {
         let url = Server::base_url(address).map_err(Error::usage)?;

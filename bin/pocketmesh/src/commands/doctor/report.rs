@@ -145,7 +145,7 @@ fn time(seconds: u64) -> String {
 
 fn battery(battery: Battery) -> String {
     let supply = battery.is_plugged.map(|is_plugged| match is_plugged {
-        true if battery.has_stopped_charging => "full".to_owned(),
+        true if battery.has_stopped_charging => "plugged in, no longer charging".to_owned(),
         true => "plugged in".into(),
         false => "unplugged".into(),
     });

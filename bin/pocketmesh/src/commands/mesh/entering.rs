@@ -42,7 +42,7 @@ pub async fn open(context: &Context, network: &str, device: &Device) -> Result<F
 
 /// What a device gives in a closed mesh that it has just entered, beyond the usual.
 pub const TO_MEMBERS: &str = "members may send long tasks, and share any disk space that you offer.\n  \
-    it connects members with each other, even while it is private or paused.";
+    it may connect members with each other, even while it is private or paused.";
 
 /// Says that a port of the router is opened, unless the owner has turned that off.
 pub fn opens_port(config: &Config, is_closed: bool) -> Option<String> {

@@ -189,7 +189,9 @@ def test_a_job_with_open_cross_checks_ends_after_the_upgrade_of_its_requester(la
     start_relay(lab)
     requester, *workers = [public(lab, RELEASE) for _ in range(7)]
     until(lambda: requester.status()["peers"] > len(workers))
-    args = primes(150, span=250_000)
+    # A job that the requester could soon finish alone gets no cross-checks.
+    requester.set("jobs.cores", 1)
+    args = primes(150, span=1_500_000)
     job = Job(requester, args)
     until(lambda: job.summary()["regime"] == "middle" and job.summary()["held"] > 10)
     requester.kill()

@@ -49,7 +49,7 @@ pub struct Server {
     /// `None` if release 0.5.0 has shared it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
-    /// Empty unless it is an embedding model, and the server has no digest of it.
+    /// Only for an embedding model whose server has no digest of it, and repeats its vectors.
     #[serde(default, skip_serializing_if = "Sample::is_empty")]
     pub sample: Sample,
 }

@@ -118,7 +118,11 @@ pub async fn inspect(server: &mut Server) -> Result<(), ServerError> {
             // Rounding alone must not change the fingerprint.
             server.sample = earlier;
         } else if !before.software.has_digests() {
-            server.sample = Sample::new(&vector);
+            // A server that cannot repeat a vector would seem replaced at every question.
+            let sample = Sample::new(&vector);
+            if sample.is_near(&embed::sample(server, &before).await?) {
+                server.sample = sample;
+            }
         }
     }
     // Ollama decides on the context when it loads a model.

@@ -19,7 +19,7 @@ impl Sample {
         Self(vector.iter().copied().map(f32::to_bits).collect())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

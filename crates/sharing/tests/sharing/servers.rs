@@ -317,3 +317,16 @@ async fn other_vectors_under_the_same_name_and_size_need_a_new_choice_and_roundi
         assert!(embed(&scene).await.answers[0]["embedding"].is_array());
     }
 }
+
+#[tokio::test]
+async fn a_server_that_cannot_repeat_a_vector_still_answers() {
+    let mut scene = Scene::of(Software::Other, ModelKind::Embed, &["ana"]).await;
+    let other = json!({"data": [{"embedding": vector("another text")}]});
+    scene.fail_once(StatusCode::OK, &other.to_string());
+    scene.share().await;
+    assert!(scene.server.sample.is_empty());
+    scene.rig.list().await;
+    scene.rig.choose().await;
+    let request = scene.rig.request(vec![json!("a hill").to_string()]);
+    assert!(scene.rig.hear(request).await.answers[0]["embedding"].is_array());
+}

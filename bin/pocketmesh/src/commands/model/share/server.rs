@@ -54,7 +54,7 @@ pub async fn of(
     let software = inspected?;
     server.label = label(context, name, args, &server, earlier)?;
     context.note(row("found", describe(software, &server)));
-    if server.kind == ModelKind::Generate && !software.has_digests() {
+    if !software.has_digests() && server.sample.is_empty() {
         context.note(format!("warning: {UNNOTICED}"));
     }
     Ok(server)

@@ -43,7 +43,10 @@ fn a_killed_executor_costs_no_task_and_blames_nobody() {
     let job = mesh.json(1, &["job", "describe", &id]);
     for worker in job["workers"].as_array().expect("workers") {
         assert_eq!(worker["voided"], 0, "{worker}");
-        assert_eq!(worker["late"], 0, "{worker}");
+        // `late` is no blame: a second copy of a task may overtake the one that starts again.
+        let peer = worker["peer"].as_str().expect("an id");
+        let seen = mesh.json(1, &["reputation", "show", peer]);
+        assert_eq!([&seen["failed"], &seen["refuted"]], [0, 0], "{seen}");
         assert!(
             ["active", "finished"].contains(&worker["state"].as_str().expect("a state")),
             "{worker}"

@@ -274,8 +274,10 @@ fn the_first_screens_fit_a_terminal_and_show_no_price() {
     for rows in [&created, &joined] {
         let page = rows.join("\n");
         assert!(rows.len() < 24, "{page}");
+        // The phrase's random words may include these.
+        let before_phrase = page.split("Mesh recovery phrase").next().expect("a text");
         for word in ["credit", "warning", "error"] {
-            assert!(!page.contains(word), "{page}");
+            assert!(!before_phrase.contains(word), "{page}");
         }
     }
     let last = created.iter().rfind(|it| !it.trim().is_empty());

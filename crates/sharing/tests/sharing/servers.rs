@@ -241,7 +241,7 @@ async fn vectors_travel_in_their_own_size_and_a_long_text_is_marked_or_fails_alo
                 (vector(text), &json!(false))
             );
         }
-        assert!(scene.script.lock().requests.len() < 15);
+        assert!(scene.script.lock().requests.len() < 10);
         assert!(state.lock().sent.load(Ordering::Relaxed) < texts.len() * DIMENSIONS * 4 * 11 / 10);
     }
 }

@@ -187,10 +187,12 @@ def test_a_shared_server_chats_and_embeds(lab: Lab, client: str, server: str, en
 
 def test_a_job_with_open_cross_checks_ends_after_the_upgrade_of_its_requester(lab):
     start_relay(lab)
-    requester, *workers = [public(lab, RELEASE) for _ in range(7)]
-    until(lambda: requester.status()["peers"] > len(workers))
+    requester = lab.install(lab.server(DUAL_STACK), binary=RELEASE)
     # A job that the requester could soon finish alone gets no cross-checks.
     requester.set("jobs.cores", 1)
+    requester.start()
+    workers = [public(lab, RELEASE) for _ in range(6)]
+    until(lambda: requester.status()["peers"] > len(workers))
     args = primes(150, span=1_500_000)
     job = Job(requester, args)
     until(lambda: job.summary()["regime"] == "middle" and job.summary()["held"] > 10)

@@ -11,7 +11,8 @@ from lab import Lab, get, until, write
 from llama import KEY
 from playwright.sync_api import Error, Page
 from shared_models import StandIns
-from stand_in import counted
+from stand_in import StandIn, counted
+from uses import answer
 
 MODEL = "ollama-chat"
 ASK = """async ([url, headers, body]) => {
@@ -143,3 +144,12 @@ def test_an_error_is_told_once_and_a_replaced_model_needs_a_new_choice(lab: Lab)
         assert ask().is_error and server.questions() == []
         assert ben.use(MODEL)["id"] != first
         ask().raise_for_status()
+
+
+def test_both_sides_are_warned_of_a_chat_model_that_can_change_unnoticed(lab: Lab) -> None:
+    holder, asker = lab.peer(), lab.peer()
+    url = lab.serve(holder.host, lambda: StandIn("llama-chat")).url
+    shared = holder.cli("--quiet", "model", "share", "big", "--from", url, "--mesh")
+    assert "new --label" in shared.stderr
+    until(lambda: answer(asker, "model", "use", "big"))
+    assert "goes unnoticed" in asker.cli("model", "use", "big").stdout

@@ -243,6 +243,10 @@ pub fn show(context: &Context, model: &SharedModel) -> Result<(), Error> {
     } else {
         let checks = "unchecked: they come from a server that the host runs";
         rows.push(("answers", checks.into()));
+        if model.kind != ModelKind::Embed {
+            let risk = "unless the server is Ollama, a fine-tuned replacement goes unnoticed";
+            rows.push(("changes", risk.into()));
+        }
     }
     let rows = rows.iter().map(|(label, it)| format!("{label:<14}{it}"));
     output::page(Vec::from_iter(rows).join("\n"))

@@ -55,7 +55,7 @@ pub async fn of(
     server.label = label(context, name, args, &server, earlier)?;
     context.note(row("found", describe(software, &server)));
     if !software.has_digests() && server.sample.is_empty() {
-        context.note(format!("warning: {UNNOTICED}"));
+        output::note(format!("warning: {UNNOTICED}"));
     }
     Ok(server)
 }

@@ -2,6 +2,7 @@
 
 use crate::process::{DAEMON_READY, TESTNET_READY};
 use crate::program::{list, shared_cache, typed};
+use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -22,6 +23,8 @@ pub use crate::{process::Killed, program::guest};
 pub const BINARY: &str = env!("CARGO_BIN_EXE_pocketmesh");
 /// Only for failures: no test waits this long, even beside others on a slow machine.
 pub const LIMIT: Duration = Duration::from_secs(600);
+/// How long a test waits for its peers to end. One that it has frozen never does.
+const END_WITHIN: Duration = Duration::from_secs(5);
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Starts a daemon that only finds peers whose address it gets.
@@ -98,9 +101,27 @@ pub fn poll(limit: Duration, what: &str, holds: impl Fn() -> bool) {
 /// A mesh of processes. Peer 0 is the one whose address the others were given.
 pub struct Testnet {
     /// The peers watch a pipe from their parent, and end with it.
-    _parent: Killed,
+    parent: Killed,
     folder: TempDir,
     _turn: Turn,
+}
+
+impl Drop for Testnet {
+    /// The folder cannot be removed while the peers write their last files.
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.parent.0.kill();
+        let began = Instant::now();
+        poll(LIMIT, "the peers have ended", || {
+            let homes = fs::read_dir(self.dir().join("net")).into_iter().flatten();
+            began.elapsed() > END_WITHIN || !homes.flatten().any(|it| is_in_use(&it.path()))
+        });
+    }
+}
+
+fn is_in_use(home: &Path) -> bool {
+    let lock = fs::File::open(home.join("lock"));
+    lock.is_ok_and(|file| flock(file, FlockOperation::NonBlockingLockShared).is_err())
 }
 
 impl Testnet {
@@ -137,7 +158,7 @@ impl Testnet {
             .arg(folder.path().join("net"))
             .env("XDG_CACHE_HOME", cache);
         Self {
-            _parent: Killed::start(&mut command, TESTNET_READY),
+            parent: Killed::start(&mut command, TESTNET_READY),
             folder,
             _turn: turn,
         }

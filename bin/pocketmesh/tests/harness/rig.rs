@@ -2,7 +2,7 @@
 
 use crate::process::{DAEMON_READY, TESTNET_READY};
 use crate::program::{list, shared_cache, typed};
-use rustix::fs::{FlockOperation, flock};
+use pocketmesh_node::home::Home;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -114,14 +114,9 @@ impl Drop for Testnet {
         let began = Instant::now();
         poll(LIMIT, "the peers have ended", || {
             let homes = fs::read_dir(self.dir().join("net")).into_iter().flatten();
-            began.elapsed() > END_WITHIN || !homes.flatten().any(|it| is_in_use(&it.path()))
+            began.elapsed() > END_WITHIN || !homes.flatten().any(|it| Home::is_in_use(&it.path()))
         });
     }
-}
-
-fn is_in_use(home: &Path) -> bool {
-    let lock = fs::File::open(home.join("lock"));
-    lock.is_ok_and(|file| flock(file, FlockOperation::NonBlockingLockShared).is_err())
 }
 
 impl Testnet {

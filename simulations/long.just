@@ -33,6 +33,15 @@ simulations:
 restores:
     cargo test --locked --test sim -- --ignored --nocapture a_thousand_restores
 
+# Random jobs beside local processes: `0..1000` takes minutes. `--shortages` fills disks if you are root.
+random-jobs *args:
+    .ci/needs python
+    cargo build --locked --bin pocketmesh
+    python3 -m venv target/random-jobs
+    target/random-jobs/bin/pip install -q uv ./crates/python
+    PATH="$PWD/target/random-jobs/bin:$PATH" PYTHONPATH="$PWD/crates/python/tests" \
+        python -m random_jobs "${CARGO_TARGET_DIR:-target}/debug/pocketmesh" "$@"
+
 # Ten thousand generated modules, compiled and interpreted: a few minutes.
 generated:
     cargo test --release --locked --test sandbox -- --ignored generated

@@ -1,0 +1,1 @@
+"""Random ordinary jobs, run through real daemons and as plain local processes."""

@@ -50,12 +50,13 @@ class Fault(Exception):
     """The job has neither given the right result, nor failed as it may."""
 
 
-def draw(seed: int) -> Job:
+def draw(seed: int, *, small_disks: bool) -> Job:
     """Each thousand seeds meet every threshold once."""
+    sized = thresholds.SMALL if small_disks else thresholds.SMALL + thresholds.LARGE
     rng = Random(seed)
     turn, rest = divmod(seed % 1000, THRESHOLD_EVERY)
-    if rest == 0 and turn < len(thresholds.ALL):
-        return thresholds.ALL[turn](rng)
+    if rest == 0 and turn < len(sized):
+        return sized[turn](rng)
     return rng.choices(list(WEIGHTS), list(WEIGHTS.values()))[0](rng)
 
 
@@ -66,7 +67,7 @@ class Trial:
         self.options = options
         self.mesh = mesh
         self.seed = seed
-        self.job = draw(seed)
+        self.job = draw(seed, small_disks=mesh.small_disks)
         self.submitter = mesh.submitter(native=self.job.native)
         self.folder = mesh.scratch / str(seed)
         self.refusals = 0
@@ -82,8 +83,7 @@ class Trial:
         if blame := re.search(f".*({BLAME}).*", said):
             raise Fault(f"an honest peer is blamed: {blame[0]}")
         if ran.returncode:
-            # A traceback quotes the script, which names every cause.
-            message = re.sub(r"(?m)^( {4}|  File ).*", "", said) if "Traceback" in said else said
+            message = failure_in(said).replace(str(self.folder), "")
             if self.job.may_fail and re.search(self.job.may_fail, message):
                 return "failed with its cause"
             raise Fault(f"it exits with {ran.returncode}:\n{said[-1500:]}")
@@ -137,6 +137,11 @@ class Trial:
         jobs = self.mesh.ask(self.submitter, "job", "list")
         states = [job["state"] for job in jobs if job["name"] == self.name]
         return len(states) < self.job.submissions and set(states) <= {"complete"}
+
+
+def failure_in(said: str) -> str:
+    """Leaves out progress and tracebacks, whose words may happen to be those of a cause."""
+    return re.split(r"(?m)^(?:error:|partial:|  File .*\n(?:    .*\n)*)", said)[-1]
 
 
 def compare(ours: Files, right: Files) -> None:

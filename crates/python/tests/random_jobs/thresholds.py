@@ -1,7 +1,8 @@
 """Jobs on both sides of each size at which the code takes another path.
 
-Each line names its constants. Left out are those that take minutes to reach: sizes from 128 MiB
-on, and more than 20,000 tasks.
+Each line names its constants. A size with a single job has its other side in all the other jobs.
+Left out are those that take minutes to reach: between 10,001 and ten million tasks, and files
+of 8 GiB.
 """
 
 from collections.abc import Callable
@@ -9,12 +10,13 @@ from functools import partial
 from random import Random
 
 from . import calls, inputs
-from .commands import Step, job
+from .commands import Command, Step, job
 from .inputs import Input, filler, numbers
 from .job import Job
 
 KIB = 1 << 10
 MIB = 1 << 20
+GIB = 1 << 30
 Draw = Callable[[Random], Job]
 
 
@@ -89,7 +91,44 @@ def files_in(count: int, rng: Random) -> Job:
 
 def files_out(count: int, rng: Random) -> Job:
     step = Step(numbers(0, 1), ["write", 0, count, 1])
-    return job(rng, step, may_fail="files" if count > 4096 else None)
+    return job(rng, step, may_fail="4,?096" if count > 4096 else None)
+
+
+def long_text(size: int, rng: Random) -> Job:
+    """Its lines end in CRLF, so the daemon has to write a clean copy."""
+    lines = [filler(rng, MIB) for _ in range(3)] * (size // MIB // 3 + 1)
+    parts = [b"".join(group) for group in inputs.groups(lines, 50)]
+    files = {"a.txt": b"".join(parts).replace(b"\n", b"\r\n")}
+    given = Input({"input": ["a.txt"], "split": "lines=50"}, parts, files)
+    return at_home(Step(given, ["digest"]))
+
+
+def long_input(size: int, rng: Random) -> Job:
+    return at_home(Step(inputs.whole_files({"data/a": bytes(size)}), ["digest"]), "1 GiB")
+
+
+def long_merge(size: int, rng: Random) -> Job:
+    step = Step(numbers(0, size // (16 * MIB) + 1), ["print", 0, 16 * MIB], "digest")
+    return at_home(step, "--fan-in")
+
+
+def at_home(step: Step, may_fail: str | None = None) -> Job:
+    """Workers would only multiply the cost."""
+    files = step.input.files
+    return Command([step], {}, as_file=False, to_folder=False, files=files, may_fail=may_fail)
+
+
+def too_many_tasks(count: int, rng: Random) -> Job:
+    return job(rng, Step(numbers(0, count), ["digest"]), may_fail="10 million|10,?000,?000")
+
+
+def long_map(size: int, rng: Random) -> Job:
+    texts = f"(str(n % 10) * {MIB} + str(n) for n in range({size // MIB + 20}))"
+    return calls.sized(rng, "x[-9:]", f"list(executor.map(call, {texts}))")
+
+
+def long_call(size: int, rng: Random) -> Job:
+    return calls.sized(rng, "len(x)", f"executor.submit(call, bytes({size})).result()", "256 MiB")
 
 
 def call_count(count: int, rng: Random) -> Job:
@@ -124,7 +163,7 @@ def beside(draw: Callable[[int, Random], Job], *sizes: int, step: int = 1) -> li
 
 
 # The cheap ones come first, for the short form.
-ALL = [
+SMALL = [
     *across(outputs, 4 * KIB),  # INLINE_BYTES_MAX, UNWRITTEN_BYTES_MAX
     *across(input_files, 4 * KIB),  # INLINE_BYTES_MAX, RECORDED_BYTES_MAX
     *beside(one_input, 16 * KIB),  # ATTACHED_BYTES_MAX, GROUP_BYTES
@@ -159,4 +198,13 @@ ALL = [
     *across(call_sizes, 2 * MIB),  # CHUNK_BYTES
     *across(shared_argument, 256 * KIB),  # SHARED_BYTES_MIN
     *beside(call_result, 16 * MIB - 1000, step=2000),  # DEFAULT_TASK_OUTPUT_BYTES
+]
+# Too large for the small disks of `--shortages`.
+LARGE = [
+    *across(too_many_tasks, 10_000_001),  # TASKS_PER_JOB_MAX
+    *across(long_map, 128 * MIB),  # JOB_BYTES
+    *across(long_call, 256 * MIB + 1),  # CALL_BYTES_MAX
+    *across(long_text, 512 * MIB),  # SEGMENT_BYTES
+    *across(long_input, GIB + 1),  # BLOB_BYTES_MAX
+    *across(long_merge, GIB),  # the input of a reduce program
 ]

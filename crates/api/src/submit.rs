@@ -61,9 +61,8 @@ pub struct SubmitJob {
     /// the part is on standard input only.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub input_name: String,
-    /// The program that merges the tasks' standard output into one. Each run reads consecutive
-    /// outputs, concatenated, on its standard input. If more than one run is needed, the program
-    /// also merges its own outputs.
+    /// The program that merges the tasks' standard output into one. It reads the outputs in task
+    /// order, concatenated, on its standard input.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reduce: Option<Reduce>,
     /// A checking program, which auditors run instead of the program. It reads a task's input and
@@ -255,11 +254,13 @@ pub struct Reduce {
     /// The arguments after the program's name. They have no placeholders.
     #[serde(default)]
     pub args: Vec<String>,
-    /// How many outputs one run reads, at least 2. With 0, the requester merges all outputs in a
-    /// single run. By default the sizes of the outputs decide.
+    /// Merges large outputs in a tree, in which a run reads this many, at least 2. The program must
+    /// then merge its own outputs too. With 0, the requester merges all outputs in a single run.
+    /// That is the default for every program but the built-in `wordmerge`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fan_in: Option<u32>,
-    /// Whether outputs are merged even if some tasks failed. Otherwise they stay as they are.
+    /// Whether outputs are merged even if some tasks failed or have no result. Otherwise they stay
+    /// as they are.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
 }

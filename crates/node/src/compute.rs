@@ -236,6 +236,12 @@ impl Compute {
 
     /// Gathers the outputs of the job `from` for the reduction of `job`.
     fn gather(&self, job: JobId, from: JobId, fan_in: FanIn, jobs: &Jobs) {
+        let Some(reduction) = jobs.reduction(&job) else {
+            return;
+        };
+        let fan_in = reduce::fan_in_for(reduction.spec().program, fan_in);
+        // A single run reads the outputs of the tasks, even if a stored job has begun a tree.
+        let from = if fan_in == FanIn::All { job } else { from };
         let Some(finals) = jobs.get(&from).map(|from| from.finals()) else {
             return;
         };

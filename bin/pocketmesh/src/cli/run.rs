@@ -57,8 +57,8 @@ pub struct Run {
     pub range: Option<Range<u64>>,
     /// Merge the standard output of all tasks with this program or Python script
     ///
-    /// It reads the outputs joined in task order. Large outputs are merged in a tree on the mesh,
-    /// so the program must accept its own output as input.
+    /// It runs once, on this device, and reads the outputs joined in task order: up to 1GiB. It has
+    /// the limits of a task.
     #[arg(long, value_name = "PROGRAM", value_parser = path())]
     #[arg(conflicts_with_all = ["tag", "one_header", "named_outputs"])]
     pub reduce: Option<PathBuf>,
@@ -70,14 +70,17 @@ pub struct Run {
         allow_hyphen_values = true
     )]
     pub reduce_args: Vec<String>,
-    /// How many outputs one run of the reduce program reads: 2 or more, or all to merge everything
-    /// in one run on this device [default: as many as their sizes allow]
+    /// Merge large outputs in a tree on the mesh, in which a run reads N of them [default: all, in
+    /// one run; builtin:wordmerge gets a tree by itself]
+    ///
+    /// The reduce program then also reads its own outputs. That suits a sum or a maximum, but makes
+    /// a count or a mean wrong.
     #[arg(long, value_name = "N|all", value_parser = quantity::fan_in, requires = "reduce")]
     pub fan_in: Option<u32>,
-    /// Merge the outputs even if some of the tasks failed
+    /// Merge the outputs even if some of the tasks failed, or have no result
     ///
-    /// Without this flag, a job with failed tasks returns its outputs unmerged, because merging
-    /// would hide the gaps.
+    /// Without this flag, such a job returns its outputs unmerged, because merging would hide the
+    /// gaps.
     #[arg(long, requires = "reduce")]
     pub reduce_partial: bool,
     /// The exit codes that count as success, e.g. 0,10,20 [default: 0]

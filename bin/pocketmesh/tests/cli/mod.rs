@@ -28,6 +28,7 @@ mod jobs;
 mod joining;
 mod keeping;
 mod limits;
+mod merging;
 mod no_daemon;
 mod repairs;
 mod restore;

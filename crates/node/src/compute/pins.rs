@@ -1,14 +1,18 @@
 //! Pins the blobs of the owner's jobs in the store, and decides when to unpin them.
 //!
 //! The inputs and the outputs of a job are pinned under different owners. So a blob that is both
-//! stays until neither needs it. Inputs are unpinned when the job and its reduction have ended.
+//! stays until neither needs it. Inputs are unpinned when the job and its reduction have ended,
+//! unless the reduce program has failed: the rerun that merges the outputs needs them.
 //! Outputs stay for as long as the job, because they are the owner's result. The outputs of a
 //! reduction's levels are only intermediate results, and are unpinned while the reduction
 //! continues.
 
 use crate::{blobs::trees, compute::parts};
 use pocketmesh_blobs::Store;
-use pocketmesh_protocol::compute::jobs::{Jobs, reduction::Reduction, view::JobView};
+use pocketmesh_protocol::{
+    ReduceError,
+    compute::jobs::{Jobs, reduction::Reduction, view::JobView},
+};
 use pocketmesh_types::{Hash, JobId, JobSpec, Outcome};
 
 /// The owner under which a job pins its inputs and those of its reduction.
@@ -79,7 +83,10 @@ pub fn release(store: &Store, jobs: &Jobs, job: &JobId) {
             .rfind(|level| is_over(level))
             .or(levels.first())
     } else {
-        store.unpin_all(inputs_of(job));
+        let merged = jobs.reduction(job).and_then(Reduction::outcome);
+        if !matches!(merged, Some(Err(ReduceError::Failed(_)))) {
+            store.unpin_all(inputs_of(job));
+        }
         None
     };
     for level in levels.iter().take_while(|level| Some(*level) != last) {
@@ -312,8 +319,9 @@ pub(crate) mod tests {
         for outcome in [Err(ReduceError::Failed("failed".into())), Ok(done)] {
             let mut rig = Rig::new(2, 3);
             let job = rig.jobs[0];
+            let may_run_again = outcome.is_err();
             rig.peer.restore(Record::Reduced { job, outcome });
-            assert_eq!(rig.kept(), (false, vec![true, false, false]));
+            assert_eq!(rig.kept(), (may_run_again, vec![true, false, false]));
         }
     }
 }

@@ -5,12 +5,22 @@ mod gather;
 
 use crate::compute::{pins, results::FilteredResults};
 use gather::Outputs;
+use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{Durability, Store, store::PutError};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Executed, FanIn, Gathered, Groups, Inputs};
 use pocketmesh_sandbox::{self as sandbox, OutputData};
 use pocketmesh_types::{BlobId, Bytes, JobId, Output, TaskInput, limits};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
+
+/// How many outputs a run of this program reads. A count or a mean would change if the program
+/// read its own output, so sizes decide only for a program that is known to allow that.
+pub fn fan_in_for(program: BlobId, asked: FanIn) -> FanIn {
+    match asked {
+        FanIn::Sizes if program != Builtin::Wordmerge.id() => FanIn::All,
+        asked => asked,
+    }
+}
 
 /// Gathers the outputs of the job `from` for the reduction of `job`. Those that are copied are
 /// pinned for that reduction.

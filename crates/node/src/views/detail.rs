@@ -225,9 +225,20 @@ fn message_of(
         },
         JobState::Reducing => reducing(facts.peer.jobs(), reduction, wait),
         JobState::Complete => "every task has a result".into(),
-        JobState::Partial => partial(view, reduction),
+        JobState::Partial => match reduction.and_then(Reduction::outcome) {
+            Some(Err(ReduceError::TasksFailed(_))) => format!(
+                "{}; the outputs are not merged, because that would hide it: `--reduce-partial` \
+                 merges what there is",
+                partial(view)
+            ),
+            _ => partial(view),
+        },
         JobState::Failed => match reduction.and_then(Reduction::outcome) {
-            Some(Err(error)) => format!("the reduce program failed: {error}"),
+            Some(Err(error)) => format!(
+                "the reduce program failed: {error}; `pocketmesh job rerun {} --failed` merges the \
+                 same outputs again, and takes a higher --memory, --fuel or --output-limit",
+                view.id().short()
+            ),
             _ => "failed".into(),
         },
         JobState::Stopped if !pocketmesh_sandbox::profile_id().covers(view.spec().profile) => {
@@ -362,7 +373,7 @@ fn standing(peer: &Peer, view: JobView<'_>) -> String {
     }
 }
 
-fn partial(view: JobView<'_>, reduction: Option<&Reduction>) -> String {
+fn partial(view: JobView<'_>) -> String {
     let left = view.spec().tasks.saturating_sub(view.finals().len());
     if view.phase() == Phase::Over(End::Expired) {
         let why = view.why_expired().map(|why| format!("; {why}"));
@@ -386,12 +397,7 @@ fn partial(view: JobView<'_>, reduction: Option<&Reduction>) -> String {
         );
     }
     let failed = u64::from(view.counts().unsuccessful + view.counts().unresolved);
-    let mut message = format!("{} failed", text::count(failed, "task"));
-    if let Some(Err(ReduceError::TasksFailed(_))) = reduction.and_then(Reduction::outcome) {
-        message += "; the outputs are not merged, because that would hide it: `--reduce-partial` \
-                    merges what there is";
-    }
-    message
+    format!("{} failed", text::count(failed, "task"))
 }
 
 fn reducing(jobs: &Jobs, reduction: Option<&Reduction>, wait: Option<&Finding>) -> String {

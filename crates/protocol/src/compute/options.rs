@@ -106,7 +106,7 @@ pub struct ReduceSpec {
     /// The arguments after the program's name.
     pub args: Vec<String>,
     pub fan_in: FanIn,
-    /// Whether outputs are merged even if some of the tasks failed.
+    /// Whether outputs are merged even if some of the tasks failed, or have no result.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub partial: bool,
 }
@@ -114,7 +114,8 @@ pub struct ReduceSpec {
 /// How many outputs one run of the reduce program reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FanIn {
-    /// As many as their sizes allow.
+    /// As many as their sizes allow, if the driver knows that the program can merge its own
+    /// outputs. Otherwise all of them.
     Sizes,
     Count(u32),
     /// All of them, in a single run on this device.

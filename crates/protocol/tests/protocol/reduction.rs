@@ -235,6 +235,17 @@ fn stopping_a_job_that_is_being_reduced_stops_its_level() {
     assert_eq!(world.end_of(requester, id), Some(End::Complete));
 }
 
+#[test]
+fn a_job_whose_budget_has_ended_is_not_reduced() {
+    let (mut world, requester, _) = World::mesh(506, 3);
+    let mut job = poor(job("short", TASKS, 2));
+    job.budget = job.budget.map(|budget| Credits(budget.0 / 2));
+    let id = world.submit_reduced(requester, &job, FanIn::All);
+    let merged = merge(&mut world, requester, id);
+    let missing = TASKS - world.finals(requester, id).len() as TaskIndex;
+    assert_eq!(merged, Err(ReduceError::TasksFailed(missing)));
+}
+
 /// The disk of a requester may lose outputs. Their results are then no longer final.
 #[test]
 fn a_job_that_lost_results_is_not_reduced() {

@@ -59,6 +59,7 @@ class Client:
         files: Mapping[str, Data] | None = None,
         env: Mapping[str, str] | None = None,
         reduce: Data | None = None,
+        fan_in: int | None = None,
         check: Data | None = None,
         **options: Unpack[Options],
     ) -> "Job":
@@ -74,7 +75,9 @@ class Client:
             header: Repeats the first row of each table in all of its parts.
             files: What every task finds under /in, by path.
             env: Environment variables.
-            reduce: A program that merges the outputs of the tasks.
+            reduce: A program that merges the outputs of the tasks, in one run.
+            fan_in: Lets `reduce` merge large outputs in a tree, this many in a run. It then also
+                reads its own outputs.
             check: A checking program, which auditors run instead of `program`.
         """
         if isinstance(args, str) or isinstance(inputs, str | bytes | os.PathLike):
@@ -105,7 +108,7 @@ class Client:
         if check is not None:
             job["check"] = self._program(check)
         if reduce is not None:
-            job["reduce"] = {"program": self._program(reduce)}
+            job["reduce"] = {"program": self._program(reduce), "fan_in": fan_in}
         submitted = self.post("/v1/jobs", job)
         for note in submitted.get("notes", ()):
             warnings.warn(note, stacklevel=2)

@@ -50,7 +50,8 @@ pub enum GatherError {
     #[error("its run {0} on the mesh failed: {1}")]
     Failed(TaskIndex, String),
     #[error(
-        "one run would have to read more than {max} bytes: let it read fewer outputs with --fan-in",
+        "one run would have to read more than {max} bytes, so it needs a --fan-in that lets it \
+         read fewer outputs, and then its own",
         max = limits::BLOB_BYTES_MAX
     )]
     TooLarge,

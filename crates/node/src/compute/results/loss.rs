@@ -50,14 +50,14 @@ impl Loss {
             );
             return Finding::new(reason::damage::RESULTS_LOST, text, &remedy);
         }
-        let (what, flag) = if self.is_merged_lost {
-            ("the merged output".into(), "")
+        let what = if self.is_merged_lost {
+            "the merged output".into()
         } else {
-            (count(self.tasks.len().into(), "result"), " --failed")
+            count(self.tasks.len().into(), "result")
         };
         let text = format!("the disk has lost {what} of job {id}, because {cause}");
         let remedy = format!(
-            "`pocketmesh job rerun {id}{flag}` makes up for it in a new job, and \
+            "`pocketmesh job rerun {id} --failed` makes up for it in a new job, and \
              `pocketmesh job rm {id}` then removes this one"
         );
         Finding::new(reason::damage::RESULTS_LOST, text, &remedy)

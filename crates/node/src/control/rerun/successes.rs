@@ -10,10 +10,10 @@ use crate::{
         submit::{self, PreparedJob},
     },
 };
-use pocketmesh_api::{Answer, Code, Failure, Submitted};
+use pocketmesh_api::{Answer, Code, Failure, JobState, Submitted};
 use pocketmesh_protocol::{FinalTask, compute::Command};
 use pocketmesh_types::{JobId, JobSpec};
-use std::io;
+use std::{io, iter::Peekable};
 
 /// The results that pass through the event loop together, with up to 8 KiB of output each.
 const BATCH_LEN: usize = 2048;
@@ -24,10 +24,10 @@ pub struct Successes {
     inherited: Inherited,
 }
 
-type Unread = Box<dyn Iterator<Item = io::Result<FinalTask>> + Send>;
+type Unread = Peekable<Box<dyn Iterator<Item = io::Result<FinalTask>> + Send>>;
 
 impl Successes {
-    /// Fails if they would leave the new job no task.
+    /// Fails if they would leave the new job nothing to do: no task, and no outputs to merge.
     pub async fn open(
         server: &ControlServer,
         id: JobId,
@@ -36,7 +36,9 @@ impl Successes {
         inherited: Inherited,
     ) -> Answer<Self> {
         let all = Self::read(server, id, spec.clone(), finals.clone());
-        if on_disk(move || all.map_while(Result::ok).count()).await? == spec.tasks as usize {
+        if server.summary(id).await?.state == JobState::Complete
+            && on_disk(move || all.map_while(Result::ok).count()).await? == spec.tasks as usize
+        {
             let message = format!(
                 "every task of job {} has succeeded: leave out --failed to run all of them again",
                 id.short()
@@ -50,14 +52,15 @@ impl Successes {
     fn read(server: &ControlServer, id: JobId, spec: JobSpec, finals: ResultFilter) -> Unread {
         let store = server.store.clone();
         let results = server.results.filtered(finals).of_job(&id);
-        Box::new(results.filter(move |read| match read {
+        let successes = results.filter(move |read| match read {
             // A task whose output is gone runs again, too.
             Ok(result) => {
                 result.outcome.is_some_and(|it| spec.is_success(it.exit))
                     && has_outputs(result, &store)
             }
             Err(_) => true,
-        }))
+        });
+        (Box::new(successes) as Box<dyn Iterator<Item = _> + Send>).peekable()
     }
 
     /// Submits the new job. It stays paused until it has all results, so that it repeats no task.
@@ -74,12 +77,13 @@ impl Successes {
             let saved = on_disk(move || inheritances.save(&job, inherited)).await?;
             saved.map_err(Failure::internal)?;
         }
+        let lacking = prepared.job.tasks as usize - first.len();
         prepared.results = first;
         prepared.options.paused = rest.is_some();
         let submitted = submit::hand_over(server, prepared).await?;
         let job = submitted.id;
         if let Some(rest) = rest
-            && let Err(failure) = rest.pass_to(server, job).await
+            && let Err(failure) = rest.pass_to(server, job, lacking).await
         {
             // The old job still has all results, so its owner can try again.
             steer(server, job, Command::Abandon(job)).await?;
@@ -88,19 +92,25 @@ impl Successes {
         Ok(submitted)
     }
 
-    async fn pass_to(self, server: &ControlServer, job: JobId) -> Answer<()> {
+    /// Passes the results to a job that is `lacking` so many, and resumes it.
+    async fn pass_to(self, server: &ControlServer, job: JobId, mut lacking: usize) -> Answer<()> {
         let mut unread = Some(self);
         while let Some(successes) = unread {
             submit::require_disk(server).await?;
             let (results, rest) = successes.next_batch().await?;
+            lacking -= results.len();
             pin_outputs(&server.store, &job, &results);
             steer(server, job, Command::Adopt { job, results }).await?;
             unread = rest;
         }
+        // A job ends with its last result, even while it is paused.
+        if lacking == 0 {
+            return Ok(());
+        }
         steer(server, job, Command::Resume { job, budget: None }).await
     }
 
-    /// Returns a batch, and the rest if there may be any.
+    /// Returns a batch, and the rest if there is any.
     async fn next_batch(mut self) -> Answer<(Vec<FinalTask>, Option<Self>)> {
         let read = move || {
             let mut batch = Vec::new();
@@ -111,7 +121,7 @@ impl Successes {
                     ..result?
                 });
             }
-            let rest = (batch.len() == BATCH_LEN).then_some(self);
+            let rest = self.unread.peek().is_some().then_some(self);
             io::Result::Ok((batch, rest))
         };
         on_disk(read).await?.map_err(Failure::internal)

@@ -1,7 +1,8 @@
 //! The reduction of a job: one program merges the outputs of all tasks. specs/protocol/jobs.md §9.
 //!
-//! Small outputs are merged in a single run on this device. Large ones are merged in a tree. Each
-//! level of the tree is a job of its own, whose tasks merge groups of outputs of the level before.
+//! A single run on this device merges them. Only a program that can merge its own outputs may run
+//! in a tree. Each level of the tree is a job of its own, whose tasks merge groups of outputs of the
+//! level before.
 
 use crate::compute::{Groups, ReduceError, Run, RunId, options::ReduceSpec};
 use alloc::{format, string::String, vec::Vec};

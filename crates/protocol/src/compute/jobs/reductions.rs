@@ -135,7 +135,10 @@ impl Reductions {
                 context.emit(Effect::Execute(run));
             }
             Ok(Gathered::Groups(groups)) => reduction.prepare(groups),
-            Ok(Gathered::Single(outcome)) => self.store_result(context, id, Ok(outcome)),
+            Ok(Gathered::Single(outcome)) => {
+                let merged = check_merged(outcome).map_err(ReduceError::Failed);
+                self.store_result(context, id, merged);
+            }
             Err(reason) => self.store_result(context, id, Err(ReduceError::Failed(reason))),
         }
     }
@@ -221,7 +224,7 @@ impl Reductions {
             return;
         };
         let outcome = match result {
-            Ok(executed) if executed.outcome.is_success() => Ok(executed.outcome),
+            Ok(executed) if executed.outcome.is_success() => check_merged(executed.outcome),
             Ok(executed) => Err(format!(
                 "{}: {}",
                 executed.outcome.exit,
@@ -272,6 +275,14 @@ fn cost_of(context: &Context, job: &JobId) -> Credits {
     }
 }
 
+/// Refuses the last run of a reduce program if it has left files, which the result would lack.
+fn check_merged(outcome: Outcome) -> Result<Outcome, String> {
+    if outcome.files.is_empty() {
+        return Ok(outcome);
+    }
+    Err("it wrote files outside /tmp, but only its standard output can be kept".into())
+}
+
 /// The last line that a failed reduce program has written to its standard error.
 fn last_line(stderr: Option<&Bytes>) -> String {
     let end = stderr.map(|bytes| &bytes[..]);
@@ -285,10 +296,10 @@ fn last_line(stderr: Option<&Bytes>) -> String {
 
 /// Whether the outputs of a job can be merged. `None` while the job is running.
 ///
-/// If the owner's own job ran out of budget or time, its partial results are merged. If some of its
-/// tasks failed, they are merged only if the owner said so, because nobody could see in the merged
-/// output what it lacks. A level must have all of its results, because each stands for many tasks.
-/// The disk may have lost some before the last restart.
+/// If tasks of the owner's own job failed, or its budget or time ran out, the outputs are merged
+/// only if the owner said so, because nobody could see in the merged output what it lacks. A level
+/// must have all of its results, because each stands for many tasks. The disk may have lost some
+/// before the last restart.
 fn check_outputs(
     from: JobView<'_>,
     is_level: bool,
@@ -297,8 +308,9 @@ fn check_outputs(
     let Phase::Over(end) = from.phase() else {
         return None;
     };
-    let lacks_results = from.finals().len() < from.spec().tasks;
-    let failed = from.counts().unsuccessful + from.counts().unresolved;
+    let missing = from.spec().tasks.saturating_sub(from.finals().len());
+    let lacks_results = missing > 0;
+    let failed = from.counts().unsuccessful + from.counts().unresolved + missing;
     Some(match end {
         End::Stopped => Err(ReduceError::Stopped),
         End::Complete if lacks_results => Err(ReduceError::ResultsLost(from.id())),

@@ -106,11 +106,12 @@ impl Outputs {
                 return Ok(None);
             };
             while let Some(piece) = outputs.next().await? {
-                if let Some(batch) = joiner.push(&piece) {
+                let batch = joiner.push(&piece);
+                joiner.check()?;
+                if let Some(batch) = batch {
                     return Ok(Some((batch.into(), Some((outputs, joiner)))));
                 }
             }
-            joiner.warn();
             Ok(Some((joiner.finish().into(), None)))
         });
         batches.boxed()

@@ -87,9 +87,13 @@ fn outputs_are_tagged_and_merged_at_once_or_later() {
         both
     );
     assert_eq!(cli(&format!("job get {job}")).succeeds(), "h\n1\n#h\n2\n#");
-    let headless = cli("-q run echo.wasm --range 0..2 --one-header -- {index}");
-    assert_eq!(headless.succeeds(), "0\n1\n");
-    assert_contains(&headless.stderr, "warning: task 1");
+    for flags in ["", " -o none"] {
+        let line = format!("-q run echo.wasm --range 0..2 --one-header{flags} -- {{index}}");
+        cli(&line).fails(
+            1,
+            &["task 1 does not begin with the same header", "job get"],
+        );
+    }
     place.refuses("run echo.wasm --tag --detach", &["job get"]);
     place.refuses("run echo.wasm --named-outputs", &["-o"]);
 }

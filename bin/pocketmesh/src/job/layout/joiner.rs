@@ -2,12 +2,12 @@
 
 use super::Piece;
 use crate::cli::Layout;
-use crate::{format::terminal::one_line, output};
-use std::mem;
+use crate::format::terminal::one_line;
+use std::{io, mem};
 
 /// How much is gathered for one write.
 const BATCH_BYTES: usize = 64 << 10;
-/// A first row that is longer than the header of an input may be is passed on like any other.
+/// As for an input. A longer first row is no header.
 const HEADER_BYTES_MAX: usize = 1 << 20;
 
 /// Takes the pieces of outputs in order, and hands out the joined text in batches.
@@ -71,13 +71,14 @@ impl Joiner {
         (self.text.len() >= BATCH_BYTES).then(|| mem::take(&mut self.text))
     }
 
-    /// Says so if the result is not the one table that the person expects, also with `--quiet`.
-    pub fn warn(&self) {
-        if let Some(task) = self.differs {
-            output::note(format!(
-                "warning: task {task} does not begin with the same header as the first output, so \
-                 its first row stays: let every task write the header"
-            ));
+    /// Fails if the outputs so far are not the one table that the person expects.
+    pub fn check(&self) -> io::Result<()> {
+        match self.differs {
+            None => Ok(()),
+            Some(task) => Err(io::Error::other(format!(
+                "task {task} does not begin with the same header as the first output: let every \
+                 task write that, or leave out --one-header"
+            ))),
         }
     }
 
@@ -93,11 +94,7 @@ impl Joiner {
         let cells = bytes.trim_ascii_end();
         match &self.header {
             Some(header) if header == cells && bytes.len() < HEADER_BYTES_MAX => {}
-            // It may be data, and none may be lost.
-            Some(_) => {
-                self.differs.get_or_insert(self.index);
-                self.write(&bytes);
-            }
+            Some(_) => _ = self.differs.get_or_insert(self.index),
             None => {
                 self.header = Some(cells.into());
                 // The tags are a column, which gets a name too.
@@ -152,7 +149,7 @@ mod tests {
                 None,
             ),
             (false, &["5\" disk\n1\n"; 2], "5\" disk\n1\n1\n", None),
-            (false, &["h\n1\n", "2\n"], "h\n1\n2\n", Some(1)),
+            (false, &["h\n1\n", "2\n"], "h\n1\n", Some(1)),
             (
                 true,
                 &["h\n\na", "h\nb\n"],

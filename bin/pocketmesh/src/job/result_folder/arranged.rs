@@ -88,8 +88,8 @@ pub async fn write(
                 text.file.write(&batch)?;
             }
         }
+        all.joiner.check().map_err(Error::failed)?;
     }
-    all.joiner.warn();
     for text in named.into_iter().chain([all]) {
         text.close(fresh)?;
     }

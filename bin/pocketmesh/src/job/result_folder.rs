@@ -15,7 +15,7 @@ use futures::{StreamExt, stream};
 use pocketmesh_api::result::{GET_RECEIPTS, GET_REPORT, GET_STDOUT, LIST_FILES};
 use pocketmesh_api::task::GET_TASK_STREAM;
 use pocketmesh_api::{
-    Attached, Chunks, Client, ClientError, Report, ResultScope, RunResult, TaskStream,
+    Attached, Chunks, Client, ClientError, JobState, Report, ResultScope, RunResult, TaskStream,
 };
 use pocketmesh_io::{Spawned, spawn};
 use returned::is_returned;
@@ -125,7 +125,11 @@ impl ResultFolder {
             ));
         }
         if report.files > 0 || which == ResultScope::SoFar {
-            write_files(client, (id, which), &names, go_home, &fresh).await?;
+            let is_whole = write_files(client, (id, which), &names, go_home, &fresh).await?;
+            if !is_whole && report.state == JobState::Complete {
+                report.state = JobState::Partial;
+                report.message = "links that lead out of the result are left out".into();
+            }
         }
         // The report says where to cut, unless a running job has got further results since.
         let joined = stdout.as_ref().filter(|_| written == report.stdout);
@@ -159,24 +163,26 @@ async fn unless_sent(
 }
 
 /// Writes the files that the tasks left, except for those that `go_home` to their own paths.
+/// Says whether none was left out.
 async fn write_files(
     client: &Client,
     (id, which): (&str, ResultScope),
     names: &Names,
     go_home: bool,
     fresh: &FreshFolder,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
+    let mut is_whole = true;
     let mut lists = client.call(LIST_FILES, (id, which)).await?;
     while let Some(mut list) = lists.next().await.transpose()? {
         let folder = names.folder(list.index);
         let roots = std::mem::take(&mut list.returned);
         for (path, entry) in task_files::entries(list) {
             if !(go_home && is_returned(&roots, &path)) {
-                task_files::write(client, fresh, (&folder, &path), &entry).await?;
+                is_whole &= task_files::write(client, fresh, (&folder, &path), &entry).await?;
             }
         }
     }
-    Ok(())
+    Ok(is_whole)
 }
 
 /// Writes what failed tasks said, and each task's standard output if the joined one does not show

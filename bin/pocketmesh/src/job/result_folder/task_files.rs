@@ -29,13 +29,14 @@ pub fn entries(list: TaskFiles) -> impl Iterator<Item = (String, Entry)> {
     files.chain(links).chain(folders)
 }
 
-/// Writes an entry in the folder `below`, or warns of a link that leads out of that folder.
+/// Writes an entry in the folder `below`, unless it is a link that leads out of that folder. Says
+/// whether it did.
 pub async fn write(
     client: &Client,
     fresh: &FreshFolder,
     (below, path): (&str, &str),
     entry: &Entry,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     match entry {
         Entry::File(File { content, mode, .. }) => {
             let new = fresh.create_with(below, path, *mode)?;
@@ -49,9 +50,12 @@ pub async fn write(
         }
         Entry::Folder => fresh.create_folder(below, path)?,
         Entry::Link(target) if fresh.create_link(below, path, target)? => {}
-        Entry::Link(target) => warn_of_link(path, target),
+        Entry::Link(target) => {
+            warn_of_link(path, target);
+            return Ok(false);
+        }
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Says that a link is left out, also with `--quiet`.

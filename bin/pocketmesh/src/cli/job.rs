@@ -178,9 +178,12 @@ pub struct Rerun {
     pub input: Vec<PathBuf>,
     /// Take the job's program or script, and its files for /in, as they are now
     ///
-    /// Without this flag, the job keeps the old ones, and a warning names those that have changed.
+    /// If any of them has changed, the command needs this flag or --unchanged.
     #[arg(long)]
     pub changed: bool,
+    /// Take them as they were when the job began
+    #[arg(long, conflicts_with = "changed")]
+    pub unchanged: bool,
     /// Run only the tasks that failed or have no result, and take over the other results
     #[arg(long)]
     pub failed: bool,

@@ -26,9 +26,8 @@ fn a_changed_file_is_noticed_after_a_restart_and_taken_only_on_request() {
     let rerun = place.runner(&["job", "rerun", &job]);
     assert_eq!(rerun("-q").stderr, "");
     place.file("list", "a\nb\n");
-    let old = rerun("-q");
-    assert_eq!(old.succeeds(), "1\n");
-    assert_contains(&old.stderr, "/list; the old contents run again");
+    rerun("-q").fails(2, &["/list; add --changed", "--unchanged"]);
+    assert_eq!(rerun("--unchanged").succeeds(), "1\n");
     assert_eq!(rerun("--changed").succeeds(), "2\n");
     place.file("other", "a\nb\nc\n");
     let replaced = rerun("-q -i other:shared");

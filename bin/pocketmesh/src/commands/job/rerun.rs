@@ -5,10 +5,10 @@ mod repair;
 use crate::cli::Rerun;
 use crate::commands::run::{self, Begun, Then, Wanted, forecast::Forecast};
 use crate::context::Context;
+use crate::format::terminal::one_line;
 use crate::job::script::Script;
 use crate::outcome::{Error, Outcome};
 use crate::ui::activity::Activity;
-use crate::{format::terminal::one_line, output};
 use pocketmesh_api::Origin;
 use pocketmesh_api::task::RERUN_JOB;
 use repair::{Earlier, Repair};
@@ -43,12 +43,12 @@ async fn submit(context: &Context, args: &Rerun, mut repair: Repair) -> Result<B
         if args.changed {
             context.note(run::row("changed", files));
             repair.take_changed(&changed, &earlier)?;
-        } else {
-            // Also with --quiet: the person may believe that their repair runs.
-            output::note(format!(
-                "warning: changed since the job began: {files}; the old contents run again, unless \
-                 you add --changed"
-            ));
+        } else if !args.unchanged {
+            // The person may believe that their repair runs.
+            return Err(Error::usage(format!(
+                "changed since the job began: {files}; add --changed to run the new contents, or \
+                 --unchanged to run the old ones"
+            )));
         }
     } else if args.changed {
         context.note(run::row("changed", "no file that the job came from"));

@@ -48,12 +48,16 @@ pub struct Endpoint<I, O> {
     /// The request's title in the OpenAPI document.
     pub(crate) summary: &'static str,
     pub(crate) within: Duration,
+    pub(crate) waits: bool,
     types: PhantomData<fn(I) -> O>,
 }
 
 impl<I, O> Clone for Endpoint<I, O> {
     fn clone(&self) -> Self {
-        Self::new(self.method.clone(), self.path, self.summary).within(self.within)
+        Self {
+            method: self.method.clone(),
+            ..*self
+        }
     }
 }
 
@@ -79,12 +83,20 @@ impl<I, O> Endpoint<I, O> {
         self
     }
 
+    /// Declares that the answer may last as long as a job. The socket counts such callers apart, so
+    /// that they lock nobody out.
+    pub const fn waiting(mut self) -> Self {
+        self.waits = true;
+        self
+    }
+
     const fn new(method: Method, path: &'static str, summary: &'static str) -> Self {
         Self {
             method,
             path,
             summary,
             within: QUICK,
+            waits: false,
             types: PhantomData,
         }
     }

@@ -17,7 +17,7 @@ pub const DESCRIBE_JOB: Endpoint<Job, JobDetail> = Endpoint::get("/v1/jobs/{id}"
 /// If the reader is slow, older snapshots of the progress are skipped, but never the final one. If
 /// the stream ends before that, the connection was cut.
 pub const FOLLOW_JOB: Endpoint<Job, Lines<Update, LINE_BYTES_MAX>> =
-    Endpoint::get("/v1/jobs/{id}/events", "Follow a job until it ends");
+    Endpoint::get("/v1/jobs/{id}/events", "Follow a job until it ends").waiting();
 
 /// The job audits its delivered results first. If that takes more than a moment, the answer shows it
 /// as `ending`. Stopping a job that has ended changes nothing.

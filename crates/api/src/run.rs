@@ -8,7 +8,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 /// [`Client::run`](crate::Client::run) takes the answer apart. The job continues if that is
 /// dropped.
 pub const RUN_JOB: Endpoint<Json<RunJob>, Lines<RunLine, ANSWER_BYTES_MAX>> =
-    Endpoint::post("/v1/run", "Quote, submit and follow a job").within(SUBMIT);
+    Endpoint::post("/v1/run", "Quote, submit and follow a job")
+        .within(SUBMIT)
+        .waiting();
 
 /// The most bytes that travel within JSON. More are faster as raw bytes in a request of their own.
 /// *Guess*.

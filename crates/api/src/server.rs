@@ -13,6 +13,7 @@ mod metrics;
 mod models;
 mod openapi;
 mod passed;
+mod places;
 
 pub use api::{Api, Handler, Local};
 pub(crate) use forward::CUSTODIAN;
@@ -24,7 +25,7 @@ pub use models::{DROPPED, ModelPort, refuse_as_ollama};
 pub use openapi::{Binary, Operation};
 
 use crate::{blob::CHUNK_BYTES, socket::Listener};
-use axum::http::{HeaderMap, HeaderName, Request};
+use axum::http::{Extensions, HeaderMap, HeaderName, Request};
 use axum::{Router, middleware};
 use futures::{FutureExt, future::OptionFuture};
 use hyper::server::conn::http1;
@@ -32,6 +33,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use kept::{Kept, KeptConnections};
+use places::Places;
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
@@ -40,8 +42,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const BYTES: &str = "application/octet-stream";
 
-/// The number of connections served at once on the socket, and as many on the port. Further ones
-/// wait in the kernel's queue. Each may hold an open file and a few buffers.
+/// The number of connections served at once on each port, and on the socket besides those that
+/// [wait](places). Further ones stay in the kernel's queue. Each may hold a file and a few buffers.
 const CALLERS_MAX: usize = 128;
 /// The time a caller has to send its request head.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,7 +81,8 @@ pub async fn serve(
 
 async fn serve_socket(socket: Listener, router: Router, shutdown: impl Future<Output = ()>) {
     let router = router.layer(middleware::from_fn(passed::redirect));
-    let mut listener = pocketmesh_io::Listener::new(socket, CALLERS_MAX);
+    let places = Places::new();
+    let mut listener = pocketmesh_io::Listener::new(socket, places.count());
     let kept = KeptConnections::default();
     let mut restore = tokio::time::interval(RESTORE_EVERY);
     let mut shutdown = pin!(shutdown);
@@ -89,8 +92,8 @@ async fn serve_socket(socket: Listener, router: Router, shutdown: impl Future<Ou
             _ = restore.tick() => if let Err(error) = listener.socket_mut().restore() {
                 tracing::debug!(%error, "the control socket is gone, and cannot be made again");
             },
-            stream = listener.accept() => {
-                listener.spawn(passed::serve(stream, router.clone(), kept.clone()));
+            (place, stream) = async { (places.next().await, listener.accept().await) } => {
+                listener.spawn(passed::serve(stream, place, router.clone(), kept.clone()));
             }
         }
     }
@@ -99,16 +102,16 @@ async fn serve_socket(socket: Listener, router: Router, shutdown: impl Future<Ou
 }
 
 /// Serves one request on a connection, or any number if the connection is `kept`.
-/// The request gets `extension`, which tells the router about the connection.
+/// The request gets `extensions`, which tell the router about the connection.
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
-    extension: impl Clone + Send + Sync + 'static,
+    extensions: Extensions,
     kept: Option<Kept>,
 ) {
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
-        request.extensions_mut().insert(extension.clone());
+        request.extensions_mut().extend(extensions.clone());
         router.call(request)
     });
     let connection = http1::Builder::new()

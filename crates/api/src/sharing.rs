@@ -25,7 +25,9 @@ pub const FORGET_SHARED: Endpoint<Json<ForgetShared>, ()> =
 
 /// Closing the connection cancels the request.
 pub const ASK_SHARED: Endpoint<Json<AskShared>, Lines<AskUpdate, ANSWER_BYTES_MAX>> =
-    Endpoint::post("/v1/shared-models/ask", "Send prompts to a shared model").within(DIAL);
+    Endpoint::post("/v1/shared-models/ask", "Send prompts to a shared model")
+        .within(DIAL)
+        .waiting();
 
 pub const GET_ANSWER_RECEIPT: Endpoint<Query<AnswerOf>, Raw> = Endpoint::get(
     "/v1/shared-models/receipt",

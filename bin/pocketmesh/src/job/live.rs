@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the daemon is asked.
-const POLL: Duration = Duration::from_millis(500);
+/// The least time between two requests of `run`: it asks at every second snapshot of the progress.
+const POLL: Duration = Duration::from_millis(400);
 /// How much of a result that goes to a file is also shown while it is written.
 const ECHOED_BYTES_MAX: u64 = 64 << 10;
 
@@ -113,9 +113,9 @@ impl Live {
         }
     }
 
-    /// When to ask next.
-    pub fn due(&self) -> Instant {
-        self.due
+    /// Whether it is time to ask again.
+    pub fn is_due(&self) -> bool {
+        self.due <= Instant::now()
     }
 
     /// Whether the tasks' standard output has been printed as ours.

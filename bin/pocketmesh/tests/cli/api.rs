@@ -1,8 +1,9 @@
 //! The control API of a real daemon: its document, its guard, and requests that no command sends.
 
 use crate::lone::{LoneDaemon, assert_snapshot};
-use crate::program::Place;
-use futures::{StreamExt, stream};
+use crate::program::{Place, typed};
+use crate::rig::{BINARY, Killed, LIMIT};
+use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::config::{CHANGE_SETTING, LIST_SETTINGS};
 use pocketmesh_api::held::{COLLECT_BLOBS, DESCRIBE_BLOB, KEEP_BLOB, LIST_BLOBS, RELEASE_BLOB};
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB, REMOVE_JOB, STOP_JOB};
@@ -13,7 +14,7 @@ use pocketmesh_types::BlobId;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::{fs, net::TcpStream};
+use std::{fs, net::TcpStream, process::Stdio, time::Instant};
 
 struct Daemon {
     client: Client,
@@ -180,4 +181,49 @@ async fn a_changed_setting_says_that_it_needs_a_restart() {
     let changed = client.call(CHANGE_SETTING, &change).await.unwrap();
     assert_eq!(changed.needs_restart, ["mdns"]);
     assert_ne!(changed, before);
+}
+
+#[tokio::test]
+async fn at_the_limit_of_waiting_callers_only_further_ones_are_refused() {
+    /// Half of the daemon's descriptors, and more than the connections that it serves at once.
+    const WAITING_MAX: usize = 150;
+    let place = Place::new();
+    let daemon = "--json daemon --no-mdns --listen /ip4/127.0.0.1/tcp/0";
+    let script = format!("ulimit -n {} && exec \"$0\" {daemon}", 2 * WAITING_MAX);
+    let mut shell = place.program("/bin/sh");
+    let _daemon = Killed::start(
+        shell.args(["-c", &script, BINARY]).stderr(Stdio::null()),
+        "",
+    );
+    // Without peers, such a job waits until it is stopped.
+    let run = typed("run builtin:primes --range 0..1 --mesh --yes", &[]);
+    let id = place.ok(&[&run[..], &["--id-only"]].concat());
+    let id = id.trim();
+    let client = Client::new(place.home().join("api.sock"), place.home());
+    let mut followers = Vec::new();
+    let began = Instant::now();
+    while followers.len() < WAITING_MAX {
+        match client.call(FOLLOW_JOB, id).await {
+            Ok(updates) => followers.push(updates),
+            // The daemon may not have noticed yet that `run` has left.
+            Err(error) => assert!(began.elapsed() < LIMIT, "{error}"),
+        }
+    }
+
+    let limit = format!("{WAITING_MAX} callers already wait");
+    for line in [&run[..], &["job", "watch", id], &["job", "logs", "-f", id]] {
+        let refused = place.run(line);
+        assert_eq!(refused.code, 1, "{refused:?}");
+        assert!(refused.stderr.contains(&limit), "{refused:?}");
+    }
+    let jobs = place.run(&["--json", "job", "list"]).json();
+    assert_eq!(jobs.as_array().map(Vec::len), Some(1), "{jobs}");
+    place.ok(&["status"]);
+    place.ok(&["job", "logs", id]);
+    place.ok(&["job", "stop", id]);
+
+    for updates in followers {
+        let last = updates.try_collect::<Vec<_>>().await.expect("whole").pop();
+        assert!(matches!(last, Some(Update::Progress(job)) if job.state == JobState::Stopped));
+    }
 }

@@ -69,10 +69,15 @@ impl Api {
         let handler: Boxed<I, O> = Arc::new(move |input| handler(input).boxed());
         self.declarations.push(Declaration::of(&endpoint));
         let local = Arc::new(Arc::clone(&handler));
+        let waits = endpoint.waits;
         let serve: Serve = Arc::new(move |mut request| {
             let handler = Arc::clone(&handler);
             Box::pin(async move {
                 let input = I::read(&mut request).await?;
+                // Before the handler, so that a refused request has no effect.
+                if waits {
+                    request.begin_waiting()?;
+                }
                 let (served, ()) = future::join(handler(input), request.feed()).await;
                 Ok(O::respond(served?, request.headers()))
             })

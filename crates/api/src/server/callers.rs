@@ -4,7 +4,7 @@
 //! it. It sets no timer while it is idle.
 
 use super::{CALLERS_MAX, GRACE, serve_connection};
-use axum::{Router, extract::Request};
+use axum::{Router, extract::Request, http::Extensions};
 use pocketmesh_io::Listener;
 use std::sync::{
     Arc,
@@ -74,9 +74,11 @@ impl Callers {
             self.evict();
         }
         let authorized = Authorized::default();
+        let mut extensions = Extensions::new();
+        extensions.insert(authorized.clone());
         let task = self
             .listener
-            .spawn(serve_connection(stream, router, authorized.clone(), None));
+            .spawn(serve_connection(stream, router, extensions, None));
         self.open.push((task, authorized));
     }
 

@@ -1,11 +1,11 @@
 //! Passes requests of the socket on to the daemon of a custodian. specs/protocol/custody.md.
 
-use super::{Api, only_header, serve_connection};
+use super::{Api, only_header, places, serve_connection};
 use crate::{Answer, Code, Failure};
 use axum::{
     body::Body,
     extract::{Request, State},
-    http::HeaderName,
+    http::{Extensions, HeaderName},
     middleware::Next,
     response::Response,
 };
@@ -30,7 +30,7 @@ pub type OpenTunnel =
 
 /// Answers one request that another daemon has passed on.
 pub async fn serve_tunnel(tunnel: impl Tunnel, api: Api) {
-    serve_connection(tunnel, api.into_router(), (), None).await;
+    serve_connection(tunnel, api.into_router(), Extensions::new(), None).await;
 }
 
 pub(super) async fn redirect(
@@ -41,6 +41,8 @@ pub(super) async fn redirect(
     let Some((open, custodian)) = open.zip(only_header(request.headers(), CUSTODIAN)) else {
         return Ok(next.run(request).await);
     };
+    // Only the custodian knows how long this takes.
+    places::begin_waiting(&request)?;
     let tunnel = open(
         custodian
             .parse()

@@ -1,6 +1,6 @@
 //! Reads the parts of a request, within bounds on size and time.
 
-use super::{BYTES, JSON, Local, callers, models, only_header};
+use super::{BYTES, JSON, Local, callers, models, only_header, places};
 use crate::{Answer, Chunk, Chunks, Code, Failure};
 use axum::RequestExt;
 use axum::body::{Body, BodyDataStream};
@@ -48,6 +48,10 @@ impl Incoming {
 
     pub(super) fn headers(&self) -> &HeaderMap {
         self.request.headers()
+    }
+
+    pub(super) fn begin_waiting(&self) -> Answer<()> {
+        places::begin_waiting(&self.request)
     }
 
     /// The body's media type, with its parameters. Empty unless the request states exactly one.

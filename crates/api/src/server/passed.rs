@@ -1,12 +1,12 @@
 //! Files that a caller passes over the socket in place of a body. specs/protocol/api.md §1.
 
-use super::{HEAD_TIMEOUT, KeptConnections, serve_connection};
+use super::{HEAD_TIMEOUT, KeptConnections, places::Place, serve_connection};
 use crate::{Chunk, Code, Failure, blob::PASSED_FILE};
 use axum::{
     Router,
     body::Body,
     extract::Request,
-    http::{Method, header},
+    http::{Extensions, Method, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
@@ -35,7 +35,12 @@ const READ_BYTES: usize = 1 << 20;
 struct Passed(Option<Arc<File>>);
 
 /// Serves one connection of the socket.
-pub(super) async fn serve(mut stream: UnixStream, router: Router, connections: KeptConnections) {
+pub(super) async fn serve(
+    mut stream: UnixStream,
+    place: Place,
+    router: Router,
+    connections: KeptConnections,
+) {
     let mut first = [0; FIRST_BYTES];
     if let Ok(Ok((len, passed))) = timeout(HEAD_TIMEOUT, receive(&stream, &mut first)).await {
         // A passed file belongs to one request.
@@ -43,7 +48,10 @@ pub(super) async fn serve(mut stream: UnixStream, router: Router, connections: K
         let kept = connections.admit(&first[..len]).filter(|_| !has_file);
         let (reader, writer) = stream.split();
         let reader = AsyncReadExt::chain(&first[..len], reader);
-        serve_connection(tokio::io::join(reader, writer), router, passed, kept).await;
+        let mut extensions = Extensions::new();
+        extensions.insert(passed);
+        extensions.insert(place);
+        serve_connection(tokio::io::join(reader, writer), router, extensions, kept).await;
     }
 }
 

@@ -4,12 +4,16 @@ use super::{
     follower::{Follower, Step},
     server::{ControlServer, ask},
 };
-use crate::{driver::Driver, views::detail};
+use crate::{
+    driver::{Driver, Request},
+    views::detail,
+};
 use futures::{Stream, StreamExt, stream};
 use pocketmesh_api::{Answer, Chunks, Code, Failure, Update, endpoint::Items};
 use pocketmesh_types::JobId;
 use std::{sync::Arc, time::Duration};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The most streams of output. Each keeps one of the few connections of the API until its job ends.
 /// *Guess*.
@@ -19,11 +23,40 @@ const OUTPUT_EVERY: Duration = Duration::from_millis(50);
 /// The same for progress: each snapshot wakes the daemon and its client. `run --provisional` ends
 /// with a snapshot, and so up to this much later than it could.
 const PROGRESS_EVERY: Duration = Duration::from_millis(250);
+/// So many streams may look as often as they like. *Guess*.
+const PROMPT_STREAMS_MAX: usize = 32;
+/// What each further stream adds to the pause of all. So together they look at most some 250 times
+/// a second, and leave the event loop time for their jobs. *Guess*.
+const PAUSE_PER_STREAM: Duration = Duration::from_millis(4);
 
 /// What one look at a job has found since the one before.
 struct News<T> {
     items: Vec<T>,
     is_last: bool,
+}
+
+/// Decides when one stream looks at its job.
+struct Watcher {
+    requests: mpsc::Sender<Request>,
+    ends: watch::Receiver<u64>,
+    streams: Arc<()>,
+    looked: Option<Instant>,
+}
+
+impl Watcher {
+    /// The first look does not wait.
+    async fn await_turn(&mut self, pause: Duration) {
+        if let Some(looked) = self.looked {
+            let crowd = Arc::strong_count(&self.streams).saturating_sub(PROMPT_STREAMS_MAX);
+            if crowd > 0 {
+                sleep_until(looked + PAUSE_PER_STREAM * crowd as u32).await;
+            }
+            // A job has ended, or the time is up. Both mean to look again.
+            let _ = timeout_at(looked + pause, self.ends.changed()).await;
+        }
+        self.ends.mark_unchanged();
+        self.looked = Some(Instant::now());
+    }
 }
 
 /// Streams the events of a job, and snapshots of its progress.
@@ -97,8 +130,8 @@ pub(super) async fn stdout(server: &ControlServer, id: JobId) -> Answer<Chunks> 
         .boxed())
 }
 
-/// Calls `look` in the event loop after each `pause`, and streams what it finds. The stream ends
-/// after the last news, or when `look` returns `None`.
+/// Calls `look` in the event loop after each `pause` and each end of a job, and streams what it
+/// finds. The stream ends after the last news, or when `look` returns `None`.
 fn watch<T, L>(
     server: &ControlServer,
     pause: Duration,
@@ -108,17 +141,18 @@ where
     T: Send + 'static,
     L: FnMut(&Driver) -> Option<News<T>> + Send + 'static,
 {
-    let mut ends = server.ends.clone();
-    // The first look does not wait.
-    ends.mark_changed();
-    let state = Some((server.requests.clone(), ends, look));
-    let found = stream::unfold(state, move |state| async move {
-        let (requests, mut ends, mut look) = state?;
-        // A job has ended, or the time is up. Both mean to look again.
-        let _ = tokio::time::timeout(pause, ends.changed()).await;
-        let (news, look) = ask(&requests, move |driver| (look(driver), look)).await?;
+    let watcher = Watcher {
+        requests: server.requests.clone(),
+        ends: server.ends.clone(),
+        streams: Arc::clone(&server.streams),
+        looked: None,
+    };
+    let found = stream::unfold(Some((watcher, look)), move |state| async move {
+        let (mut watcher, mut look) = state?;
+        watcher.await_turn(pause).await;
+        let (news, look) = ask(&watcher.requests, move |driver| (look(driver), look)).await?;
         let News { items, is_last } = news?;
-        Some((items, (!is_last).then_some((requests, ends, look))))
+        Some((items, (!is_last).then_some((watcher, look))))
     });
     found.flat_map(stream::iter)
 }

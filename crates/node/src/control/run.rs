@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// The receipts of a larger job are seldom short enough, and would be gathered twice. *Guess*.
 const RECEIPTS_TASKS_MAX: u32 = 100;
+/// The most jobs that are submitted at once. Each takes a thread and some descriptors. *Guess*.
+pub const STARTS_MAX: usize = 32;
 
 pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
     let server = Arc::clone(server);
@@ -70,7 +72,9 @@ pub(super) async fn run_with<F: Future<Output = Answer<Start>>>(
         with_receipts,
         ..
     } = request;
+    let permit = server.starts.acquire().await;
     let start = start(request).await?;
+    drop(permit);
     let first = stream::iter([Ok(RunLine::Start(start.clone()))]);
     let Start::Submitted { job, .. } = start else {
         return Ok(first.boxed());

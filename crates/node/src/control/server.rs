@@ -1,6 +1,6 @@
 //! The server of the control API, and its access to the event loop.
 
-use super::live::LIVE_STREAMS_MAX;
+use super::{live::LIVE_STREAMS_MAX, run::STARTS_MAX};
 use crate::{
     answers::stopping,
     blobs::Exchange,
@@ -48,6 +48,10 @@ pub struct ControlServer {
     pub executor: Arc<dyn Executor>,
     /// Counts the ends of jobs, and the ends of their tasks.
     pub ends: watch::Receiver<u64>,
+    /// Each stream that follows a job holds a clone, so this counts them.
+    pub streams: Arc<()>,
+    /// Each job that is being submitted by a caller who then waits for it holds a permit.
+    pub starts: Semaphore,
     /// Each stream of a running job's output holds a permit.
     pub live_streams: Arc<Semaphore>,
     /// What such a stream has hashed last. A report checks whether it is of its job.
@@ -68,6 +72,8 @@ impl ControlServer {
             proof_store: handles.proof_store,
             executor: handles.executor,
             ends: driver.compute().ends(),
+            streams: Arc::default(),
+            starts: Semaphore::new(STARTS_MAX),
             live_streams: Arc::new(Semaphore::new(LIVE_STREAMS_MAX)),
             followed: Arc::default(),
         }

@@ -26,7 +26,8 @@ pub(crate) const COMPLETE_CHAT: Endpoint<Unparsed<ChatRequest>, Served> = Endpoi
     "/v1/chat/completions",
     "Get the next message of a conversation",
 )
-.within(SUBMIT);
+.within(SUBMIT)
+.waiting();
 
 /// The line that `generate.wasm` writes for each token.
 #[derive(Deserialize)]

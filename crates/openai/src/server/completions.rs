@@ -18,7 +18,9 @@ use std::collections::BTreeMap;
 pub(super) type Served = Answered<TextCompletion, TextCompletion>;
 
 pub(super) const COMPLETE: Endpoint<Unparsed<TextRequest>, Served> =
-    Endpoint::post("/v1/completions", "Continue a text").within(SUBMIT);
+    Endpoint::post("/v1/completions", "Continue a text")
+        .within(SUBMIT)
+        .waiting();
 
 /// A request to continue one text. Its other fields are as in a chat.
 #[derive(Deserialize, JsonSchema)]

@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::sync::Arc;
 
 const MESSAGES: Endpoint<Unparsed<Value>, Passed> =
-    Endpoint::post("/v1/messages", "Get the next message, as Anthropic does");
+    Endpoint::post("/v1/messages", "Get the next message, as Anthropic does").waiting();
 const COUNT_TOKENS: Endpoint<Unparsed<Value>, Passed> =
     Endpoint::post("/v1/messages/count_tokens", "");
 

@@ -22,7 +22,9 @@ use serde_json::json;
 pub(super) type Served = Answered<ModelResponse, ResponseEvent>;
 
 pub(super) const RESPOND: Endpoint<Unparsed<ResponseRequest>, Served> =
-    Endpoint::post("/v1/responses", "Get a model's response to an input").within(SUBMIT);
+    Endpoint::post("/v1/responses", "Get a model's response to an input")
+        .within(SUBMIT)
+        .waiting();
 
 /// A request for a response. Its other fields are as in a chat.
 #[derive(Deserialize, JsonSchema)]

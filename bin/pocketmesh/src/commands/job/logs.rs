@@ -5,20 +5,16 @@
 //! checks a native task, so that appears while it runs.
 
 use crate::cli::Logs;
-use crate::commands::run::follow::snapshot;
+use crate::commands::run::follow::{next_snapshot, snapshot};
 use crate::context::Context;
 use crate::job::{live::Live, retracted};
 use crate::outcome::{Error, Exit, Outcome};
 use crate::{format::quantity, output};
-use futures::TryStreamExt;
-use pocketmesh_api::job::DESCRIBE_JOB;
+use futures::{StreamExt, TryStreamExt, stream};
+use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
 use pocketmesh_api::task::{DESCRIBE_TASK, GET_TASK_STREAM};
 use pocketmesh_api::{Chunk, Client, Retracted, TaskStream};
 use serde_json::json;
-use std::time::Duration;
-
-/// How often to ask for the result that comes next.
-const POLL: Duration = Duration::from_millis(200);
 
 /// Prints the standard output and standard error of the tasks.
 pub async fn logs(context: &Context, args: &Logs) -> Outcome {
@@ -33,13 +29,17 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
     if let Some(live) = live.take_if(|_| args.follow) {
         return follow(&client, &id, args.task, live).await;
     }
+    let mut updates = if args.follow && was_running {
+        client.call(FOLLOW_JOB, &id).await?
+    } else {
+        stream::empty().boxed()
+    };
     let mut shown = 0;
     for index in (first..=u64::MAX).take(wanted as usize) {
         let mut is_final = has_ended(&client, &id, index).await?;
         while !is_final && args.follow && !job.state.is_final() {
-            tokio::time::sleep(POLL).await;
             // The state comes first, so that no result arrives unseen just before the end.
-            job = snapshot(&client, &id).await?;
+            job = next_snapshot(&mut updates).await?;
             is_final = has_ended(&client, &id, index).await?;
         }
         if is_final {
@@ -69,8 +69,7 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
     }
     // Until the job ends, a result that was shown may have to run again.
     while args.follow && args.task.is_none() && !job.state.is_final() {
-        tokio::time::sleep(POLL).await;
-        job = snapshot(&client, &id).await?;
+        job = next_snapshot(&mut updates).await?;
     }
     let detail = client.call(DESCRIBE_JOB, &id).await?;
     let concerns_us = |it: &Retracted| args.task.is_none_or(|task| it.tasks.contains(&task));
@@ -80,9 +79,10 @@ pub async fn logs(context: &Context, args: &Logs) -> Outcome {
 
 /// Prints the output of a native job as it comes, until the job or the task has ended.
 async fn follow(client: &Client, id: &str, task: Option<u64>, mut live: Live) -> Outcome {
+    let mut updates = client.call(FOLLOW_JOB, id).await?;
     loop {
         // The state comes first, so that no output arrives unseen just before the end.
-        let mut is_over = snapshot(client, id).await?.state.is_final();
+        let mut is_over = next_snapshot(&mut updates).await?.state.is_final();
         if let Some(index) = task {
             is_over |= has_ended(client, id, index).await?;
         }
@@ -90,7 +90,6 @@ async fn follow(client: &Client, id: &str, task: Option<u64>, mut live: Live) ->
         if is_over {
             return Ok(Exit::Complete);
         }
-        tokio::time::sleep_until(live.due()).await;
     }
 }
 

@@ -5,13 +5,13 @@ use super::progress::Progress;
 use crate::context::Context;
 use crate::job::live::Live;
 use crate::outcome::Error;
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
-use pocketmesh_api::{Client, ClientError, JobSummary, ResultScope, Running, Update};
+use pocketmesh_api::reason::job::QUEUED;
+use pocketmesh_api::{Client, ClientError, Code, JobSummary, ResultScope, Running, Update};
 use pocketmesh_types::UnixTime;
-use std::pin::pin;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 /// How long to wait for a daemon that has stopped.
 const RETURN_WITHIN: Duration = Duration::from_secs(60);
@@ -77,7 +77,19 @@ pub async fn follow(
 
 /// Returns the current progress of a job. Its details would take far longer for a large one.
 pub async fn snapshot(client: &Client, id: &str) -> Result<JobSummary, ClientError> {
-    let mut updates = client.call(FOLLOW_JOB, id).await?;
+    match client.call(FOLLOW_JOB, id).await {
+        // Too many callers wait, but this one would not.
+        Err(ClientError::Failed(failure)) if failure.code == Code::Busy => {
+            Ok(client.call(DESCRIBE_JOB, id).await?.summary)
+        }
+        updates => next_snapshot(&mut updates?).await,
+    }
+}
+
+/// Waits for the next snapshot among the updates of a job that is not final yet.
+pub async fn next_snapshot(
+    updates: &mut (impl Stream<Item = Result<Update, ClientError>> + Unpin),
+) -> Result<JobSummary, ClientError> {
     while let Some(update) = updates.next().await {
         if let Update::Progress(job) = update? {
             return Ok(job);
@@ -101,19 +113,16 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    async fn show_output_until<T>(&mut self, next: impl Future<Output = T>) -> T {
-        let mut next = pin!(next);
-        while let Some(live) = self.live.as_mut().filter(|_| !self.is_quiet) {
-            tokio::select! {
-                            biased;
-                            next = &mut next => return next,
-                            // The updates tell if the daemon has stopped, and the end asks once more.
-                            () = sleep_until(live.due()) => {
+    /// The daemon sets the pace by its snapshots, because it knows how many commands ask.
+    async fn show_output(&mut self) {
+        if let Some(live) = self
+            .live
+            .as_mut()
+            .filter(|live| live.is_due() && !self.is_quiet)
+        {
+            // The updates tell if the daemon has stopped, and the end asks once more.
             let _ = live.poll(|| self.progress.keep_to_lines()).await;
-            }
-                        }
         }
-        next.await
     }
 
     async fn watch(
@@ -130,7 +139,7 @@ impl View<'_> {
         if stopped_since.take().is_some() {
             self.progress.line("the daemon is back");
         }
-        while let Some(update) = self.show_output_until(updates.next()).await {
+        while let Some(update) = updates.next().await {
             match update? {
                 Update::Progress(job) => {
                     self.live.take_if(|_| !job.native || job.tasks > 1);
@@ -149,6 +158,9 @@ impl View<'_> {
                         self.which == ResultScope::Provisional && job.done + job.held == job.tasks;
                     if job.state.is_final() || is_enough {
                         return Ok(job);
+                    }
+                    if job.waits_for.as_deref() != Some(QUEUED.code()) {
+                        self.show_output().await;
                     }
                 }
                 Update::Event(event) if self.verbose && event.time > self.last_shown => {

@@ -162,9 +162,6 @@ def test_a_prompt_beyond_the_context_is_noticed(scene: Scene, engine: str, route
     model = f"{engine}-{'vectors' if route in VECTOR_ROUTES else 'whole'}"
     with scene.ben.models() as port:
         response = port.post(route, json=request_for(route, model, "river " * 2 * CONTEXT))
-    if engine == "ollama" and route in VECTOR_ROUTES:
-        assert '"truncated":true' in response.raise_for_status().text
-        return
     assert response.status_code == 400 and "context" in response.text, response.text[:500]
     assert route != CHAT or response.json()["error"]["code"] == "context_length_exceeded"
 

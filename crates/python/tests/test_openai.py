@@ -112,12 +112,17 @@ def test_only_a_seed_repeats_an_answer(client: openai.OpenAI) -> None:
     assert texts[0] == texts[1] and len(set(texts)) == 4
 
 
+def test_a_text_beyond_the_context_gets_no_vector(client: openai.OpenAI) -> None:
+    with pytest.raises(openai.BadRequestError, match="input 1 exceeds") as refused:
+        client.embeddings.create(model="vectors", input=["a river", "long " * 4000])
+    assert refused.value.code == "context_length_exceeded"
+
+
 def test_vectors_are_equal_in_both_encodings(client: openai.OpenAI) -> None:
-    texts = ["a river", "two\nlines", "long " * 4000]
+    texts = ["a river", "two\nlines", "long " * 20]
     floats = client.embeddings.create(
         model="vectors", input=texts, encoding_format="float", extra_body=MESH
     )
-    assert [item.truncated for item in floats.data] == [False, False, True]
     tokens = 0
     for text, item in zip(texts, floats.data, strict=True):
         alone = client.embeddings.create(model="vectors", input=text, encoding_format="base64")

@@ -105,10 +105,9 @@ pub async fn run(
         ));
     }
     if let Some(file) = args.items.iter().find(|item| Path::new(item).is_file()) {
-        output::note(row(
-            "note",
-            format!("{file:?} is taken as a text; -i reads that file"),
-        ));
+        return Err(Error::usage(format!(
+            "{file:?} names a file: read that with -i, or pipe this text to `-i -`"
+        )));
     }
     super::daemon::offer(context).await?;
     let client = context.client();
@@ -194,22 +193,18 @@ async fn run_items(
             let items = is_complete.then_some(&items);
             read_answers(context, kind, job, folder.as_deref(), items).await?
         }
-        _ => Flaws {
-            cut: items.cut,
-            ..Flaws::default()
-        },
+        _ => Flaws::default(),
     };
     let about = &plan.model.description;
     if let Some(folder) = folder.filter(|_| is_binary && is_complete) {
         npy::conclude(context, &folder, about.dimensions, array)?;
     }
-    let is_flawed = show_ending(context, about.context, blank_lines, &flaws) == Exit::Partial;
-    // The exit code of a detached command says only that the job was submitted.
-    Ok(if is_flawed && !is_detached {
-        Exit::Partial
-    } else {
-        exit
-    })
+    Ok(
+        match show_ending(context, about.context, blank_lines, &flaws) {
+            Exit::Complete => exit,
+            flawed => flawed,
+        },
+    )
 }
 
 /// Reads a job's answers. If they pair up with `items`, a `folder` gets them as `answers.jsonl`.

@@ -54,9 +54,20 @@ fn texts_give_the_same_vectors_in_every_form_and_cut_ones_are_counted() {
 
     // Two tokens enclose the text, so 510 of them fill the context.
     let long = format!("{}\n\n{}\n", "a ".repeat(510), "a ".repeat(511));
-    let printed = run(&place, "-q embed -i in", &long);
-    assert_partial(&printed, "in:3: cut", "1 text cut");
-    assert_eq!(printed.stdout.len(), right.len());
+    for flags in ["", " --detach", " --dry-run"] {
+        let refused = Ended::from(run(&place, &format!("-q embed -i in{flags}"), &long));
+        refused.fails(2, &["in:3 is longer than the model's 512 tokens"]);
+    }
+    place.refuses("embed in", &["names a file"]);
+    let body = json!({"model": "bert", "input": ["a", "a ".repeat(511)]}).to_string();
+    let refused = post(
+        &place,
+        "/v1/embeddings",
+        "application/json",
+        body.as_bytes(),
+    );
+    assert_eq!(refused["error"]["code"], "context_length_exceeded");
+    assert_contains(&text_of(&refused["error"]["message"]), "input 1 ");
     let long = format!("\"{}\"\nno string\n", "a ".repeat(511));
     let written = run(&place, "embed -i in -o out -- --json", long);
     assert_partial(&written, "1 text cut", "1 item failed");

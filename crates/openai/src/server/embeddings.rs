@@ -11,12 +11,12 @@ use crate::types::{
     embedding::{Embedding, EmbeddingRequest, Embeddings, Encoding, check_dimensions},
 };
 use pocketmesh_api::endpoint::{Endpoint, Json};
-use pocketmesh_api::{Answer, ModelKind, sharing::Target};
+use pocketmesh_api::{Answer, Code, Failure, ModelKind, sharing::Target};
 use serde::Deserialize;
 use serde_json::json;
 
 pub(super) const EMBED: Endpoint<Json<EmbeddingRequest>, WithDropped<Embeddings>> =
-    Endpoint::post("/v1/embeddings", "Turn texts into vectors");
+    Endpoint::post("/v1/embeddings", "Turn texts into vectors").waiting();
 
 /// A line that `embed.wasm --json` writes.
 #[derive(Deserialize)]
@@ -27,6 +27,31 @@ struct Embedded {
 }
 
 pub(super) async fn answer(
+    daemon: &Daemon,
+    request: EmbeddingRequest,
+) -> Answer<WithDropped<Embeddings>> {
+    let vectors = answer_cutting(daemon, request).await?;
+    require_whole(&vectors.answer)?;
+    Ok(vectors)
+}
+
+/// Fails if a vector is only that of its text's beginning. Different texts could have the same one.
+pub(super) fn require_whole(vectors: &Embeddings) -> Answer<()> {
+    match vectors.data.iter().find(|vector| vector.truncated) {
+        Some(cut) => Err(too_long(&format!("input {}", cut.index))),
+        None => Ok(()),
+    }
+}
+
+/// The failure for a text of which the model would read only a part.
+pub(super) fn too_long(text: &str) -> Failure {
+    let message =
+        format!("{text} exceeds the model's context length: divide it into shorter texts");
+    Failure::new(Code::ContextLengthExceeded, message)
+}
+
+/// Like [`answer`], but a text that is too long gets the vector of its beginning.
+pub(super) async fn answer_cutting(
     daemon: &Daemon,
     mut request: EmbeddingRequest,
 ) -> Answer<WithDropped<Embeddings>> {

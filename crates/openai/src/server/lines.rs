@@ -188,9 +188,7 @@ fn body(head: &Head, entry: &Entry, items: &[Item]) -> Answer<Value> {
     };
     let items = items.get(head.task..head.task + entry.tasks);
     let items = items.ok_or_else(|| Failure::internal("a task is missing"))?;
-    Ok(json!(embeddings::collect(
-        head.model.clone(),
-        items,
-        encoding
-    )?))
+    let vectors = embeddings::collect(head.model.clone(), items, encoding)?;
+    embeddings::require_whole(&vectors)?;
+    Ok(json!(vectors))
 }

@@ -160,14 +160,13 @@ async fn vectors(daemon: &Daemon, body: &str, texts: &str) -> Answer<Value> {
         "input": asked[texts],
         "dimensions": asked["dimensions"],
     });
-    let answer = embeddings::answer(daemon, parse(&request.to_string())?)
+    let answer = embeddings::answer_cutting(daemon, parse(&request.to_string())?)
         .await?
         .answer;
     let is_cut = answer.data.iter().any(|it| it.truncated);
-    if is_cut && asked["truncate"] == false {
-        return Err(crate::types::invalid(
-            "the input length exceeds the context length",
-        ));
+    // Ollama itself cuts by default, but its clients do not show that.
+    if asked["truncate"] != true {
+        embeddings::require_whole(&answer)?;
     }
     // Through a `Value`, each number would get the digits of a double.
     let vectors = Vec::from_iter(answer.data.iter().map(|it| &it.embedding));

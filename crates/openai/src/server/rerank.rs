@@ -1,6 +1,6 @@
 //! Sorts texts by how well they answer a query. OpenAI has no such request, so it is Cohere's.
 
-use super::{Daemon, job::Results, work};
+use super::{Daemon, embeddings::too_long, job::Results, work};
 use crate::types::{JobOptions, Provenance, Unsupported, Usage, embedding::TEXTS_MAX, invalid};
 use pocketmesh_api::endpoint::{Endpoint, Json};
 use pocketmesh_api::{Answer, ModelKind};
@@ -12,7 +12,7 @@ use serde_json::json;
 const QUERY_BYTES_MAX: usize = 8 << 10;
 
 pub(super) const RERANK: Endpoint<Json<RerankRequest>, Ranking> =
-    Endpoint::post("/v1/rerank", "Sort texts by how well they answer a query");
+    Endpoint::post("/v1/rerank", "Sort texts by how well they answer a query").waiting();
 
 /// A query, and up to 2,048 texts.
 #[derive(Deserialize, JsonSchema)]
@@ -52,7 +52,7 @@ struct Ranked {
     /// From 0 to 1: the logistic function of `logit`.
     relevance_score: f32,
     logit: f32,
-    /// Whether query and text were cut to fit the model's context.
+    /// Always false: a text that does not fit the model's context is refused.
     truncated: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     document: Option<Passage>,
@@ -92,6 +92,9 @@ pub(super) async fn answer(daemon: &Daemon, request: RerankRequest) -> Answer<Ra
     let mut tokens = 0;
     for (index, (item, text)) in items.iter().zip(texts).enumerate() {
         let line: Scored = item.decode()?;
+        if line.truncated {
+            return Err(too_long(&format!("document {index} with the query")));
+        }
         tokens += u64::from(line.tokens);
         results.push(Ranked {
             index,

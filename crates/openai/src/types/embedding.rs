@@ -128,6 +128,6 @@ pub(crate) struct Embedding {
     pub object: &'static str,
     pub index: usize,
     pub embedding: Vector,
-    /// Whether the text was longer than the model's context, so that only its beginning counts.
+    /// Always false: a text that does not fit the model's context is refused.
     pub truncated: bool,
 }

@@ -2,7 +2,6 @@
 //! here, because a task would take any bytes for a text.
 
 use super::lines::{is_clean_file, lines_of, name, open};
-use super::tally::Tally;
 use crate::job::inputs::InputArgs;
 use crate::job::sources::{self, Source};
 use crate::outcome::Error;
@@ -29,8 +28,6 @@ pub struct Items {
     pub input: Vec<PathBuf>,
     /// The blank lines before an item of their source, after which lines and answers differ.
     pub blank_lines: u64,
-    /// The texts of which the model reads only the beginning, if they were measured.
-    pub cut: Tally,
     /// What the lines need, if they are for a language model.
     pub prompts: Option<Prompts>,
 }
@@ -49,7 +46,7 @@ pub struct Reading<'a> {
     pub model: &'a Model,
     /// The arguments of its program.
     pub args: &'a [String],
-    /// Whether to find the texts that the model cuts. A row of floats cannot say so.
+    /// Whether to refuse the texts that the model would cut. A row of floats cannot say so.
     pub measures: bool,
     /// If so, pipes stay unread and nothing is uploaded.
     pub is_dry: bool,
@@ -89,7 +86,6 @@ impl Items {
             stretches: Vec::new(),
             input,
             blank_lines: 0,
-            cut: Tally::default(),
             prompts: None,
         }
     }
@@ -171,8 +167,8 @@ impl Items {
                  several"
             )));
         }
-        if reading.measures && !reading.is_dry {
-            self.find_cut(&piece, reading).await?;
+        if reading.measures {
+            self.require_whole(&piece, reading).await?;
         }
         if reading.model.description.kind == ModelKind::Generate {
             let defaults = reading.args.first().map(String::as_str);
@@ -194,7 +190,7 @@ impl Items {
     }
 
     /// Runs the tokenizer of the tasks, but fetches it only if a text may be too long.
-    async fn find_cut(&mut self, piece: &str, reading: Reading<'_>) -> Result<(), Error> {
+    async fn require_whole(&self, piece: &str, reading: Reading<'_>) -> Result<(), Error> {
         // A token has at least one byte, and two more enclose the text. The model's own prompt
         // takes at most half of the context.
         let may_be_cut =
@@ -212,8 +208,13 @@ impl Items {
         let first = self.count - piece.lines().count() as u64;
         for (item, text) in (first..).zip(piece.lines()) {
             if may_be_cut(text) && embed::tokenize(&model, text).is_truncated {
-                let place = self.place(item);
-                self.cut.add(place, "cut");
+                let place = self
+                    .place(item)
+                    .unwrap_or_else(|| format!("text {}", item + 1));
+                return Err(Error::usage(format!(
+                    "{place} is longer than the model's {} tokens: divide it into several lines",
+                    model.context()
+                )));
             }
         }
         Ok(())

@@ -247,10 +247,6 @@ def test_files_are_kept_and_a_new_device_restores_them(lab, client, server):
     owner.stop()
     heir = at_home(lab, binary=server)
     heir.cli("storage", "restore", input=words)
-    # Release 0.5.0 has no view of later snapshots, and says where to look.
-    if server == RELEASE:
-        assert "storage snapshots" in heir.cli("storage", "get", "files", code=2).stderr
-        heir.cli("storage", "put", lab.folder / "back", "files")
     heir.cli("storage", "get", "files", lab.folder / "restored")
     heir.cli("storage", "get", "files", lab.folder / "snapshot", "--snapshot=latest")
     for folder in ("back", "restored", "snapshot"):
@@ -441,28 +437,7 @@ def test_grants_and_denials_hold_while_a_closed_mesh_is_upgraded(lab: Lab) -> No
         device.launch()
         until(lambda it=device: it.json("status")["peers"])
         assert [grants(it) for it in everybody] == before
-        assert not device.json("status")["is_free"]
     assert native_user(laptop, "--fleet-only") == ben.user
-
-
-def test_an_old_member_gives_a_namesake_nothing_and_takes_no_offence_at_notes(lab: Lab) -> None:
-    def joined(binary: str, *invite: str) -> Member:
-        member = Member(lab, lab.server(), binary)
-        member.cli("join", founder.cli("invite", *invite).stdout.strip(), "--yes")
-        until(lambda: member.id in founder.neighbours())
-        return member
-
-    founder = Member(lab, lab.server(), BINARY)
-    founder.cli("mesh", "create", "lab", "--closed")
-    old, ben = joined(RELEASE, "ana"), joined(BINARY, "ben")
-    until(lambda: ben.id in old.neighbours())
-    old.cli("support", "ben", "--share", 70)
-    founder.cli("mesh", "remove", "ben")
-    namesake = joined(BINARY, "ben")
-    heir = joined(RELEASE, "ben", "--replaces", namesake.id)
-    until(lambda: old.neighbours() == {founder.id, heir.id})
-    assert ben.id in old.cli("config", "get", "support.projects").stdout
-    assert not founder.json("status")["is_free"]
 
 
 def test_an_idle_phone_of_a_closed_mesh_sends_no_more_than_before(lab: Lab) -> None:

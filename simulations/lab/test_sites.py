@@ -217,7 +217,7 @@ def test_the_owner_of_an_edge_has_the_last_word(lab):
     assert blobs(server) == []
 
 
-@pytest.mark.parametrize("version", ["1", "2440a13f"])
+@pytest.mark.parametrize("version", ["1", "2440a13f", "26bad121"])
 def test_a_site_of_format_1_is_served_and_restored(lab, version):
     archive = REPOSITORY / f"bin/pocketmesh/tests/fixtures/site-{version}.tar.gz"
     run("tar", "-xf", archive, cwd=lab.folder)

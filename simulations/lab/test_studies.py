@@ -166,7 +166,7 @@ def test_tables_are_read_as_people_save_them(lab):
     assert " 1.312 " in trial("age;ill\n1,124;no\n1,5;no\n", 0).stdout
 
 
-@pytest.mark.parametrize("version", ["1", "2", "2440a13f"])
+@pytest.mark.parametrize("version", ["1", "2", "2440a13f", "26bad121"])
 def test_studies_and_budgets_of_each_version_go_on(lab, version):
     archive = REPOSITORY / f"bin/pocketmesh/tests/fixtures/study-{version}.tar.gz"
     with tarfile.open(archive) as folders:

@@ -186,7 +186,9 @@ fn the_folder_of_every_release_is_restored_over_its_upgraded_copy() {
 fn the_folder_of_every_release_comes_up_as_it_was() {
     let versions = (OLDEST_LAYOUT..=LAYOUT).map(|version| (version.to_string(), version));
     // These releases are younger than the fixtures of their versions.
-    for (release, version) in versions.chain([("df2e8502".into(), 9), ("2440a13f".into(), 10)]) {
+    let releases = [("df2e8502", 9), ("2440a13f", 10), ("26bad121", 11)];
+    let releases = releases.map(|(commit, version)| (commit.to_owned(), version));
+    for (release, version) in versions.chain(releases) {
         let expected = |name| said_by(&release, name);
         let scratch = folders_of(&release);
         let [neighbour, folder] =

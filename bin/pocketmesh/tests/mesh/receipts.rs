@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use std::{fs, process::Command};
 use tempfile::TempDir;
 
-const RELEASES: [&str; 3] = ["997cdf6e", "df2e8502", "2440a13f"];
+const RELEASES: [&str; 4] = ["997cdf6e", "df2e8502", "2440a13f", "26bad121"];
 
 /// The files of a release, and its JSON for each of some commands.
 struct Release {

@@ -34,9 +34,10 @@ fn start_beside(folder: &Folder, other: &Folder) -> Killed {
 
 #[test]
 fn a_closed_mesh_of_format_1_keeps_its_members_officers_invitation_and_words() {
-    // In one test, because both founders need the same port.
+    // In one test, because all founders need the same port.
     assert_mesh_goes_on("members-1.tar.gz");
     assert_mesh_goes_on("members-2440a13f.tar.gz");
+    assert_mesh_goes_on("members-26bad121.tar.gz");
 }
 
 fn assert_mesh_goes_on(archive: &str) {
@@ -99,6 +100,7 @@ fn a_schedule_of_release_2440a13f_also_keeps_its_snapshot() {
 #[test]
 fn a_schedule_of_format_2_has_typed_settings_and_only_its_snapshot() {
     assert_schedule_goes_on("schedule-2.tar.gz", Some("snapshots.json"));
+    assert_schedule_goes_on("schedule-26bad121.tar.gz", Some("snapshots.json"));
 }
 
 /// `snapshots` names the release's list of them, if it has recorded any.
@@ -176,6 +178,12 @@ fn a_job_with_open_cross_checks_ends_with_the_right_results_and_pays_them_once()
 }
 
 #[test]
+fn an_unfinished_merged_job_of_release_26bad121_ends_with_the_right_answer() {
+    let said = assert_job_ends("job-merged-26bad121.tar.gz");
+    assert_contains(&said, "chance that colluders changed the merged answer");
+}
+
+#[test]
 fn a_merged_job_of_version_10_ends_with_the_right_answer_and_claims_no_bound_for_it() {
     let said = assert_job_ends("job-merged-754b31e2.tar.gz");
     assert_contains(&said, "one wrong result can change the merged answer");
@@ -209,7 +217,8 @@ fn assert_job_ends(archive: &str) -> String {
     let detail = describe();
     assert_eq!(detail["summary"]["state"], "complete", "{detail}");
     assert_eq!(detail["summary"]["regime"], "middle", "{detail}");
-    assert!(detail["promise"]["answer_risk"].is_null(), "{detail}");
+    let has_bound = !detail["promise"]["answer_risk"].is_null();
+    assert_eq!(has_bound, archive.contains("26bad121"), "{detail}");
     let said = requester.ok(&["job", "describe", &job]);
     assert_eq!(requester.stdout_of(&job), read(&path("stdout")).as_bytes());
 

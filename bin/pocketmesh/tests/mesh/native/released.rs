@@ -1,8 +1,8 @@
-//! Trust and a loan of release 2440a13f. `fixtures/make-grants` wrote them.
+//! Trust, a loan and a sent folder of releases. `fixtures/make-grants` wrote them.
 
 use super::device::Device;
 use crate::mesh::housekeeping::{assert_includes, restamp, unpack};
-use crate::program::text_of;
+use crate::program::{list, text_of};
 use crate::rig::{LIMIT, poll};
 use pocketmesh_io::consent;
 use serde_json::{Map, Value};
@@ -13,7 +13,8 @@ use std::{
     process::Command,
 };
 
-const CONSENTS: [&str; 3] = ["trust", "native/lent", "sharing/shares"];
+const CONSENTS: [&str; 4] = ["grants", "trust", "native/lent", "sharing/shares"];
+
 /// Starts a member of the fixture as after an upgrade in place, and asserts that each command says
 /// all that it said in the release.
 fn upgraded(fixture: &Path, name: &str) -> Device {
@@ -45,17 +46,33 @@ fn upgraded(fixture: &Path, name: &str) -> Device {
 }
 
 #[test]
-fn trust_and_a_loan_of_the_release_are_still_in_force() {
-    let fixture = unpack("grants-2440a13f.tar.gz");
+fn trust_and_a_loan_of_release_2440a13f_are_still_in_force() {
+    assert_loan_goes_on("grants-2440a13f.tar.gz");
+}
+
+#[test]
+fn a_waiting_job_of_release_26bad121_finds_its_sent_folder_at_the_lender() {
+    let [ana, _ben] = assert_loan_goes_on("grants-26bad121.tar.gz");
+    // The folder itself is gone, so only the lender's cache has these files.
+    let waiting = text_of(&ana.json("job list")[1]["id"]);
+    ana.ok("job watch {}", &[&waiting]);
+    assert_eq!(ana.ok("job get {}", &[&waiting]), "sent\n");
+}
+
+/// Returns the borrower and the lender.
+fn assert_loan_goes_on(archive: &str) -> [Device; 2] {
+    let fixture = unpack(archive);
     let [ana, ben] = ["ana", "ben"].map(|name| upgraded(fixture.path(), name));
     let address = text_of(&ben.json("status")["addresses"][0]);
     ana.ok("peers connect {}", &[&address]);
 
-    let earlier = text_of(&ana.json("job list")[0]["id"]);
-    assert_eq!(ana.ok("job get {}", &[&earlier]), "hello\n");
+    let jobs = ana.json("job list");
+    let oldest = text_of(&list(&jobs).last().expect("a job")["id"]);
+    assert_eq!(ana.ok("job get {}", &[&oldest]), "hello\n");
     poll(LIMIT, "the lender offers its device", || {
         ana.json("native list")["lent_slots"].as_u64() > Some(0)
     });
     let report = ana.json("run --native --needs label=big -- true");
     assert_eq!(report["results"][0]["trusted"], ben.json("id")["peer"]);
+    [ana, ben]
 }

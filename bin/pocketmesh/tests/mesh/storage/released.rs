@@ -27,6 +27,11 @@ fn files_of_format_3_that_only_snapshots_have_come_back() {
     assert_restores("storage-3.tar.gz", &["earlier", "files"]);
 }
 
+#[test]
+fn files_and_snapshots_of_release_26bad121_come_back() {
+    assert_restores("storage-26bad121.tar.gz", &["earlier", "files"]);
+}
+
 /// `originals` are the folders with what each snapshot holds, the oldest first.
 fn assert_restores(archive: &str, originals: &[&str]) {
     let _turn = Testnet::turn();

@@ -63,7 +63,9 @@ fn record_line(record: &Record, of: &JobId) -> Option<String> {
             let audits = join(audits.iter().copied());
             (job, format!("drawn from {}, own {own}: {audits}", window.0))
         }
-        Record::Agreed { job, window, tasks } => (
+        Record::Agreed {
+            job, window, tasks, ..
+        } => (
             job,
             format!("agreed in {}: {}", window.0, join(tasks.iter().copied())),
         ),

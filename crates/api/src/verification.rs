@@ -134,7 +134,7 @@ pub struct Cost {
     /// checked, with those of the reduction. Absent if release 0.5.0 or an older one ended the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ran_once: Option<u64>,
-    /// Final results that had to run again, because only a refuted worker had computed them.
+    /// Final results that had to run again, because only refuted workers had computed them.
     #[serde(default)]
     pub reopened: u64,
     /// Workers that delivered at least one result.

@@ -93,7 +93,7 @@ declare! {
         "2 workers finished all tasks that can be given out: the last results are on their way",
         NOTHING;
     RUNS_AGAIN = "runs_again":
-        "tasks run again for 120 final results that only a refuted worker had computed",
+        "tasks run again for 120 final results that only refuted workers had computed",
         "`pocketmesh job describe` lists those that prove wrong";
     DEAR_WORKER = "dear_worker":
         "nobody else took the job, so a worker was hired for 900 nano-credits per gigafuel, more \

@@ -147,7 +147,7 @@ pub fn describe(event: &Event, peer: &Peer) -> Option<(JobId, String)> {
         Event::Reopened { job, worker, tasks } => (
             job,
             format!(
-                "tasks run again for {} that only the refuted {} had computed",
+                "tasks run again for {} of {}, which only refuted workers had computed",
                 count((*tasks).into(), "final result"),
                 worker.short()
             ),

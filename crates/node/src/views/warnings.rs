@@ -32,7 +32,7 @@ pub fn of_job(peer: &Peer, attempts: &Attempts, view: JobView<'_>) -> Vec<Findin
     let reopened = reopened(peer, view);
     if reopened > 0 {
         warnings.push(reason::job::RUNS_AGAIN.saying(format!(
-            "tasks run again for {} that only a refuted worker had computed",
+            "tasks run again for {} that only refuted workers had computed",
             count(reopened, "final result")
         )));
     }

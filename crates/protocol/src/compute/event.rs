@@ -49,7 +49,7 @@ pub enum Event {
         task: TaskIndex,
         worker: PeerId,
     },
-    /// Results that only a refuted worker had computed are no longer final, and run again.
+    /// Results that only refuted workers had computed are no longer final, and run again.
     Reopened {
         job: JobId,
         worker: PeerId,

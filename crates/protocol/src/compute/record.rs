@@ -113,6 +113,9 @@ pub enum Record {
         job: JobId,
         window: WindowId,
         tasks: Vec<TaskIndex>,
+        /// The workers that ran each of them. Empty if this peer did.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        checkers: Vec<PeerId>,
     },
     /// All audits of a window agreed. Its results are final.
     WindowFinal { job: JobId, window: WindowId },
@@ -147,7 +150,8 @@ pub enum Record {
     /// A worker broke the protocol, or was hired as a member of our fleet and then removed. All
     /// results that it has delivered for the job and that are not final become void.
     BrokeOff { job: JobId, worker: PeerId },
-    /// Only this worker had computed these results, and it is refuted. So they are no longer final.
+    /// This worker had computed these results. It is refuted, and so is every other worker that had.
+    /// So they are no longer final.
     Reopened {
         job: JobId,
         worker: PeerId,

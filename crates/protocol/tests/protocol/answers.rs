@@ -12,6 +12,7 @@ use crate::{
 };
 use pocketmesh_protocol::{AnswerRisk, FanIn, Inputs, JobOptions, compute::Record};
 use pocketmesh_types::{Auditors, JobId, JobSpec, PeerId, Regime};
+use std::collections::BTreeSet;
 
 fn ran_once(world: &World, requester: PeerId, job: JobId) -> u64 {
     let reputation = world.peer(requester).reputation();
@@ -92,6 +93,44 @@ fn with_late_refutation(crash: Option<Crash>) -> (World, PeerId, JobId) {
     }
     world.complete_right(requester, &unchecked, seconds(600));
     (world, requester, id)
+}
+
+#[test]
+fn no_result_stays_if_all_workers_that_ran_it_are_refuted() {
+    let clique = Vec::from_iter((0..4).map(|worker| (worker, Behaviour::Colluding)));
+    let jobs = [
+        audited_by(Auditors::Mesh, "cross-checked", 200),
+        job("replicated", 200, 2),
+    ];
+    for job in &jobs {
+        let mut with_reopened = 0;
+        for seed in 1..=12 {
+            let (mut world, requester, workers) = World::mesh_with(seed, 6, &clique);
+            world.refit(&workers, seconds(1), 2);
+            let id = world.submit_plain(requester, job);
+            // After a restart, only the journal says who has confirmed a result.
+            if seed % 2 == 0 {
+                world.run_for(seconds(6));
+                world.restart(requester, seconds(1));
+                world.connect_all(requester, &workers);
+            }
+            world.run_for(seconds(600));
+            let counts = world.shown(requester, id).counts();
+            let refuted = BTreeSet::from_iter(world.records(requester).filter_map(refuted_in));
+            if refuted.len() == clique.len() {
+                world.complete_right(requester, job, seconds(1));
+                with_reopened += u32::from(counts.reopened > 0);
+            }
+        }
+        assert!(with_reopened >= 2, "{with_reopened} jobs ran results again");
+    }
+}
+
+fn refuted_in(record: &Record) -> Option<PeerId> {
+    match record {
+        Record::Refuted { worker, .. } => Some(*worker),
+        _ => None,
+    }
 }
 
 #[test]

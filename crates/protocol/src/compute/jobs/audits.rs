@@ -129,6 +129,15 @@ pub struct Draw {
     pub(super) level: Option<Level>,
 }
 
+/// Audits of one window with which the same workers have agreed.
+#[derive(Debug)]
+pub struct Agreement {
+    pub(super) window: WindowId,
+    /// Empty if the requester has run the audits.
+    pub(super) checkers: Vec<PeerId>,
+    pub(super) tasks: Vec<TaskIndex>,
+}
+
 /// The windows of a job, and the results that they hold.
 ///
 /// A result passes through these steps:
@@ -147,6 +156,8 @@ pub struct Audits {
     windows: Windows,
     /// Boxed, because a tree moves its values, and results come in random order.
     held: BTreeMap<TaskIndex, Box<Held>>,
+    /// The workers that have confirmed held results which the requester has not run itself.
+    checkers: BTreeMap<TaskIndex, Vec<PeerId>>,
     delivered: Vec<Delivery>,
     paces: Paces,
     ages: Ages,
@@ -174,6 +185,7 @@ impl Audits {
             plan,
             windows: Windows::default(),
             held: BTreeMap::new(),
+            checkers: BTreeMap::new(),
             delivered: Vec::new(),
             paces: Paces::default(),
             ages: Ages::default(),
@@ -206,6 +218,11 @@ impl Audits {
     /// The held result of a task.
     pub fn get(&self, task: TaskIndex) -> Option<&Held> {
         self.held.get(&task).map(Box::as_ref)
+    }
+
+    /// The workers that have confirmed a held result. Empty if the requester has, or nobody.
+    pub fn checkers(&self, task: TaskIndex) -> &[PeerId] {
+        self.checkers.get(&task).map_or(&[], Vec::as_slice)
     }
 
     /// Whether no result is held, or on its way into a window.
@@ -274,7 +291,7 @@ impl Audits {
 
     /// Removes a result from its window, because its task is decided in another way, or not at all.
     pub fn release(&mut self, task: TaskIndex) {
-        if let Some(held) = self.held.remove(&task) {
+        if let Some(held) = self.take(task) {
             self.windows.take_out(held.window, task);
         }
     }
@@ -292,6 +309,7 @@ impl Audits {
     /// Takes the result of a task whose window has ended. `None` if our own run has corrected it
     /// meanwhile.
     pub fn take(&mut self, task: TaskIndex) -> Option<Held> {
+        self.checkers.remove(&task);
         self.held.remove(&task).map(|held| *held)
     }
 
@@ -664,19 +682,41 @@ impl Audits {
             .unwrap_or_default()
     }
 
-    /// An audit has agreed with the result. That is too little if a void has raised its checks.
-    pub fn agree(&mut self, audit: &Audit, task: TaskIndex) {
+    /// These `checkers` have agreed with the result, or the requester if there are none. That is
+    /// too little if a void has raised its checks.
+    pub fn agree(&mut self, audit: &Audit, task: TaskIndex, checkers: Vec<PeerId>) {
         if audit.checkers < self.cross_checks.checkers(audit.window, task) {
             return;
         }
         self.windows.agree(audit.window, task);
+        self.set_checkers(audit.window, task, checkers);
         self.paces.on_agreed(audit.owner);
         self.agreed.entry(audit.window).or_default().push(task);
     }
 
+    fn set_checkers(&mut self, window: WindowId, task: TaskIndex, checkers: Vec<PeerId>) {
+        if self.get(task).is_some_and(|held| held.window == window) {
+            self.checkers.insert(task, checkers);
+        }
+    }
+
     /// Takes the audits that have agreed since the last call.
-    pub fn take_agreed(&mut self) -> BTreeMap<WindowId, Vec<TaskIndex>> {
-        core::mem::take(&mut self.agreed)
+    pub fn take_agreed(&mut self) -> Vec<Agreement> {
+        let mut alike: BTreeMap<_, Vec<TaskIndex>> = BTreeMap::new();
+        for (window, tasks) in core::mem::take(&mut self.agreed) {
+            for task in tasks {
+                let key = (window, self.checkers(task));
+                alike.entry(key).or_default().push(task);
+            }
+        }
+        let agreements = alike.into_iter();
+        agreements
+            .map(|((window, checkers), tasks)| Agreement {
+                window,
+                checkers: checkers.to_vec(),
+                tasks,
+            })
+            .collect()
     }
 
     /// Takes the windows whose audits have all agreed.
@@ -701,7 +741,6 @@ impl Audits {
     /// Takes a window that is final, now or before the restart.
     pub fn remove(&mut self, id: WindowId) -> Option<Window> {
         let window = self.windows.remove(id)?;
-        self.agreed.remove(&id);
         self.planned.remove(&id);
         self.pools.remove(id);
         self.cross_checks.remove(id, &window.owner());
@@ -802,8 +841,9 @@ impl Audits {
     }
 
     /// An audit has agreed before the restart.
-    pub fn restore_agreed(&mut self, window: WindowId, task: TaskIndex) {
+    pub fn restore_agreed(&mut self, window: WindowId, task: TaskIndex, checkers: &[PeerId]) {
         self.windows.agree(window, task);
+        self.set_checkers(window, task, checkers.to_vec());
         if let Some(owner) = self.owner(window) {
             self.paces.on_agreed(owner);
         }
@@ -822,6 +862,7 @@ impl Audits {
         self.cross_checks = CrossChecks::default();
         self.planned.clear();
         self.held.clear();
+        self.checkers.clear();
     }
 }
 

@@ -65,6 +65,15 @@ impl Decisions {
             };
             self.0.insert(record, draw);
         }
+        // These precede the end of their windows, so a restart knows who has confirmed a result.
+        for agreement in job.auditing().take_agreed() {
+            context.store(Record::Agreed {
+                job: id,
+                window: agreement.window,
+                tasks: agreement.tasks,
+                checkers: agreement.checkers,
+            });
+        }
         for (number, window) in job.auditing().take_passed() {
             let record = context.store(Record::WindowFinal {
                 job: id,
@@ -72,10 +81,6 @@ impl Decisions {
             });
             self.0
                 .insert(record, Decision::Window(id, number, Box::new(window)));
-        }
-        for (window, tasks) in job.auditing().take_agreed() {
-            let job = id;
-            context.store(Record::Agreed { job, window, tasks });
         }
         had_doubted || delivered.has_reopened
     }

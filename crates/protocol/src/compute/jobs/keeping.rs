@@ -1,7 +1,12 @@
 //! Which jobs and records survive a restart, and for how long they are kept.
 //! specs/protocol/jobs.md §2, specs/protocol/journal.md §6.
 
-use super::{Jobs, audits::Draw, job::Job, view::JobView};
+use super::{
+    Jobs,
+    audits::{Agreement, Draw},
+    job::Job,
+    view::JobView,
+};
 use crate::{
     compute::{Record, ReduceError, options::JobOptions, status::Release},
     context::Context,
@@ -285,11 +290,19 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
                 level,
             },
         ),
-        Record::Agreed { window, tasks, .. } => {
-            for task in tasks {
-                job.auditing().restore_agreed(context, window, task);
-            }
-        }
+        Record::Agreed {
+            window,
+            tasks,
+            checkers,
+            ..
+        } => job.auditing().restore_agreed(
+            context,
+            &Agreement {
+                window,
+                checkers,
+                tasks,
+            },
+        ),
         Record::Checkpointed {
             task, checkpoint, ..
         } => job.finals().restore_checkpoint(task, checkpoint),

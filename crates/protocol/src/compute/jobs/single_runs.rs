@@ -1,64 +1,94 @@
-//! The final results that only one worker has computed. specs/protocol/verification.md §6.
+//! The workers on whose word each final result rests. specs/protocol/verification.md §6.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::collections::{BTreeMap, BTreeSet};
 use pocketmesh_types::{PeerId, RangeSet, TaskIndex};
 
-/// Which final results rest on the word of which worker. If a worker is refuted, its word is worth
-/// nothing, and these tasks have to run again.
+/// Who has computed the final results that this device has not computed itself.
+///
+/// The word of a refuted worker is worth nothing. So a result is *doubted* once all workers that
+/// have computed it are refuted, and its task has to run again.
 #[derive(Debug, Default)]
 pub struct SingleRuns {
     by_worker: BTreeMap<PeerId, RangeSet>,
+    /// The results that only one worker has computed.
+    single: RangeSet,
     count: u64,
     refuted: BTreeSet<PeerId>,
+    /// Each result is listed under one of its workers. No set is empty.
+    doubted: BTreeMap<PeerId, RangeSet>,
 }
 
 impl SingleRuns {
-    /// The number of such results. It outlasts [`clear`](Self::clear).
+    /// The number of results that ran only once. It outlasts [`clear`](Self::clear).
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// A result of this worker is final without a second run.
-    pub fn add(&mut self, worker: PeerId, task: TaskIndex) {
-        self.count += u64::from(self.by_worker.entry(worker).or_default().insert(task));
+    /// A result is final on the word of these workers.
+    pub fn add(&mut self, task: TaskIndex, workers: &[PeerId]) {
+        let Some(&first) = workers.first() else {
+            return;
+        };
+        for &worker in workers {
+            self.by_worker.entry(worker).or_default().insert(task);
+        }
+        if workers.len() == 1 && self.single.insert(task) {
+            self.count += 1;
+        }
+        if workers.iter().all(|worker| self.refuted.contains(worker)) {
+            self.doubted.entry(first).or_default().insert(task);
+        }
     }
 
-    /// Another result has replaced that of a task.
-    pub fn replace(&mut self, task: TaskIndex) {
+    /// A result is no longer final, or another has replaced it.
+    pub fn remove(&mut self, task: TaskIndex) {
         for tasks in self.by_worker.values_mut() {
-            self.count -= u64::from(tasks.remove(task));
+            tasks.remove(task);
         }
+        if self.single.remove(task) {
+            self.count -= 1;
+        }
+        self.doubted.retain(|_, tasks| {
+            tasks.remove(task);
+            !tasks.is_empty()
+        });
     }
 
-    /// These results of a worker are no longer final.
-    pub fn remove(&mut self, worker: &PeerId, removed: &RangeSet) {
-        if let Some(tasks) = self.by_worker.get_mut(worker) {
-            self.count -= removed.iter().filter(|&task| tasks.remove(task)).count() as u64;
-        }
-    }
-
-    /// Whether any result rests on the word of this worker.
+    /// Whether any result rests on the word of this worker, alone or with others.
     pub fn has(&self, worker: &PeerId) -> bool {
-        self.by_worker.get(worker).is_some_and(|it| !it.is_empty())
+        let tasks = self.by_worker.get(worker);
+        tasks.is_some_and(|tasks| !tasks.is_empty())
     }
 
     /// A worker is refuted. That also concerns its results that are still on their way to the disk.
     pub fn on_refuted(&mut self, worker: PeerId) {
-        self.refuted.insert(worker);
+        if !self.refuted.insert(worker) {
+            return;
+        }
+        let tasks = self.by_worker.get(&worker).into_iter();
+        let tasks = tasks.flat_map(RangeSet::iter);
+        let doubted: RangeSet = tasks.filter(|&task| !self.is_backed(task)).collect();
+        if !doubted.is_empty() {
+            self.doubted.insert(worker, doubted);
+        }
     }
 
-    /// The results of refuted workers.
-    pub fn doubted(&self) -> Vec<(PeerId, &RangeSet)> {
-        let refuted = self.refuted.iter().filter(|worker| self.has(worker));
-        refuted.map(|it| (*it, &self.by_worker[it])).collect()
+    /// Whether a worker that is not refuted has computed a result.
+    fn is_backed(&self, task: TaskIndex) -> bool {
+        let mut workers = self.by_worker.iter();
+        workers.any(|(worker, tasks)| tasks.contains(task) && !self.refuted.contains(worker))
+    }
+
+    /// The results that only refuted workers have computed, each under one of these workers.
+    pub fn doubted(&self) -> &BTreeMap<PeerId, RangeSet> {
+        &self.doubted
     }
 
     /// Forgets the tasks: the job has ended.
     pub fn clear(&mut self) {
-        self.by_worker.clear();
-        self.refuted.clear();
+        *self = Self {
+            count: self.count,
+            ..Self::default()
+        };
     }
 }

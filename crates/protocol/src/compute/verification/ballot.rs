@@ -617,6 +617,15 @@ impl Ballot {
         self.seats.iter().filter_map(agrees).collect()
     }
 
+    /// The workers on whose word this outcome rests. Empty if our own run has had it.
+    pub fn relied_on(&self, outcome: &Outcome) -> Vec<PeerId> {
+        if self.own == Some(*outcome) {
+            return Vec::new();
+        }
+        let agreeing = self.agreeing(outcome).into_iter();
+        agreeing.map(|(_, worker)| worker).collect()
+    }
+
     /// Peers that can serve this output. Large outputs: every worker that claimed it. Small ones:
     /// only workers that were asked to attach it, because the others have dropped it.
     pub fn holders(&self, outcome: &Outcome, item: &Item, len: u64) -> Vec<PeerId> {

@@ -5,7 +5,7 @@ use crate::{
     compute::{
         Effect,
         jobs::{
-            audits::{Audits, Crew, Delivery, Draw},
+            audits::{Agreement, Audits, Crew, Delivery, Draw},
             budget::{self, Budget},
             candidates::Candidates,
             job::cross_checking::CrossChecking,
@@ -27,10 +27,7 @@ use crate::{
     },
     context::Context,
 };
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 use pocketmesh_ledger::slices::Row;
 use pocketmesh_types::{ClaimId, Instant, JobId, JobSpec, LeaseId, PeerId, Regime, TaskIndex};
@@ -307,15 +304,22 @@ impl Auditing<'_> {
             }
             context.settlement.on_accepted(&lease, row);
         }
-        self.confirm(context, &audit, task);
+        let checkers = ballot.relied_on(&audit.outcome);
+        self.confirm(context, &audit, task, checkers);
     }
 
     /// Counts an audit of a task's result as agreed, for its window and for its payment.
-    pub fn confirm(&mut self, context: &mut Context, audit: &Audit, task: TaskIndex) {
+    pub fn confirm(
+        &mut self,
+        context: &mut Context,
+        audit: &Audit,
+        task: TaskIndex,
+        checkers: Vec<PeerId>,
+    ) {
         context
             .settlement
             .on_agreed(self.job, audit.owner, audit.window.0, task);
-        self.audits.agree(audit, task);
+        self.audits.agree(audit, task, checkers);
     }
 
     /// Takes the windows whose audits have all agreed.
@@ -323,8 +327,8 @@ impl Auditing<'_> {
         self.audits.take_passed()
     }
 
-    /// Takes the audits that have agreed, by their windows. A restart does not repeat them.
-    pub fn take_agreed(&mut self) -> BTreeMap<WindowId, Vec<TaskIndex>> {
+    /// Takes the audits that have agreed. A restart does not repeat them.
+    pub fn take_agreed(&mut self) -> Vec<Agreement> {
         self.audits.take_agreed()
     }
 
@@ -401,14 +405,18 @@ impl Auditing<'_> {
         }
     }
 
-    /// An audit agreed before the restart.
-    pub fn restore_agreed(&mut self, context: &mut Context, window: WindowId, task: TaskIndex) {
-        if let Some(owner) = self.audits.owner(window) {
-            context
-                .settlement
-                .on_agreed(self.job, owner, window.0, task);
+    /// Audits agreed before the restart.
+    pub fn restore_agreed(&mut self, context: &mut Context, agreement: &Agreement) {
+        let window = agreement.window;
+        for &task in &agreement.tasks {
+            if let Some(owner) = self.audits.owner(window) {
+                context
+                    .settlement
+                    .on_agreed(self.job, owner, window.0, task);
+            }
+            self.audits
+                .restore_agreed(window, task, &agreement.checkers);
         }
-        self.audits.restore_agreed(window, task);
     }
 
     fn run_here(&mut self, task: TaskIndex) {

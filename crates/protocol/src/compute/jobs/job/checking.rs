@@ -40,12 +40,14 @@ impl Auditing<'_> {
         outcome: Option<Outcome>,
     ) -> Option<TaskIndex> {
         let waiting = self.waiting_for(check);
-        self.tally.get_mut(check)?.end_check(outcome)?;
+        let ballot = self.tally.get_mut(check)?;
+        ballot.end_check(outcome)?;
         self.own_runs.withdraw(check);
         let (task, audit) = waiting?;
-        if outcome.is_some_and(|outcome| outcome.is_success()) {
+        if let Some(passed) = outcome.filter(Outcome::is_success) {
             self.counts.checks += 1;
-            self.confirm(context, &audit, task);
+            let checkers = ballot.relied_on(&passed);
+            self.confirm(context, &audit, task, checkers);
             return None;
         }
         self.tally.open(task).begin_audit(Audit {

@@ -228,18 +228,11 @@ impl Finals<'_> {
 
     /// Takes back the final results that only refuted workers have computed. Returns their tasks.
     pub fn reopen_doubted(&mut self, context: &mut Context) -> Vec<TaskIndex> {
-        let doubted = self
-            .single_runs
-            .doubted()
-            .into_iter()
-            .map(|(worker, tasks)| {
-                // A record under way would make its task final again.
-                let mut stored = RangeSet::default();
-                for task in tasks.iter().filter(|&task| !self.tasks.is_storing(task)) {
-                    stored.insert(task);
-                }
-                (worker, stored)
-            });
+        let doubted = self.single_runs.doubted().iter().map(|(&worker, tasks)| {
+            // A record under way would make its task final again.
+            let stored = tasks.iter().filter(|&task| !self.tasks.is_storing(task));
+            (worker, stored.collect::<RangeSet>())
+        });
         let doubted = Vec::from_iter(doubted.filter(|(_, tasks)| !tasks.is_empty()));
         let job = self.job;
         for &(worker, ref tasks) in &doubted {
@@ -257,12 +250,12 @@ impl Finals<'_> {
 
     /// These results of a worker are no longer final, now or before the restart.
     pub fn reopen(&mut self, worker: &PeerId, tasks: &RangeSet) {
-        self.single_runs.remove(worker, tasks);
         self.spot_checks.on_reopened(worker, tasks.len().into());
         self.audits.on_reopened(tasks.len());
         self.tasks.reopen(tasks);
         self.counts.reopened += u64::from(tasks.len());
         for task in tasks.iter() {
+            self.single_runs.remove(task);
             self.counts.unsuccessful = self.tasks.set_failed(task, false);
         }
     }
@@ -323,13 +316,18 @@ impl Finals<'_> {
         self.counts.windows += 1;
         let mut results = Vec::new();
         for task in window.results().iter() {
+            let checkers = self.audits.checkers(task).to_vec();
             // Our own run may have corrected the result in the meantime. Then it is no longer held.
             let Some(held) = self.audits.take(task) else {
                 continue;
             };
             self.tasks.make_final(task);
-            if !window.has_drawn(task) && held.beside.is_none() {
-                self.single_runs.add(window.owner(), task);
+            let is_confirmed_here = window.has_drawn(task) && checkers.is_empty();
+            if !is_confirmed_here {
+                let mut workers = checkers;
+                workers.push(window.owner());
+                workers.extend(held.beside.map(|(_, worker)| worker));
+                self.single_runs.add(task, &workers);
             }
             self.count(task, Some(&held.outcome));
             results.push((task, held));
@@ -344,23 +342,27 @@ impl Finals<'_> {
             self.spot_checks.count(worker);
         }
         if self.tasks.is_final(task.task) {
-            self.single_runs.replace(task.task);
+            self.single_runs.remove(task.task);
         }
-        if let Some(worker) = self.only_witness(task) {
-            self.single_runs.add(worker, task.task);
-        }
+        let workers = self.relied_on(task);
+        self.single_runs.add(task.task, workers);
         self.count(task.task, task.outcome.as_ref());
     }
 
-    /// The paid worker on whose word alone such a result rests, if there is one.
-    fn only_witness(&self, task: &FinalTask) -> Option<PeerId> {
-        match task.workers[..] {
+    /// The paid workers on whose word alone such a result rests.
+    fn relied_on<'t>(&self, task: &'t FinalTask) -> &'t [PeerId] {
+        // With fewer workers than replicas, a run of our own has decided the task.
+        let has_quorum = |replicas| task.workers.len() >= usize::from(replicas);
+        let is_paid = |worker| self.roster.has_worked_for_pay(worker);
+        match self.spec.policy {
             // Nobody can refute a native result.
-            _ if self.spec.is_native() => None,
-            [worker] if self.spec.policy == Policy::Replicas(1) => {
-                self.roster.has_worked_for_pay(&worker).then_some(worker)
+            _ if self.spec.is_native() => &[],
+            Policy::Replicas(replicas)
+                if has_quorum(replicas) && task.workers.iter().all(is_paid) =>
+            {
+                &task.workers
             }
-            _ => task.trusted,
+            _ => task.trusted.as_slice(),
         }
     }
 

@@ -32,6 +32,9 @@ pub struct Quote {
     /// Whether it stays with the fleet and the devices that the owner trusts.
     #[serde(default)]
     pub trusted_only: bool,
+    /// Whether it stays with these until the owner chooses a mesh.
+    #[serde(default)]
+    pub lacks_mesh: bool,
     /// The error rate if the peers that are connected now share the job.
     pub promise: Promise,
     /// The highest price of a seat, in nano-credits per gigafuel.

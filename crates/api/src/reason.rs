@@ -27,6 +27,8 @@ use crate::Finding;
 pub const NOTHING: &str = "nothing to do";
 /// The next step if only the neighbours know more.
 pub const EXPLAIN: &str = "`pocketmesh job explain` asks each neighbour";
+/// The next step for a device whose owner has chosen no mesh.
+pub const CHOOSE_MESH: &str = "choose one with `pocketmesh join` or `mesh create`";
 const ASK_WORKERS: &str = "run `pocketmesh status --why` on them, or connect to more peers";
 const CONNECT: &str = "`pocketmesh peers connect ADDRESS` or `bootstrap add ADDRESS`";
 

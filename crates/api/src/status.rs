@@ -18,6 +18,9 @@ pub const STOP_DAEMON: Endpoint<(), ()> = Endpoint::post("/v1/stop", "Stop the d
 pub struct Status {
     pub peer: PeerId,
     pub network: String,
+    /// Whether the owner has chosen no mesh. Strangers then get only jobs that have `mesh`.
+    #[serde(default)]
+    pub lacks_mesh: bool,
     pub version: String,
     /// The addresses on which it listens, each with `/p2p/…`.
     pub addresses: Vec<String>,

@@ -470,9 +470,10 @@ impl Exchange {
         }
     }
 
-    /// Sets whether strangers get blobs. Peers to which we have promised some always do.
-    pub fn serve_strangers(&self, are_served: bool) {
-        self.access.lock().serve_strangers(are_served);
+    /// Sets whether strangers get blobs, and whether `only` some of them do. Peers to which we have
+    /// promised some always do.
+    pub fn serve_strangers(&self, are_served: bool, only: Option<BTreeSet<PeerId>>) {
+        self.access.lock().serve_strangers(are_served, only);
     }
 
     /// Whether a peer has a stream open on which it can ask for blobs.

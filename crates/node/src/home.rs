@@ -37,6 +37,7 @@ pub use invitation::{Invitation, InvitationError};
 pub use key::{KeyError, Seed};
 pub use leave::{LeaveError, leave, place_after_leaving};
 pub(crate) use network::change_network;
+pub use network::confirm_network;
 pub use pocketmesh_protocol::{admission::List, support::Support};
 pub use pocketmesh_types::size::{ParseError as SizeError, Size};
 pub use pocketmesh_types::span::{ParseError as SpanError, Span};
@@ -45,7 +46,7 @@ pub use profile::{Profile, Setting};
 pub use socket::PlaceError;
 pub use support::Supported;
 
-use folder::{CONFIG, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
+use folder::{CONFIG, FIRST_NETWORK, FLEET_KEY, Folder, KEY, NETWORK, VERSION};
 use pocketmesh_io::atomic_file;
 use pocketmesh_protocol::admission::Admission;
 use pocketmesh_store::FolderLock;
@@ -62,6 +63,8 @@ pub struct Home {
     cache: PathBuf,
     layout: u32,
     first_network: String,
+    /// Whether the daemon was given a bootstrap address that the configuration lacks.
+    has_unsaved_bootstrap: bool,
 }
 
 impl Home {
@@ -106,6 +109,7 @@ impl Home {
             config,
             cache,
             layout: LAYOUT,
+            has_unsaved_bootstrap: false,
         }
     }
 
@@ -130,6 +134,24 @@ impl Home {
     /// The network in which the folder was created. The hashes of its journal depend on it.
     pub(crate) fn first_network(&self) -> &str {
         &self.first_network
+    }
+
+    /// Whether the owner has chosen no mesh. specs/protocol/admission.md §6.
+    ///
+    /// Every new device is in the default network, so its neighbours there are whoever is nearby.
+    pub fn lacks_mesh(&self) -> bool {
+        let folder = self.folder();
+        let is_named = self.config.network != DEFAULT_NETWORK || folder.has(FIRST_NETWORK);
+        let has_bootstrap = !self.config.bootstrap.is_empty() || self.has_unsaved_bootstrap;
+        !(is_named || has_bootstrap || folder.has(layout::MESH_PASS.name))
+    }
+
+    /// Notes the bootstrap addresses that a daemon has for one run alone. They choose a mesh too.
+    pub(crate) fn with_unsaved_bootstrap(self, addresses: &[String]) -> Self {
+        Self {
+            has_unsaved_bootstrap: !addresses.is_empty(),
+            ..self
+        }
     }
 
     /// Fails unless the folder belongs to the network `wanted`.
@@ -168,6 +190,7 @@ impl Home {
     /// so a device that has joined one gives nothing away.
     pub(crate) fn admission(&self, me: PeerId) -> Admission {
         let mut admission = self.config.admission(me);
+        admission.lacks_mesh = self.lacks_mesh();
         if self.has_joined_chain() {
             admission.support.clear();
             admission.has_no_price = false;

@@ -109,7 +109,8 @@ async fn start_and_serve(
     on_ready: impl FnOnce(&Ready),
     stop: BoxFuture<'_, ()>,
 ) -> Result<(), RunError> {
-    let mut home = options.home.clone();
+    let home = options.home.clone();
+    let mut home = home.with_unsaved_bootstrap(&options.bootstrap);
     // Held until the end, so that no other daemon finds the index still open.
     let lock = options.lock.clone();
     let seed = home.seed()?;

@@ -18,6 +18,9 @@ pub struct Admission {
     pub welcomes_members: bool,
     /// Whether the owner has set no price, and has joined no chain, which would cash a gift.
     pub has_no_price: bool,
+    /// Whether the owner has chosen no mesh. Neighbours then get none of the owner's data, unless
+    /// the owner has named them.
+    pub lacks_mesh: bool,
 }
 
 /// Requesters and programs.

@@ -92,3 +92,9 @@ fn backoff(failures: u32) -> Duration {
 pub(crate) fn is_own(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
     peer == context.config.me || fleet.is_member(context, &peer)
 }
+
+/// Whether a peer may get the owner's data without being named for it.
+/// specs/protocol/admission.md §6.
+pub(crate) fn may_receive(context: &Context, fleet: &Fleet, peer: PeerId) -> bool {
+    !context.admission.lacks_mesh || is_own(context, fleet, peer) || context.consent.trusts(&peer)
+}

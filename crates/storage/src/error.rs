@@ -26,7 +26,7 @@ pub enum Error {
     )]
     OtherWriter(PeerId),
     #[error(
-        "the storage has no keepers yet: it needs three peers that have run `pocketmesh keep space SIZE`, or all that you name with `pocketmesh storage with`"
+        "the storage has no keepers yet: it needs a chosen mesh in which three peers have run `pocketmesh keep space SIZE`, or all that you name with `pocketmesh storage with`"
     )]
     NoKeepers,
     #[error(

@@ -2,7 +2,8 @@
 
 mod waiting;
 
-use super::{infer, model::shared, run::row};
+use super::run::{STAYS_WITHOUT_MESH, row};
+use super::{infer, model::shared};
 use crate::cli::{Chat, Privacy, RunOptions};
 use crate::context::Context;
 use crate::format::spending::if_priced;
@@ -12,6 +13,7 @@ use crate::outcome::{Error, Exit, Outcome};
 use crate::ui::activity::Activity;
 use crate::{format::quantity, output};
 use futures::TryStreamExt;
+use pocketmesh_api::status::GET_STATUS;
 use pocketmesh_api::{Model, ModelKind, config::LIST_SETTINGS, model::Prompts, sharing::Target};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_openai::{
@@ -72,7 +74,8 @@ pub async fn run(context: &Context, args: Chat) -> Outcome {
     };
     // For a shared model, `model use` has said that.
     if matches!(model, Target::Own(_)) {
-        context.note(row("data", readers(request.pocketmesh)));
+        let status = context.client().call(GET_STATUS, ()).await?;
+        context.note(row("data", readers(request.pocketmesh, status.lacks_mesh)));
     }
     let mut conversation = Conversation {
         context,
@@ -94,11 +97,13 @@ async fn is_private(context: &Context) -> Result<bool, Error> {
     Ok(setting.is_some_and(|setting| setting.value.as_deref() == Some("true")))
 }
 
-fn readers(options: JobOptions) -> &'static str {
+fn readers(options: JobOptions, lacks_mesh: bool) -> &'static str {
     if options.fleet_only == Some(true) {
         "stays on this device and its fleet"
     } else if options.mesh {
         "workers can read the whole conversation; see --fleet-only"
+    } else if lacks_mesh {
+        STAYS_WITHOUT_MESH
     } else {
         "if your devices are slow, workers help and read it; see --fleet-only"
     }

@@ -3,7 +3,9 @@
 use crate::context::Context;
 use crate::outcome::{Error, Exit, Outcome};
 use crate::{device::unsealed, output};
-use pocketmesh_node::home::{Config, InitOptions, KeyError, OpenError, Profile, Setting, Size};
+use pocketmesh_node::home::{
+    Config, InitOptions, KeyError, OpenError, Profile, Setting, Size, confirm_network,
+};
 use pocketmesh_node::{Home, lock_folder, open_in_network};
 use pocketmesh_types::text::count;
 use serde_json::json;
@@ -17,11 +19,15 @@ pub async fn init(context: &Context, network: Option<String>, profile: Option<Pr
         }
         return init_again(context, network).await;
     }
+    let is_named = network.is_some();
     let options = InitOptions {
         network,
         is_unsealed: unsealed::is_unsealed(),
     };
     let mut home = Home::init(&context.dir, options)?;
+    if is_named {
+        confirm_network(&home)?;
+    }
     unsealed::note_new_peer(context, &home);
     if let Some(profile) = profile {
         home.apply_profile(profile)?;
@@ -41,7 +47,7 @@ async fn init_again(context: &Context, network: Option<String>) -> Outcome {
 /// Moves the data folder to this network, unless it is there already.
 pub async fn change_network(context: &Context, network: &str) -> Result<(), Error> {
     match Home::open(&context.dir) {
-        Ok(home) if home.config().network == network => return Ok(()),
+        Ok(home) if home.config().network == network => return Ok(confirm_network(&home)?),
         Ok(_) | Err(OpenError::OtherNetwork { .. }) => {}
         Err(error) => return Err(error.into()),
     }

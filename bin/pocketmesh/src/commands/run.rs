@@ -12,6 +12,8 @@ mod rows;
 mod tests;
 mod wanted;
 
+pub use consent::STAYS_WITHOUT_MESH;
+
 use crate::cli::{Cli, Layout, Run, Submitting};
 use crate::commands::storage::jobs as stored;
 use crate::context::Context;
@@ -234,7 +236,7 @@ fn announce(context: &Context, request: &RunJob, quote: &Quote) -> Forecast {
     }
     context.note(terms);
     // A person who waits for the result learns what holds for this job.
-    if !request.with_result && !quote.fleet_only {
+    if !request.with_result && !quote.fleet_only && !quote.lacks_mesh {
         context.note(consent::promise(quote));
     }
     Forecast::default()

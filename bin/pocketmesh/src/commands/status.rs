@@ -43,9 +43,14 @@ fn text(context: &Context, status: &Status) -> String {
         ", {} nano-credits per gigafuel, at least {} per GiB",
         provide.price.0, provide.floor_per_gib.0
     ));
+    let choice = if status.lacks_mesh {
+        "; your jobs stay on your devices until you choose a mesh"
+    } else {
+        ""
+    };
     format!(
         "peer       {}\n\
-         network    {}\n\
+         network    {}{choice}\n\
          version    {}, up {}\n\
          addresses  {}\n\
          peers      {} connected\n{}{}\

@@ -41,8 +41,11 @@ impl Ticket {
             return Ok(None);
         };
         // The custodian's own default must not send private data to strangers.
-        let is_private = context.home()?.config().jobs.fleet_only && !request.job.trusted_only;
-        request.job.fleet_only = request.job.fleet_only.or(is_private.then_some(true));
+        let home = context.home()?;
+        let job = &mut request.job;
+        let is_private = home.config().jobs.fleet_only && !job.trusted_only;
+        job.fleet_only = job.fleet_only.or(is_private.then_some(true));
+        job.trusted_only |= home.lacks_mesh() && !job.mesh && job.fleet_only != Some(true);
         let job = Hash::of(&serde_json::to_vec(&request.job).map_err(Error::failed)?);
         let ticket = Self(
             context

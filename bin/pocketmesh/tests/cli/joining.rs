@@ -1,5 +1,7 @@
 //! The printed way to join a mesh, and folders that began in another network.
 
+mod choice;
+
 use crate::lone::{Detached, LoneDaemon};
 use crate::program::{Place, assert_contains, text_of, typed};
 use crate::rig::{LIMIT, poll};

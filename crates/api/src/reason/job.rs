@@ -21,6 +21,10 @@ declare! {
     NO_MEMBER = "no_member":
         "the job may not leave your fleet, and no member takes it",
         "`pocketmesh fleet list` shows which members are connected";
+    NO_MESH = "no_mesh":
+        "the job stays with your own and trusted devices, because you have chosen no mesh",
+        "choose one with `pocketmesh join` or `mesh create`, or let any neighbour run a job with \
+         `--mesh`";
     NO_CONSENT = "no_consent":
         "no device that is connected and may work allows your native tasks",
         "run `pocketmesh native allow NAME` on one of your fleet, or `pocketmesh lend NAME` on a \

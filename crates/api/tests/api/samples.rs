@@ -147,6 +147,7 @@ pub fn status() -> Status {
     Status {
         peer: peer(1),
         network: "main".into(),
+        lacks_mesh: false,
         version: "0.1.0".into(),
         addresses: vec!["/ip4/127.0.0.1/tcp/4001".into()],
         uptime_ms: 5,

@@ -7,11 +7,13 @@
 //!    co-fetchers never makes us send more than twice what we received.
 //! 4. Every other peer is a stranger. Strangers share a small part of the uplink.
 //! 5. While the owner's rules pause this device, co-fetchers and strangers get nothing more.
+//! 6. Until the owner has chosen a mesh, the only strangers that are served are the owner's fleet
+//!    and the devices that the owner trusts.
 
 use pocketmesh_blobs::{Recent, Uplink};
 use pocketmesh_types::{BlobId, Checkpoint, Hash, Outcome, Output, PeerId, TaskInput};
 use pocketmesh_wire::{Message, message::NativeLease};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Outputs whose requester is remembered, more than a worker has open under all its leases. The
 /// oldest are forgotten first.
@@ -28,6 +30,8 @@ pub struct AccessControl {
     results: Recent<BlobId, PeerId>,
     shared: Recent<BlobId, Shared>,
     serves_strangers: bool,
+    /// If set, no other peer is served without a promise.
+    recipients: Option<BTreeSet<PeerId>>,
 }
 
 #[derive(Debug)]
@@ -43,6 +47,7 @@ impl Default for AccessControl {
             results: Recent::new(RESULTS_MAX),
             shared: Recent::new(SHARED_MAX),
             serves_strangers: true,
+            recipients: None,
         }
     }
 }
@@ -69,9 +74,10 @@ impl AccessControl {
         }
     }
 
-    /// Sets whether peers without a promise get anything.
-    pub fn serve_strangers(&mut self, are_served: bool) {
+    /// Sets whether peers without a promise get anything, and whether `only` some of them do.
+    pub fn serve_strangers(&mut self, are_served: bool, only: Option<BTreeSet<PeerId>>) {
         self.serves_strangers = are_served;
+        self.recipients = only;
     }
 
     /// Whether `peer` may download a blob now. `is_ours` says whether this peer also holds the blob
@@ -105,6 +111,14 @@ impl AccessControl {
             let bytes = shared.left.min(PORTION_BYTES);
             shared.left -= bytes;
             uplink.promise(peer, bytes);
+        }
+        // Rule 6: to know a hash is not enough.
+        if self
+            .recipients
+            .as_ref()
+            .is_some_and(|only| !only.contains(&peer))
+        {
+            return uplink.promised_to(&peer) > 0;
         }
         // Rules 2 and 4: the upload counts against the peer's reserved share, or else that of
         // strangers.

@@ -1,12 +1,26 @@
 //! Decides who may work for a new job, and whether the results of trusted devices are checked.
 
 use super::ControlServer;
-use pocketmesh_api::{Answer, Code, Failure, RerunJob, SubmitJob};
+use crate::driver::Driver;
+use pocketmesh_api::{Answer, Code, Failure, RerunJob, SubmitJob, reason::CHOOSE_MESH};
 use pocketmesh_protocol::{AnswerRisk, JobOptions, TrustOptions, compute::Placement};
 use pocketmesh_types::{Policy, Target};
 
+/// The options of a new job.
+pub async fn of_new(
+    server: &ControlServer,
+    request: &SubmitJob,
+    placement: &Placement,
+) -> Answer<JobOptions> {
+    let options = requested(server, request, placement)?;
+    if request.mesh {
+        return Ok(options);
+    }
+    confine(server, options).await
+}
+
 /// The options that follow from a request and the owner's settings.
-pub fn of_new(
+fn requested(
     server: &ControlServer,
     request: &SubmitJob,
     placement: &Placement,
@@ -45,8 +59,8 @@ pub fn of_new(
     resolve(options, request.fleet_only, is_native)
 }
 
-/// The same for a job that runs again.
-pub fn of_rerun(
+/// The options of a job that runs again.
+pub async fn of_rerun(
     server: &ControlServer,
     request: &RerunJob,
     earlier: JobOptions,
@@ -62,7 +76,42 @@ pub fn of_rerun(
         },
         ..earlier
     };
-    resolve(options, request.fleet_only, is_native)
+    let options = resolve(options, request.fleet_only, is_native)?;
+    // If this device has cores, a job that it leaves to others has had `mesh`.
+    if server.home().config().jobs.cores() > 0 {
+        return Ok(options);
+    }
+    confine(server, options).await
+}
+
+/// Whether strangers are shut out of a job only because the owner has chosen no mesh.
+pub fn awaits_mesh(server: &ControlServer, options: JobOptions) -> bool {
+    options.own_slots > 0 && lacks_needed_mesh(server, options)
+}
+
+/// For a job without `mesh`. The protocol offers any job of which this device runs nothing, but
+/// `jobs.cores = 0` is no choice of a mesh. So such a job is kept to known devices, or refused.
+async fn confine(server: &ControlServer, mut options: JobOptions) -> Answer<JobOptions> {
+    if options.own_slots > 0 || !lacks_needed_mesh(server, options) {
+        return Ok(options);
+    }
+    let knows_devices = |driver: &Driver| {
+        let peer = driver.peer();
+        peer.fleet().listed().count() > 1 || !peer.consent().trusted().is_empty()
+    };
+    if !server.with_driver(knows_devices).await? {
+        let message = format!(
+            "no device may run the job, because `jobs.cores` is 0 and you have chosen no mesh: \
+             raise that setting, or {CHOOSE_MESH}"
+        );
+        return Err(Failure::new(Code::Invalid, message));
+    }
+    options.trust.only = true;
+    Ok(options)
+}
+
+fn lacks_needed_mesh(server: &ControlServer, options: JobOptions) -> bool {
+    !(options.fleet_only || options.trust.only) && server.home().lacks_mesh()
 }
 
 /// `fleet_only` is the request's word, and that in `options` the default.

@@ -1,7 +1,7 @@
 //! Says what a job may cost before it is submitted. Nothing is offered, or written to the journal.
 
-use super::ControlServer;
 use super::submit::{self, PreparedJob};
+use super::{ControlServer, audience};
 use crate::{
     blobs::trees,
     compute::{input_paths, parts::InputReader, runner::task_of},
@@ -35,6 +35,7 @@ pub async fn of(server: &ControlServer, prepared: &PreparedJob) -> Answer<Quote>
         starts_here: prepared.options.own_slots > 0,
         fleet_only: prepared.options.fleet_only,
         trusted_only: prepared.options.trust.only,
+        lacks_mesh: audience::awaits_mesh(server, prepared.options),
         promise,
         max_price: job.max_price,
         ceiling: if prepared.is_free() {

@@ -247,7 +247,8 @@ async fn options(
     let mut all = origins::list(server, id).await?;
     all.retain(|origin| !replaced.contains(&*origin.place));
     all.extend_from_slice(&request.origins);
-    let options = audience::of_rerun(server, request, earlier.options, earlier.spec.is_native())?;
+    let is_native = earlier.spec.is_native();
+    let options = audience::of_rerun(server, request, earlier.options, is_native).await?;
     Ok(JobOptions {
         origins: origins::put(server, all).await?,
         ..options

@@ -89,6 +89,7 @@ fn status_of(driver: &Driver, network: String) -> Status {
     Status {
         peer: driver.network().peer_id(),
         network,
+        lacks_mesh: driver.peer().admission().lacks_mesh,
         version: env!("CARGO_PKG_VERSION").into(),
         addresses: driver
             .network()

@@ -92,7 +92,7 @@ async fn assemble_run(
     let is_native = request.native.is_some();
     let asked = (request.retries, &request.exclude[..]);
     let placement = native::place(server, Placement::default(), asked, is_native).await?;
-    let options = audience::of_new(server, &request, &placement)?;
+    let options = audience::of_new(server, &request, &placement).await?;
     let limits = limits_of_new(server, &request);
     let files = InputFiles::new(&server.store, request.files).await?;
     check_input_name(&request.input_name, &request.input, &files)?;

@@ -114,9 +114,9 @@ fn audience(driver: &Driver, job: JobView<'_>) -> Vec<PeerId> {
         return Vec::new();
     }
     let peer = driver.peer();
+    let is_open = peer.admits_strangers_to(&job.id());
     let may_see = |id: &&PeerId| {
-        peer.is_member(id)
-            || (!job.is_fleet_only() && (!job.trust().only || peer.consent().trusts(id)))
+        is_open || peer.is_member(id) || (!job.is_fleet_only() && peer.consent().trusts(id))
     };
     peer.peers().filter(may_see).copied().collect()
 }

@@ -13,8 +13,8 @@ use pocketmesh_device::{Due, Reason};
 use pocketmesh_network::Handle;
 use pocketmesh_protocol::{Input, Peer};
 use pocketmesh_sandbox::Executor;
-use pocketmesh_types::NoBidReason;
-use std::{sync::Arc, time::Duration};
+use pocketmesh_types::{NoBidReason, PeerId};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
 /// How often a frugal device is checked while nothing happens on it. *Guess*.
@@ -163,8 +163,9 @@ impl Enforcer {
         }
         self.network
             .set_rules(self.device.network_rules(peer, config, has_own_work));
-        self.exchange
-            .serve_strangers(verdict.pause.is_none() && !config.provide.private);
+        let serves_strangers = verdict.pause.is_none() && !config.provide.private;
+        let only = peer.admission().lacks_mesh.then(|| known_devices(peer));
+        self.exchange.serve_strangers(serves_strangers, only);
         self.rule_machine_code(peer, config, is_secluded);
 
         let is_finishing = verdict.pause == Some(Reason::Finish);
@@ -226,6 +227,13 @@ impl Enforcer {
     fn has_own_work(&self, peer: &Peer) -> bool {
         !peer.jobs().are_over() || self.exchange.fetches_for_owner()
     }
+}
+
+/// The fleet, and the devices that the owner trusts.
+fn known_devices(peer: &Peer) -> BTreeSet<PeerId> {
+    let members = peer.fleet().listed().map(|member| member.peer);
+    let trusted = peer.consent().trusted().iter().copied();
+    members.chain(trusted).collect()
 }
 
 fn has_leases(peer: &Peer) -> bool {

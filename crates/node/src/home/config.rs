@@ -456,6 +456,7 @@ impl Config {
             support,
             welcomes_members: self.provide.members,
             has_no_price: !self.has_price,
+            ..Admission::default()
         }
     }
 

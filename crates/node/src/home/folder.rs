@@ -12,7 +12,8 @@ pub(super) const FLEET_KEY: &str = layout::FLEET_KEY.name;
 pub(super) const CONFIG: &str = layout::CONFIG.name;
 /// Holds the name of the folder's network. Editing the configuration does not change it.
 pub(super) const NETWORK: &str = layout::NETWORK.name;
-/// Holds the name of the network in which the folder was created, if it has moved since.
+/// Holds the name of the network in which the folder was created, once the owner has named the
+/// default network, or has moved the folder.
 pub(super) const FIRST_NETWORK: &str = layout::FIRST_NETWORK.name;
 /// Holds the version of the folder's layout, on one line.
 pub(super) const VERSION: &str = layout::VERSION.name;

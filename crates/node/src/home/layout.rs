@@ -86,7 +86,7 @@ pub const NETWORK: Entry = identity("network", "the name of its network");
 
 pub const FIRST_NETWORK: Entry = identity(
     "network.first",
-    "the network in which it was created, if it has moved",
+    "the network in which it was created, if it has moved, or its owner has named `main`",
 );
 
 pub const FLEET_KEY: Entry = Entry {

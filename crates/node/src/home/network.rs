@@ -4,9 +4,18 @@
 //! that name, so the journal is never rewritten, and the owner's jobs and results stay.
 
 use super::folder::{FIRST_NETWORK, Folder, NETWORK};
-use super::{EditError, Home, config};
+use super::{DEFAULT_NETWORK, EditError, Home, config};
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_store::{FolderLock, journal::BoxError};
+
+/// Notes that the owner has named the network in which the folder is. For the default network,
+/// the settings would not show that.
+pub fn confirm_network(home: &Home) -> Result<(), EditError> {
+    if home.config().network == DEFAULT_NETWORK && !Folder(home.dir()).has(FIRST_NETWORK) {
+        write_name(home, FIRST_NETWORK, home.first_network())?;
+    }
+    Ok(())
+}
 
 /// `has_met_peers` is asked only if the folder is in another network than `wanted`.
 pub(crate) fn change_network(
@@ -32,6 +41,7 @@ pub(crate) fn change_network(
     if home.config().network != wanted {
         home.change_setting("network", Some(wanted))?;
     }
+    confirm_network(&home)?;
     Ok(home)
 }
 

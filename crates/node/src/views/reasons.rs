@@ -84,6 +84,7 @@ fn of_wait(reason: &WaitReason) -> Finding {
         WaitReason::Queued => job::QUEUED.finding(),
         WaitReason::NoTrusted { .. } => job::NO_TRUSTED.finding(),
         WaitReason::NoMember => job::NO_MEMBER.finding(),
+        WaitReason::NoMesh => job::NO_MESH.finding(),
         WaitReason::Turn { left } => job::TURN.saying(format!(
             "other jobs of this device were offered first, and peers accept a limited number \
              of offers a minute: this one is offered in {}",

@@ -58,6 +58,7 @@ fn serving(register: impl FnOnce(&mut Api)) -> Running {
             let quote = Quote {
                 fleet_only: false,
                 trusted_only: false,
+                lacks_mesh: false,
                 tasks: job.tasks,
                 starts_here: true,
                 promise: job.promise,

@@ -212,6 +212,8 @@ pub enum WaitReason {
     NoPeers,
     /// The job may not leave the fleet, and no member works for it.
     NoMember,
+    /// The owner has chosen no mesh, so no stranger is asked.
+    NoMesh,
     /// The job is native, and no device that is free allows that.
     NoConsent,
     /// Some do, but lack what its tasks need.

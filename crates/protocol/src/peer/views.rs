@@ -15,7 +15,7 @@ use crate::{
     measures::Measures,
     membership::Membership,
     reputation::Reputation,
-    services::Services,
+    services::{self, Services},
     settlement,
 };
 use alloc::{
@@ -114,6 +114,17 @@ impl Peer {
     /// Whether the owner's lists let a peer be served.
     pub fn admits_client(&self, peer: &PeerId) -> bool {
         self.context.admission.admits_client(peer)
+    }
+
+    /// Whether a peer may get the owner's data without being named for it.
+    pub fn may_receive(&self, peer: PeerId) -> bool {
+        services::may_receive(&self.context, &self.fleet, peer)
+    }
+
+    /// Whether strangers may see one of our jobs.
+    pub fn admits_strangers_to(&self, job: &JobId) -> bool {
+        let job = self.jobs().get(job);
+        job.is_some_and(|job| job.admits_strangers(&self.context))
     }
 
     /// The peers that this device neither serves nor hires: those of the deny list outside its

@@ -7,6 +7,7 @@ mod auction;
 mod auditing;
 mod bidding;
 mod checking;
+mod choice;
 mod clocks;
 mod content;
 mod cross_checks;

@@ -1671,6 +1671,7 @@ class Quote(TypedDict):
     ask_above: Credits | None
     ceiling: Credits
     fleet_only: bool
+    lacks_mesh: bool
     max_price: Price
     promise: Promise
     starts_here: bool
@@ -2510,6 +2511,7 @@ class Status(TypedDict):
     identity_elsewhere: bool
     is_free: bool
     jobs: JobCounts
+    lacks_mesh: bool
     native: NativeStatus
     network: str
     offers: Offers

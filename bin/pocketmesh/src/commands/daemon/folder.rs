@@ -6,7 +6,7 @@
 use crate::context::Context;
 use crate::device::unsealed;
 use crate::outcome::Error;
-use pocketmesh_node::home::{InitError, InitOptions};
+use pocketmesh_node::home::{InitError, InitOptions, confirm_network};
 use pocketmesh_node::{FolderLock, Home, lock_folder, open_in_network};
 use std::ffi::OsString;
 use std::fs;
@@ -57,6 +57,9 @@ impl Folder {
             });
         }
         let home = Home::init_locked(&lock, options)?;
+        if network.is_some() {
+            confirm_network(&home)?;
+        }
         context.note(format!("created a new peer in {}", dir.display()));
         unsealed::note_new_peer(context, &home);
         Ok(Self {

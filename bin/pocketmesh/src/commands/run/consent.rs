@@ -24,6 +24,10 @@ pub fn come_back(context: &Context) -> String {
 const COME_BACK: &str =
     "the job advances only while your daemon runs, and you have to come back for its result";
 
+/// Who can read the data of a job while its owner has chosen no mesh.
+pub const STAYS_WITHOUT_MESH: &str =
+    "stays on your devices until you choose a mesh: see `join`, or --mesh";
+
 /// Returns if the person agrees to a quote that is above their limit.
 pub async fn obtain(context: &Context, job: &SubmitJob, quote: &Quote) -> Result<(), Error> {
     let limit = quote.ask_above.unwrap_or_default();
@@ -78,6 +82,9 @@ pub fn terms(job: &SubmitJob, quote: &Quote) -> String {
             "data",
             "stays on this device and its fleet, which work for free",
         );
+    }
+    if quote.lacks_mesh {
+        return row("data", STAYS_WITHOUT_MESH);
     }
     if job.native.is_some() {
         return row(

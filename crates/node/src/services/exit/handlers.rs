@@ -4,6 +4,7 @@ use super::{
     Host, PUBLIC_EXITS,
     proxies::{Plan, Proxies},
 };
+use crate::services::View;
 use futures::{
     StreamExt,
     future::{join_all, ready},
@@ -15,6 +16,7 @@ use pocketmesh_api::{
     exit::{
         KEEP_PROXY, LIST_PROXIES, ProxyEvent, ProxyPort, RUN_PROXY, RunProxy, STOP_PROXY, StopProxy,
     },
+    reason::CHOOSE_MESH,
 };
 use pocketmesh_exit::{Refusal, Terms, ask_terms};
 use pocketmesh_io::spawn;
@@ -126,13 +128,7 @@ async fn choose(host: &Host, request: &RunProxy) -> Answer<Choice> {
     let deadline = Instant::now() + host.context.network.time(CHOOSE);
     let peers = match request.via {
         Some(peer) => BTreeSet::from([peer]),
-        None => host
-            .context
-            .directory
-            .search(PUBLIC_EXITS)
-            .await
-            .into_iter()
-            .collect(),
+        None => find_exits(host).await?,
     };
     loop {
         let answers = join_all(Vec::from_iter(
@@ -173,6 +169,23 @@ async fn choose(host: &Host, request: &RunProxy) -> Answer<Choice> {
         }
         sleep(Duration::from_secs(1)).await;
     }
+}
+
+/// The peers that may be exits, and may see the owner's traffic without being named.
+async fn find_exits(host: &Host) -> Answer<BTreeSet<PeerId>> {
+    let mut found = BTreeSet::from_iter(host.context.directory.search(PUBLIC_EXITS).await);
+    let select = move |view: View<'_>| {
+        found.retain(|&peer| view.peer.may_receive(peer));
+        if found.is_empty() && view.peer.admission().lacks_mesh {
+            let message = format!(
+                "no peer may carry your traffic, because you have chosen no mesh: name an exit \
+                 with --via, or {CHOOSE_MESH}"
+            );
+            return Err(Failure::new(Code::Unreachable, message));
+        }
+        Ok(found)
+    };
+    host.context.event_loop.ask(select).await?
 }
 
 async fn examine(host: &Host, request: &RunProxy, exit: PeerId) -> Result<Choice, Unfit> {

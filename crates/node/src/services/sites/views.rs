@@ -157,7 +157,20 @@ fn findings(
     } else if head.content.is_none() {
         return vec![reason::sites::REMOVING.finding()];
     }
-    edge_findings(name, own, publisher, edges)
+    let mut findings = edge_findings(name, own, publisher, edges);
+    if view.peer.admission().lacks_mesh && head.chosen.is_empty() {
+        let few_edges = reason::sites::FEW_EDGES.code();
+        for finding in findings
+            .iter_mut()
+            .filter(|finding| finding.code == few_edges)
+        {
+            finding.remedy += &format!(
+                "; you have chosen no mesh, so name others' edges with --with, or {}",
+                reason::CHOOSE_MESH
+            );
+        }
+    }
+    findings
 }
 
 fn edge_findings(

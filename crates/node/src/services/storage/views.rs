@@ -255,6 +255,12 @@ fn add_health(view: View<'_>, client: &Client, locker: &mut Locker) {
                 count(client.candidates() as u64, "peer")
             );
         }
+        if view.peer.admission().lacks_mesh && client.outline().chosen.is_empty() {
+            finding.remedy = format!(
+                "you have chosen no mesh: name keepers with `pocketmesh storage with`, or {}",
+                reason::CHOOSE_MESH
+            );
+        }
         let require = view.config.rent.require;
         if !require.is_empty() {
             finding.text += &format!(", under `rent.require` ({require})");

@@ -77,6 +77,7 @@ fn waits() -> [WaitReason; 26] {
         WaitReason::IdentityElsewhere,
         WaitReason::NoPeers,
         WaitReason::NoMember,
+        WaitReason::NoMesh,
         WaitReason::NoConsent,
         WaitReason::NeedsUnmet,
         WaitReason::NoTrusted { refused: None },

@@ -4,7 +4,7 @@ use super::{Effect, Tabs, Terms, Timer};
 use crate::{
     context::Context,
     fleet::Fleet,
-    services::{DENIED, backoff, is_own},
+    services::{DENIED, backoff, is_own, may_receive},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
@@ -257,7 +257,9 @@ impl Publisher {
             return;
         };
         offers.retain(|(peer, _)| {
-            !self.contacts.contains_key(peer) && self.is_eligible(context, outline, *peer)
+            !self.contacts.contains_key(peer)
+                && self.is_eligible(context, outline, *peer)
+                && (outline.chosen.contains(peer) || may_receive(context, fleet, *peer))
         });
         self.unfit = offers
             .extract_if(.., |(peer, it)| {

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     context::Context,
     fleet::Fleet,
-    services::{DENIED, backoff},
+    services::{DENIED, backoff, may_receive},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -396,6 +396,7 @@ impl Client {
                     && peer != *writer
                     && !context.denied.contains(&peer)
                     && !is_struck_off
+                    && (is_known || may_receive(context, fleet, peer))
                     && (is_known || (!is_relayed && context.meets(&peer, &terms.require)))
             },
         );

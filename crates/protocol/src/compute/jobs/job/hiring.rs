@@ -106,7 +106,7 @@ impl Hiring<'_> {
 
     /// Whether any other device could work for the job.
     pub fn has_candidates(&self, context: &Context) -> bool {
-        if !(self.state.fleet_only || self.state.trust.only) {
+        if self.state.admits_strangers(context) {
             return context.mesh.size() > context.denied_neighbours();
         }
         let unpaid = unpaid_workers(context, self.spec, self.state.fleet_only);
@@ -146,7 +146,7 @@ impl Hiring<'_> {
                 tasks: granted.begun(),
                 time: granted.age(now),
             });
-        let may_ask = !(self.state.fleet_only || self.state.trust.only)
+        let may_ask = self.state.admits_strangers(context)
             && self.state.inquiries.awaited_until(now).is_none()
             && !self.state.holders.are_awaited(now);
         if !may_ask || self.own_runs.suffice(now, self.tasks.left(), efforts) {

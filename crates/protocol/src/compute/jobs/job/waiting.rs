@@ -23,7 +23,7 @@ use crate::{
     },
     context::Context,
 };
-use core::time::Duration;
+use core::{iter, time::Duration};
 use pocketmesh_types::{JobSpec, PeerId};
 use pocketmesh_wire::message::DeclineReason;
 
@@ -107,6 +107,11 @@ impl Waiting<'_> {
 
     /// Why no peer helps with a job that has asked for help, unless that will pass by itself.
     pub fn refusal(&self, context: &Context) -> Option<WaitReason> {
+        if self.hiring.awaits_mesh(context) {
+            return self
+                .could_use_neighbours(context)
+                .then_some(WaitReason::NoMesh);
+        }
         let is_alone = self.life.course() == Some(Course::Onward)
             && self
                 .roster
@@ -121,6 +126,18 @@ impl Waiting<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Whether the job is long for this device, and a stranger is connected.
+    fn could_use_neighbours(&self, context: &Context) -> bool {
+        let is_stranger = |peer: &PeerId| {
+            !context.mesh.members().contains_key(peer) && !context.consent.trusts(peer)
+        };
+        self.life.course() == Some(Course::Onward)
+            && !self
+                .own_runs
+                .suffice(context.now, self.tasks.left(), iter::empty())
+            && context.mesh.connected().any(is_stranger)
     }
 
     /// Workers have tasks and answer, but compute nothing, and this device runs none.
@@ -180,6 +197,8 @@ impl Waiting<'_> {
             self.reason_of_native(context)
         } else if self.hiring.is_fleet_only() && !has_believed {
             WaitReason::NoMember
+        } else if self.hiring.awaits_mesh(context) && workers == 0 {
+            WaitReason::NoMesh
         } else if self.hiring.trust().only && workers == 0 {
             let refused = self.hiring.market().refusals().main();
             WaitReason::NoTrusted { refused }

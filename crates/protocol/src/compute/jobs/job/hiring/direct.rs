@@ -47,8 +47,8 @@ impl Hiring<'_> {
         }
         let before = self.roster.len();
         // A checked job that anybody may work for treats trusted workers like all others.
-        let prefers_trusted =
-            !self.state.fleet_only && (self.state.trust.only || !self.state.trust.checks);
+        let is_open_and_checked = self.state.admits_strangers(context) && self.state.trust.checks;
+        let prefers_trusted = !self.state.fleet_only && !is_open_and_checked;
         let mut unpaid = self.free_unpaid(context);
         if self.delays_leases(context, &unpaid, prefers_trusted) {
             return false;
@@ -199,7 +199,7 @@ impl Hiring<'_> {
         let is_audited =
             plan.target().is_some() && matches!(plan.regime(), Regime::Middle | Regime::Big);
         let is_open = self.course == Some(Course::Onward)
-            && !(self.state.fleet_only || self.state.trust.only)
+            && self.state.admits_strangers(context)
             && self.state.bottleneck.is_none()
             && !self.state.market.history().is_empty();
         if is_audited && is_open {

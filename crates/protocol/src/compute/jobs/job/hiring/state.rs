@@ -1,11 +1,14 @@
 //! Whom a job may hire, and whom it has asked. specs/protocol/jobs.md §3.
 
-use crate::compute::{
-    jobs::{
-        debtors::Debtors, estimate::Bottleneck, holders::Holders, inquiries::Inquiries,
-        market::Market,
+use crate::{
+    compute::{
+        jobs::{
+            debtors::Debtors, estimate::Bottleneck, holders::Holders, inquiries::Inquiries,
+            market::Market,
+        },
+        options::{JobOptions, TrustOptions},
     },
-    options::{JobOptions, TrustOptions},
+    context::Context,
 };
 use pocketmesh_types::{JobId, JobSpec, OfferId, PeerId, factors::Requirements};
 
@@ -18,6 +21,8 @@ pub struct State {
     pub(super) debtors: Debtors,
     pub(super) fleet_only: bool,
     pub(super) trust: TrustOptions,
+    /// Whether the owner has left all tasks to others, and so has chosen the mesh for this job.
+    is_left_to_others: bool,
     pub(super) require: Requirements,
     pub(super) bottleneck: Option<Bottleneck>,
 }
@@ -32,6 +37,7 @@ impl State {
             debtors: Debtors::default(),
             fleet_only: options.fleet_only || (spec.is_native() && !options.trust.only),
             trust: options.trust,
+            is_left_to_others: options.own_slots == 0,
             require: options.require,
             bottleneck: None,
         }
@@ -55,6 +61,18 @@ impl State {
     /// Whether nobody outside the fleet is hired.
     pub fn is_fleet_only(&self) -> bool {
         self.fleet_only
+    }
+
+    /// Whether peers outside the fleet that the owner does not trust may see the job.
+    pub fn admits_strangers(&self, context: &Context) -> bool {
+        !(self.fleet_only || self.trust.only || self.awaits_mesh(context))
+    }
+
+    /// Whether strangers are shut out only because the owner has chosen no mesh.
+    /// specs/protocol/admission.md §6.
+    pub fn awaits_mesh(&self, context: &Context) -> bool {
+        context.admission.lacks_mesh
+            && !(self.is_left_to_others || self.fleet_only || self.trust.only)
     }
 
     /// Whether only trusted workers are hired, and whether they are checked.

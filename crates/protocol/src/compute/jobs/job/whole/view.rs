@@ -224,6 +224,11 @@ impl<'a> JobView<'a> {
         self.0.hiring.is_fleet_only()
     }
 
+    /// Whether peers outside the fleet that the owner does not trust may see it.
+    pub fn admits_strangers(self, context: &Context) -> bool {
+        self.0.hiring.admits_strangers(context)
+    }
+
     pub fn trust(self) -> TrustOptions {
         self.0.hiring.trust()
     }

@@ -53,7 +53,7 @@ fn advice_for(task: &FailedTask) -> Option<&'static str> {
     if has_ended(Exit::OutOfFuel) {
         Some("a task used all its fuel: raise the limit with `--fuel`")
     } else if has_ended(Exit::OutputLimit) {
-        Some("a task wrote too much: raise the limit with `--output-limit`")
+        Some("a task wrote too much: raise `--output-limit`, or write at most 4,096 files")
     } else if LACK_OF_MEMORY.iter().any(|words| said.contains(words)) {
         Some("a task ran out of memory: raise the limit with `--memory`")
     } else if has_ended(Exit::Trap) && !said.contains("panicked at") {

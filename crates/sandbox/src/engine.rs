@@ -1,6 +1,7 @@
 //! The engine: validates, compiles and runs programs under the profile.
 
 use crate::cache::{Artifact, CacheKey, DiskCache, Fingerprint, MemoryCache, Needs};
+use crate::code_file;
 use crate::contents::Contents;
 use crate::deadline::{StopFlag, Watchdog};
 use crate::profile::{self, Backend};
@@ -36,6 +37,8 @@ pub struct Config {
     /// Whether to reserve little address space, which slows programs by a third. Cannot be combined
     /// with pooling.
     pub scarce_address_space: bool,
+    /// Whether to load machine code from unnamed files. By default, only where fuel depends on it.
+    pub code_in_files: bool,
     /// How many compiled programs are held in memory.
     pub programs: usize,
     /// How many bytes of compiled programs are held in memory. The newest program is held even if
@@ -52,6 +55,7 @@ impl Default for Config {
             slots: 16,
             deadline: Deadline::Inside,
             scarce_address_space: false,
+            code_in_files: code_file::is_needed(),
             programs: 64,
             program_bytes: 256 << 20,
         }
@@ -104,6 +108,7 @@ struct Inner {
     wasm: wasmtime::Engine,
     linker: Linker<Host>,
     profile: ProfileId,
+    code_in_files: bool,
     programs: MemoryCache<Program>,
     snapshots: Snapshots,
     fingerprint: Fingerprint,
@@ -136,6 +141,7 @@ impl Engine {
                 wasm,
                 linker,
                 profile,
+                code_in_files: config.code_in_files,
                 programs,
                 snapshots: Snapshots::default(),
                 fingerprint,
@@ -300,7 +306,13 @@ impl Engine {
     pub(crate) unsafe fn adopt(&self, id: BlobId, artifact: &Artifact) -> Result<Program, String> {
         // SAFETY: the caller promises that our own compiler made the code. The engine checks once
         // more that versions and settings match.
-        let module = unsafe { Module::deserialize(&self.0.wasm, &artifact.code) };
+        let module = unsafe {
+            match self.0.code_in_files {
+                #[cfg(unix)]
+                true => code_file::load(&self.0.wasm, &artifact.code),
+                _ => Module::deserialize(&self.0.wasm, &artifact.code),
+            }
+        };
         let module = module.map_err(|error| format!("{error:#}"))?;
         Program::new(id, &module, &self.0.linker).map_err(|error| error.to_string())
     }
@@ -318,7 +330,13 @@ impl Engine {
         if let (Some(disk), Ok(artifact)) = (&self.0.disk, serialize(&module, &program)) {
             disk.put(self.key(id), &artifact);
         }
-        Ok(program)
+        if !self.0.code_in_files {
+            return Ok(program);
+        }
+        // SAFETY: this engine has just compiled it.
+        #[expect(unsafe_code, reason = "the code has to pass through a file")]
+        let adopted = unsafe { self.adopt(id, &serialize(&module, &program)?) };
+        adopted.map_err(ProgramError::NoCompiler)
     }
 
     fn key(&self, id: BlobId) -> CacheKey {

@@ -88,6 +88,11 @@ pub trait Executor: Send + Sync {
         None
     }
 
+    /// Whether it has [computed a known task wrongly](crate::self_test), and so runs no other.
+    fn has_failed_self_test(&self) -> bool {
+        false
+    }
+
     /// How many of its processes the system has killed during a task.
     fn kills(&self) -> u64 {
         0

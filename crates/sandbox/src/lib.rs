@@ -12,11 +12,12 @@
 //! `specs/protocol/execution.md`.
 //!
 //! An [`Executor`] runs many tasks. There are two: `sealed::Sealed` runs them in processes that
-//! have given up their rights, and [`Pool`] in threads of this process. For tests, [`sabotage`]
-//! wraps either of them in one that returns wrong results.
+//! have given up their rights, and [`Pool`] in threads of this process. [`self_test`] wraps either
+//! of them in one that first proves its outcomes, and [`sabotage`] in one that returns wrong ones.
 
 mod blob;
 mod cache;
+mod code_file;
 #[cfg(test)]
 mod conformance;
 mod contents;
@@ -36,6 +37,7 @@ mod run;
 pub mod sabotage;
 #[cfg(unix)]
 pub mod sealed;
+pub mod self_test;
 mod shape;
 mod shared_bytes;
 mod snapshot;

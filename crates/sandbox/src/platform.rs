@@ -17,7 +17,7 @@ pub struct Platform {
     pub scarce_address_space: bool,
     /// Whether written memory may become executable. If not, programs must be interpreted.
     pub allows_machine_code: bool,
-    /// Whether files can exist in memory alone. Input files and warm-ups need that.
+    /// Whether files can exist in memory alone. No program runs without that.
     pub has_unnamed_files: bool,
 }
 

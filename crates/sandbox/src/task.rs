@@ -289,6 +289,12 @@ pub enum Failure {
     /// The error of the [`OutputStore`](crate::OutputStore).
     #[error("this machine failed the task: what it wrote could not be stored: {0}")]
     NotStored(std::io::Error),
+    /// This device computes other outcomes than its profile promises.
+    #[error(
+        "this device computes a known task wrongly, so it runs no program: install a package of \
+         a release, and report the fault with `pocketmesh doctor --report`"
+    )]
+    SelfTest,
     #[error("the sandbox failed: {0}")]
     Panicked(String),
 }

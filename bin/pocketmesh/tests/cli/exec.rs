@@ -55,7 +55,7 @@ fn a_program_is_compiled_for_the_first_exec_only() {
             .collect::<Vec<_>>()
     };
     let first = exec();
-    assert_eq!(first.len(), 1);
+    assert_eq!(first.len(), 2, "the program, and that of the self-test");
     assert_eq!(exec(), first, "the file was not written again");
 }
 

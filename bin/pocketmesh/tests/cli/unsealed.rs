@@ -1,8 +1,9 @@
-//! A device whose kernel cannot seal executors works for strangers only if its owner says so.
+//! Kernels that lack something. A device that cannot seal executors works for strangers only if its
+//! owner says so, and one that computes other outcomes runs nothing.
 
 use crate::lone::{Detached, LoneDaemon};
 use crate::program::{Place, assert_contains, typed};
-use crate::rig::assert_succeeded;
+use crate::rig::{LIMIT, assert_succeeded, poll};
 use pocketmesh_node::{
     Home,
     grants::{Grant, Kind, Row, Table},
@@ -17,14 +18,20 @@ fn unsealed(place: &Place, line: &str) -> String {
     imitating("unsealed", place, line)
 }
 
-/// Runs a command under the C file of this name. Returns all that it has printed.
-fn imitating(kernel: &str, place: &Place, line: &str) -> String {
+/// Builds the C file of this name, and returns the value for `LD_PRELOAD`.
+fn imitation(kernel: &str, place: &Place) -> String {
     let library = place.path(&format!("{kernel}.so")).display().to_string();
     let source = format!("{}/tests/cli/{kernel}.c", env!("CARGO_MANIFEST_DIR"));
     let built = Command::new("cc")
         .args(["-shared", "-fPIC", &source, "-o", &library, "-ldl"])
         .output();
     assert_succeeded(&built.expect("a C compiler"));
+    library
+}
+
+/// Runs a command under the C file of this name. Returns all that it has printed.
+fn imitating(kernel: &str, place: &Place, line: &str) -> String {
+    let library = imitation(kernel, place);
     let ended = place.run_with(("LD_PRELOAD", &library), &typed(line, &[]));
     format!("{}{}", ended.succeeds(), ended.stderr)
 }
@@ -94,4 +101,29 @@ fn on_version_1_of_landlock_doctor_warns_an_owner_who_allows_native_tasks() {
         .give(&Grant::new(peer, Kind::Native), &Row::default())
         .expect("given");
     assert_contains(&doctor(), native::UNHIDDEN);
+}
+
+#[test]
+fn a_device_that_fails_its_self_test_runs_nothing_and_says_why() {
+    const WHY: &str = "computes a known task wrongly";
+    let place = Place::new();
+    let _daemon = Detached::init(&place);
+    let library = imitation("imageless", &place);
+    let faulty = |line| place.run_with(("LD_PRELOAD", &library), &typed(line, &[]));
+    faulty("exec builtin:noop").fails(1, &[WHY]);
+
+    faulty("daemon --detach").succeeds();
+    // The first job starts the test, and the second is refused at once.
+    for _ in 0..2 {
+        let ran = place.run(&["run", "builtin:noop"]);
+        assert_ne!(ran.code, 0, "{ran:?}");
+        assert_contains(&ran.stderr, WHY);
+    }
+    for command in ["status", "doctor"] {
+        assert_contains(&place.run(&[command]).stdout, WHY);
+    }
+    poll(LIMIT, "it takes no work", || {
+        let status = place.run(&["status", "--json"]).json();
+        status["provide"]["active"] == false && status["why"].to_string().contains(WHY)
+    });
 }

@@ -6,6 +6,9 @@ declare! {
     DISABLED = "disabled":
         "sharing is switched off in the configuration",
         "run `pocketmesh config set provide.enabled true`";
+    SELF_TEST_FAILED = "self_test_failed":
+        "this device computes a known task wrongly, so it runs no program",
+        "install a package of a release, and report the fault with `pocketmesh doctor --report`";
     PRIVATE = "private":
         "this device works only for you and your fleet",
         "to share it, run `pocketmesh config set provide.private false`";

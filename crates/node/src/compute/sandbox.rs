@@ -4,6 +4,7 @@ use super::machine_code::MachineCode;
 use crate::home::{Sandbox, SandboxBackend, SandboxExecutor};
 use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
+use pocketmesh_sandbox::self_test::{self, SelfTested};
 use pocketmesh_sandbox::{
     Backend, CodeSource, Config, Engine, EngineError, Executor, LoadError, Loader, OutputStore,
     Pool, PoolConfig,
@@ -80,16 +81,19 @@ pub enum StartError {
     Binary(#[source] io::Error),
 }
 
-/// Starts an executor. If it runs in processes of its own, it passes large outputs to `saver`.
+/// Starts an executor, which tests itself before its first task. If it runs in processes of its own,
+/// it passes large outputs to `saver`.
 pub fn start(
     plan: ExecutorOptions,
     loader: Loader,
     saver: Option<OutputStore>,
 ) -> Result<Arc<dyn Executor>, StartError> {
-    match plan.settings.executor {
-        SandboxExecutor::Sealed => Ok(Arc::new(Sealed::start(sealed(plan)?, loader, saver)?)),
-        SandboxExecutor::InProcess => Ok(Arc::new(in_process(plan, loader)?)),
-    }
+    let loader = self_test::loader(loader);
+    let executor: Arc<dyn Executor> = match plan.settings.executor {
+        SandboxExecutor::Sealed => Arc::new(Sealed::start(sealed(plan)?, loader, saver)?),
+        SandboxExecutor::InProcess => Arc::new(in_process(plan, loader)?),
+    };
+    Ok(Arc::new(SelfTested::new(executor)))
 }
 
 /// The path of this binary. On Linux, it stays valid even if the file has been replaced since the
@@ -121,12 +125,18 @@ pub fn sealed(plan: ExecutorOptions) -> Result<SealedConfig, StartError> {
         files_memory: provided,
         // Compiling runs beside the tasks, and no requester pays for its memory yet.
         compile_memory: (provided / 4).min(usual.compile_memory),
-        is_builtin: |id| Runtime::with_any_id(id).is_some() || Builtin::with_id(id).is_some(),
+        is_builtin,
         // A runtime is compiled only once, and on a laptop a quarter would be too little for it.
         builtin_compile_memory: provided.min(usual.builtin_compile_memory),
         compile_bytes_min: |id| Runtime::with_any_id(id).map_or(0, Runtime::compile_bytes_min),
         ..usual
     })
+}
+
+fn is_builtin(id: BlobId) -> bool {
+    Runtime::with_any_id(id).is_some()
+        || Builtin::with_id(id).is_some()
+        || id == *self_test::PROGRAM
 }
 
 fn in_process(plan: ExecutorOptions, loader: Loader) -> Result<Pool, StartError> {

@@ -31,6 +31,9 @@ pub async fn check(server: &ControlServer, programs: JobPrograms) -> Answer<Chec
         let message = "missing field `program`: name one, or make the job native";
         return Err(Failure::new(Code::Invalid, message));
     }
+    if server.executor.has_failed_self_test() {
+        return Err(Failure::internal(sandbox::Failure::SelfTest));
+    }
     let mut compiled = true;
     for (id, what) in named(&programs) {
         compiled &= check_one(server, id, limits, what).await?;

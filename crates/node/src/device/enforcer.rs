@@ -121,11 +121,15 @@ impl Enforcer {
 
     /// What the rules allow, by the last readings.
     pub fn report(&self) -> api::Rules {
-        api::Rules {
+        let mut rules = api::Rules {
             config_error: self.settings.error(),
             needs_restart: self.settings.needing_restart(),
             ..self.device.report()
+        };
+        if self.executor.has_failed_self_test() {
+            rules.paused = Some(reason::device::SELF_TEST_FAILED.finding());
         }
+        rules
     }
 
     /// Warns a phone's owner if Android keeps killing the daemon or its tasks.
@@ -169,11 +173,16 @@ impl Enforcer {
         self.rule_machine_code(peer, config, is_secluded);
 
         let is_finishing = verdict.pause == Some(Reason::Finish);
-        let may_run = (verdict.pause.is_none() || is_finishing) && !is_secluded;
+        let is_faulty = self.executor.has_failed_self_test();
+        let may_run = (verdict.pause.is_none() || is_finishing) && !is_secluded && !is_faulty;
         let slots = if may_run { self.settings.slots() } else { 0 };
         // A device that offers nothing has no reason to speak of its battery.
         let pause = verdict.pause.filter(|_| self.settings.slots() > 0);
-        let reason = pause.map_or(NoBidReason::Paused, Reason::disclosed);
+        let reason = if is_faulty {
+            NoBidReason::OtherProfile
+        } else {
+            pause.map_or(NoBidReason::Paused, Reason::disclosed)
+        };
         let short_pause = self.short_pause(config, is_secluded);
         let task_time = self.frequent_kills(config).map(|_| SHORT_TASK);
         let changes = [

@@ -25,4 +25,5 @@ mod programs;
 #[path = "../recorded/mod.rs"]
 mod recorded;
 mod rig;
+mod self_test;
 mod wasi;

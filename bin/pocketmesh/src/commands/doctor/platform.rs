@@ -21,7 +21,7 @@ pub fn findings(sandbox: Sandbox, platform: Platform) -> Vec<Finding> {
         Finding::ok("address space", text)
     });
     let kernel = (!platform.has_unnamed_files).then(|| {
-        let text = "it lacks memfd_create: Python, models and tasks with files cannot run";
+        let text = "it lacks memfd_create: programs cannot run";
         Finding::fails("kernel", text).remedy("upgrade to Linux 3.17 or later")
     });
     [

@@ -47,6 +47,9 @@ fn state(
         Some(reason::device::DISABLED.finding())
     } else if let Some(reason @ (NoBidReason::JournalFailed | NoBidReason::DiskFull)) = obstacle {
         Some(worker::of_refusal(reason))
+    } else if obstacle == Some(NoBidReason::OtherProfile) {
+        // Nothing else keeps a device from the jobs of every profile.
+        Some(reason::device::SELF_TEST_FAILED.finding())
     } else if let Some(pause) = device.report().paused {
         Some(pause)
     } else if provide.private {

@@ -63,6 +63,12 @@ pub(super) fn filter() -> Result<(), Box<dyn std::error::Error>> {
         libc::SYS_tgkill,
         vec![argument(0, Is::Eq, u64::from(std::process::id()))?],
     );
+    if crate::code_file::is_needed() {
+        // The engine asks for the length of a file before it loads code from it.
+        rules.insert(libc::SYS_fstat, Vec::new());
+        let of_descriptor = argument(2, Is::Eq, libc::AT_EMPTY_PATH as u64)?;
+        rules.insert(libc::SYS_statx, vec![of_descriptor]);
+    }
     let refused = SeccompAction::Errno(libc::EPERM as u32);
     let filter = SeccompFilter::new(
         rules,

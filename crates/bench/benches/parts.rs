@@ -158,6 +158,7 @@ fn sandbox(criterion: &mut Criterion) {
                 tap: None,
                 limits: TaskLimits::default(),
                 epoch: UnixTime(0),
+                clock_offset: Duration::ZERO,
                 seed: [0; 32],
             };
             let ran = engine.run(&program, task, Contents::default());

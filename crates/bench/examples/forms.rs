@@ -5,7 +5,8 @@ use pocketmesh_sandbox::{Config, Contents, Deadline, Engine, Form, Task};
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{BlobId, Fuel, Output, UnixTime, job::TaskLimits};
 use std::io::{Read, stdin};
-use std::{env, fs, time::Instant};
+use std::time::{Duration, Instant};
+use std::{env, fs};
 
 fn main() -> anyhow::Result<()> {
     let [program, model] = &Vec::from_iter(env::args().skip(1))[..] else {
@@ -41,6 +42,7 @@ fn main() -> anyhow::Result<()> {
             wall_ms: u64::MAX,
         },
         epoch: UnixTime(0),
+        clock_offset: Duration::ZERO,
         seed: [0; 32],
     };
     for form in Form::available() {

@@ -72,9 +72,6 @@ pub trait Executor: Send + Sync {
     /// The profile under which its outcomes can be compared.
     fn profile(&self) -> ProfileId;
 
-    /// Whether a compiled program imports kernels, and so needs the profile `det-3`.
-    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError>;
-
     /// Checks that tasks with these limits can run a program of the owner. If it is not compiled
     /// yet, only its bytes are checked, and [`prepare`](Self::prepare) finds the rest. Returns
     /// whether it is compiled.

@@ -134,10 +134,6 @@ impl Executor for Pool {
         self.shared.engine.profile()
     }
 
-    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError> {
-        Ok(self.shared.load(program)?.needs().kernels)
-    }
-
     fn check(&self, program: BlobId, limits: &TaskLimits) -> Result<bool, LoadError> {
         let read = |id| self.shared.read(id);
         self.shared.engine.check_early(program, &read, limits)

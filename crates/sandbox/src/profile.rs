@@ -7,7 +7,8 @@
 //! fuel, and both follow the WebAssembly specification to the bit (`tests/sandbox` compares them).
 //! Pooling, caches and deadlines are not part of it either.
 //!
-//! `det-3` adds kernels, and [its id](ProfileId::with_kernels) follows from this one.
+//! `det-3` adds kernels, and `det-4` clocks that differ between tasks. [Their ids](ProfileId::newest)
+//! follow from this one.
 
 use crate::engine::Config;
 use crate::{limiter, shape, snapshot, trap, wasi};

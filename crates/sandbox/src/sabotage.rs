@@ -190,10 +190,6 @@ impl Executor for Sabotaged {
         self.executor.profile()
     }
 
-    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError> {
-        self.executor.has_kernels(program)
-    }
-
     fn check(&self, program: BlobId, limits: &TaskLimits) -> Result<bool, LoadError> {
         self.executor.check(program, limits)
     }

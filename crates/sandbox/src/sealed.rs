@@ -223,10 +223,6 @@ impl Executor for Sealed {
         profile::id()
     }
 
-    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError> {
-        Ok(self.normal.shared().check(program)?.needs.kernels)
-    }
-
     fn check(&self, program: BlobId, limits: &TaskLimits) -> Result<bool, LoadError> {
         let checked = self.normal.shared().check(program)?;
         checked.needs.check(limits)?;

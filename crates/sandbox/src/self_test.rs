@@ -14,6 +14,7 @@ use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, Fuel, ProfileId, UnixTime};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 /// The binary form of `self_test.wat`.
 pub const WASM: &[u8] = include_bytes!("self_test.wasm");
@@ -172,10 +173,6 @@ impl Executor for SelfTested {
         self.0.executor.profile()
     }
 
-    fn has_kernels(&self, program: BlobId) -> Result<bool, LoadError> {
-        self.0.executor.has_kernels(program)
-    }
-
     fn check(&self, program: BlobId, limits: &TaskLimits) -> Result<bool, LoadError> {
         self.0.executor.check(program, limits)
     }
@@ -231,6 +228,7 @@ fn task() -> Task {
             ..TaskLimits::default()
         },
         epoch: UnixTime(0),
+        clock_offset: Duration::ZERO,
         seed: [0; 32],
     }
 }

@@ -12,6 +12,7 @@ use crate::task::{Stdin, Task};
 use crate::wasi::{self, Host};
 use pocketmesh_types::{BlobId, Fuel, Hash, UnixTime};
 use std::sync::Arc;
+use std::time::Duration;
 use wasmtime::{AsContextMut, Instance, Store};
 
 /// The function with which a program declares a warm-up.
@@ -38,6 +39,7 @@ pub(crate) fn warm_up_task(task: &Task) -> Task {
         tap: None,
         limits: task.limits,
         epoch: UnixTime(0),
+        clock_offset: Duration::ZERO,
         seed: [0; 32],
     }
 }
@@ -62,6 +64,8 @@ pub(crate) fn key(program: BlobId, task: &Task) -> BlobId {
 #[derive(Clone)]
 pub(crate) struct Snapshot {
     fuel_left: Fuel,
+    /// How long the program has slept so far, in nanoseconds.
+    slept: u64,
     /// The size of the memory.
     pages: u64,
     extents: Arc<[Extent]>,
@@ -103,22 +107,24 @@ impl Snapshot {
         })?;
         Ok(Self {
             fuel_left: Fuel(store.get_fuel()?),
+            slept: store.data().clocks.total_sleep(),
             pages: memory.size(store),
             extents: extents.into(),
             own,
         })
     }
 
-    /// The same memory, with the fuel that a later instance has left.
+    /// The same memory, with the fuel and the time of a later instance.
     pub(crate) fn with_fuel_of(&self, store: &mut Store<Host>) -> wasmtime::Result<Self> {
         wasi::charge(store.as_context_mut(), 0)?;
         Ok(Self {
             fuel_left: Fuel(store.get_fuel()?),
+            slept: store.data().clocks.total_sleep(),
             ..self.clone()
         })
     }
 
-    /// Whether both were taken as one, and differ at most in their fuel.
+    /// Whether both were taken as one, and differ at most in their fuel and time.
     pub(crate) fn has_memory_of(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.extents, &other.extents)
     }
@@ -147,6 +153,7 @@ impl Snapshot {
         })?;
         wasi::charge(store.as_context_mut(), 0)?;
         let (bytes, host) = memory.data_and_store_mut(store);
+        host.clocks.resume(self.slept);
         for extent in self.extents.iter() {
             let source = match extent.source {
                 Source::Own => &self.own,

@@ -26,8 +26,11 @@ pub struct Task {
     /// Sees the standard streams early. The outcome does not depend on it.
     pub tap: Option<Tap>,
     pub limits: TaskLimits,
-    /// The time that the program's clock shows at the start.
+    /// The time of the task's job.
     pub epoch: UnixTime,
+    /// How long after the epoch the program starts, by its clocks. It is zero only under the
+    /// profiles before `det-4`, where all tasks of a job read the same times.
+    pub clock_offset: Duration,
     /// The seed of the program's random numbers: the hash of job and task.
     pub seed: [u8; 32],
 }

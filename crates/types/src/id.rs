@@ -165,7 +165,9 @@ impl ProfileId {
     /// How the id of a profile ends if workers fill in the names of inputs.
     const INPUT_NAMES: &[u8; 8] = b"+names.1";
     /// What comes before that end in `det-3`.
-    const KERNELS: &[u8; 8] = b"+det-3.1";
+    const DET_3: &[u8; 8] = b"+det-3.1";
+    /// The same in `det-4`.
+    const DET_4: &[u8; 8] = b"+det-4.1";
 
     /// The profile that also replaces `{input.name}` and `{input.path}`. That changes outcomes, so
     /// a release that would leave them as they are must see another id. specs/protocol/jobs.md §8.
@@ -181,25 +183,34 @@ impl ProfileId {
         self.as_bytes().ends_with(Self::INPUT_NAMES)
     }
 
-    /// The profile `det-3`, which adds kernels, larger files and more memory.
-    /// specs/protocol/kernels.md.
+    /// The profile that new jobs name, if this is the sandbox's: `det-4`. It has the kernels of
+    /// `det-3`, and each task's clocks start at another instant. specs/protocol/execution.md §2.
     #[must_use]
-    pub fn with_kernels(self) -> Self {
-        let mut bytes = *self.as_bytes();
-        bytes[16..24].copy_from_slice(Self::KERNELS);
-        Self(Hash(bytes))
+    pub fn newest(self) -> Self {
+        self.marked(Self::DET_4)
     }
 
-    /// Whether this comes from [`with_kernels`](Self::with_kernels).
-    pub fn has_kernels(self) -> bool {
-        self == self.with_kernels()
+    /// Whether the clocks of tasks differ, as they do from `det-4` on.
+    pub fn has_clock_offsets(self) -> bool {
+        self == self.marked(Self::DET_4)
     }
 
     /// Whether a sandbox with this profile can run a job with that one.
     pub fn covers(self, job: Self) -> bool {
-        [self, self.with_kernels()]
-            .iter()
-            .any(|own| job == *own || job == own.with_input_names())
+        self.without_input_names(job).is_some()
+    }
+
+    /// A job's profile as it is without the names of inputs, if a sandbox with this one covers it.
+    pub fn without_input_names(self, job: Self) -> Option<Self> {
+        [self, self.marked(Self::DET_3), self.marked(Self::DET_4)]
+            .into_iter()
+            .find(|own| job == *own || job == own.with_input_names())
+    }
+
+    fn marked(self, mark: &[u8; 8]) -> Self {
+        let mut bytes = *self.as_bytes();
+        bytes[16..24].copy_from_slice(mark);
+        Self(Hash(bytes))
     }
 }
 
@@ -220,6 +231,23 @@ mod tests {
         let id = BlobId::of(b"pocketmesh");
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!("xyz".parse::<BlobId>(), Err(ParseError));
+    }
+
+    #[test]
+    fn a_sandbox_covers_every_released_profile() {
+        let own = ProfileId(Hash([b'.'; 32]));
+        for (id, has_clock_offsets) in [
+            (b"................................", false),
+            (b"................+det-3.1........", false),
+            (b"................+det-4.1........", true),
+        ] {
+            let plain = ProfileId(Hash(*id));
+            for job in [plain, plain.with_input_names()] {
+                assert_eq!(own.without_input_names(job), Some(plain));
+                assert_eq!(job.has_clock_offsets(), has_clock_offsets);
+            }
+        }
+        assert!(!own.covers(ProfileId::default().newest()));
     }
 
     #[test]

@@ -7,7 +7,6 @@ use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::generate::{self, LanguageModel, Request};
 use pocketmesh_models::{describe, made};
 use pocketmesh_nn::{bert::Bert, gguf::Gguf};
-use pocketmesh_types::ProfileId;
 use serde_json::{Value, json};
 
 fn hash(bytes: &[u8]) -> String {
@@ -97,24 +96,6 @@ fn a_long_chat_is_the_same_when_the_guest_reads_ahead() {
         ),
         native
     );
-}
-
-#[test]
-fn only_tasks_that_need_it_name_the_new_profile() {
-    let place = Place::new();
-    for (program, memory, is_new) in [
-        ("noop", "4GiB", false),
-        ("noop", "5GiB", true),
-        ("embed", "1GiB", true),
-    ] {
-        let output = place
-            .command(&["exec", "--json", &guest(program), "--memory", memory])
-            .output()
-            .unwrap();
-        let account: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let profile: ProfileId = account["profile"].as_str().unwrap().parse().unwrap();
-        assert_eq!(profile.has_kernels(), is_new, "{program} {memory}");
-    }
 }
 
 #[test]

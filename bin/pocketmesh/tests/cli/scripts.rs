@@ -2,7 +2,7 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, text_of, typed};
-use std::{fs, sync::Once};
+use std::{collections::BTreeSet, fs, sync::Once};
 
 /// A place with this user's compiled programs, among which is Python.
 pub fn place_with_python() -> Place {
@@ -135,5 +135,20 @@ fn the_smallest_runtime_with_the_imports_is_chosen() {
     for (text, runtime) in [("import json", "python"), ("import part", "python-numpy")] {
         let job = place.ok(&["run", "--dry-run", &place.file("task.py", text)]);
         assert_contains(&job, &format!("runs in builtin:{runtime}\n"));
+    }
+}
+
+#[test]
+fn tasks_differ_in_all_that_programs_take_their_seeds_from() {
+    const TASKS: usize = 8;
+    let place = place_with_python();
+    let _daemon = LoneDaemon::start(&place);
+    let script = "from random import random\nfrom time import *\n\
+        print(int(time()), time_ns() // 10**6 % 2**32, int(monotonic()), process_time(), random())";
+    let script = place.file("seeds.py", script);
+    let printed = place.ok(&["run", &script, "--range", &format!("0..{TASKS}")]);
+    for column in 0..5 {
+        let seeds = printed.lines().map(|line| line.split(' ').nth(column));
+        assert_eq!(BTreeSet::from_iter(seeds).len(), TASKS, "{printed}");
     }
 }

@@ -11,6 +11,7 @@ use pocketmesh_types::{
     tree::{File, Tree},
 };
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 use wasm_encoder::{
     BlockType, CodeSection, ConstExpr, DataSection, EntityType, ExportKind, ExportSection,
     Function, FunctionSection, GlobalSection, GlobalType, ImportSection, InstructionSink, MemArg,
@@ -124,6 +125,7 @@ pub fn execute(engine: &Engine, program: &Program, calls: &[u8]) -> Executed {
             wall_ms: 600_000,
         },
         epoch: UnixTime(1_700_000_000_000),
+        clock_offset: Duration::ZERO,
         seed: [7; 32],
     };
     match engine.run(program, task, contents.expect("four bytes")) {

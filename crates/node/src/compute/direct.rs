@@ -52,7 +52,7 @@ impl DirectRunner {
 
     /// Runs a compiled program with kernels. Dropping the future stops the task.
     pub async fn run(&self, task: Task, allowance: Allowance) -> Answer<Ran> {
-        let (job, files) = spec_of(task.job, self.executor.profile().with_kernels())?;
+        let (job, files) = spec_of(task.job, self.executor.profile().newest())?;
         let id = JobId(envelope::id(&job.clone().into()));
         let run = Run::of_task(RunId(0), &job, &id, 0, TaskInput::None);
         let mut prepared = task_of(run, task.input.into(), Arc::new(files));

@@ -24,7 +24,9 @@ use bytes::Bytes;
 use compile::compile;
 use pocketmesh_api::{Builtin, Refusal};
 use pocketmesh_protocol::{Run, RunId};
-use pocketmesh_sandbox::{Blob, Failure, Priority, Stdin, Submission, Task, sealed::Sealed};
+use pocketmesh_sandbox::{
+    Blob, Failure, Priority, Stdin, Submission, Task, profile_id, sealed::Sealed,
+};
 use pocketmesh_types::{
     BlobId, Fuel, Hash, JobId, JobSpec, Outcome, Output, PerGib, Policy, Price, ProfileId,
     TaskIndex, TaskInput, UnixTime,
@@ -43,7 +45,7 @@ use std::{
 
 pub use pocketmesh_sandbox::sealed::Seal;
 
-/// The time that the task's clock shows at the start: 2026-01-01, 00:00 UTC.
+/// The time of the task's job: 2026-01-01, 00:00 UTC.
 pub const EPOCH: UnixTime = UnixTime(1_767_225_600_000);
 
 /// A file of the task.
@@ -96,7 +98,7 @@ pub struct LocalTask {
     /// replaced.
     pub args: Vec<String>,
     pub env: Vec<(String, String)>,
-    /// The value of `{index}`. The seed depends on it as well.
+    /// The value of `{index}`. The seed and the clocks depend on it as well.
     pub index: u64,
     pub stdin: Vec<u8>,
     /// The files under `/in`.
@@ -201,7 +203,7 @@ pub enum LocalError {
 /// Runs a task, and waits for it.
 pub fn run<'a>(local: LocalTask, options: impl Into<Options<'a>>) -> Result<LocalRun, LocalError> {
     let (task, blobs) = prepare(local)?;
-    execute(task, blobs, options.into(), None)
+    execute(task, blobs, options.into(), profile_id().newest())
 }
 
 /// Runs a task of a job again, and waits for it. With the same program and limits, it has the
@@ -221,20 +223,20 @@ pub fn repeat(repeated: RepeatedTask, options: Options<'_>) -> Result<LocalRun, 
     let run = super::input_paths::complete(run, &tree, |list| blobs.find(list.id))
         .ok_or_else(|| Failure::Host("the paths of its inputs cannot be read".into()))?;
     let task = task_of(run, repeated.stdin.into(), Arc::new(tree));
-    let ran = execute(task, blobs, options, Some(spec.profile))?;
+    let ran = execute(task, blobs, options, spec.profile)?;
     Ok(LocalRun {
         has_succeeded: spec.is_success(ran.outcome.exit),
         ..ran
     })
 }
 
-/// Runs a task that may come from a job, and waits for it. Fails if `profile` is given and is not
-/// this version's.
+/// Runs a task that may come from a job, and waits for it. Fails if this version lacks the
+/// `profile`.
 pub(crate) fn execute(
     task: Task,
     blobs: Blobs,
     options: Options<'_>,
-    profile: Option<ProfileId>,
+    profile: ProfileId,
 ) -> Result<LocalRun, LocalError> {
     let memory = task.limits.memory;
     let input_len = task.stdin.len();
@@ -254,19 +256,10 @@ pub(crate) fn execute(
         Arc::new(move |id| blobs.open(id)),
         None,
     )?;
-    if profile.is_some_and(|profile| !executor.profile().covers(profile)) {
+    if !executor.profile().covers(profile) {
         return Err(LocalError::OtherProfile(executor.profile()));
     }
     compile(&*executor, task.program, &left, on_step)?;
-    let profile = match profile {
-        Some(profile) => profile,
-        None => sandbox::oldest_profile(
-            &*executor,
-            &[task.program],
-            sandbox::is_large(&task.files, memory),
-        )
-        .map_err(Failure::Load)?,
-    };
     on_step(Step::Run);
     let submit = |task: Task| {
         wait(|on_done| {
@@ -325,6 +318,7 @@ fn warm_up(task: &Task) -> Task {
             ..task.limits
         },
         epoch: task.epoch,
+        clock_offset: task.clock_offset,
         seed: task.seed,
     }
 }
@@ -439,6 +433,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         env: local.env,
         input_name: local.input_name,
         first_index: local.index,
+        profile: profile_id().newest(),
         epoch: EPOCH,
         ..job_of_one_task(program, &tree, local.limits)
     };
@@ -448,8 +443,11 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
     if len > max {
         return Err(Refusal::PartTooLarge { len, max });
     }
+    let Hash(seed) = Hash::of_parts("pocketmesh exec seed 1", &[&local.index.to_le_bytes()]);
+    let position = (local.index % u64::from(limits::TASKS_PER_JOB_MAX)) as TaskIndex;
     let task = Task {
         args: job.args_of(0),
+        clock_offset: Run::clock_offset(&job, position, &seed),
         program: job.program,
         name: job.name,
         env: job.env,
@@ -459,7 +457,7 @@ fn prepare(local: LocalTask) -> Result<(Task, Blobs), Refusal> {
         tap: None,
         limits: job.limits,
         epoch: job.epoch,
-        seed: Hash::of_parts("pocketmesh exec seed 1", &[&local.index.to_le_bytes()]).0,
+        seed,
     };
     Ok((task, blobs))
 }

@@ -308,6 +308,7 @@ pub fn task_of(run: Run, stdin: Stdin, files: Arc<Tree>) -> Task {
         tap: None,
         limits: run.limits,
         epoch: run.epoch,
+        clock_offset: run.clock_offset,
         seed: run.seed,
     }
 }

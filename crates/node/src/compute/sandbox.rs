@@ -6,10 +6,10 @@ use pocketmesh_api::{Builtin, builtin::Runtime};
 use pocketmesh_sandbox::sealed::{Sealed, SealedConfig, SealedError};
 use pocketmesh_sandbox::self_test::{self, SelfTested};
 use pocketmesh_sandbox::{
-    Backend, CodeSource, Config, Engine, EngineError, Executor, LoadError, Loader, OutputStore,
-    Pool, PoolConfig,
+    Backend, CodeSource, Config, Engine, EngineError, Executor, Loader, OutputStore, Pool,
+    PoolConfig,
 };
-use pocketmesh_types::{BlobId, ProfileId, Tree, limits};
+use pocketmesh_types::BlobId;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -20,33 +20,6 @@ pub use pocketmesh_sandbox::platform::{Platform, has_address_space_for, survive_
 
 /// The hidden command that turns a process of this binary into an executor.
 pub const EXECUTOR_COMMAND: &str = "executor";
-
-/// Whether a task exceeds the limits of `det-2`.
-pub fn is_large(files: &Tree, memory: u64) -> bool {
-    memory > limits::WASM_MEMORY_BYTES_MAX
-        || files
-            .files()
-            .iter()
-            .any(|file| file.content.len > limits::BLOB_BYTES_MAX)
-}
-
-/// `det-2` if that suffices, so that older peers can take the job. The programs are compiled.
-pub fn oldest_profile(
-    executor: &dyn Executor,
-    programs: &[BlobId],
-    is_large: bool,
-) -> Result<ProfileId, LoadError> {
-    let mut is_new = is_large;
-    for &program in programs {
-        is_new |= executor.has_kernels(program)?;
-    }
-    let profile = executor.profile();
-    Ok(if is_new {
-        profile.with_kernels()
-    } else {
-        profile
-    })
-}
 
 /// The options of an executor.
 #[derive(Debug, Clone)]

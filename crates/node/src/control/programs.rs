@@ -1,21 +1,18 @@
 //! Checks and compiles the programs of a job. A tool asks for both before it sends the job's input,
 //! so that a program that cannot run is refused at once.
 
-use super::{files::InputFiles, server::ControlServer};
+use super::server::ControlServer;
 use crate::{
     answers::{on_disk, put_failure, stopping},
     blobs::builtins,
-    compute::{
-        checks::program_refusal,
-        sandbox::{is_large, oldest_profile},
-    },
+    compute::checks::program_refusal,
 };
 use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{
     Answer, Builtin, CheckedPrograms, Code, Compiling, Failure, JobPrograms, Refusal,
 };
 use pocketmesh_sandbox::{self as sandbox, LoadError};
-use pocketmesh_types::{BlobId, ProfileId, job::TaskLimits};
+use pocketmesh_types::{BlobId, job::TaskLimits};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -53,21 +50,6 @@ pub async fn compile(server: &ControlServer, programs: JobPrograms) -> Answer<()
 pub async fn compiling(server: &ControlServer, (): ()) -> Answer<Vec<Compiling>> {
     let view = |sandbox::Compiling { program, percent }| Compiling { program, percent };
     Ok(Vec::from_iter(server.executor.compiling().map(view)))
-}
-
-/// The profile of a job whose programs are compiled.
-pub async fn profile(
-    server: &ControlServer,
-    programs: JobPrograms,
-    is_native: bool,
-    files: &InputFiles,
-    memory: u64,
-) -> Answer<ProfileId> {
-    let executor = Arc::clone(&server.executor);
-    let is_large = is_large(&files.tree, memory);
-    let sandboxed = Vec::from_iter(named(&programs).skip(is_native.into()).map(|(id, _)| id));
-    let profile = on_disk(move || oldest_profile(&*executor, &sandboxed, is_large)).await?;
-    profile.map_err(Failure::internal)
 }
 
 /// The programs, each with what error messages call it.

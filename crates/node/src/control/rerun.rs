@@ -107,9 +107,7 @@ async fn prepare(
     // Nothing was pinned so far, and compiling may have taken minutes.
     check_blobs(server, &id, &earlier.spec).await?;
     let env = with_variables(earlier.spec.env.clone(), request.env);
-    let is_native = earlier.spec.is_native();
-    let mut profile =
-        super::programs::profile(server, programs, is_native, &files, limits.memory).await?;
+    let mut profile = server.executor.profile().newest();
     if earlier.spec.profile.has_input_names() {
         profile = profile.with_input_names();
     }

@@ -146,7 +146,7 @@ async fn assemble_run(
         max_price: request.max_price.unwrap_or(DEFAULT_CEILING),
         per_gib: request.per_gib.unwrap_or(DEFAULT_PER_GIB),
         budget: request.budget,
-        profile: programs::profile(server, programs, is_native, &files, limits.memory).await?,
+        profile: server.executor.profile().newest(),
         epoch: wall(),
         nonce: nonce()?,
     };

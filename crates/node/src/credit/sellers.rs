@@ -42,7 +42,7 @@ impl Sellers {
         let needs = Needs {
             job: JobId::default(),
             program: BlobId::default(),
-            profile: pocketmesh_sandbox::profile_id(),
+            profile: pocketmesh_sandbox::profile_id().newest(),
             limits: TaskLimits::default(),
             ceiling: CEILING,
             per_gib: PER_GIB,

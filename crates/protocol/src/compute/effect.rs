@@ -192,8 +192,10 @@ pub struct Run {
     pub input_name: String,
     /// The most that the task may use.
     pub limits: TaskLimits,
-    /// What the guest's clock shows at the start.
+    /// The job's creation time.
     pub epoch: UnixTime,
+    /// How long after that the guest's clocks start.
+    pub clock_offset: Duration,
     /// The seed of the guest's random numbers.
     pub seed: [u8; 32],
     /// Whether the requester wants the standard output as it is written. It decides nothing.
@@ -217,6 +219,10 @@ impl Run {
         let stream = job.stream && job.checked_by(task).is_none();
         // A check draws the same random numbers as its task.
         let task = job.checked_by(task).unwrap_or(task);
+        let Hash(seed) = Hash::of_parts(
+            "pocketmesh task seed 1",
+            &[id.as_bytes(), &task.to_le_bytes()],
+        );
         Self {
             run,
             program,
@@ -229,13 +235,25 @@ impl Run {
             input_name: job.input_name.clone(),
             limits: job.limits,
             epoch: job.epoch,
-            seed: Hash::of_parts(
-                "pocketmesh task seed 1",
-                &[id.as_bytes(), &task.to_le_bytes()],
-            )
-            .0,
+            clock_offset: Self::clock_offset(job, task, &seed),
+            seed,
             stream,
             is_reduction: false,
         }
+    }
+
+    /// How long after the job's epoch the clocks of a task start. specs/protocol/execution.md §3.
+    ///
+    /// Programs take their seeds from the clock, often in whole seconds. So each task has two
+    /// seconds of its own, and its seed picks an instant in the first. Two tasks then never read the
+    /// same second at the same point of their program, and the date stays near the true one.
+    pub fn clock_offset(job: &JobSpec, task: TaskIndex, seed: &[u8; 32]) -> Duration {
+        if !job.profile.has_clock_offsets() {
+            return Duration::ZERO;
+        }
+        let drawn = Hash::of_parts("pocketmesh clock offset 1", &[seed]).to_u64();
+        // The sandbox takes an offset of zero for an earlier profile.
+        let instant = Duration::from_nanos(1 + drawn % 1_000_000_000);
+        Duration::from_secs(2) * task + instant
     }
 }

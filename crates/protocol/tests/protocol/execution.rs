@@ -1139,3 +1139,26 @@ fn the_last_twenty_thousand_claimed_results_are_remembered() {
     lease.settle(&[last]);
     assert!(lease.results().claimed(0).is_none() && lease.results().claimed(1).is_some());
 }
+
+#[test]
+fn each_task_starts_in_a_second_of_its_own_unless_its_profile_is_older() {
+    let older = job("clocks", limits::TASKS_PER_JOB_MAX, 1);
+    let newest = JobSpec {
+        profile: older.profile.newest().with_input_names(),
+        ..older.clone()
+    };
+    let offset = |job: &JobSpec, task| {
+        protocol::Run::of_task(RunId(0), job, &id_of(job), task, TaskInput::None).clock_offset
+    };
+    for task in (1..1000).chain([older.tasks - 1]) {
+        assert!(offset(&older, task).is_zero());
+        let gap = offset(&newest, task) - offset(&newest, task - 1);
+        assert!((seconds(1)..seconds(3)).contains(&gap), "{gap:?}");
+    }
+    assert!(offset(&newest, 0) <= seconds(1));
+    let other = JobSpec {
+        nonce: [1; 16],
+        ..newest.clone()
+    };
+    assert_ne!(offset(&other, 0), offset(&newest, 0));
+}

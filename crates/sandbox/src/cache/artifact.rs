@@ -10,7 +10,7 @@ use wasmtime::Engine;
 pub(crate) struct Needs {
     /// Bytes of memory that the program starts with.
     pub(crate) memory: u64,
-    /// Whether it imports a kernel, and so runs under the profile `det-3`.
+    /// Whether it imports a kernel.
     pub(crate) kernels: bool,
 }
 

@@ -12,6 +12,7 @@ use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, Fuel, Tree, UnixTime};
 use std::io::{self, Read};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The kinds of frame.
 pub(super) mod kind {
@@ -145,6 +146,7 @@ pub(super) fn encode_task(sequence: u64, program: u64, tree: u64, task: &Task) -
         .u64(wall_ms);
     let tap = task.tap.as_ref();
     head.u64(task.epoch.0)
+        .u64(task.clock_offset.as_nanos().try_into().unwrap_or(u64::MAX))
         .array(&task.seed)
         .u8(u8::from(tap.is_some_and(|tap| tap.stdout.is_some())))
         .u8(u8::from(tap.is_some_and(|tap| tap.stderr.is_some())))
@@ -274,6 +276,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         wall_ms: fields.u64()?,
     };
     let epoch = UnixTime(fields.u64()?);
+    let clock_offset = Duration::from_nanos(fields.u64()?);
     let seed = fields.array()?;
     let taps_stdout = fields.bool()?;
     let taps_stderr = fields.bool()?;
@@ -290,6 +293,7 @@ fn decode_task(mut fields: Fields<'_>, stdin: Vec<u8>) -> Result<Assigned, Malfo
         tap: None,
         limits,
         epoch,
+        clock_offset,
         seed,
     };
     Ok(Assigned {
@@ -336,6 +340,7 @@ mod tests {
                 wall_ms: 4,
             },
             epoch: UnixTime(5),
+            clock_offset: Duration::new(7, 8),
             seed: [6; 32],
         }
     }

@@ -1,6 +1,7 @@
 //! The host's state for a running task: input, files, output, clock and random numbers.
 
 use super::Means;
+use super::clock::Clocks;
 use super::descriptors::Descriptors;
 use super::random::GuestRng;
 use super::streams::{Input, Written as Streams};
@@ -15,8 +16,6 @@ use crate::task::{Failure, Stdin, Task, Written};
 use pocketmesh_types::Fuel;
 use wasmtime::{Instance, Memory, Store};
 
-const NANOS_PER_MILLI: u64 = 1_000_000;
-
 /// The state of the host for one task.
 pub(crate) struct Host {
     /// The program's name, then its arguments.
@@ -28,16 +27,13 @@ pub(crate) struct Host {
     pub(super) descriptors: Descriptors,
     pub(super) files: Files,
     pub(super) rng: GuestRng,
-    /// The start of the real-time clock, in nanoseconds since 1970.
-    pub(super) epoch_ns: u64,
-    /// How long the program has slept, in virtual nanoseconds.
-    pub(super) slept_ns: u64,
+    pub(crate) clocks: Clocks,
     pub(super) fuel_limit: Fuel,
     /// The program's memory, once it has been looked up.
     pub(super) memory: Option<Memory>,
     pub(super) mappings: Mappings,
     pub(super) limiter: Limiter,
-    /// `None` under the profile `det-2`.
+    /// `None` if the program imports none.
     pub(crate) kernels: Option<Means>,
     /// `None` if the parent process watches it.
     pub(crate) time_limit: Option<TimeLimit>,
@@ -92,8 +88,7 @@ impl Host {
                 nodes: None,
             },
             rng: GuestRng::new(task.seed),
-            epoch_ns: task.epoch.0.saturating_mul(NANOS_PER_MILLI),
-            slept_ns: 0,
+            clocks: Clocks::new(task.epoch, task.clock_offset),
             fuel_limit: task.limits.fuel,
             memory: None,
             mappings: Mappings::new(initial),

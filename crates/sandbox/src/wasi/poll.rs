@@ -73,8 +73,7 @@ fn poll(
     guest.range(happened, 4)?;
     guest.write(events, &due)?;
     guest.write_u32(happened, (due.len() / EVENT_BYTES) as u32)?;
-    let clock = &mut guest.host().slept_ns;
-    *clock = clock.saturating_add(slept);
+    guest.host().clocks.sleep(slept);
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Information about files and directories. All times are the job's epoch and cannot be changed.
+//! Information about files and directories. All times are the task's start and cannot be changed.
 
 use super::MODULE;
 use super::descriptors::Object;
@@ -88,7 +88,7 @@ fn of_descriptor(guest: &mut Guest<'_>, fd: u32, at: u32) -> CallResult {
 fn write(guest: &mut Guest<'_>, ino: Ino, at: u32) -> CallResult {
     let host = guest.host();
     let kind = &host.files.nodes().node(ino).kind;
-    let bytes = stat(DEVICE, ino, filetype(kind), kind.len(), host.epoch_ns);
+    let bytes = stat(DEVICE, ino, filetype(kind), kind.len(), host.clocks.start());
     guest.write(at, &bytes)
 }
 

@@ -8,6 +8,7 @@ use crate::rig::{
 use pocketmesh_sandbox::{Backend, Config, Contents, Failure, LoadError, ProgramError, Task};
 use pocketmesh_types::{BlobId, Exit};
 use std::path::PathBuf;
+use std::time::Duration;
 use std::{env, fs};
 
 /// Adds up one word of each page but the first.
@@ -104,6 +105,41 @@ fn the_warm_up_runs_once_for_the_same_files() {
     assert_eq!([run(1, 1), run(2, 2), run(1, 9), run(2, 9)], [1, 2, 1, 2]);
     assert_eq!([run(3, 3), run(4, 4), run(5, 5)], [3, 4, 5]);
     assert_eq!(run(1, 9), 9, "only four snapshots are kept");
+}
+
+#[test]
+fn a_task_has_its_own_clocks_which_go_on_from_the_warm_up() {
+    const HOUR: u64 = 3_600_000_000_000;
+    // The warm-up sleeps and reads the monotonic clock. The task prints the time since then.
+    let wasm = wat(&format!(
+        r#"(import "wasi_snapshot_preview1" "poll_oneoff"
+            (func $poll (param i32 i32 i32 i32) (result i32)))
+        {}
+        (func $now (result i64)
+            (drop (call $clock_time_get (i32.const 1) (i64.const 0) (i32.const 0x108)))
+            (i64.load (i32.const 0x108)))
+        (func (export "pocketmesh_warm_up")
+            (i64.store (i32.const 0x218) (i64.const {HOUR}))
+            (drop (call $poll (i32.const 0x200) (i32.const 0x300) (i32.const 1) (i32.const 8)))
+            (i64.store (i32.const 0x100) (call $now)))
+        (func $f (result i64) (i64.sub (call $now) (i64.load (i32.const 0x100))))"#,
+        include_str!("../../../../specs/vectors/memory.wat")
+    ));
+    let elapsed = |nanos| {
+        let clock_offset = Duration::from_nanos(nanos);
+        result(&outcome(
+            &wasm,
+            Task {
+                clock_offset,
+                ..rig::task()
+            },
+        ))
+    };
+    let first = elapsed(1);
+    assert!((1..1_000_000).contains(&first), "{first}");
+    assert_eq!(elapsed(2_000_000_001), first + 2_000_000_000);
+    // Earlier profiles keep their outcomes, in which the sleep is lost.
+    assert_eq!(elapsed(0).wrapping_add(HOUR), first - 1);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::tree::{File, Tree};
 use pocketmesh_types::{BlobId, Exit, Fuel, Outcome, Output, UnixTime};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 /// The engine that most tests share: pooling, Cranelift, and deadlines checked inside.
 pub static ENGINE: LazyLock<Engine> = LazyLock::new(|| engine(&Config::default()));
@@ -41,6 +42,7 @@ pub fn task() -> Task {
             wall_ms: 600_000,
         },
         epoch: UnixTime(1_700_000_000_000),
+        clock_offset: Duration::ZERO,
         seed: [7; 32],
     }
 }

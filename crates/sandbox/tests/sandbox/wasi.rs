@@ -5,6 +5,7 @@ use crate::preview1::{FUNCTIONS, import};
 use crate::rig::{command, exit, exit_of, outcome, reading, task, wat, with_args};
 use pocketmesh_sandbox::Task;
 use pocketmesh_types::{Exit, UnixTime};
+use std::time::Duration;
 
 const BADF: Exit = Exit::Code(8);
 const FAULT: Exit = Exit::Code(21);
@@ -87,6 +88,37 @@ fn time_starts_at_the_epoch_and_passes_with_fuel() {
     assert!(0 < elapsed && elapsed < run.outcome.fuel.0, "{elapsed}");
     assert_eq!(run, at(UnixTime(1_000)));
     at(UnixTime(u64::MAX));
+}
+
+#[test]
+fn an_offset_moves_every_clock_and_the_time_since_the_first_reading() {
+    let wasm = command(
+        "(drop (call $time (i32.const 0) (i64.const 0) (i32.const 64)))
+         (drop (call $time (i32.const 1) (i64.const 0) (i32.const 72)))
+         (drop (call $time (i32.const 1) (i64.const 0) (i32.const 80)))
+         (drop (call $time (i32.const 2) (i64.const 0) (i32.const 88)))
+         (drop (call $filestat (i32.const 3) (i32.const 128)))
+         (i64.store (i32.const 96) (i64.load (i32.const 176)))
+         (call $put (i32.const 1) (i32.const 64) (i32.const 40))",
+    );
+    let read = |clock_offset| {
+        let run = outcome(
+            &wasm,
+            Task {
+                clock_offset,
+                ..task()
+            },
+        );
+        let (times, _) = run.written.stdout.as_chunks();
+        Vec::from_iter(times.iter().copied().map(u64::from_le_bytes))
+    };
+    let (offset, delay) = (6_123_456_789, 123_456);
+    let moved = read(Duration::from_nanos(offset));
+    let moves = moved.iter().zip(read(Duration::ZERO));
+    assert_eq!(
+        Vec::from_iter(moves.map(|(moved, plain)| moved - plain)),
+        [offset, offset, offset + delay, delay, offset]
+    );
 }
 
 #[test]

@@ -243,6 +243,7 @@ fn task(program: BlobId, limits: TaskLimits) -> Task {
         tap: None,
         limits,
         epoch: UnixTime(1_700_000_000_000),
+        clock_offset: Duration::ZERO,
         seed: [7; 32],
     }
 }

@@ -89,7 +89,7 @@ fn truth(store: &Store, job: &JobSpec, input: &TaskInput) -> Outcome {
         store.get(id, len).expect("the input").into(),
         Arc::default(),
     );
-    local::execute(task, blobs, SETTINGS.into(), None)
+    local::execute(task, blobs, SETTINGS.into(), job.profile)
         .expect("it runs")
         .outcome
 }

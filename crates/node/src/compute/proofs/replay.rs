@@ -68,5 +68,5 @@ pub(super) fn run(
         cache_dir: Home::shared_cache(),
         ..Options::from(settings)
     };
-    Ok(local::execute(task, blobs, options, Some(job.profile))?)
+    Ok(local::execute(task, blobs, options, job.profile)?)
 }

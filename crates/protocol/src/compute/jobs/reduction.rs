@@ -128,6 +128,7 @@ impl Reduction {
         };
         let args = self.spec.args.iter();
         let job = job.for_reduction();
+        let Hash(seed) = Hash::of_parts("pocketmesh reduce seed 1", &[id.as_bytes()]);
         Run {
             run,
             program: self.spec.program,
@@ -140,7 +141,8 @@ impl Reduction {
             input_name: String::new(),
             limits: job.limits,
             epoch: job.epoch,
-            seed: Hash::of_parts("pocketmesh reduce seed 1", &[id.as_bytes()]).0,
+            clock_offset: Run::clock_offset(&job, 0, &seed),
+            seed,
             stream: false,
             is_reduction: true,
         }

@@ -168,13 +168,8 @@ impl Reductions {
         let number = reduction.levels().len() as u32 + 1;
         let mut level = reduction.level_of(job.spec(), &id, &groups, left);
         // Its tasks read outputs, which have no names.
-        if level.profile.has_input_names() {
-            let own = context.config.profile;
-            level.profile = if level.profile.has_kernels() {
-                own.with_kernels()
-            } else {
-                own
-            };
+        if let Some(plain) = context.config.profile.without_input_names(level.profile) {
+            level.profile = plain;
         }
         Some(Submission {
             job: level,

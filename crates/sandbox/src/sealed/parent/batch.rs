@@ -245,6 +245,7 @@ mod tests {
             tap: None,
             limits: Default::default(),
             epoch: Default::default(),
+            clock_offset: Duration::ZERO,
             seed: [0; 32],
         }
     }

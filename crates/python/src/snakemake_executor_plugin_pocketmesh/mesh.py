@@ -118,7 +118,8 @@ class Mesh:
         if len(sent) > PATHS_MAX:
             raise MustStay(f"it has more than {PATHS_MAX} inputs")
         args = ["--json", "run", "--native", "--detach", "--yes", f"--name={task.name}"]
-        args += [f"--send={it}" for it in sent]
+        # A rule may need all that an earlier one has written, and `/.` includes hidden files.
+        args += [f"--send={path}/." if path.is_dir() else f"--send={path}" for path in sent]
         args += [f"--needs=cores={task.cores}"]
         if task.memory:
             args += [f"--needs=memory={task.memory}"]

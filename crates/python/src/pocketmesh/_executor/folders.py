@@ -9,7 +9,7 @@ from pathlib import Path
 from .._errors import CannotTravel, Error
 from .._task.folders import Layout, Version, Versions, Written, is_within, parents
 from .._task.site import CONTENTS, LAYOUT
-from . import output
+from . import hidden, output
 from .calls import Setup
 from .display import say_once
 from .roads import SITE
@@ -37,6 +37,7 @@ class Folders:
         except FileNotFoundError:
             self.cwd = "/"
         self.reads = [os.path.abspath(path) for path in reads]
+        self._whole = [os.path.abspath(path) for path in reads if os.fspath(path).endswith("/.")]
         self.writes = None if writes is None else os.path.abspath(writes)
         self.named = self.reads + ([self.writes] if self.writes else [])
         self.files = files
@@ -62,7 +63,14 @@ class Folders:
                 )
 
     def sends(self, path: str) -> bool:
-        return path in self._loose or is_within(path, self.reads)
+        if path in self._loose or is_within(path, self._whole):
+            return True
+        for place in (path, *parents(path), "/"):
+            if place in self.reads:
+                return True
+            if hidden.is_left_out(place):
+                return False
+        return False
 
     def add_to(self, setup: Setup) -> Setup:
         """Returns the setup of a job that has the folders as they are now."""
@@ -136,6 +144,8 @@ class Folders:
             is_folder = os.path.isdir(path)
             is_link = os.path.islink(path) and path not in self.named
             if path in seen or not (is_within(path, self.reads) or (is_folder and not is_link)):
+                continue
+            if is_within(path, self.reads) and path not in self.named and not self.sends(path):
                 continue
             seen.add(path)
             if is_link and not is_within(os.path.realpath(path), allowed):

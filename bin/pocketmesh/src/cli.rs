@@ -42,6 +42,7 @@ pub use job::{Attempts, Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
 pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, ShareModel, Sizing};
 pub use native::{Native, NativeJob, NativeRerun, Need};
+use pocketmesh_inputs::walk::is_whole;
 use pocketmesh_node::home::Profile;
 use pocketmesh_node::sabotage::Sabotage;
 pub use provide::Provide;
@@ -111,7 +112,15 @@ impl Cli {
 
 /// Parses a path. No shell expands a `~` in a job file, in a variable, or after `--flag=`.
 fn path() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().map(pocketmesh_text::expand_home)
+    PathBufValueParser::new().map(|typed| {
+        let path = pocketmesh_text::expand_home(&typed);
+        // Replacing `~` drops the end of `~/data/.`, which asks for hidden files.
+        if is_whole(&typed) && !is_whole(&path) {
+            path.join(".")
+        } else {
+            path
+        }
+    })
 }
 
 /// Flags that every command accepts.

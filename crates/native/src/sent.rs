@@ -19,7 +19,7 @@ mod serving;
 mod shown;
 
 pub use exchange::{Connection, PROTOCOL, Peers};
-pub use index::{Indexed, PLATFORM};
+pub use index::PLATFORM;
 pub(crate) use shown::Shown;
 
 use crate::{
@@ -93,9 +93,10 @@ impl Folders {
         self.quota.store(quota.unwrap_or(u64::MAX), Relaxed);
     }
 
-    /// Removes the caches of all peers but the `allowed` ones, once their tasks have ended.
+    /// Removes the caches of all other peers but the `allowed` ones, once their tasks have ended.
     pub fn keep_caches_of(&self, allowed: &BTreeSet<PeerId>) -> io::Result<()> {
-        let mut former = self.requesters().filter(|peer| !allowed.contains(peer));
+        let is_former = |peer: &PeerId| *peer != self.me && !allowed.contains(peer);
+        let mut former = self.requesters().filter(is_former);
         former.try_for_each(|peer| self.cache(peer).remove())
     }
 
@@ -105,8 +106,12 @@ impl Folders {
             .try_for_each(|peer| self.cache(peer).clear())
     }
 
-    /// Removes the lists that no job has named for a while.
+    /// Removes the lists that no job has named for a while. Without any such job, this device's copies
+    /// of its own files go too.
     pub fn keep_lists(&self, named: &BTreeSet<BlobId>) -> io::Result<()> {
+        if named.is_empty() {
+            self.cache(self.me).clear()?;
+        }
         for entry in fs::read_dir(self.dir.join(LISTS)).into_iter().flatten() {
             let entry = entry?;
             let id = entry.file_name().to_str().and_then(|it| it.parse().ok());
@@ -121,32 +126,41 @@ impl Folders {
     /// Gets the files that the task with this row needs.
     pub(crate) fn provide(&self, setup: &Setup, row: &Row, run: &Run) -> Result<Shown, Fault> {
         let native = &setup.native;
-        let parts = native.sent.iter().map(|sent| part_of(native, sent, row));
-        let parts = parts.collect::<Result<Vec<_>, _>>()?;
-        match &setup.confinement {
-            Some(loan) if setup.requester != self.me && !parts.is_empty() => {
-                let cache = self.cache(setup.requester);
-                let limit = loan.disk.min(self.quota.load(Relaxed));
-                let trees = cache.provide(self, &parts, limit, run)?;
-                Shown::in_trees(&parts, trees)
-            }
-            _ => {
-                // Software writes caches of its own all the time, and has thousands of files.
-                let data = parts
-                    .iter()
-                    .zip(&native.sent)
-                    .filter(|(_, it)| it.software.is_none());
-                data.map(|(part, _)| part)
-                    .try_for_each(|part| self.require_unchanged(part))?;
-                Shown::in_place(&parts)
+        let loan = setup.confinement.as_ref();
+        let loan = loan.filter(|_| setup.requester != self.me);
+        let mut shown = Shown::default();
+        let mut copied = Vec::new();
+        for sent in &native.sent {
+            let part = part_of(native, sent, row)?;
+            // Software writes caches of its own all the time, and has thousands of files.
+            if loan.is_none() && (sent.software.is_some() || self.may_mount(&part)?) {
+                shown.add_in_place(&part)?;
+            } else {
+                copied.push(part);
             }
         }
+        if !copied.is_empty() {
+            let limit = loan.map_or(u64::MAX, |loan| loan.disk);
+            let limit = limit.min(self.quota.load(Relaxed));
+            let cache = self.cache(setup.requester);
+            let trees = cache.provide(self, &copied, limit, run)?;
+            for (part, tree) in copied.iter().zip(trees) {
+                shown.add_tree(part, tree)?;
+            }
+        }
+        Ok(shown)
     }
 
-    /// Fails if a task here would get other files than those on other devices.
-    fn require_unchanged(&self, part: &Part) -> Result<(), Fault> {
+    /// Whether this device's own paths show a task what other devices get. A mount cannot leave out
+    /// hidden files. Fails if a file has changed.
+    fn may_mount(&self, part: &Part) -> Result<bool, Fault> {
         let list = self.read_list(&self.own_list(part.list.id))?;
-        for (place, entry) in part.places.values().flat_map(|place| list.within(place)) {
+        let entries = || part.places.values().flat_map(|place| list.within(place));
+        let mut folders = entries().filter(|(_, entry)| matches!(entry, Entry::Folder));
+        if folders.any(|(place, _)| index::has_left_out(place, &list)) {
+            return Ok(false);
+        }
+        for (place, entry) in entries() {
             let path = Path::new("/").join(place);
             let hashed = || self.hashes.of(&path, &path.metadata()?);
             if let Entry::File(file) = entry
@@ -155,7 +169,7 @@ impl Folders {
                 return Err(Fault::changed(place));
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     fn cache(&self, requester: PeerId) -> Arc<Cache> {

@@ -11,17 +11,16 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use csv::StringRecord;
 pub use error::ReadError;
 pub use mapping::Mapping;
 pub use numbers::Decimal;
 pub(crate) use people::People;
 pub(crate) use source::stamp;
-pub use source::{Sink, read_table};
 
 use crate::terms::{Column, Kind};
 use cells::{Cell, ColumnReader};
 use numbers::Marks;
+use pocketmesh_inputs::table::StringRecord;
 use pocketmesh_types::Hash;
 use std::{
     borrow::Cow,

@@ -44,6 +44,7 @@ struct Rule {
 
 const TYPES: &str = "pocketmesh-types";
 const TEXT: &str = "pocketmesh-text";
+const INPUTS: &str = "pocketmesh-inputs";
 const IO: &str = "pocketmesh-io";
 const WIRE: &str = "pocketmesh-wire";
 const LEDGER: &str = "pocketmesh-ledger";
@@ -75,7 +76,7 @@ const NOUNS: &[&str] = &[TYPES, WIRE, LEDGER];
 const BASE: &[&str] = &[TYPES, WIRE, LEDGER, IO];
 const DAEMON: &[&str] = &[
     TYPES, WIRE, LEDGER, PROTOCOL, NETWORK, SANDBOX, BLOBS, STORE, DEVICE, NATIVE, API, OPENAI, NN,
-    TEXT, STORAGE, BACKUP, S3, SITES, EXIT, SHARING, STUDY, IO,
+    TEXT, INPUTS, STORAGE, BACKUP, S3, SITES, EXIT, SHARING, STUDY, IO,
 ];
 const WHY_IO: &str =
     "crates that do IO know only plain values, and `node` carries these between them";
@@ -91,6 +92,11 @@ const RULES: &[Rule] = &[
         package: TEXT,
         may_import: &[],
         why: "it knows only bytes and lines",
+    },
+    Rule {
+        package: INPUTS,
+        may_import: &[TEXT],
+        why: "it knows only files and their text",
     },
     Rule {
         package: WIRE,
@@ -184,12 +190,12 @@ const RULES: &[Rule] = &[
     },
     Rule {
         package: STUDY,
-        may_import: &[TYPES, IO, TEXT, WIRE],
+        may_import: &[TYPES, IO, TEXT, INPUTS, WIRE],
         why: "private data must not reach the blob store",
     },
     Rule {
         package: NATIVE,
-        may_import: BASE,
+        may_import: &[TYPES, WIRE, LEDGER, IO, INPUTS],
         why: WHY_IO,
     },
     Rule {
@@ -232,7 +238,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "pocketmesh",
         may_import: &[
-            TYPES, IO, TEXT, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN, BACKUP, SHARING,
+            TYPES, IO, TEXT, INPUTS, NODE, API, OPENAI, BENCH, MODELS, NN, CHAIN, BACKUP, SHARING,
         ],
         why: "the command line reaches the daemon through `node` and `api` only",
     },

@@ -93,7 +93,8 @@ pub struct NativeJob {
     /// It may have any size, links, and programs. Each device keeps a copy, so a later job sends
     /// only what has changed. The commands of a conda or virtual environment come first on PATH,
     /// and R finds the packages of a library. Such tasks are confined on every device, and see none
-    /// of your other files. They can change a copy of a path that they also --return.
+    /// of your other files. They can change a copy of a path that they also --return. A folder's
+    /// hidden files are left out, unless you name them, or write FOLDER/.
     #[arg(long, value_name = "PATH", value_parser = path())]
     #[arg(requires = "native", conflicts_with = "program")]
     pub send: Vec<PathBuf>,

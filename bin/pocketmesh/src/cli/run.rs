@@ -28,9 +28,9 @@ pub struct Run {
     pub name: Option<String>,
     /// Input for the tasks; can be repeated
     ///
-    /// SRC goes to the tasks' standard input. It is a file, a folder (all files in it), a pattern
-    /// such as 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the
-    /// daemon or one of its peers has.
+    /// SRC goes to the tasks' standard input. It is a file, a folder, a pattern such as
+    /// 'logs/**/*.txt', `-` for this command's standard input, or the id of a blob that the daemon
+    /// or one of its peers has. A folder's hidden files are left out, unless you write FOLDER/.
     ///
     /// SRC:DST is a file, a folder or a blob of the daemon that every task finds as /in/DST. If DST
     /// is empty, the file (or the folder's contents) goes directly into /in. A colon belongs to a

@@ -12,6 +12,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{ATTACHED_BYTES_MAX, Attached, Blob, Chunks, Client, Failure, Refusal};
+use pocketmesh_inputs::walk::{Links, Walk};
 use pocketmesh_text::Limit;
 use pocketmesh_types::BlobId;
 use pocketmesh_types::limits::SOURCES_PER_JOB_MAX;
@@ -37,8 +38,8 @@ pub enum Source {
     Blob(BlobId),
 }
 
-/// Finds the inputs given with `-i SRC`: `-` is standard input, a folder stands for all files in
-/// it, a pattern for all matching files, and a blob's id for that blob.
+/// Finds the inputs given with `-i SRC`: `-` is standard input, a folder stands for the files
+/// of its [`Walk`], a pattern for all matching files, and a blob's id for that blob.
 pub fn inputs(paths: &[PathBuf]) -> Result<Vec<Source>, Error> {
     let mut sources = Vec::new();
     for path in paths {
@@ -63,9 +64,7 @@ fn find(path: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
         (Ok(metadata), _) if metadata.is_dir() => {
             walk(path, sources)?;
             if sources.len() == before {
-                return Err(Error::usage(format!(
-                    "there is no file in the folder {shown}: name another input"
-                )));
+                return Err(empty_folder(path));
             }
         }
         (Ok(_), _) => file(path, sources)?,
@@ -102,28 +101,30 @@ pub fn require_local(path: &Path) -> Result<(), Error> {
     )))
 }
 
-/// Adds all files in a folder and its subfolders, sorted by name.
+/// Adds the files in a folder and its subfolders, sorted by name.
 fn walk(folder: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
-    let cannot = |error| cannot_read(folder, &error);
-    let entries: Result<Vec<_>, _> = std::fs::read_dir(folder).map_err(cannot)?.collect();
-    let mut entries = entries.map_err(cannot)?;
-    entries.sort_unstable_by_key(std::fs::DirEntry::file_name);
-    for entry in entries {
-        let path = entry.path();
-        let kind = entry.file_type().map_err(cannot)?;
-        if kind.is_dir() {
-            walk(&path, sources)?;
-        } else if kind.is_file() {
-            file(&path, sources)?;
-        } else if kind.is_symlink() {
-            linked(&path, sources)?;
+    for entry in Walk::new(folder, Links::Keep) {
+        let entry = entry.map_err(|error| cannot_read(&error.path, &error.cause))?;
+        if entry.file_type().is_file() {
+            file(entry.path(), sources)?;
+        } else if entry.path_is_symlink() {
+            linked(entry.path(), sources)?;
         }
     }
     Ok(())
 }
 
+/// The error for a folder that stands for no file.
+pub fn empty_folder(folder: &Path) -> Error {
+    Error::usage(format!(
+        "there is no file in the folder {}: name another input, or write {} if its files are hidden",
+        folder.display(),
+        folder.join(".").display()
+    ))
+}
+
 /// Adds the file at the end of a link. A linked folder may contain the link, so a person has to
-/// name it. Nothing is left out without a word.
+/// name it.
 fn linked(link: &Path, sources: &mut Vec<Source>) -> Result<(), Error> {
     let target = std::fs::metadata(link).map_err(|error| cannot_read(link, &error))?;
     if target.is_dir() {

@@ -165,6 +165,31 @@ fn urls_are_recognised_wherever_a_file_is_expected() {
 }
 
 #[test]
+fn hidden_files_are_left_out_unless_they_are_named() {
+    let (place, program) = place();
+    fs::create_dir(place.path("data/b/.ipynb_checkpoints")).unwrap();
+    place.file("data/b/.ipynb_checkpoints/c", "copy");
+    place.file("data/.env", "secret");
+    let found = |input| {
+        let job = dry(&place, &["run", &program, "-i", input]);
+        let paths = job.iter().filter_map(|line| line.split_once(": "));
+        Vec::from_iter(paths.map(|(_, path)| path)).join(" ")
+    };
+    let all = "data/.env data/a data/b/.ipynb_checkpoints/c data/b/c";
+    for (input, expected) in [
+        ("data", "data/a data/b/c"),
+        ("data:x", "data/a data/b/c"),
+        ("data/**", "data/a data/b/c"),
+        ("data/.env", "data/.env"),
+        ("data/b/.ipynb_checkpoints:", "data/b/.ipynb_checkpoints/c"),
+        ("data/.", all),
+        ("data/.:x", all),
+    ] {
+        assert_eq!(found(input), expected, "{input}");
+    }
+}
+
+#[test]
 fn a_folder_leaves_no_linked_file_out() {
     let (place, program) = place();
     std::os::unix::fs::symlink("../p.wasm", place.path("data/linked")).unwrap();

@@ -1,7 +1,7 @@
 //! Inputs above their limits, and text that a terminal would obey. specs/guides/limits.md.
 
 use crate::lone::LoneDaemon;
-use crate::program::{MODULE, Place, assert_contains, guest};
+use crate::program::{Ended, MODULE, Place, assert_contains, guest};
 use std::fs::{self, File};
 
 /// Makes a file of zeros that takes no space.
@@ -51,7 +51,7 @@ fn an_input_beyond_the_quota_is_refused_before_its_upload() {
 fn long_lists_and_patterns_are_refused_without_a_daemon() {
     let place = Place::new();
     place.file("a.wasm", MODULE);
-    for (count, limit) in [(2_000, "12288"), (50_000, "24096")] {
+    for (count, limit) in [(2_000, "12288"), (30_000, "24096")] {
         let variables: String = (0..count).map(|number| format!("'A{number}=1',")).collect();
         place.file(
             "job.toml",
@@ -63,8 +63,52 @@ fn long_lists_and_patterns_are_refused_without_a_daemon() {
     place.refuses(&braces, &["20000 alternatives", "use `*`"]);
 }
 
+/// With a limit on its memory, a command that took more would abort.
 #[test]
-fn a_job_file_has_as_many_steps_as_fit_into_it() {
+#[cfg(target_os = "linux")]
+fn a_job_file_or_a_table_above_its_limit_is_refused_within_100_mb() {
+    let place = Place::new();
+    let job = "job submit file";
+    let rows = "run --native --rows file -- true";
+    let inputs = format!("program = 'a'\ninput = ['{}']\n", "a".repeat(1 << 20));
+    let names = Vec::from_iter((0..50_000).map(|number| format!("c{number}"))).join(",");
+    for (line, text, said) in [
+        (
+            job,
+            format!("args = [{}]", "1,".repeat(2_000_000)),
+            "words and signs",
+        ),
+        (
+            job,
+            inputs + &"[[step]]\n".repeat(200),
+            "the steps take more than",
+        ),
+        (
+            rows,
+            format!("{}\n{}", "a".repeat(80), "1\n".repeat(200_000)),
+            "16 MiB",
+        ),
+        (
+            rows,
+            format!("a\n1{}", ",".repeat(17 << 20)),
+            "line 2 is larger than",
+        ),
+        (rows, format!("{names},c7\n"), "two columns are called `c7`"),
+    ] {
+        place.file("file", text);
+        let script = format!("ulimit -d 97000; exec \"$0\" {line} --dry-run");
+        let mut shell = place.program("sh");
+        // The limit also counts unused stack, of which there is one for each core.
+        shell.env("RUST_MIN_STACK", "65536");
+        shell
+            .args(["-c", &script])
+            .arg(place.command(&[]).get_program());
+        Ended::from(shell.output().unwrap()).fails(2, &[said]);
+    }
+}
+
+#[test]
+fn a_job_file_may_have_more_than_a_thousand_steps() {
     let place = Place::new();
     place.file("a.wasm", MODULE);
     let mut text = String::from("program = 'a.wasm'\n[[step]]\noutput = 'out-0'\n");
@@ -90,7 +134,7 @@ fn no_name_or_value_reaches_the_terminal_unescaped() {
     let name = "a\u{1b}]0;title\u{7}\u{9b}2J\u{202e}\r";
     let in_toml = r"a\u001b]0;title\u0007\u009b2J\u202e\r";
     fs::copy(guest("filecopy"), place.path(&format!("{name}.wasm"))).unwrap();
-    place.file(&format!("{name}.csv"), "Title\nid,sum\n");
+    place.file(&format!("{name}.csv"), "id,sum\n1,2\n");
     let job = "program = \"@.wasm\"\ninput = [\"@.csv\"]\nsplit = 'records=1'\nheader = true\n\
          args = ['{input}']\nenv = [\"A=@\"]\noutput = \"@\"";
     place.file("job.toml", job.replace('@', in_toml));

@@ -38,6 +38,9 @@ fn a_table_gives_the_same_parts_however_it_was_saved() {
         let ended = show(&place, &form, "--split lines=1");
         assert_eq!(ended.succeeds(), "id;town\n#1;Zürich\n#2;Graz\n#3;Lyon\n#");
     }
+    let table = ";\nid;town\n;\n1;Graz\n\"\";\"\"\n;Lyon\n ; \n;;";
+    let ended = show(&place, table, "--split records=1 --header");
+    assert_eq!(ended.succeeds(), "id;town\n1;Graz\n#id;town\n;Lyon\n#");
 }
 
 #[test]
@@ -78,7 +81,18 @@ fn bytes_that_are_not_split_as_text_do_not_change() {
 #[test]
 fn what_would_need_a_guess_is_refused_with_file_cause_and_remedy() {
     let (place, _daemon) = start();
-    let cases: [(&[u8], &str, &str); 4] = [
+    let cases: [(&[u8], &str, &str); 7] = [
+        (
+            b"Sales;\nid;sum\n1;2\n",
+            "line 1 seems to be a title",
+            "remove it",
+        ),
+        (
+            b"id\ta\n1\t\"b\n2\tc\n",
+            "line 2 is not closed",
+            "raw-lines",
+        ),
+        (b"id,a\n1, \"b\nc\"\n", "lines 2 and 3", "raw-lines"),
         (GZIP, "compressed with gzip", "`gzip -d`"),
         (b"id,a\n1,caf\xe9\n", "line 2 is not UTF-8", "iconv"),
         (b"id,a\n1,\"b\n2,c\n", "line 2 is not closed", "raw-lines"),
@@ -87,25 +101,18 @@ fn what_would_need_a_guess_is_refused_with_file_cause_and_remedy() {
     for (file, cause, remedy) in cases {
         show(&place, file, "--split records=1 --header").fails(2, &["t.csv", cause, remedy]);
     }
+    show(&place, b"caf\xe9\n", "--split lines=1").fails(2, &["line 1 is not UTF-8", "raw-lines"]);
     let mut piped = place.command(&typed("-q run show.wasm -i - --split lines=1", &[]));
     piped.stdin(File::open(place.file("packed", GZIP)).unwrap());
     Ended::from(piped.output().unwrap()).fails(2, &["standard input", "gzip"]);
 }
 
 #[test]
-fn a_doubtful_file_gets_a_warning_even_in_a_quiet_run() {
+fn pieces_of_a_packed_file_get_a_warning_even_in_a_quiet_run() {
     let (place, _daemon) = start();
-    let cases: [(&[u8], &str, &str); 3] = [
-        (b"Sales\nid,sum\n1,2\n", "records=1 --header", "is a title"),
-        (b"caf\xe9\n", "lines=1", "line 1 is binary or not UTF-8"),
-        (GZIP, "bytes=4", "compressed with gzip"),
-    ];
-    for (file, split, warning) in cases {
-        let ended = show(&place, file, &format!("--detach --split {split}"));
-        ended.succeeds();
-        assert_contains(&ended.stderr, "warning: t.csv");
-        assert_contains(&ended.stderr, warning);
-    }
+    let ended = show(&place, GZIP, "--detach --split bytes=4");
+    ended.succeeds();
+    assert_contains(&ended.stderr, "warning: t.csv is compressed with gzip");
 }
 
 #[test]

@@ -250,7 +250,7 @@ impl Cache {
             turn: 0,
             files: None,
         });
-        let mut fetch = Fetch::new(&*room.folders.peers, self, part.list.id, room.run);
+        let mut fetch = Fetch::new(room.folders, self, part.list.id, room.run);
         let list = self.list(part.list, &mut fetch, room)?;
         let mut plan = self.plan(&list, part);
         let bytes = plan.missing.iter().map(|(_, file)| self.lacking(file));

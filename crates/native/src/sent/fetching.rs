@@ -4,15 +4,18 @@
 //! has stopped. Only its hash makes it a file of the cache.
 
 use super::{
+    Folders,
     cache::Cache,
-    exchange::{self, Connection, Frame, Hello, PIECE_BYTES, Peers, WISHES_MAX, Welcome, Wish},
+    exchange::{self, Connection, Frame, Hello, PIECE_BYTES, WISHES_MAX, Welcome, Wish},
+    index::open_unchanged,
     serving::SOURCES_MAX,
 };
 use crate::{process::TICK, task::Fault, workplace::Run};
 use pocketmesh_types::{BlobId, PeerId, folder::File};
 use std::{
     fs,
-    io::{self, ErrorKind, Write},
+    io::{self, ErrorKind, Read, Write},
+    path::Path,
     thread,
     time::{Duration, Instant},
 };
@@ -30,7 +33,7 @@ pub type Missing = (String, File);
 
 /// The transfers of one list for one task.
 pub struct Fetch<'a> {
-    peers: &'a dyn Peers,
+    folders: &'a Folders,
     cache: &'a Cache,
     run: &'a Run,
     hello: Hello,
@@ -47,14 +50,14 @@ enum Break {
 }
 
 impl<'a> Fetch<'a> {
-    pub fn new(peers: &'a dyn Peers, cache: &'a Cache, list: BlobId, run: &'a Run) -> Self {
+    pub fn new(folders: &'a Folders, cache: &'a Cache, list: BlobId, run: &'a Run) -> Self {
         let hello = Hello {
             owner: cache.requester(),
             list,
             turn: None,
         };
         Self {
-            peers,
+            folders,
             cache,
             run,
             hello,
@@ -67,6 +70,8 @@ impl<'a> Fetch<'a> {
     pub fn get(&mut self, mut files: Vec<Missing>) -> Result<(), Fault> {
         if files.is_empty() {
             return Ok(());
+        } else if self.hello.owner == self.folders.me {
+            return self.copy(files);
         }
         let is_list = files.iter().all(|(path, _)| path.is_empty());
         if !is_list {
@@ -85,6 +90,24 @@ impl<'a> Fetch<'a> {
             files = self.cache.admit(files, &self.run.flags)?;
         }
         files
+            .first()
+            .map_or(Ok(()), |(path, _)| Err(Fault::changed(path)))
+    }
+
+    /// Takes this device's own files from where they are.
+    fn copy(&self, files: Vec<Missing>) -> Result<(), Fault> {
+        for (path, file) in &files {
+            self.run.flags.require_wanted()?;
+            let place = match path.as_str() {
+                "" => self.folders.own_list(self.hello.list),
+                path => Path::new("/").join(path),
+            };
+            let source = open_unchanged(&place, file).ok_or_else(|| Fault::changed(path))?;
+            let mut partial = fs::File::create(self.cache.partial(file.content.id))?;
+            io::copy(&mut source.take(file.content.len), &mut partial)?;
+        }
+        let wrong = self.cache.admit(files, &self.run.flags)?;
+        wrong
             .first()
             .map_or(Ok(()), |(path, _)| Err(Fault::changed(path)))
     }
@@ -176,7 +199,7 @@ impl<'a> Fetch<'a> {
     }
 
     fn greet(&mut self, peer: PeerId) -> io::Result<Box<dyn Connection>> {
-        let mut stream = self.peers.connect(peer)?;
+        let mut stream = self.folders.peers.connect(peer)?;
         exchange::send(&mut *stream, &self.hello)?;
         let welcome: Welcome = exchange::receive(&mut *stream)?;
         if self.sources.is_none() {

@@ -1,6 +1,7 @@
 //! Lists what this device has at the paths that a job sends. specs/protocol/sent.md §1.
 
 use super::Folders;
+use pocketmesh_inputs::walk::{Links, Walk, is_hidden, is_whole};
 use pocketmesh_io::{
     atomic_file::{self, Access},
     files::unless_absent,
@@ -11,7 +12,6 @@ use pocketmesh_types::{
     limits,
     native::Software,
     placeholder::{Row, fill_columns},
-    text::count,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,17 +28,10 @@ use std::{
 pub static PLATFORM: LazyLock<String> =
     LazyLock::new(|| format!("{}-{}", env::consts::OS, env::consts::ARCH));
 
-/// Every device has these folders of its own, so a link to them needs no warning.
+/// Every device has these folders of its own, so a link may lead to them.
 const SYSTEM: [&str; 7] = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc", "/dev"];
 /// The walk ends here. No list could hold so many.
 const ENTRIES_MAX: usize = (limits::FOLDER_LIST_BYTES_MAX / 128) as usize;
-
-/// What a job sends.
-pub struct Indexed {
-    pub sent: Vec<Sent>,
-    /// What its owner should know before the run.
-    pub notes: Vec<String>,
-}
 
 /// The state of one indexing.
 struct Index<'a> {
@@ -48,10 +41,13 @@ struct Index<'a> {
     entries: BTreeMap<String, Entry>,
     has_programs: bool,
     /// All places so far, of all lists.
-    places: BTreeSet<String>,
+    places: BTreeSet<PathBuf>,
+    /// The places with a hidden name that the owner has named, each with its path as written.
+    named_hidden: BTreeMap<PathBuf, String>,
     /// Each link with the absolute path that it leads to.
     links: Vec<(PathBuf, PathBuf)>,
-    left_out: Vec<PathBuf>,
+    /// The hidden files and folders that walks have passed.
+    left_out: BTreeSet<PathBuf>,
 }
 
 impl Folders {
@@ -62,7 +58,7 @@ impl Folders {
         native: &Native,
         rows: &[Row],
         is_data_folder: fn(&Path) -> bool,
-    ) -> Result<Indexed, String> {
+    ) -> Result<Vec<Sent>, String> {
         let mut index = Index {
             folders: self,
             native,
@@ -70,11 +66,13 @@ impl Folders {
             entries: BTreeMap::new(),
             has_programs: false,
             places: BTreeSet::new(),
+            named_hidden: BTreeMap::new(),
             links: Vec::new(),
-            left_out: Vec::new(),
+            left_out: BTreeSet::new(),
         };
         let no_rows = [Row::new()];
         let rows = if rows.is_empty() { &no_rows } else { rows };
+        index.read_names(rows)?;
         let mut paths = Vec::new();
         let mut sent = Vec::new();
         for named in &native.sent {
@@ -109,8 +107,8 @@ impl Folders {
         if !others.is_empty() {
             sent.push(index.list(others, rows)?);
         }
-        let notes = index.notes();
-        Ok(Indexed { sent, notes })
+        index.check_links()?;
+        Ok(sent)
     }
 }
 
@@ -118,6 +116,31 @@ impl Index<'_> {
     fn locate(&self, path: &str) -> Result<PathBuf, String> {
         let place = self.native.place_of(path).map_err(|it| it.to_string())?;
         Ok(Path::new("/").join(place))
+    }
+
+    /// Notes the hidden files that the job names. Fails if a path has an empty cell, with which
+    /// `reads/{sample}` would send all of `reads`.
+    fn read_names(&mut self, rows: &[Row]) -> Result<(), String> {
+        for path in self.native.sent.iter().flat_map(|sent| &sent.paths) {
+            for (number, row) in (1..).zip(rows) {
+                let mut filled_cells = row.clone();
+                filled_cells.retain(|_, cell| !cell.trim().is_empty());
+                let filled = fill_columns(path, row);
+                if filled != fill_columns(path, &filled_cells) {
+                    let why = format!("row {number} has an empty cell for it; fill that");
+                    return Err(refusal(path, why));
+                }
+                let at = self.locate(&filled)?;
+                let is_common = filled == *path;
+                if at.iter().any(is_hidden) {
+                    self.named_hidden.insert(at, filled);
+                }
+                if is_common {
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Makes one list of what the tasks with these rows find at some paths.
@@ -165,66 +188,83 @@ impl Index<'_> {
             ));
         }
         let about = real.metadata().map_err(|error| refusal(path, error))?;
-        if !(about.is_file() || about.is_dir()) {
-            return Err(refusal(path, "it is neither a file nor a folder"));
+        self.places.insert(at.clone());
+        let content = self
+            .add(&at, &about)
+            .map_err(|error| refusal(path, error))?;
+        content.map_or_else(|| self.add_folder(path, at), |content| Ok(content.len))
+    }
+
+    /// Adds what is below the folder that the owner has named `path`. Returns its bytes.
+    fn add_folder(&mut self, path: &str, mut at: PathBuf) -> Result<u64, String> {
+        if is_whole(path.as_ref()) {
+            at.push(".");
         }
-        self.places.insert(at.to_string_lossy().into());
         let mut contents = BTreeMap::new();
-        let mut open = vec![(at, about)];
-        while let Some((at, about)) = open.pop() {
-            if about.is_dir() && (is_partial_result(&at) || (self.is_data_folder)(&at)) {
+        let mut walk = Walk::new(&at, Links::Keep);
+        while let Some(entry) = walk.next() {
+            let entry = match entry {
+                Ok(entry) => entry,
+                // Other programs may remove their temporary files meanwhile.
+                Err(error) if error.cause.kind() == io::ErrorKind::NotFound => continue,
+                Err(error) => return Err(refusal(&error.path.to_string_lossy(), error.cause)),
+            };
+            let at = entry.path();
+            if entry.file_type().is_dir() && (is_partial_result(at) || (self.is_data_folder)(at)) {
+                walk.skip_folder();
                 continue;
             }
-            // Other programs may remove their temporary files meanwhile.
-            let entry = unless_absent(self.add(&at, &about, &mut open)).map(Option::flatten);
-            let entry = entry.map_err(|error| refusal(&at.to_string_lossy(), error))?;
-            contents.extend(entry.map(|content| (content.id, content.len)));
+            let added = at.symlink_metadata().and_then(|about| self.add(at, &about));
+            let added =
+                unless_absent(added).map_err(|error| refusal(&at.to_string_lossy(), error))?;
+            contents.extend(added.flatten().map(|content| (content.id, content.len)));
             if self.entries.len() > ENTRIES_MAX {
                 return Err(refusal(path, "it has too many files; send a part of it"));
             }
         }
-        Ok(contents.values().sum())
+        let mut bytes = contents.values().sum();
+        for hidden in walk.left_out() {
+            // A task finds only this folder mounted, so that must have what is named within it.
+            let named = self.named_hidden.range(hidden.clone()..);
+            let within = named.take_while(|(at, _)| at.starts_with(hidden));
+            for path in Vec::from_iter(within.map(|(_, path)| path.clone())) {
+                bytes += self.add_named(&path)?;
+            }
+            self.left_out.insert(hidden.clone());
+        }
+        Ok(bytes)
     }
 
-    /// Adds one entry, and puts those of a folder on the `open` list. Returns a file's content.
-    fn add(
-        &mut self,
-        at: &Path,
-        about: &Metadata,
-        open: &mut Vec<(PathBuf, Metadata)>,
-    ) -> io::Result<Option<Output>> {
+    /// Adds one entry. Returns a file's content.
+    fn add(&mut self, at: &Path, about: &Metadata) -> io::Result<Option<Output>> {
+        let unfit =
+            || io::Error::other("a name must be UTF-8 without control characters; rename it");
         let path = at.to_str().and_then(|path| path.strip_prefix('/'));
-        let Some(path) = path.filter(|path| folder::is_path(path)) else {
-            self.left_out.push(at.into());
-            return Ok(None);
-        };
+        let path = path
+            .filter(|path| folder::is_path(path))
+            .ok_or_else(unfit)?;
         let mut content = None;
         let entry = if about.is_dir() {
-            for entry in fs::read_dir(at)? {
-                let entry = entry?;
-                let about = unless_absent(entry.metadata())?;
-                open.extend(about.map(|about| (entry.path(), about)));
-            }
-            Some(Entry::Folder)
+            Entry::Folder
         } else if about.is_file() {
             let hashed = self.folders.hashes.of(at, about)?;
             self.has_programs |= hashed.is_program;
             let file = file_of(hashed.id, about);
             content = Some(file.content);
-            Some(Entry::File(file))
+            Entry::File(file)
         } else if about.is_symlink() {
             let target = fs::read_link(at)?;
-            self.links
-                .extend(at.exists().then(|| (at.into(), resolve(at, &target))));
+            if at.exists() {
+                self.links.push((at.into(), resolve(at, &target)));
+            }
             let target = target.to_str().filter(|target| folder::is_text(target));
-            target.map(|target| Entry::Link(target.into()))
+            Entry::Link(target.ok_or_else(unfit)?.into())
         } else {
-            None
+            return Err(io::Error::other(
+                "it is neither a file nor a folder; move it elsewhere",
+            ));
         };
-        match entry {
-            Some(entry) => drop(self.entries.insert(path.into(), entry)),
-            None => self.left_out.push(at.into()),
-        }
+        self.entries.insert(path.into(), entry);
         Ok(content)
     }
 
@@ -245,30 +285,37 @@ impl Index<'_> {
         Ok(list)
     }
 
-    fn notes(&self) -> Vec<String> {
+    /// Fails if a link that works here would lead nowhere for a task. Programs often take that for
+    /// an absent file, and go on.
+    fn check_links(&self) -> Result<(), String> {
         let is_shown = |target: &Path| {
-            let target = target.to_string_lossy();
-            let mut shown = self.places.iter().map(String::as_str).chain(SYSTEM);
-            shown.any(|place| is_within(&target, place))
+            let is_known = |at: &&Path| self.places.contains(*at) || self.left_out.contains(*at);
+            match target.ancestors().find(is_known) {
+                Some(nearest) => self.places.contains(nearest),
+                None => SYSTEM.iter().any(|system| target.starts_with(system)),
+            }
         };
-        let broken = Vec::from_iter(self.links.iter().filter(|(_, target)| !is_shown(target)));
-        let mut notes = Vec::new();
-        if let Some((link, target)) = broken.first() {
-            notes.push(format!(
-                "on other devices, {} will lead nowhere, such as {link:?}: send {target:?} too if \
-                 the tasks need it",
-                count(broken.len() as u64, "link")
-            ));
+        match self.links.iter().find(|(_, target)| !is_shown(target)) {
+            None => Ok(()),
+            Some((link, target)) => Err(refusal(
+                &link.to_string_lossy(),
+                format!("for a task this link would lead nowhere; send {target:?} too"),
+            )),
         }
-        if let Some(first) = self.left_out.first() {
-            notes.push(format!(
-                "{} cannot be sent, such as {first:?}: only files, folders and links with names in \
-                 UTF-8 and without control characters can",
-                count(self.left_out.len() as u64, "path")
-            ));
-        }
-        notes
     }
+}
+
+/// Whether a listed folder has a hidden entry that is not in the list.
+pub fn has_left_out(folder: &str, list: &Folder) -> bool {
+    let entries = fs::read_dir(Path::new("/").join(folder)).into_iter();
+    entries.flatten().flatten().any(|entry| {
+        let name = entry.file_name();
+        is_hidden(&name)
+            && !is_partial_result(name.as_ref())
+            && !list
+                .entries()
+                .contains_key(&format!("{folder}/{}", name.display()))
+    })
 }
 
 /// Opens a file of a list, unless it has changed in a way that shows without reading it.

@@ -33,7 +33,8 @@ pub struct Shown {
     relative: BTreeMap<PathBuf, Target>,
     /// What stands for them in the task's folder, unless the task returns it.
     placed: BTreeSet<PathBuf>,
-    _trees: Vec<Arc<Temporary>>,
+    /// They stay while the task holds them.
+    trees: Vec<Arc<Temporary>>,
 }
 
 struct Target {
@@ -44,33 +45,29 @@ struct Target {
 }
 
 impl Shown {
-    /// The files of this device's own job, which stay where they are.
-    pub fn in_place(parts: &[Part]) -> Result<Self, Fault> {
-        let mut shown = Self::default();
-        for (path, place) in parts.iter().flat_map(|part| &part.places) {
+    /// Adds files of this device's own job, which stay where they are.
+    pub fn add_in_place(&mut self, part: &Part) -> Result<(), Fault> {
+        for (path, place) in &part.places {
             let source = Path::new("/").join(place).canonicalize();
-            shown.add(path, place, source.map_err(|_| Fault::changed(place))?);
+            self.add(path, place, source.map_err(|_| Fault::changed(place))?);
         }
-        Ok(shown)
+        Ok(())
     }
 
-    /// The files of another device, with one tree for each part.
-    pub fn in_trees(parts: &[Part], trees: Vec<Arc<Temporary>>) -> Result<Self, Fault> {
-        let mut shown = Self::default();
-        for (part, tree) in parts.iter().zip(&trees) {
-            let root = tree.path().canonicalize()?;
-            for (path, place) in &part.places {
-                let source = root.join(place);
-                // Bubblewrap would follow a link to the files of this device.
-                if !source.canonicalize().is_ok_and(|real| real == source) {
-                    let why = format!("{path:?} is not among the sent files");
-                    return Err(Fault::Task(FAILED, why));
-                }
-                shown.add(path, place, source);
+    /// Adds files of a cache.
+    pub fn add_tree(&mut self, part: &Part, tree: Arc<Temporary>) -> Result<(), Fault> {
+        let root = tree.path().canonicalize()?;
+        for (path, place) in &part.places {
+            let source = root.join(place);
+            // Bubblewrap would follow a link to the files of this device.
+            if !source.canonicalize().is_ok_and(|real| real == source) {
+                let why = format!("{path:?} is not among the sent files");
+                return Err(Fault::Task(FAILED, why));
             }
+            self.add(path, place, source);
         }
-        shown._trees = trees;
-        Ok(shown)
+        self.trees.push(tree);
+        Ok(())
     }
 
     pub fn placed(&self) -> &BTreeSet<PathBuf> {

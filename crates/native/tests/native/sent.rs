@@ -43,7 +43,7 @@ impl Lab {
             ..Native::default()
         };
         let indexed = owner.runner.folders().index(&native, &[], |_| false);
-        native.sent = indexed.unwrap().sent;
+        native.sent = indexed.unwrap();
         let lists = native.sent.iter().map(|sent| sent.list.id);
         self.network.lists.lock().extend(lists);
         // `$ROOT` is the owner's folder.
@@ -157,10 +157,6 @@ pub fn a_second_job_sends_only_what_has_changed_and_lenders_share() {
 
 pub fn no_link_and_no_path_shows_a_file_of_the_lender() {
     let lab = Lab::new("mkdir data; touch data/file");
-    shell(
-        &lab.ben,
-        "mkdir lent/data2; echo private | tee private lent/data2/private",
-    );
     let private = lab.ben.path("private");
     let private = private.display();
     shell(
@@ -169,9 +165,14 @@ pub fn no_link_and_no_path_shows_a_file_of_the_lender() {
             "ln -s {private} data/absolute; ln -s ../../../../../../../../..{private} data/up"
         ),
     );
-    let said = lab
-        .ben
-        .run(lab.task(&["data"], "cat data/absolute data/up"));
+    // The links must lead nowhere yet, or the borrower's own daemon refuses them.
+    let task = lab.task(&["data"], "cat data/absolute data/up");
+    shell(
+        &lab.ben,
+        "mkdir lent/data2; echo private | tee private lent/data2/private",
+    );
+    let said = lab.ben.run(task);
+    shell(&lab.ana, "rm data/absolute data/up");
     assert_eq!(said.unwrap_err().matches("No such file").count(), 2);
 
     // The named path itself is a link to the lender's folder, or lies below one.

@@ -5,7 +5,6 @@ mod blobs;
 mod bundles;
 mod lines;
 mod problem;
-mod quotes;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -119,8 +118,8 @@ pub fn split(
         return Err(SplitError::LargeBlob(source.blob));
     }
     let (item, per_part) = match how {
-        Split::File => return split_bytes(store, sources, None, Vec::new()),
-        Split::Bytes(size) => return split_bytes(store, sources, Some(size.max(1)), Vec::new()),
+        Split::File => return split_bytes(store, sources, None),
+        Split::Bytes(size) => return split_bytes(store, sources, Some(size.max(1))),
         // The client has formed these parts already, and a line less would shift all that follow.
         Split::Lines(count) if header => (Item::RawLine, count),
         Split::Lines(count) => (Item::Line, count),
@@ -162,7 +161,6 @@ fn split_lines(
 ) -> Result<Described, SplitError> {
     let lines = rule.per_part.saturating_add(rule.repeats_header.into());
     let mut names = Names::new(Split::Lines(lines));
-    let mut notes = Vec::new();
     let mut blobs = Vec::new();
     let mut lens = Vec::new();
     let mut tasks = 0;
@@ -177,9 +175,6 @@ fn split_lines(
         for (part, line) in layout.jumps {
             names.add_jump(tasks + part, line);
         }
-        for note in layout.notes {
-            notes.push(format!("{}: {note}", shown(&file[0])));
-        }
         blobs.extend(layout.blobs);
         tasks += layout.lens.len() as TaskIndex;
         lens.push(layout.lens);
@@ -193,7 +188,7 @@ fn split_lines(
     let mut table = Table::new(store, Sources::new(blobs.clone())?)?;
     let lens = lens.into_iter().flatten().map(u64::from);
     table.add_read(Joined::open(store, &blobs), lens)?;
-    describe(store, table, &names, notes)
+    describe(store, table, &names, Vec::new())
 }
 
 /// The sources of each file.
@@ -221,7 +216,6 @@ fn split_bytes(
     store: &Store,
     sources: &[Source],
     size: Option<u64>,
-    mut notes: Vec<String>,
 ) -> Result<Described, SplitError> {
     let blobs = Sources::new(blobs_of(store, sources)?)?;
     if blobs.bytes() == 0 {
@@ -229,6 +223,7 @@ fn split_bytes(
     }
     let mut table = Table::new(store, blobs.clone())?;
     let mut names = Names::new(size.map_or(Split::File, Split::Bytes));
+    let mut notes = Vec::new();
     for (source, blob) in sources.iter().zip(blobs.blobs()) {
         names.add_file(&source.name, 1, None);
         match size {

@@ -122,8 +122,7 @@ fn device_called(driver: &Driver, name: &str) -> Answer<PeerId> {
     })
 }
 
-/// Reads what a job sends as it is now, and puts the lists into the job. Returns what its owner
-/// should know about them.
+/// Reads what a job sends as it is now, and puts the lists into the job.
 pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answer<Vec<String>> {
     let Some(mut native) = job.native.clone().filter(|it| it.needs_abilities()) else {
         return Ok(Vec::new());
@@ -135,14 +134,12 @@ pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answ
     let read = move || {
         let rows = sent::rows_of(&store, &spec)?;
         check_returns(&native, &rows, &spec)?;
-        let indexed = folders.index(&native, &rows, Home::is_data_folder)?;
-        native.sent = indexed.sent;
-        Ok::<_, String>((native, indexed.notes))
+        native.sent = folders.index(&native, &rows, Home::is_data_folder)?;
+        Ok::<_, String>(native)
     };
     let read = on_disk(read).await?;
-    let (native, notes) = read.map_err(|message| Failure::new(Code::Invalid, message))?;
-    job.native = Some(native);
-    Ok(notes)
+    job.native = Some(read.map_err(|message| Failure::new(Code::Invalid, message))?);
+    Ok(Vec::new())
 }
 
 /// Fails if a task could not return a path, or if two would return the same.

@@ -1,5 +1,6 @@
 //! Why a holder's data cannot be read.
 
+use pocketmesh_inputs::{table, walk};
 use std::{
     io,
     path::{Path, PathBuf},
@@ -27,10 +28,6 @@ pub enum ReadError {
     NoColumn { wanted: String, found: String },
     #[error("two columns are called `{0}`")]
     DuplicateColumn(String),
-    #[error("it has {cells} cells, and the header {header}: check its separators and quotes")]
-    Width { cells: usize, header: usize },
-    #[error("a quote is never closed")]
-    OpenQuote,
     #[error(
         "`{column}` has `{cell:.40}`, which is not a number: correct it, or name it with --missing"
     )]
@@ -72,11 +69,11 @@ pub enum ReadError {
     #[error("the person's id is missing")]
     NoPerson,
     #[error(transparent)]
-    Csv(#[from] csv::Error),
+    Table(#[from] table::Error),
     #[error(transparent)]
     Text(#[from] pocketmesh_text::Error),
     #[error(transparent)]
-    Folder(#[from] walkdir::Error),
+    Folder(#[from] walk::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
 }

@@ -1,7 +1,7 @@
 //! Recognises the persons and rows of a table in another export of it.
 
 use super::{ReadError, bare, folded, is_empty, source};
-use csv::StringRecord;
+use pocketmesh_inputs::table::StringRecord;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 

@@ -185,7 +185,7 @@ impl Download {
 
     async fn show_progress(&self, activity: &Activity, folder: &Path) -> ! {
         loop {
-            let files = sources::inputs(&[folder.into()]).unwrap_or_default();
+            let files = sources::inputs(&[folder.join(".")]).unwrap_or_default();
             let size = Size(files.iter().filter_map(Source::len).sum());
             activity.show(format!("downloading {}: {size}", self.name()));
             tokio::time::sleep(PROGRESS_EVERY).await;

@@ -7,7 +7,8 @@ use crate::job::input_files::{InputFiles, Placement};
 use crate::outcome::Error;
 use pocketmesh_api::SubmitJob;
 use pocketmesh_api::trust::GET_TRUST;
-use pocketmesh_text::{Limit, Problem, expand_home};
+use pocketmesh_inputs::walk::is_whole;
+use pocketmesh_text::{Limit, Problem};
 use pocketmesh_types::{
     Native, NativeNeeds, PythonEnvironment, Sent, folder::is_within, native::plain_path,
 };
@@ -66,14 +67,18 @@ fn sent(named: &[PathBuf], large: Vec<(PathBuf, String)>) -> Result<Vec<Sent>, E
     for (source, place) in large {
         let real = source.canonicalize();
         let real = real.map_err(|error| Error::unreadable("the input", &source, &error))?;
+        let real = if is_whole(&source) {
+            real.join(".")
+        } else {
+            real
+        };
         sent.push(Sent {
             paths: vec![text_of(&real)?],
             alias: Some(place),
             ..Sent::default()
         });
     }
-    // A shell leaves the `~` of `--send=~/R`, and a job file has no shell.
-    let paths = named.iter().map(|path| text_of(&expand_home(path)));
+    let paths = named.iter().map(|path| text_of(path));
     let paths = paths.collect::<Result<Vec<_>, Error>>()?;
     sent.extend((!paths.is_empty()).then(|| Sent {
         paths,

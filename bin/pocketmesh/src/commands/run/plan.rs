@@ -106,7 +106,7 @@ impl Plan {
         let mut rows = None;
         if let Some(native) = &native {
             native::add_command(args, native, &mut inputs.files)?;
-            rows = checked_rows(args, native)?;
+            rows = rows::check(args, native)?;
         }
         for script in scripts(program.as_ref(), reduce.as_ref()) {
             inputs.files.add(&script.files)?;
@@ -368,13 +368,6 @@ fn scripts<'a>(
 ) -> impl Iterator<Item = &'a Script> {
     let programs = program.into_iter().chain(reduce);
     programs.flat_map(|program| &program.script)
-}
-
-fn checked_rows(args: &Run, native: &Native) -> Result<Option<Rows>, Error> {
-    let path = args.command.rows.as_deref();
-    let rows = path.map(|it| Rows::read(it, args, native)).transpose()?;
-    rows::check(args, native, rows.as_ref())?;
-    Ok(rows)
 }
 
 /// Parses `-i`, and checks that it fits `--range` and `--split`.

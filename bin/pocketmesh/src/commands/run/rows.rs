@@ -2,16 +2,17 @@
 
 use crate::cli::Run;
 use crate::job::{failed::ROWS_OF, result_folder::returned};
-use crate::{format::terminal::one_line, outcome::Error, output};
+use crate::outcome::Error;
 use futures::{StreamExt, stream};
 use pocketmesh_api::blob::{CHUNK_BYTES, PUT_BLOB};
 use pocketmesh_api::{Chunk, Client, Input, Source, Split};
-use pocketmesh_node::study::table::{ReadError, Sink, StringRecord, read_table};
+use pocketmesh_inputs::table::{self, Reader, StringRecord};
 use pocketmesh_types::limits::NATIVE_ROWS_BYTES_MAX;
 use pocketmesh_types::placeholder::{self, Row, fill_columns};
 use pocketmesh_types::{Native, text::excerpt};
-use std::collections::BTreeSet;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{Cursor, Write};
 use std::path::Path;
 
 /// The programs whose argument behind `-c` is a script.
@@ -22,36 +23,67 @@ const PLAIN: &str = "_-+=.,:/@%";
 const SHOWN_CHARS: usize = 200;
 
 /// The rows below the header.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Rows {
     file: String,
-    /// The words in braces that the job uses.
-    wanted: BTreeSet<String>,
-    columns: Vec<String>,
-    /// Whether a space follows each separator of the header, and so is no part of a cell.
-    is_padded: bool,
-    rows: Vec<Row>,
     /// The tasks' input: one line of JSON for each row.
     lines: Vec<u8>,
 }
 
+/// A column that the job names in braces.
+struct Used<'a> {
+    name: &'a str,
+    /// Its place in a row.
+    place: usize,
+    is_in_path: bool,
+    /// `Some` if a shell's script has it, and true if always within quotes.
+    is_quoted: Option<bool>,
+}
+
+/// Reads and checks the table of a native job, if it has one, and where its tasks return files.
+pub fn check(args: &Run, native: &Native) -> Result<Option<Rows>, Error> {
+    match &args.command.rows {
+        Some(path) => Rows::read(path, args, native).map(Some),
+        None => check_returns(native, &Row::new()).map(|()| None),
+    }
+}
+
 impl Rows {
-    pub fn read(path: &Path, args: &Run, native: &Native) -> Result<Self, Error> {
-        let texts = paths_of(native).chain(texts_of(args));
-        let mut table = Self {
-            file: path.display().to_string(),
-            wanted: texts.flat_map(|text| words_in(text)).collect(),
-            ..Self::default()
+    fn read(path: &Path, args: &Run, native: &Native) -> Result<Self, Error> {
+        let file = path.display().to_string();
+        let refusal = |error| match error {
+            table::Error::Io(error) => Error::unreadable("the table", path, &error),
+            error => Error::usage(error).at(&file),
         };
-        read_table(path, &mut table).map_err(|error| match error {
-            ReadError::Io(error) => Error::unreadable("the table", path, &error),
-            error => Error::usage(error).at(&table.file),
-        })?;
-        if table.rows.is_empty() {
-            let error = Error::usage(ReadError::NoRows(path.into()));
-            return Err(error.advise("name the columns in its first row"));
+        let opened = File::open(path).map_err(table::Error::Io);
+        let mut table = opened.and_then(Reader::new).map_err(refusal)?;
+        let columns = columns_of(table.header(), args, native).map_err(|error| error.at(&file))?;
+        let used = used_columns(&columns, args, native).map_err(|error| error.at(&file))?;
+        // Only the pages that are written take memory.
+        let mut lines = Cursor::new(vec![0; NATIVE_ROWS_BYTES_MAX as usize].into_boxed_slice());
+        while let Some((line, cells)) = table.next_row().map_err(refusal)? {
+            check_row(cells, &used, native).map_err(|error| error.at(&format!("{file}:{line}")))?;
+            let named = columns
+                .iter()
+                .zip(cells)
+                .filter(|(name, _)| !name.is_empty());
+            let written = serde_json::to_writer(&mut lines, &BTreeMap::from_iter(named));
+            if written.is_err() || lines.write_all(b"\n").is_err() {
+                let max = NATIVE_ROWS_BYTES_MAX >> 20;
+                return Err(Error::usage(format!(
+                    "the rows of {file} take more than {max} MiB with their names: divide the table"
+                )));
+            }
         }
-        Ok(table)
+        let len = lines.position() as usize;
+        if len == 0 {
+            return Err(Error::usage(format!(
+                "{file} has no row below its header: name the columns in its first row"
+            )));
+        }
+        let mut lines = lines.into_inner().into_vec();
+        lines.truncate(len);
+        Ok(Self { file, lines })
     }
 
     /// Stores the rows in the daemon.
@@ -70,124 +102,122 @@ impl Rows {
             header: false,
         })
     }
-
-    /// Says which of the words in braces in these texts names no column.
-    fn unknown_in<'a>(&self, texts: impl Iterator<Item = &'a String>) -> Option<String> {
-        let mut words = texts.flat_map(|text| words_in(text));
-        let word = words.find(|word| !self.columns.contains(word))?;
-        let columns = excerpt(&self.columns.join(", "), SHOWN_CHARS);
-        Some(format!(
-            "{} has no column `{word}`: its first row names {columns}",
-            self.file
-        ))
-    }
-
-    /// Fails if a shell would take a part of a cell for code.
-    fn check_script(&self, script: &str) -> Result<(), Error> {
-        for column in &self.columns {
-            let marked = fill_columns(script, &Row::from([(column.clone(), "\0".into())]));
-            let mut places = marked.match_indices('\0').peekable();
-            if places.peek().is_none() {
-                continue;
-            }
-            let is_quoted = places.all(|(at, _)| ends_within_quotes(&marked[..at]));
-            let is_plain = |next: char| {
-                next.is_alphanumeric() || PLAIN.contains(next) || (is_quoted && next == ' ')
-            };
-            let mut cells = self.rows.iter().filter_map(|row| row.get(column));
-            if let Some(cell) = cells.find(|cell| !cell.chars().all(is_plain)) {
-                return Err(Error::usage(format!(
-                    "the shell would not take the cell {:?} as text: write \"$CELL\" in the \
-                     script, and add --env 'CELL={{{column}}}'",
-                    excerpt(cell, SHOWN_CHARS)
-                )));
-            }
-        }
-        Ok(())
-    }
 }
 
-impl Sink for Rows {
-    fn header(&mut self, names: &StringRecord) -> Result<(), ReadError> {
-        self.is_padded = names.len() > 1 && names.iter().skip(1).all(|it| it.starts_with(' '));
-        for name in names.iter().map(str::trim) {
-            // The job may write a name in another case, unless the table has both.
-            let is_meant = |word: &&String| {
-                word.to_lowercase() == name.to_lowercase()
-                    && !self.wanted.contains(name)
-                    && names.iter().all(|other| other.trim() != *word)
-            };
-            let name = self.wanted.iter().find(is_meant).map_or(name, |word| word);
-            if !name.is_empty() && self.columns.iter().any(|column| column == name) {
-                return Err(ReadError::DuplicateColumn(name.into()));
-            }
-            self.columns.push(name.into());
-        }
-        Ok(())
-    }
-
-    fn row(&mut self, cells: &StringRecord) -> Result<(), ReadError> {
-        let refusal = |message: String| ReadError::Io(io::Error::other(message));
-        if cells.as_slice().contains('\0') {
-            return Err(refusal("no argument can hold a NUL: remove it".into()));
-        }
-        let cells = cells.iter().map(|cell| {
-            if self.is_padded {
-                cell.trim_start()
-            } else {
-                cell
-            }
-        });
-        let named = self.columns.iter().cloned().zip(cells.map(Into::into));
-        let row = Row::from_iter(named.filter(|(name, _)| !name.is_empty()));
-        serde_json::to_writer(&mut self.lines, &row).map_err(io::Error::from)?;
-        self.lines.push(b'\n');
-        self.rows.push(row);
-        if self.lines.len() as u64 > NATIVE_ROWS_BYTES_MAX {
-            let max = NATIVE_ROWS_BYTES_MAX >> 20;
-            return Err(refusal(format!(
-                "the rows take more than {max} MiB with their names: divide the table"
+/// The names of the columns, as the job writes them. Fails if it names another one.
+fn columns_of(header: &StringRecord, args: &Run, native: &Native) -> Result<Vec<String>, Error> {
+    let mut names = BTreeSet::new();
+    for name in header.iter().map(str::trim).filter(|name| !name.is_empty()) {
+        if !names.insert(name) {
+            let name = excerpt(name, SHOWN_CHARS);
+            return Err(Error::usage(format!(
+                "two columns are called `{name}`: rename one"
             )));
         }
-        Ok(())
     }
+    let mut columns = Vec::from_iter(header.iter().map(|name| name.trim().to_owned()));
+    let texts = paths_of(native).chain(texts_of(args));
+    let words = BTreeSet::from_iter(texts.flat_map(|text| words_in(text)));
+    for word in words.iter().filter(|word| !names.contains(word.as_str())) {
+        // The job may write a name in another case, unless it writes both.
+        let lower = word.to_lowercase();
+        let is_meant = |name: &&mut String| name.to_lowercase() == lower && !words.contains(*name);
+        let mut meant = columns.iter_mut().filter(is_meant);
+        let (Some(name), None) = (meant.next(), meant.next()) else {
+            let names = excerpt(&Vec::from_iter(header).join(", "), SHOWN_CHARS);
+            return Err(Error::usage(format!(
+                "there is no column `{word}` among {names}: correct the name, or write \
+                 `{{ {word} }}` if the braces belong to a script"
+            )));
+        };
+        name.clone_from(word);
+    }
+    Ok(columns)
 }
 
-/// Checks what a native job makes of its table, and where its tasks return files.
-pub fn check(args: &Run, native: &Native, table: Option<&Rows>) -> Result<(), Error> {
-    let Some(table) = table else {
-        return check_returns(native, &[Row::new()]);
-    };
-    let whole = args.args.iter().filter(|arg| is_one_word(arg));
-    if let Some(message) = table.unknown_in(paths_of(native).chain(whole)) {
-        return Err(Error::usage(message));
-    }
-    // Scripts have such words of their own, as in `awk '{print}'`.
-    if let Some(message) = table.unknown_in(texts_of(args)) {
-        output::note(one_line(&format!(
-            "warning: {message}; that word stays as it is"
-        )));
-    }
-    let is_reserved = |column: &&String| {
-        let word = format!("{{{column}}}");
-        placeholder::fill(&word, |_| "").is_empty() && args.args.iter().any(|it| it.contains(&word))
-    };
-    if let Some(column) = table.columns.iter().find(is_reserved) {
-        return Err(Error::usage(format!(
-            "{{{column}}} has a meaning of its own in a command: rename that column of {}",
-            table.file
-        )));
-    }
-    script_of(&args.args).map_or(Ok(()), |script| table.check_script(script))?;
-    check_returns(native, &table.rows)
-}
-
-/// Fails if a path cannot be written.
-fn check_returns(native: &Native, rows: &[Row]) -> Result<(), Error> {
-    for row in rows {
-        for path in native.returns_of(row).map_err(Error::usage)? {
-            returned::check_place(native.working_folder.as_ref(), &path)?;
+/// Finds how the job uses each column.
+fn used_columns<'a>(
+    columns: &'a [String],
+    args: &Run,
+    native: &Native,
+) -> Result<Vec<Used<'a>>, Error> {
+    let texts = paths_of(native).chain(texts_of(args));
+    let in_braces = texts.flat_map(|text| text.split('{').filter_map(|rest| rest.split_once('}')));
+    let in_braces = BTreeSet::from_iter(in_braces.map(|(word, _)| word));
+    let mut used = Vec::new();
+    for (place, name) in columns.iter().enumerate() {
+        if name.is_empty() || !in_braces.contains(name.as_str()) {
+            continue;
         }
+        let word = format!("{{{name}}}");
+        if placeholder::fill(&word, |_| "").is_empty()
+            && args.args.iter().any(|arg| arg.contains(&word))
+        {
+            return Err(Error::usage(format!(
+                "{word} has a meaning of its own in a command: rename that column"
+            )));
+        }
+        // No text has a NUL, so it marks where the cell goes.
+        let row = Row::from([(name.clone(), "\0".into())]);
+        let marked = |text: &String| fill_columns(text, &row);
+        let is_beside_slash = |text: String| text.contains("/\0") || text.contains("\0/");
+        let script = script_of(&args.args).map(marked);
+        used.push(Used {
+            name,
+            place,
+            is_in_path: paths_of(native).any(|path| marked(path).contains('\0'))
+                || texts_of(args).map(marked).any(is_beside_slash),
+            is_quoted: script.filter(|script| script.contains('\0')).map(|script| {
+                let mut marks = script.match_indices('\0');
+                marks.all(|(at, _)| ends_within_quotes(&script[..at]))
+            }),
+        });
+    }
+    Ok(used)
+}
+
+fn check_row(cells: &StringRecord, used: &[Used<'_>], native: &Native) -> Result<(), Error> {
+    let mut row = Row::new();
+    for column in used {
+        let cell = &cells[column.place];
+        column.check(cell)?;
+        row.insert(column.name.into(), cell.into());
+    }
+    check_returns(native, &row)
+}
+
+impl Used<'_> {
+    /// Fails if a cell would name another path than it seems to, or a shell would take it for code.
+    fn check(&self, cell: &str) -> Result<(), Error> {
+        let name = self.name;
+        // `reads/{sample}` would stand for all of `reads`.
+        if self.is_in_path && cell.trim().is_empty() {
+            return Err(Error::usage(format!(
+                "the cell for {{{name}}} is empty, but it is a part of a path: fill it, or remove \
+                 the row"
+            )));
+        }
+        let Some(is_quoted) = self.is_quoted else {
+            return Ok(());
+        };
+        let is_plain = |next: char| {
+            next.is_alphanumeric() || PLAIN.contains(next) || (is_quoted && next == ' ')
+        };
+        if cell.chars().all(is_plain) {
+            return Ok(());
+        }
+        Err(Error::usage(format!(
+            "the shell would not take the cell {:?} as text: write \"$CELL\" in the script, and \
+             add --env 'CELL={{{name}}}'",
+            excerpt(cell, SHOWN_CHARS)
+        )))
+    }
+}
+
+/// Fails if the task with this row would return a path that cannot be written.
+fn check_returns(native: &Native, row: &Row) -> Result<(), Error> {
+    for path in native.returns_of(row).map_err(Error::usage)? {
+        returned::check_place(native.working_folder.as_ref(), &path)?;
     }
     Ok(())
 }
@@ -215,13 +245,6 @@ fn words_in(text: &str) -> Vec<String> {
         .filter(is_name)
         .map(Into::into)
         .collect()
-}
-
-/// Whether an argument is one such word, which can hardly be meant as text.
-fn is_one_word(arg: &str) -> bool {
-    words_in(arg)
-        .first()
-        .is_some_and(|word| arg == format!("{{{word}}}"))
 }
 
 /// The script that a command gives to a shell.

@@ -1,24 +1,15 @@
-//! Finds all files in a folder, each with its place under `/in`.
+//! Finds the files of a `SRC:DST`, each with its place under `/in`.
 
 use super::{FILE, InputFile, Placement, blob_of, cannot_read};
-use crate::job::sources::{known_len, pattern};
+use crate::job::sources::{empty_folder, known_len, pattern};
 use crate::outcome::Error;
 use crate::system::whole_file;
+use pocketmesh_inputs::walk::{Links, Walk};
 use pocketmesh_types::limits::TREE_FILES_MAX;
 use pocketmesh_types::tree::{self, TreeError};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::FileTypeExt;
-use std::path::{Path, PathBuf};
-
-/// One walk through a folder.
-struct Walk<'a> {
-    /// The folder's canonical path. Symbolic links that lead out of it are refused.
-    root: PathBuf,
-    /// The canonical paths of the folders above the current one. A symbolic link to one of them
-    /// would never end.
-    ancestors: Vec<PathBuf>,
-    files: &'a mut Vec<InputFile>,
-}
+use std::path::Path;
 
 /// Adds all files of one `SRC:DST` to `files`.
 pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<(), Error> {
@@ -42,20 +33,45 @@ pub(super) fn walk(placement: &Placement, files: &mut Vec<InputFile>) -> Result<
         return add(source, place_of_file(placement)?, &metadata, files);
     }
     let before = files.len();
-    let root = fs::canonicalize(source).map_err(|error| cannot_read(source, &error))?;
-    Walk {
-        ancestors: vec![root.clone()],
-        root,
-        files,
-    }
-    .folder(source, &placement.place)?;
+    walk_folder(source, &placement.place, files)?;
     if files.len() == before {
-        return Err(Error::usage(format!(
-            "there is no file in the folder {}: name another input",
-            source.display()
-        )));
+        return Err(empty_folder(source));
     }
     Ok(())
+}
+
+/// Adds the files of a folder, below the place `at`.
+fn walk_folder(folder: &Path, at: &str, files: &mut Vec<InputFile>) -> Result<(), Error> {
+    let root = fs::canonicalize(folder).map_err(|error| cannot_read(folder, &error))?;
+    for entry in Walk::new(folder, Links::Follow) {
+        let entry = entry.map_err(|error| cannot_read(&error.path, &error.cause))?;
+        let path = entry.path();
+        if entry.path_is_symlink() {
+            check_link(path, &root)?;
+        }
+        if !entry.file_type().is_dir() {
+            let inside = path
+                .strip_prefix(folder)
+                .expect("a walk stays in its folder");
+            let metadata = fs::metadata(path).map_err(|error| cannot_read(path, &error))?;
+            add(path, place(at, inside.as_os_str(), path)?, &metadata, files)?;
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a link leads out of the folder with the canonical path `root`. Workers could otherwise
+/// read a file that nobody has named.
+fn check_link(link: &Path, root: &Path) -> Result<(), Error> {
+    let target = fs::canonicalize(link).map_err(|error| cannot_read(link, &error))?;
+    if target.starts_with(root) {
+        return Ok(());
+    }
+    Err(Error::usage(format!(
+        "{} is a symbolic link that leads out of the folder, to {}: add that with an -i of its own",
+        link.display(),
+        target.display()
+    )))
 }
 
 /// Adds a source whose length only the upload will tell.
@@ -150,58 +166,12 @@ fn add(
     Ok(())
 }
 
-impl Walk<'_> {
-    fn folder(&mut self, folder: &Path, at: &str) -> Result<(), Error> {
-        let entries = fs::read_dir(folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        let mut entries = entries.map_err(|error| cannot_read(folder, &error))?;
-        entries.sort_unstable_by_key(fs::DirEntry::file_name);
-        for entry in entries {
-            let path = entry.path();
-            let place = place(at, &entry.file_name(), &path)?;
-            self.entry(&path, place)?;
-        }
-        Ok(())
-    }
-
-    fn entry(&mut self, path: &Path, place: String) -> Result<(), Error> {
-        let cannot = |error| cannot_read(path, &error);
-        if fs::symlink_metadata(path).map_err(cannot)?.is_symlink() {
-            self.check_link(path, &fs::canonicalize(path).map_err(cannot)?)?;
-        }
-        let metadata = fs::metadata(path).map_err(cannot)?;
-        if !metadata.is_dir() {
-            return add(path, place, &metadata, self.files);
-        }
-        self.ancestors.push(fs::canonicalize(path).map_err(cannot)?);
-        self.folder(path, &place)?;
-        self.ancestors.pop();
-        Ok(())
-    }
-
-    fn check_link(&self, link: &Path, target: &Path) -> Result<(), Error> {
-        let shown = link.display();
-        let target_shown = target.display();
-        if !target.starts_with(&self.root) {
-            return Err(Error::usage(format!(
-                "{shown} is a symbolic link that leads out of the folder, to {target_shown}: add \
-                 that with an -i of its own"
-            )));
-        }
-        if self.ancestors.iter().any(|ancestor| ancestor == target) {
-            return Err(Error::usage(format!(
-                "{shown} is a symbolic link to a folder that contains it: name the files that \
-                 you need instead"
-            )));
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::ffi::OsStr;
     use std::os::unix::fs::symlink;
+    use std::path::PathBuf;
 
     struct Tree(tempfile::TempDir);
 
@@ -249,13 +219,10 @@ mod tests {
     #[test]
     fn a_folders_files_go_to_its_place_in_order() {
         let tree = Tree::new(&["data/b", "data/a/z", "data/a/y", "data/.hidden"]);
-        assert_eq!(
-            tree.places("data", "").expect("found"),
-            [".hidden", "a/y", "a/z", "b"]
-        );
+        assert_eq!(tree.places("data", "").expect("found"), ["a/y", "a/z", "b"]);
         assert_eq!(
             tree.places("data", "x/").expect("found"),
-            ["x/.hidden", "x/a/y", "x/a/z", "x/b"]
+            ["x/a/y", "x/a/z", "x/b"]
         );
         assert_eq!(tree.places("data/.", "x").expect("found").len(), 4);
     }

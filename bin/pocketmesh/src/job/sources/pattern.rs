@@ -8,6 +8,7 @@
 use super::cannot_read;
 use crate::outcome::Error;
 use glob::Pattern;
+use pocketmesh_inputs::walk::is_hidden;
 use pocketmesh_types::limits::SOURCES_PER_JOB_MAX;
 use std::collections::BTreeSet;
 use std::fs::{self, DirEntry};
@@ -153,19 +154,18 @@ fn search(path: &Path, steps: &[Step], found: &mut BTreeSet<PathBuf>) -> Result<
         }
         Step::Any(pattern, with_hidden) => {
             for entry in entries(path)? {
-                let name = entry.file_name().to_string_lossy().into_owned();
-                let is_hidden = name.starts_with('.') && !with_hidden;
-                if !is_hidden && pattern.matches(&name) {
-                    search(&path.join(entry.file_name()), rest, found)?;
+                let name = entry.file_name();
+                if (*with_hidden || !is_hidden(&name)) && pattern.matches(&name.to_string_lossy()) {
+                    search(&path.join(name), rest, found)?;
                 }
             }
         }
         Step::Folders => {
             search(path, rest, found)?;
             for entry in entries(path)? {
-                let is_hidden = entry.file_name().to_string_lossy().starts_with('.');
-                if !is_hidden && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                    search(&path.join(entry.file_name()), steps, found)?;
+                let name = entry.file_name();
+                if !is_hidden(&name) && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    search(&path.join(name), steps, found)?;
                 }
             }
         }

@@ -47,6 +47,19 @@ fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
         ("a,b\n1\n", "-- true", "line 2"),
         ("a,a\n1,2\n", "-- true", "two columns"),
         ("a,b\n", "-- true", "no row"),
+        (
+            "Sales\na,b\n1,2\n",
+            "-- echo {a}",
+            "line 1 seems to be a title",
+        ),
+        (
+            "a,b\n,1\n",
+            "--send in/{a} -- true",
+            "table:2: the cell for {a} is empty",
+        ),
+        ("a,b\n ,1\n", "--return {a}.txt -- true", "is empty"),
+        ("a,b\n,1\n", "-- ls in/{a}", "is empty"),
+        ("a\n1\n", "-- touch {b}.txt", "no column `b`"),
         ("a\n1\n", "-- echo {b}", "no column `b`"),
         ("index\n1\n", "-- echo {index}", "rename that column"),
         ("a\nx&y\n", "-- sh -c echo={a}", "--env"),
@@ -70,6 +83,44 @@ fn a_table_or_a_path_that_cannot_work_is_refused_before_any_task_runs() {
         assert_contains(&device.fails(&line, &[]), said);
     }
     assert_eq!(device.json("native log"), serde_json::json!([]));
+}
+
+#[test]
+fn every_device_sees_only_the_hidden_files_that_are_named_or_needed() {
+    let device = Device::allowed();
+    let (laptop, _server) = pair();
+    for owner in [&device, &laptop] {
+        make(
+            owner,
+            "mkdir -p in/.git in/z; for name in a .env .named .git/x z/.zarray; do echo 1 >in/$name; done",
+        );
+        for (flags, seen) in [
+            ("--send in", "in/a in/z/.zarray"),
+            ("--send in --send in/.named", "in/.named in/a in/z/.zarray"),
+            (
+                "--send in/.",
+                "in/.env in/.git/x in/.named in/a in/z/.zarray",
+            ),
+        ] {
+            let line = format!("run --native {flags} -- sh -c {{}}");
+            let found = owner.ok(&line, &["grep -rl 1 in | LC_ALL=C sort | xargs"]);
+            assert_eq!(found.trim(), seen, "{flags}");
+        }
+    }
+}
+
+#[test]
+fn a_folder_that_would_arrive_incomplete_is_refused() {
+    let device = Device::allowed();
+    for (script, said) in [
+        ("touch other; ln -s ../other in/link", "would lead nowhere"),
+        ("touch in/.key; ln -s .key in/link", "would lead nowhere"),
+        ("mkfifo in/pipe", "neither a file nor a folder"),
+        ("touch 'in/a\tb'", "rename it"),
+    ] {
+        make(&device, &format!("rm -rf in; mkdir in; {script}"));
+        assert_contains(&device.fails("run --native --send in -- true", &[]), said);
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{
     Described, PIECE_BYTES, SplitError, blobs::Joined, blobs_of, divide_file, files, lines::Rule,
-    shown, split_bytes,
+    split_bytes,
 };
 use pocketmesh_api::Source;
 use pocketmesh_blobs::{Durability, Store, store::Writer};
@@ -18,16 +18,9 @@ pub fn texts(
     count: u64,
 ) -> Result<Described, SplitError> {
     let mut parts = Vec::new();
-    let mut notes = Vec::new();
     let mut open: Option<(Bundle, Vec<u8>)> = None;
     for file in files(sources) {
         let layout = divide_file(store, owner, file, rule)?;
-        notes.extend(
-            layout
-                .notes
-                .iter()
-                .map(|note| format!("{}: {note}", shown(&file[0]))),
-        );
         if layout.blobs.is_empty() {
             continue;
         }
@@ -54,15 +47,11 @@ pub fn texts(
         };
         bundle.files += 1;
         io::copy(&mut text, bundle).map_err(cause)?;
-        // Only a text that is not UTF-8 can still lack its last line end.
-        if !bundle.ends_line {
-            bundle.write_all(b"\n").map_err(cause)?;
-        }
     }
     if let Some((last, _)) = open {
         parts.push(last.finish(store, owner)?);
     }
-    split_bytes(store, &parts, None, notes)
+    split_bytes(store, &parts, None)
 }
 
 /// Packs `count` files into a tar archive for each task. It has no times and no owners.
@@ -95,7 +84,7 @@ pub fn archives(
             .map_err(cause)?;
         parts.push(bundle.finish(store, owner)?);
     }
-    split_bytes(store, &parts, None, Vec::new())
+    split_bytes(store, &parts, None)
 }
 
 /// A part that is being written to a blob of its own.
@@ -104,7 +93,6 @@ struct Bundle {
     /// The name of its first file.
     first: String,
     files: u64,
-    ends_line: bool,
 }
 
 impl Bundle {
@@ -113,7 +101,6 @@ impl Bundle {
             writer: store.writer(limits::BLOB_BYTES_MAX)?,
             first: first.name.clone(),
             files: 0,
-            ends_line: false,
         })
     }
 
@@ -136,7 +123,6 @@ impl Write for Bundle {
         }
         let written = self.writer.write(bytes);
         written.map_err(|error| io::Error::other(SplitError::Store(error)))?;
-        self.ends_line = bytes.ends_with(b"\n");
         Ok(bytes.len())
     }
 

@@ -4,11 +4,11 @@
 use super::{
     Problem, SplitError,
     blobs::{Joined, Rewriter},
-    quotes::{Quotes, has_several_cells},
 };
 use crate::compute::input_names::JUMPS_MAX;
 use pocketmesh_blobs::Store;
-use pocketmesh_text::{Fault, Reader};
+use pocketmesh_inputs::table::{HEADER_BYTES_MAX, Scanner};
+use pocketmesh_text::Reader;
 use pocketmesh_types::{Hash, Output, limits};
 use std::{
     io::{BufRead, Read},
@@ -17,10 +17,6 @@ use std::{
 
 /// A longer line is read in pieces.
 const LINE_PIECE_BYTES: usize = 64 << 10;
-/// The longest header. *Guess*: a table with ten thousand columns.
-pub const HEADER_BYTES_MAX: usize = 1 << 20;
-/// The lines in which a header is expected, even below a title. *Guess*.
-const TITLE_LINES_MAX: u64 = 8;
 
 /// How a file is divided.
 #[derive(Debug, Clone, Copy)]
@@ -53,8 +49,6 @@ pub struct Layout {
     pub header_len: u64,
     /// Parts that do not begin in the line that counting gives, each with its line in the file.
     pub jumps: Vec<(u32, u64)>,
-    /// What the file's owner should know about it.
-    pub notes: Vec<String>,
 }
 
 /// Divides the file that consists of the `uploaded` blobs. Pins new blobs for `owner`.
@@ -66,37 +60,10 @@ pub fn divide(
 ) -> Result<Layout, SplitError> {
     let bytes = Joined::open(store, uploaded);
     let divider = Divider::new(rule, Rewriter::new(store, owner, uploaded));
-    if rule.item == Item::RawLine {
-        return divider.read(bytes);
+    match rule.item {
+        Item::RawLine => divider.read(bytes),
+        Item::Line | Item::Record => divider.read(Reader::new(bytes)),
     }
-    let (item, note) = match divider.read(Reader::new(bytes)) {
-        // One stray byte must not stop the search of a log, and LF is LF in every 8-bit encoding.
-        Err(SplitError::Content(Problem::NotText(
-            Fault::NotUtf8 { line, .. } | Fault::Nul { line },
-        ))) if rule.item == Item::Line => (
-            Item::RawLine,
-            format!(
-                "line {line} is binary or not UTF-8, so tasks get the whole file's bytes as they \
-                 are: if they need UTF-8, convert it, for example with `iconv -f WINDOWS-1252 -t \
-                 UTF-8`"
-            ),
-        ),
-        // Many tables with tabs, and lists under a heading, quote nothing.
-        Err(SplitError::Content(Problem::OpenQuote {
-            line,
-            is_csv: false,
-        })) => (
-            Item::Line,
-            format!(
-                "the quote in line {line} is not closed, so every line counts as a record: if \
-                 cells have line breaks, close it"
-            ),
-        ),
-        divided => return divided,
-    };
-    let mut layout = divide(store, owner, uploaded, Rule { item, ..rule })?;
-    layout.notes.push(note);
-    Ok(layout)
 }
 
 struct Divider<'a> {
@@ -104,7 +71,7 @@ struct Divider<'a> {
     output: Rewriter<'a>,
     layout: Layout,
     /// `Some` for records.
-    quotes: Option<Quotes>,
+    table: Option<Scanner>,
     header: Vec<u8>,
     is_first_item: bool,
     is_within_item: bool,
@@ -129,7 +96,7 @@ impl<'a> Divider<'a> {
             rule,
             output,
             layout: Layout::default(),
-            quotes: (rule.item == Item::Record).then(Quotes::new),
+            table: (rule.item == Item::Record).then(|| Scanner::new(rule.repeats_header)),
             header: Vec::new(),
             is_first_item: true,
             is_within_item: false,
@@ -152,7 +119,7 @@ impl<'a> Divider<'a> {
             if is_last && is_open && self.rule.item != Item::RawLine {
                 piece.push(b'\n');
             }
-            if !piece.is_empty() && (self.is_within_item || !self.skip(&piece, line)) {
+            if !piece.is_empty() && (self.is_within_item || !self.skip(&piece)) {
                 self.take(&piece, line)?;
             }
             if is_last {
@@ -164,15 +131,12 @@ impl<'a> Divider<'a> {
     }
 
     /// Whether a line that would begin an item is left out, at least for now.
-    fn skip(&mut self, text: &[u8], line: u64) -> bool {
-        let is_blank = |spaces: &[u8]| {
-            let text = text.strip_suffix(b"\n");
-            text.is_some_and(|text| text.iter().all(|byte| spaces.contains(byte)))
-        };
-        match (&mut self.quotes, self.rule.item) {
-            // A tab separates empty cells.
-            (Some(quotes), _) => is_blank(b" ") || (line == 1 && quotes.take_declaration(text)),
-            (None, Item::Line) if self.rule.per_part == 1 => is_blank(b" \t"),
+    fn skip(&mut self, text: &[u8]) -> bool {
+        match (&mut self.table, self.rule.item) {
+            (Some(table), _) => table.skips(text),
+            (None, Item::Line) if self.rule.per_part == 1 => {
+                text.ends_with(b"\n") && text.iter().all(|byte| b" \t\n".contains(byte))
+            }
             // Among other lines an empty one has a meaning: it ends a paragraph, or fills a group.
             (None, Item::Line) if text == b"\n" => {
                 self.held_lines += 1;
@@ -187,30 +151,12 @@ impl<'a> Divider<'a> {
         for held in line - mem::take(&mut self.held_lines)..line {
             self.add(b"\n", held, true)?;
         }
-        let ends_item = match &mut self.quotes {
-            Some(quotes) => quotes.read(piece, line)?,
+        let ends_item = match &mut self.table {
+            Some(table) => table.read(piece, line).map_err(Problem::Ambiguous)?,
             None => piece.ends_with(b"\n"),
         };
-        if line <= TITLE_LINES_MAX {
-            self.look_for_title(piece, line);
-        }
         self.is_within_item = !ends_item;
         self.add(piece, line, ends_item)
-    }
-
-    fn look_for_title(&mut self, piece: &[u8], line: u64) {
-        let begins_row = self.quotes.is_some() && !self.is_first_item && !self.is_within_item;
-        if begins_row
-            && self.rule.repeats_header
-            && self.layout.notes.is_empty()
-            && !has_several_cells(&self.header)
-            && has_several_cells(piece)
-        {
-            self.layout.notes.push(format!(
-                "the header has one cell, but line {line} seems to have more: if the first line \
-                 is a title, use a copy without it"
-            ));
-        }
     }
 
     fn add(&mut self, piece: &[u8], line: u64, ends_item: bool) -> Result<(), SplitError> {
@@ -254,8 +200,8 @@ impl<'a> Divider<'a> {
     }
 
     fn finish(mut self) -> Result<Layout, SplitError> {
-        if let Some(quotes) = &self.quotes {
-            self.layout.notes.extend(quotes.finish()?);
+        if let Some(table) = &mut self.table {
+            table.finish().map_err(Problem::Ambiguous)?;
         }
         if self.part.len > 0 {
             self.end_part()?;

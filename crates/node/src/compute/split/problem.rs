@@ -1,6 +1,6 @@
 //! Why the content of a file cannot be split, and what its owner can do.
 
-use super::lines::HEADER_BYTES_MAX;
+use pocketmesh_inputs::table::{Ambiguity, HEADER_BYTES_MAX};
 use pocketmesh_text::Fault;
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, TASKS_PER_JOB_MAX};
 
@@ -11,8 +11,8 @@ const RAW: &str = "`--split raw-lines=N` cuts at every LF, and changes no byte";
 pub enum Problem {
     #[error("{0}; {otherwise}", otherwise = otherwise(.0))]
     NotText(Fault),
-    #[error("the quote that opens a cell in line {line} is not closed: close it; {RAW}")]
-    OpenQuote { line: u64, is_csv: bool },
+    #[error("{0}; {RAW}")]
+    Ambiguous(Ambiguity),
     #[error(
         "its header is larger than {} MiB, the limit for one: shorten it, or leave out --header",
         HEADER_BYTES_MAX >> 20

@@ -182,56 +182,33 @@ fn bytes_are_cut_evenly() {
 }
 
 #[test]
-fn lines_in_an_unknown_encoding_pass_unchanged_and_with_a_note() {
-    let log = b"a\r\n\ncaf\xe9";
-    let parts = parts_of(&[log], Split::Lines(1), false).expect("parts");
-    assert_eq!(parts, [&b"a\r\n"[..], b"\n", b"caf\xe9"]);
-    assert!(notes_of(log, Split::Lines(1), false).starts_with("t: line 3 is binary or not UTF-8"));
+fn lines_in_an_unknown_encoding_are_refused() {
+    let error = parts_of(&[b"a\r\n\ncaf\xe9"], Split::Lines(1), false).expect_err("a guess");
+    assert!(error.contains("line 3 is not UTF-8"), "{error}");
 }
 
 #[test]
-fn a_table_with_tabs_may_have_quotes_that_are_only_text() {
-    let table = b"id\ttitle\r\n1\t\"Rolling\r\n2\tsay \"b\" c\r\n";
-    let parts = texts_of(table, Split::Records(1), true);
-    assert_eq!(
-        parts,
-        ["id\ttitle\n1\t\"Rolling\n", "id\ttitle\n2\tsay \"b\" c\n"]
-    );
-    assert!(notes_of(table, Split::Records(1), true).contains("line 2 is not closed"));
-}
-
-#[test]
-fn a_cell_that_is_quoted_in_another_way_is_not_cut_silently() {
+fn a_cell_that_is_quoted_in_another_way_is_never_cut() {
     for row in [
         "1, \"a\nb\"\n",
         "1,\"a \\\"b\\\"\nc\"\n",
         "1,\"a \\\"b\nc\"\n",
         "1§\"a\nb\"\n",
     ] {
-        let notes = notes_of(
-            format!("id,note\n{row}").as_bytes(),
-            Split::Records(1),
-            true,
-        );
-        assert!(
-            notes.starts_with("t: line 2 ends a record"),
-            "{row}: {notes}"
-        );
+        let table = format!("id,note\n{row}");
+        let error = parts_of(&[table.as_bytes()], Split::Records(1), true).expect_err(row);
+        assert!(error.contains("lines 2 and 3"), "{row}: {error}");
     }
 }
 
 #[test]
-fn titles_and_pieces_of_packed_files_get_a_note() {
-    assert!(notes_of(b"Sales;\nid;sum\n1;2\n", Split::Records(1), true).contains("is a title"));
+fn pieces_of_packed_files_get_a_note() {
     assert!(notes_of(b"\x1f\x8b\x08abc", Split::Bytes(2), false).contains("`gzip -d`"));
-    for table in [TABLE, "note\n\"a, b\nc, d\"\n"] {
-        assert_eq!(notes_of(table.as_bytes(), Split::Records(1), true), "");
-    }
 }
 
 #[test]
 fn a_refusal_names_the_file_the_cause_and_a_remedy() {
-    let endless = vec![b'x'; lines::HEADER_BYTES_MAX + 1];
+    let endless = vec![b'x'; pocketmesh_inputs::table::HEADER_BYTES_MAX + 1];
     let cases: [(&[u8], &str, &str); 6] = [
         (b"h\ncaf\xe9\n", "line 2 is not UTF-8", "raw-lines=N"),
         (b"\x1f\x8b\x08\0\n\n", "compressed with gzip", "`gzip -d`"),

@@ -1,0 +1,4 @@
+//! Folders and tables as users have them.
+
+mod table;
+mod walk;

@@ -1,0 +1,108 @@
+//! The rows of tables as people save them. The scanner alone must agree with the reader.
+
+use pocketmesh_inputs::table::{Ambiguity, Error, Reader, Scanner, StringRecord};
+
+/// The header and the rows, with `/` between cells.
+fn read(text: &str) -> Result<Vec<String>, Error> {
+    let joined = |cells: &StringRecord| Vec::from_iter(cells).join("/");
+    let mut table = Reader::new(text.as_bytes())?;
+    let mut rows = vec![joined(table.header())];
+    while let Some((_, cells)) = table.next_row()? {
+        rows.push(joined(cells));
+    }
+    Ok(rows)
+}
+
+/// The number of rows, with the header.
+fn scan(text: &str) -> Result<usize, Ambiguity> {
+    let mut scanner = Scanner::new(true);
+    let mut rows = 0;
+    for (line, piece) in (1..).zip(text.split_inclusive('\n')) {
+        if !scanner.skips(piece.as_bytes()) {
+            rows += usize::from(scanner.read(piece.as_bytes(), line)?);
+        }
+    }
+    scanner.finish().map(|()| rows)
+}
+
+#[test]
+fn every_form_gives_the_rows_of_the_clean_table() {
+    for form in [
+        "id,note\n1,\"a,b\"\n,c\n",
+        "id;note\n1;a,b\n;c\n",
+        "id\tnote\n\t\n1\ta,b\n\tc\n\t\n",
+        "sep=:\nid:note\n1:a,b\n:\n:c\n",
+        "\n;;\nid;note\n\n;\n1;a,b\n ; \n;c\n;;;\n",
+        "\"id\",\"note\"\n\"1\",\"a,b\"\n\"\",\"\"\n\"\",\"c\"\n",
+        "id, note\n1, \"a,b\"\n, \n, c\n",
+    ] {
+        assert_eq!(read(form).expect(form), ["id/note", "1/a,b", "/c"]);
+        assert_eq!(scan(form), Ok(3), "{form}");
+    }
+}
+
+#[test]
+fn separators_within_a_cell_are_no_empty_row() {
+    for (table, row) in [
+        ("a;b\n1;\"x\n;\n\ny\"\n", "1/x\n;\n\ny"),
+        ("sign\n,\n", ","),
+    ] {
+        assert_eq!(read(table).expect(table)[1..], [row]);
+        assert_eq!(scan(table), Ok(2), "{table}");
+    }
+}
+
+#[test]
+fn a_title_is_never_the_header() {
+    for (head, header) in [
+        ("Sales\nid,sum\n", 2),
+        ("Sales 2026,\nid,sum\n", 2),
+        ("\"Sales, north\",\n,\nid,sum\n", 3),
+        ("Sales; north\nid,sum\n", 2),
+        ("# Sales\n# by day\n\nid,sum\n", 4),
+        ("Sales\nid,2026\n", 2),
+        ("Sales, 2026\n\nid,sum\n", 3),
+        ("Sales,,2026-01-05\nid,sum,note\n", 2),
+        ("Sales, north, 2026\nid,sum\n", 2),
+    ] {
+        for rows in [1, 100] {
+            let table = head.to_owned() + &"1,2\n".repeat(rows);
+            let title = Ambiguity::Title { line: 1, header };
+            assert_eq!(scan(&table), Err(title), "{head}");
+            assert!(matches!(read(&table), Err(Error::Ambiguous(found)) if found == title));
+        }
+    }
+}
+
+#[test]
+fn an_unusual_header_is_no_title() {
+    for table in [
+        "price\n1,5\n2,25\n",
+        ",value\na,1\nb,2\n",
+        "a,b,,\n1,2,,\n3,4,,\n",
+        "country,2026\nFrance,NA\nSpain,3\n",
+        "note\n\"a, b\nc, d\"\n\"e, f\"\n",
+        "sep=;\nnote\nHello, you\nBye, you\n",
+    ] {
+        assert_eq!(read(table).expect(table).len(), 3);
+        assert_eq!(scan(table), Ok(3), "{table}");
+    }
+    assert_eq!(scan("before\tafter\ngene1\t2\t3\ngene2\t4\t5\n"), Ok(3));
+}
+
+#[test]
+fn a_broken_quote_never_joins_or_cuts_rows() {
+    for table in [
+        "a,b\n1,\"x\n2,y\n",
+        "a\tb\n1\t\"x\n2\tsay \"y\" z\n",
+        "a, b\n1, \"x\n2, y\"\n",
+    ] {
+        assert!(matches!(read(table), Err(Error::Ambiguous(_))), "{table}");
+        scan(table).expect_err(table);
+    }
+    let inches = "a,b\n1,5\" disk\n2,3\" disk\n";
+    assert_eq!(
+        read(inches).expect("rows")[1..],
+        ["1/5\" disk", "2/3\" disk"]
+    );
+}

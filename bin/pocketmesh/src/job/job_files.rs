@@ -27,6 +27,13 @@ const FILE: Limit = Limit {
     of: "a job file",
     remedy: "name many inputs by their folder or by a pattern, and keep data in files of its own",
 };
+/// The most keys, values, signs, spaces and comments. Each may take 500 bytes in the parser. The
+/// longest list needs four for each item, if that has a line of its own.
+const TOKENS_MAX: usize = 100_000;
+/// The memory for the values of all steps, each of which has a copy of those at the top.
+const VALUES_BYTES_MAX: usize = 16 << 20;
+/// What a value takes besides its text.
+const VALUE_BYTES: usize = 64;
 
 /// One job of a file.
 #[derive(Debug)]
@@ -64,32 +71,42 @@ pub fn read(path: &Path) -> Result<Vec<Step>, Error> {
         )),
         _ => Error::usage(&error),
     })?;
+    if toml_parser::Source::new(&text).lex().count() > TOKENS_MAX {
+        return Err(Error::usage(format!(
+            "{name} has more than {TOKENS_MAX} words and signs, the limit for a job file: {}",
+            FILE.remedy
+        )));
+    }
     JobFile::new(&name, &text).steps()
 }
 
 struct JobFile<'a> {
     name: &'a str,
     text: &'a str,
-    line_ends: Vec<usize>,
+    /// A file may consist of nothing else, so they are kept short.
+    line_ends: Vec<u32>,
+    /// What the steps so far count towards [`VALUES_BYTES_MAX`].
+    values_bytes: usize,
 }
 
 impl<'a> JobFile<'a> {
     fn new(name: &'a str, text: &'a str) -> Self {
-        let line_ends = memchr::memchr_iter(b'\n', text.as_bytes()).collect();
+        let line_ends = memchr::memchr_iter(b'\n', text.as_bytes());
         Self {
             name,
             text,
-            line_ends,
+            line_ends: line_ends.map(|end| end as u32).collect(),
+            values_bytes: 0,
         }
     }
 
-    fn steps(&self) -> Result<Vec<Step>, Error> {
+    fn steps(&mut self) -> Result<Vec<Step>, Error> {
         let document = Document::parse(self.text).map_err(|error| {
             let cause = error.span().and_then(|at| lookalike(self.text, at.start));
             let advice = cause.unwrap_or("correct the TOML");
             self.error(error.span(), format!("{}: {advice}", error.message()))
         })?;
-        let mut shared = document.as_table().clone();
+        let mut shared = document.into_table();
         let Some(steps) = shared.remove(STEP) else {
             return Ok(vec![self.step(&Table::new(), &shared)?]);
         };
@@ -100,7 +117,7 @@ impl<'a> JobFile<'a> {
     }
 
     /// Reads a step. Its `own` keys replace the `shared` ones at the top of the file.
-    fn step(&self, shared: &Table, own: &Table) -> Result<Step, Error> {
+    fn step(&mut self, shared: &Table, own: &Table) -> Result<Step, Error> {
         let mut places = Places {
             step: self.place(own.span()),
             ..Places::default()
@@ -114,6 +131,19 @@ impl<'a> JobFile<'a> {
                 words.insert(name, read.map_err(|why| Error::usage(why).at(&place))?);
                 places.keys.insert(name.into(), place);
             }
+        }
+        let sizes = words
+            .values()
+            .flatten()
+            .map(|word| word.len() + VALUE_BYTES);
+        self.values_bytes += sizes.sum::<usize>();
+        if self.values_bytes > VALUES_BYTES_MAX {
+            let max = VALUES_BYTES_MAX >> 20;
+            let message = format!(
+                "the steps take more than {max} MiB, each with the keys at the top: {}",
+                FILE.remedy
+            );
+            return Err(Error::usage(message).at(places.step()));
         }
         // In this order, the program's own arguments come last.
         let words = KEYS
@@ -132,7 +162,7 @@ impl<'a> JobFile<'a> {
     }
 
     fn place(&self, span: Option<Range<usize>>) -> String {
-        let start = span.map_or(0, |span| span.start);
+        let start = span.map_or(0, |span| span.start as u32);
         let line = self.line_ends.partition_point(|&end| end < start) + 1;
         format!("{}:{line}", self.name)
     }

@@ -11,7 +11,7 @@ import httpx
 
 from . import types
 from ._errors import JobFailed
-from ._job import Data, Options, Result, name_of, open_data, warn_of_retractions
+from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
 from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
 
 
@@ -206,7 +206,8 @@ class AsyncJob:
 
         Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
         was stopped without any result. If there are no output files, the daemon may drop its copy
-        afterwards. Warns if an output that was fetched while the job ran has proved wrong.
+        afterwards. Without `partial`, it raises `WrongResult` if an output that was fetched while
+        the job ran has proved wrong.
         """
         async for progress in self.stream():
             state = progress["state"]
@@ -214,10 +215,11 @@ class AsyncJob:
         if is_empty or (state != "complete" and not partial):
             raise JobFailed(await self.describe())
         report = await self._client.get(f"/v1/jobs/{self.id}/report")
+        if not partial:
+            refuse_retractions(report)
         stdout = await self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
         if report["files"] == 0:
             await self._client.post(f"/v1/jobs/{self.id}/fetched")
-        warn_of_retractions(report)
         return Result(stdout.content, report)
 
     async def output(self, index: int) -> bytes:

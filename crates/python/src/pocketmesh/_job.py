@@ -2,10 +2,10 @@
 
 import io
 import os
-import warnings
 from dataclasses import dataclass, field
 from typing import BinaryIO, TypeAlias, TypedDict
 
+from ._errors import WrongResult
 from .types import Limits, Report, Verification
 
 Data: TypeAlias = bytes | str | os.PathLike[str]
@@ -53,13 +53,14 @@ class Result:
     """Who worked, how the results were checked, and what they cost."""
 
 
-def warn_of_retractions(report: Report) -> None:
+def refuse_retractions(report: Report) -> None:
     if (retracted := report.get("retracted")) and retracted["handed_out"]:
-        message = (
-            f"{retracted['handed_out']} of the results that were fetched while job "
-            f"{report['job'][:8]} ran proved wrong: tasks {retracted['handed_out_tasks']}"
+        error = WrongResult(retracted["handed_out_tasks"])
+        error.add_note(
+            f"{retracted['handed_out']} outputs that were fetched while job {report['job'][:8]} "
+            "ran were wrong. `result(partial=True)` returns the corrected ones"
         )
-        warnings.warn(message, RuntimeWarning, stacklevel=3)
+        raise error
 
 
 def open_data(data: Data) -> BinaryIO:

@@ -11,7 +11,7 @@ import httpx
 
 from . import types
 from ._errors import JobFailed
-from ._job import Data, Options, Result, name_of, open_data, warn_of_retractions
+from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
 from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
 
 
@@ -205,7 +205,8 @@ class Job:
 
         Raises `JobFailed` unless every task succeeded. With `partial`, it does so only if the job
         was stopped without any result. If there are no output files, the daemon may drop its copy
-        afterwards. Warns if an output that was fetched while the job ran has proved wrong.
+        afterwards. Without `partial`, it raises `WrongResult` if an output that was fetched while
+        the job ran has proved wrong.
         """
         for progress in self.stream():
             state = progress["state"]
@@ -213,10 +214,11 @@ class Job:
         if is_empty or (state != "complete" and not partial):
             raise JobFailed(self.describe())
         report = self._client.get(f"/v1/jobs/{self.id}/report")
+        if not partial:
+            refuse_retractions(report)
         stdout = self._client._send("GET", f"/v1/jobs/{self.id}/stdout")
         if report["files"] == 0:
             self._client.post(f"/v1/jobs/{self.id}/fetched")
-        warn_of_retractions(report)
         return Result(stdout.content, report)
 
     def output(self, index: int) -> bytes:

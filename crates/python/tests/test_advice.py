@@ -1,4 +1,4 @@
-"""A correct run warns of no path, and following an advice helps."""
+"""A correct run misses no path, and following an advice helps."""
 
 import importlib
 import sys
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pocketmesh import Executor
+from pocketmesh import CannotTravel, Executor
 from pocketmesh._executor.advice import advice_for
 from pocketmesh._executor.daemon import Daemon
 from pocketmesh._executor.roads import Native, Sandbox
@@ -40,7 +40,7 @@ def project(tmp_path, monkeypatch):
     sys.modules.pop("atlas", None)
 
 
-def test_a_package_that_explores_itself_causes_no_warning(road, project, monkeypatch, caplog):
+def test_a_package_that_explores_itself_misses_nothing(road, project, monkeypatch):
     files = {f"atlas/land_{x}/__init__.py": "" for x in range(3)} | {
         "atlas/__init__.py": PACKAGE,
         "atlas/__init__.pyi": "",
@@ -54,23 +54,19 @@ def test_a_package_that_explores_itself_causes_no_warning(road, project, monkeyp
     monkeypatch.syspath_prepend(project / "site-packages")
     with Executor(**road) as ex:
         assert ex.submit(importlib.import_module("atlas").explore).result() == ("7", 3)
-    assert "a call" not in caplog.text
 
 
-def test_reads_gives_a_package_of_the_user_what_it_has_missed(road, project, caplog):
+def test_reads_gives_a_package_of_the_user_what_it_has_missed(road, project):
     write(project, {"atlas/__init__.py": PACKAGE, "atlas/north.py": "", "atlas/__pycache__/x": ""})
     atlas = importlib.import_module("atlas")
     with Executor(**road, modules=["atlas.north"]) as ex:
         assert ex.submit(atlas.plugins).result() == ["north"]
-        assert "a call" not in caplog.text
         write(project, {"atlas/south.py": "", "atlas/data.txt": "7"})
-        assert ex.submit(atlas.plugins).result() == ["north"]
-        assert f"looked for `{project}/atlas`" in caplog.text
-    caplog.clear()
+        with pytest.raises(CannotTravel, match=f"looked for `{project}/atlas`"):
+            ex.submit(atlas.plugins).result()
     with Executor(**road, reads=["atlas"]) as ex:
         assert ex.submit(atlas.plugins).result() == ["north", "south"]
         assert ex.submit(atlas.data).result() == "7"
-    assert "a call" not in caplog.text
 
 
 def load(ex, name):

@@ -1,13 +1,18 @@
 """How the executor has results checked as a whole, and reports those that prove wrong."""
 
 import concurrent.futures
+import subprocess
+import sys
 from contextlib import ExitStack
 
+import joblib
 import pytest
 from conftest import BINARY, GUESTS
 from daemons import Daemon, until
 
+import pocketmesh.joblib  # noqa: F401
 from pocketmesh import ApiError, Client, Executor, WrongResult
+from pocketmesh._executor.job import Job
 
 
 def test_answer_risk_reaches_the_job_and_is_validated(data_dir):
@@ -25,6 +30,22 @@ def test_answer_risk_reaches_the_job_and_is_validated(data_dir):
         with pytest.raises(ApiError) as refusal:
             client.submit(GUESTS / "noop.wasm", **options)
         assert refusal.value.code == "invalid"
+
+
+def test_a_program_that_never_learns_of_a_wrong_result_fails(alone, tmp_path):
+    script = f"""import pocketmesh
+file = open({str(tmp_path / "notes")!r}, "w")
+file.write("kept")
+pocketmesh.Executor({str(alone)!r})._dispatcher._retract([0])"""
+    ran = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True)
+    assert ran.returncode == 1 and "proved wrong" in ran.stderr
+    assert (tmp_path / "notes").read_text() == "kept"
+
+
+def test_joblib_raises_for_a_result_that_proves_wrong(alone, monkeypatch):
+    monkeypatch.setattr(Job, "_wrong_tasks", lambda *_: {0})
+    with joblib.parallel_config(backend="pocketmesh", daemon=alone), pytest.raises(WrongResult):
+        joblib.Parallel()([joblib.delayed(abs)(-1)])
 
 
 @pytest.mark.usefixtures("data_dir")
@@ -52,8 +73,8 @@ def test_a_returned_result_that_proves_wrong_is_raised_at_the_end(tmp_path, capl
         honest.launch_on_loopback("--dedicated", near=own)
         for job in running:
             job.resume()
-        with pytest.warns(RuntimeWarning, match="proved wrong"), pytest.raises(WrongResult) as end:
+        with pytest.raises(WrongResult) as end:
             ex.shutdown()
     wrong = [number for number, it in enumerate(futures) if it.result().startswith("wrong")]
     assert end.value.calls == wrong
-    assert "ran only once" in caplog.text
+    assert "ran only once" in caplog.text and "proved wrong" in caplog.text

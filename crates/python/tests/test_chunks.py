@@ -8,7 +8,7 @@ AMONG_STRANGERS = Slots(total=24, unchecked=4)
 
 
 def batch_of(calls):
-    return Batch("f", Setup({}, {}), [Call((b"f",), ()) for _ in range(calls)], now=0)
+    return Batch("f", Setup({}, {}), [Call((b"f",), (), {}) for _ in range(calls)], now=0)
 
 
 def test_strangers_get_slow_calls_in_one_job():

@@ -1,15 +1,15 @@
-"""A call means what it means in a local pool, or its owner is told: objects, time and files."""
+"""A call means what it means in a local pool, or it fails: objects, time and files."""
 
 import datetime
 import glob
 import logging
 import os
-import random
 import shutil
 import sqlite3
 import subprocess
+import tempfile
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 import joblib
@@ -18,15 +18,14 @@ import pytest
 from dateutil import parser
 
 import pocketmesh.joblib  # noqa: F401
-from pocketmesh import BadResult, Client, Error, Executor
+from pocketmesh import BadResult, CannotTravel, Client, Error, Executor
 from pocketmesh._executor import output
+from pocketmesh._executor.calls import Call
 from pocketmesh._executor.effects import Effects, Report
 from pocketmesh._executor.folders import Folders
-from pocketmesh._executor.modules import Needs
-from pocketmesh._executor.pieces import Packer
-from pocketmesh._executor.roads import Native
 from pocketmesh._executor.zone import zone_file
 from pocketmesh._task import main
+from pocketmesh._task.paths import PATHS_MAX
 from pocketmesh._task.pieces import Loader
 from pocketmesh._task.plain import encode
 
@@ -52,16 +51,16 @@ def test_an_object_that_function_and_arguments_share_stays_one(road):
             self.value = Node.NOTHING
 
     def as_one_chunk(calls):
-        return [function(*values) for function, *values in map(Loader().load, calls)]
+        return [function(*values) for function, *values in map(Loader(nullcontext).load, calls)]
 
     nodes = [Node() for _ in range(8)]
     weights = {node: at for at, node in enumerate(nodes)}
     large = {"padding": [bytes(1000) for _ in range(300)]} | weights
     with Executor(**road) as ex:
         assert ex.submit(lambda a, b, c: a is b[0] is c, nodes[0], nodes, c=nodes[0]).result()
-        calls = [Packer(ex._road, lambda table: nodes[7] in table).pack([large])]
+        calls = [ex._packer(lambda table: nodes[7] in table).pack([large])]
         for check in (lambda node: node in weights, lambda node: node.value is node.NOTHING):
-            calls += map(Packer(ex._road, check).pack, zip(nodes))
+            calls += map(ex._packer(check).pack, zip(nodes))
         assert ex.submit(as_one_chunk, calls).result() == [True] * 17
         assert list(ex.map(lambda node, table: table.get(node), nodes, [large] * 3)) == [0, 1, 2]
     client = Client(road["daemon"])
@@ -126,34 +125,35 @@ def test_local_time_is_that_of_the_caller(road, zone):
 
     # In New York, the last two are the same time of the night in which summer ends.
     stamps = [1700010000.5, 1690000000, 1699162200, 1699165800]
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("TZ", zone)
+    with Executor(**road) as ex:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", zone)
+            time.tzset()
+            wanted = list(map(describe, stamps))
+            future = ex.submit(lambda: list(map(describe, stamps)))
         time.tzset()
-        wanted = list(map(describe, stamps))
-        ex = Executor(**road)
-    time.tzset()
-    with ex:
-        assert ex.submit(lambda: list(map(describe, stamps))).result() == wanted
+        assert ex.submit(time.ctime, 0).result() == time.ctime(0)
+        assert future.result() == wanted
 
 
-def test_local_time_in_numpy_is_warned_of(data_dir, caplog):
-    def work(day):
-        return np.datetime_as_string(np.datetime64(day, "s"), timezone="local")
+def test_local_time_in_numpy_is_refused(data_dir):
+    def local():
+        return np.datetime_as_string(np.datetime64(0, "s"), timezone="local")
 
-    for zone, warnings in (("UTC", 0), ("JST-9", 2)):
-        with Executor(data_dir, env={"TZ": zone}) as ex:
-            ex.submit(work, "today").cancel()
-        assert caplog.text.count("in the sandbox, numpy takes") == warnings
+    for call in ((np.datetime64, "today"), (local,)):
+        with Executor(data_dir, env={"TZ": "UTC"}) as ex:
+            ex.submit(*call).cancel()
+        with Executor(data_dir, env={"TZ": "JST-9"}) as ex:
+            with pytest.raises(CannotTravel, match="in the sandbox, numpy takes"):
+                ex.submit(*call)
 
 
-def test_a_zone_that_has_no_file_is_not_taken_for_utc(monkeypatch, caplog):
+def test_a_zone_that_has_no_file_is_not_taken_for_utc(monkeypatch):
     # Android has no `/etc/localtime`.
-    with monkeypatch.context() as patch:
+    with monkeypatch.context() as patch, pytest.raises(CannotTravel, match="zone has no file"):
         patch.setattr(Path, "is_file", lambda _: False)
         patch.setattr(time, "timezone", -3600)
-        assert zone_file.__wrapped__(None) is None
-        assert "TZ" not in Native(None).prepare(Needs())["env"]
-    assert "time zone has no file" in caplog.text
+        zone_file.__wrapped__(None)
 
 
 def test_a_package_takes_its_own_randomness_and_date_at_import(data_dir, tmp_path, monkeypatch):
@@ -182,36 +182,44 @@ def test_dateutil_knows_the_century_after_a_warm_up(monkeypatch):
     assert parser.parse("1/2/25").year == 2025
 
 
-def test_a_memmap_a_generator_and_another_version_are_named(data_dir, project, caplog, monkeypatch):
+def test_a_call_reads_a_memmap_but_cannot_write_to_it(data_dir, project, caplog, monkeypatch):
     monkeypatch.setattr("importlib.metadata.version", lambda _: "1.0")
     table = np.memmap("table", "u1", "w+", shape=4)
-    gauss = random.gauss
     with Executor(data_dir) as ex:
-        assert ex.submit(lambda: int(table.sum()) * gauss()).result() == 0
-        assert ex.submit(lambda: table.fill(1) or table.flush() or int(table.sum())).result() == 4
-        assert Packer(ex._road, np.asarray(table)[1:].fill).uses.memmaps
-        assert not Packer(ex._road, table.copy().fill).uses.memmaps
-    for name in (f"memmap `{project}/table`", "generator `gauss`", "has numpy", "you have 1.0"):
-        assert name in caplog.text
+        assert ex.submit(lambda: int(table.sum())).result() == 0
+        for view in (table, np.asarray(table)[1:]):
+            assert "`memmap`" in ex.submit(view.fill, 1).exception().__notes__[0]
+        ex.submit(table.copy().fill, 1).result()
+    assert "has numpy" in caplog.text and "you have 1.0" in caplog.text
 
 
-def test_what_calls_miss_or_lose_is_named(road, project, caplog, monkeypatch):
-    def work():
-        with open(os.getenv("TMPDIR", "/tmp") + "/lost.txt", "w") as file:
-            file.write(os.getenv("MODEL_RATE", "") + os.getenv("NEVER_SET", ""))
-        return list(Path("deep").glob("*")), os.path.exists("../secret"), os.path.exists("nowhere")
+def test_a_call_fails_for_a_file_that_it_misses_or_loses(road, project, monkeypatch):
+    def harmless():
+        with tempfile.NamedTemporaryFile(delete=False) as file:
+            file.write(b"scratch")
+        return os.path.exists("nowhere"), bool(Path(project, "secret").resolve())
 
+    faults = {
+        "looked for `.*data/deep`": lambda: list(Path("deep").glob("*")),
+        "looked for `.*secret`": lambda: os.path.exists("../secret"),
+        "lost.txt`, which would be lost": lambda: Path(tempfile.gettempdir(), "lost.txt").touch(),
+    }
     monkeypatch.chdir("data")
-    monkeypatch.setenv("MODEL_RATE", "5")
     with Executor(**road) as ex:
-        assert ex.submit(work).result() == ([], False, False)
-    for name in ("data/deep`", "secret`", "lost.txt`, which is dropped", "`MODEL_RATE`"):
-        assert name in caplog.text
-    assert "nowhere" not in caplog.text and "NEVER_SET" not in caplog.text
+        for message, work in faults.items():
+            with pytest.raises(CannotTravel, match=message):
+                ex.submit(work).result()
+        assert ex.submit(harmless).result() == (False, True)
+
+
+def test_all_that_a_call_prints_comes_back(alone, capsys):
+    with Executor(alone) as ex:
+        ex.submit(print, "x" * 100_000).result()
+    assert len(capsys.readouterr().out) == 100_001
 
 
 @pytest.mark.parametrize("is_absolute", [False, True])
-def test_named_folders_go_and_written_files_come_back(road, project, caplog, is_absolute):
+def test_named_folders_go_and_written_files_come_back(road, project, is_absolute):
     base = project if is_absolute else Path()
 
     def work(x):
@@ -227,17 +235,17 @@ def test_named_folders_go_and_written_files_come_back(road, project, caplog, is_
 
     Path("out/ready").mkdir(parents=True)
     Path("out/log").write_text("old\n")
-    Path("data/link.txt").symlink_to(project / "secret")
+    Path("out/0").mkdir()
+    Path("out/0/1.txt").write_text("of an earlier run")
     with Executor(**road, reads=["data"], writes="out", files={"unit": b"kg"}) as ex:
         for x, paths in enumerate(ex.map(work, range(3))):
             assert paths == [base / "data/1.txt", base / "data/deep/é.txt"]
             assert Path(f"out/ready/{x}").read_text() == f"{x * 21} kg"
             assert sorted(os.listdir(f"out/{x}")) == ["1.txt", "empty"]
     assert sorted(Path("out/log").read_text().split()) == [*"012", "old"]
-    assert "link.txt` stays here" in caplog.text and "a call" not in caplog.text
 
 
-def test_calls_see_folders_as_they_are_now_and_change_only_the_output(road, project, caplog):
+def test_calls_see_folders_as_they_are_now_and_change_only_the_output(road, project):
     source = "import pathlib\nFILE = pathlib.Path(__file__).parent / 'data/1.txt'"
     name = f"beside_{road['native']}"
     Path(f"{name}.py").write_text(source)
@@ -247,25 +255,28 @@ def test_calls_see_folders_as_they_are_now_and_change_only_the_output(road, proj
         if not os.path.exists("out/copy"):
             Path("out/copy").write_text(module.FILE.read_text())
 
-    def spoil():
-        for path in ("data/1.txt", "out/copy"):
-            Path(path).write_text("no")
-        os.remove("data/deep/é.txt")
-
     with Executor(**road, reads=["data"], writes="out") as ex:
         Path("out/copy").write_text("precious")
-        ex.submit(copy).result()
-        [backup] = Path("out").glob(".copy.before-*")
-        assert backup.read_text() == "precious" and backup.name in caplog.text
+        with pytest.raises(CannotTravel, match="looked for `.*out/copy`"):
+            ex.submit(copy).result()
+        assert Path("out/copy").read_text() == "precious"
         os.remove("out/copy")
         ex.submit(copy).result()
         assert Path("out/copy").read_text() == "1"
         module.FILE.write_text("55")
         assert ex.submit(lambda: module.FILE.read_text()).result() == "55"
-        ex.submit(spoil).result()
-    assert module.FILE.read_text() == "55" and glob.glob("data/deep/*")
-    for warning in ("1.txt`, which is dropped", "é.txt`: the original stays", "several calls"):
-        assert warning in caplog.text
+        ex.submit(Path("out/copy").write_text, "later").result()
+        with pytest.raises(CannotTravel, match="1.txt`, which would be lost"):
+            ex.submit(Path("data/1.txt").write_text, "no").result()
+        with pytest.raises(CannotTravel, match="removed or renamed its copy"):
+            ex.submit(os.remove, "data/deep/é.txt").result()
+        with pytest.raises(CannotTravel, match="several calls wrote"):
+            list(ex.map(Path("out/both").write_text, "ab"))
+        os.chdir("data")
+        with pytest.raises(CannotTravel, match="after `os.chdir`"):
+            ex.submit(abs, 1)
+    assert module.FILE.read_text() == "55" and glob.glob("deep/*")
+    assert Path("../out/copy").read_text() == "later"
 
 
 def test_the_copies_do_not_count_as_output(data_dir, monkeypatch):
@@ -276,11 +287,21 @@ def test_the_copies_do_not_count_as_output(data_dir, monkeypatch):
         assert ex.submit(os.path.getsize, zone).result() == os.path.getsize(zone) > 1000
 
 
-def test_a_file_that_a_native_call_left_on_another_device_is_named(project, caplog):
+def apply(report, writes=None):
+    Effects(Folders([], writes, {}), []).apply(Report.read(report), [Call((), (), {})])
+
+
+def test_a_native_call_fails_for_a_file_that_it_left_on_another_device(project):
     inode = os.stat("secret").st_ino
-    report = Report.read({"outside": {"secret": inode, "data/1.txt": inode}})
-    Effects(Folders([], None, {}), []).apply(report)
-    assert "`data/1.txt` on another device" in caplog.text and "secret" not in caplog.text
+    apply({"outside": {"secret": inode}})
+    with pytest.raises(CannotTravel, match="`data/1.txt`, which would be lost"):
+        apply({"outside": {"data/1.txt": inode}})
+
+
+def test_compiled_code_replaces_no_file_that_it_could_not_see(project):
+    with pytest.raises(CannotTravel, match="meant to update"):
+        apply({"written": [("1.txt", b"new", "update")]}, "data")
+    assert Path("data/1.txt").read_text() == "1"
 
 
 def test_stored_files_and_their_folders_are_synced_in_their_final_state(project, monkeypatch):
@@ -291,27 +312,30 @@ def test_stored_files_and_their_folders_are_synced_in_their_final_state(project,
     synced = set()
     monkeypatch.setattr(os, "fsync", lambda file: synced.add(state(file)))
     written = [("a", None, "replace"), ("a/new", b"1", "replace"), ("log", b"2", "append")]
-    Effects(Folders([], "runs/out", {}), []).apply(Report.read({"written": written}))
+    apply({"written": written}, "runs/out")
     for path in (".", "runs", "runs/out", "runs/out/a", "runs/out/a/new", "runs/out/log"):
         assert state(path) in synced, path
 
 
-def test_absolute_paths_that_miss_their_copies_are_named(own, project, caplog):
-    def work():
-        subprocess.run(["cat", project / "data/1.txt", project / "secret"])
-        os.system(f"cat <'{project}/data/deep/é.txt'")
+def test_absolute_paths_that_miss_their_copies_fail_the_call(own, project):
+    def connect(path):
         with suppress(sqlite3.OperationalError):
-            sqlite3.connect(project / "out/a.db").close()
-        # As pyarrow does with each path.
-        eval(f"os.path.expanduser('{project}/out/b/table')", {"__name__": "pyarrow", "os": os})
+            sqlite3.connect(path).close()
 
+    uses = {
+        "data/1.txt": lambda path: subprocess.call(["cat", path]),
+        "data/deep/é.txt": lambda path: os.system(f"cat <'{path}'"),
+        "out/a.db": connect,
+        # As pyarrow does with each path.
+        "out/b": lambda path: eval(
+            f"os.path.expanduser('{path}')", {"__name__": "pyarrow", "os": os}
+        ),
+    }
     with Executor(own, native=True, reads=["data"], writes="out") as ex:
         assert ex.submit(subprocess.check_output, ["cat", "data/1.txt"]).result() == b"1"
-        assert "a call" not in caplog.text
-        ex.submit(work).result()
-    for name in ("data/1.txt", "data/deep/é.txt", "out/a.db", "out/b/table"):
-        assert f"a call gave `{project}/{name}` to another program" in caplog.text
-    assert f"gave `{project}/secret`" not in caplog.text
+        for name, use in uses.items():
+            with pytest.raises(CannotTravel, match=f"gave `{project}/{name}` to another program"):
+                ex.submit(use, project / name).result()
 
 
 def test_unusable_folders_are_refused(data_dir, project):
@@ -319,6 +343,9 @@ def test_unusable_folders_are_refused(data_dir, project):
         Executor(data_dir, reads=["nowhere"])
     with pytest.raises(ValueError, match="could replace code"):
         Executor(data_dir, writes=".")
+    Path("data/deep/link").symlink_to(project / "secret")
+    with Executor(data_dir, reads=["data"]) as ex, pytest.raises(Error, match="link out of"):
+        ex.submit(abs, 1).result()
     os.truncate("data/1.txt", 2 << 30)
     with Executor(data_dir, reads=["data"]) as ex, pytest.raises(Error, match="1 GiB"):
         ex.submit(abs, 1).result()
@@ -330,7 +357,8 @@ FORGED = [{"written": [("a", None, "replace"), (name, b"", "replace")]} for name
     {"written": [(str(x), b"", "replace") for x in range(output.ENTRIES_MAX + 1)]},
     {"written": [("a" + "/a" * depth, None, "replace") for depth in range(40)]},
     {"written": [("a", b"", "replace"), ("a/x", b"", "replace")]},
-    {"sought": ["x"] * 1000},
+    {"sought": ["x"] * (PATHS_MAX + 1)},
+    {"drawn": [("rng", [])]},
     {"dropped": [1]},
     {"outside": []},
     {"variables": {"PATH": np.ones(2)}},
@@ -350,7 +378,7 @@ def test_a_forged_file_never_lands_outside_the_folder(data_dir, project):
 
     def outcome(ex, *written):
         odd = ["\0", "\ud800", "x" * 10_000]
-        report = {"written": list(written), "sought": odd, "dropped": odd}
+        report = {"written": list(written), "sought": odd}
         return type(ex.submit(forge, encode(([encode(1)], 0.0, "", "", report))).exception())
 
     with Executor(data_dir, writes="out") as ex:

@@ -1,5 +1,6 @@
 """What goes to the sandbox and comes back, and what is refused: the tables of the guide."""
 
+import importlib
 import os
 import pty
 import subprocess
@@ -171,19 +172,11 @@ def test_what_a_task_cannot_do_says_so(data_dir, function, kind, message):
     assert message in GUIDE
 
 
-def test_state_that_tasks_do_not_share_is_warned_of(data_dir, tmp_path, monkeypatch, caplog):
-    monkeypatch.syspath_prepend(tmp_path)
+def test_a_file_that_nobody_has_is_missing_as_usual(data_dir, caplog):
     caplog.set_level("INFO")
-    (tmp_path / "settings.py").write_text("RATE = 1\nSAME = 2\nSUM = 1\nSUM += 1\n")
-    import settings
-
-    settings.RATE = 5
-    rng = np.random.default_rng()
     with Executor(data_dir) as ex:
-        assert ex.submit(lambda: (settings.RATE, rng.random())).result()[0] == 1
         assert "files=" in ex.submit(open, "data.csv").exception().__notes__[0]
-    assert "generator `rng`" in caplog.text and "`settings.RATE` differs" in caplog.text
-    assert caplog.text.count("differs") == 1 and "/grid" not in caplog.text
+    assert "/grid" not in caplog.text
 
 
 def test_an_edited_module_goes_anew_and_stale_source_is_refused(data_dir, tmp_path, monkeypatch):
@@ -194,10 +187,11 @@ def test_an_edited_module_goes_anew_and_stale_source_is_refused(data_dir, tmp_pa
 
     with Executor(data_dir) as ex:
         assert ex.submit(edited.named).result() == 1
-        file.write_text("def named(): return 2\nunnamed = lambda: 2\n")
-        assert ex.submit(edited.named).result() == 2
-        with pytest.raises(CannotTravel, match="has changed"):
-            ex.submit(edited.unnamed)
+        file.write_text("def named(): return 2\n\nunnamed = lambda: 2\n")
+        for function in (edited.named, edited.unnamed):
+            with pytest.raises(CannotTravel, match="has changed"):
+                ex.submit(function)
+        assert ex.submit(importlib.reload(edited).named).result() == 2
 
 
 @pytest.mark.parametrize("dtype", ["f4", "f8"])

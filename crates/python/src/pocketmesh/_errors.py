@@ -36,7 +36,7 @@ class JobFailed(Error):
 
 
 class CannotTravel(Error):
-    """A function, an argument or a package cannot go to the workers. Nothing was submitted."""
+    """Something that a call needs cannot go to the workers, or what it makes cannot come back."""
 
 
 class TaskFailed(Error):

@@ -6,6 +6,7 @@
 Further arguments of `parallel_config` and `Parallel` go to `Executor`.
 """
 
+import contextvars
 import inspect
 import threading
 from collections.abc import Callable
@@ -30,6 +31,8 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         self._options = options
         self._executor = self._default = Executor(**options)
         self._pending: set[Future[Any]] = set()
+        self._context = contextvars.copy_context()
+        self._is_aborted = False
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
         if n_jobs == 0:
@@ -43,6 +46,15 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         if parallel is not None and str(parallel.pre_dispatch).replace(" ", "") == "2*n_jobs":
             parallel.pre_dispatch = _CALLS_AHEAD
         return self.effective_n_jobs(n_jobs)
+
+    def start_call(self) -> None:
+        # joblib also submits from other threads, which lack the settings of `decimal` and numpy.
+        self._context = contextvars.copy_context()
+        self._is_aborted = False
+
+    def stop_call(self) -> None:
+        if not self._is_aborted:
+            self._executor._confirm()
 
     def submit(self, func: Any, callback: Callable[[object], None]) -> list[Future[Any]]:
         # As single calls, they share large arguments, and tasks need not import joblib.
@@ -61,7 +73,7 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
 
     def _submit(self, function: Any, args: Any, kwargs: Any) -> Future[Any]:
         try:
-            return self._executor.submit(function, *args, **kwargs)
+            return self._context.copy().run(self._executor.submit, function, *args, **kwargs)
         except Exception as error:
             # joblib also submits from callbacks, where nobody would see an exception.
             failed: Future[Any] = Future()
@@ -72,6 +84,7 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         return [future.result() for future in out]
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
+        self._is_aborted = True
         for future in self._pending.copy():
             future.cancel()
 

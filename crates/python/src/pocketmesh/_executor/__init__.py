@@ -6,10 +6,10 @@
 | `audience` | who may run the calls |
 | `roads` | what differs between the sandbox and native tasks |
 | `pieces`, `pickling`, `sources`, `classes` | turn functions and arguments into bytes |
+| `state`, `reach`, `origins` | send the globals of the user's modules that this code can reach |
 | `modules`, `installed`, `extras` | find the code that these need |
 | `zone`, `folders` | send the caller's time zone and folders |
-| `effects`, `output` | store the files that calls wrote, and warn of what they missed |
-| `pitfalls` | warns of state that tasks will not share |
+| `effects`, `output` | store the files that calls wrote, or fail them for what they missed |
 | `calls` | futures, and their division into chunks |
 | `dispatcher`, `job` | submit chunks as jobs, and fetch their answers |
 | `plain`, `forms` | read answers without trusting them |

@@ -24,6 +24,8 @@ def advice_for(error: Exception, trace: str, road: Road) -> str | None:
         return "calls have only the paths in `Executor(reads=, writes=, files=)`"
     if type(error) is OSError and error.args[:1] == (errno.EROFS,):
         return "name the folder to which calls write in `Executor(writes=)`"
+    if type(error) is ValueError and "read-only" in str(error):
+        return "a call cannot write to its copy of a `memmap`: return the values instead"
     if type(error) is MemoryError:
         return 'raise the limit with `Executor(limits={"memory": BYTES})`'
     if type(error) not in (ImportError, ModuleNotFoundError):

@@ -6,8 +6,9 @@ specs/protocol/executor.md §2.
 import contextlib
 import math
 import threading
+import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future, InvalidStateError
 from dataclasses import dataclass
 from typing import Any
@@ -38,11 +39,19 @@ _cancelling = threading.Lock()
 class Call(Future[Any]):
     """It stays pending until its answer is here, so it can be cancelled until then."""
 
-    def __init__(self, pieces: tuple[bytes, ...], keywords: tuple[str, ...]) -> None:
+    def __init__(
+        self,
+        pieces: tuple[bytes, ...],
+        keywords: tuple[str, ...],
+        environment: Mapping[bytes, bytes],
+    ) -> None:
         super().__init__()
         self.pieces = pieces
-        """Pickles of the function, the values of the keywords, and the other arguments."""
+        """Pickles of the state, the function, the values of the keywords, and other arguments."""
         self.keywords = keywords
+        self.environment = environment
+        """The variables that a local call would have seen. They are never sent."""
+        self.submitted = time.monotonic()
         self.number = 0
         """Its place among all calls of its executor."""
         self.on_wait: Callable[[], None] | None = None

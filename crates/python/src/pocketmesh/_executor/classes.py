@@ -11,7 +11,7 @@ from typing import Any
 from .._task import rebuild
 
 # Python makes these for each class. Annotations would bring along modules that no task needs.
-_MADE_BY_PYTHON = frozenset(
+MADE_BY_PYTHON = frozenset(
     """__abstractmethods__ __annotate_func__ __annotations__ __annotations_cache__ __dict__
     __dataclass_fields__ __dataclass_params__ __orig_bases__ __parameters__ __slotnames__ __slots__
     __type_params__ __weakref__ _abc_impl""".split()
@@ -27,7 +27,7 @@ def reduce(kind: Any, label: str) -> tuple[Any, ...]:
     attributes = {
         name: value
         for name, value in vars(kind).items()
-        if name not in _MADE_BY_PYTHON and not is_generated(value)
+        if name not in MADE_BY_PYTHON and not is_generated(value)
     }
     bases = vars(kind).get("__orig_bases__", kind.__bases__)
     body = {"__module__": kind.__module__, "__qualname__": kind.__qualname__}

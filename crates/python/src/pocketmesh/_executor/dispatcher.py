@@ -6,13 +6,14 @@ jobs need few connections, and a restart of the daemon only makes some requests 
 
 import atexit
 import contextlib
+import gc
+import io
 import itertools
 import logging
 import os
 import sys
 import threading
 import time
-import warnings
 import weakref
 
 from .._errors import WrongResult
@@ -38,6 +39,8 @@ _THREAD = "pocketmesh"
 logging.getLogger("httpx").addFilter(lambda record: record.threadName != _THREAD)
 
 _running: "weakref.WeakSet[Dispatcher]" = weakref.WeakSet()
+_unraised: "set[Dispatcher]" = set()
+"""These have returned wrong results, and the program has not learnt of it."""
 
 
 class Dispatcher:
@@ -85,7 +88,7 @@ class Dispatcher:
                     self._first_gathered = self._last_gathered
                     self._lock.notify_all()
                 self._gathered.append((name, setup, calls[0]))
-                calls[0].on_wait = self._end_gathering
+                calls[0].on_wait = self.end_gathering
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name=_THREAD, daemon=True)
                 self._thread.start()
@@ -103,10 +106,16 @@ class Dispatcher:
             if wait and self._thread is not threading.current_thread():
                 self._lock.wait_for(lambda: self._thread is None)
 
+    def wait_for_jobs(self) -> None:
+        """Waits until the jobs of all calls so far have ended."""
+        with self._lock:
+            self._lock.wait_for(lambda: self._thread is None or not self._has_calls())
+
     def take_wrong(self) -> list[int]:
         """The numbers of the calls whose results have proved wrong, each only once."""
         with self._lock:
             wrong, self._wrong = self._wrong, []
+            _unraised.discard(self)
         return sorted(wrong)
 
     def leave_to_parent(self) -> None:
@@ -114,7 +123,7 @@ class Dispatcher:
         self._runs.close()
         self._reset()
 
-    def _end_gathering(self) -> None:
+    def end_gathering(self) -> None:
         with self._lock:
             if not self._gathered:
                 return
@@ -175,12 +184,8 @@ class Dispatcher:
     def _retract(self, calls: list[int]) -> None:
         with self._lock:
             self._wrong += calls
-        # A program may never shut its executor down, and may ignore warnings.
-        message = str(WrongResult(calls))
-        say(message)
-        # If warnings are errors, this one must not end the thread.
-        with contextlib.suppress(RuntimeWarning):
-            warnings.warn(message, RuntimeWarning, stacklevel=1)
+            _unraised.add(self)
+        say(str(WrongResult(calls)))
 
     def _wait(self, pause: float) -> bool:
         """Takes new calls. Returns false if the thread has nothing left to do."""
@@ -200,7 +205,7 @@ class Dispatcher:
                 now - self._last_gathered >= _GATHER_SECONDS
                 or now - self._first_gathered >= _GATHER_SECONDS_MAX
             ):
-                self._end_gathering()
+                self.end_gathering()
             for name, setup, calls in self._arrived:
                 self._batches.append(Batch(name, setup, calls, now))
                 self._progress.expect(name, len(calls))
@@ -214,6 +219,7 @@ class Dispatcher:
     def _linger(self) -> None:
         self._progress.close()
         with self._lock:
+            self._lock.notify_all()
             self._lock.wait_for(lambda: self._has_calls() or self._is_closing, _LINGER_SECONDS)
         if not self._has_calls():
             self._runs.flush()
@@ -263,6 +269,7 @@ class _Later(Exception):
 
 
 def _after_fork() -> None:
+    _unraised.clear()
     for dispatcher in _running:
         dispatcher.leave_to_parent()
 
@@ -275,3 +282,15 @@ def _finish() -> None:
     """Like other executors, wait for the calls. But nobody should pay for a program that failed."""
     for dispatcher in list(_running):
         dispatcher.close(wait=True, cancel=hasattr(sys, "last_value"))
+    if _unraised:
+        _fail_program()
+
+
+def _fail_program() -> None:
+    """An exception at exit leaves the exit code at 0, and `os._exit` flushes no file."""
+    say("the program fails, because it has used results that proved wrong")
+    for value in gc.get_objects():
+        if issubclass(type(value), io.IOBase):
+            with contextlib.suppress(OSError, ValueError):
+                value.flush()
+    os._exit(1)

@@ -1,39 +1,57 @@
-"""What the calls of a task did beside returning: stores their files, and warns of the rest.
+"""What the calls of a task did beside returning: stores their files, or fails them.
 
-A stranger may have forged the report. Nothing that it names is read or sent.
+They fail wherever a local call would have found more, or left more behind. A stranger may have
+forged the report, so nothing that it names is sent. specs/protocol/executor.md §5 and §6.
 """
 
 import os
 import sys
-from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from pathlib import Path
 from types import NoneType
 from typing import NamedTuple
 
-from .._errors import BadResult
+from .._errors import BadResult, CannotTravel
+from .._task import variables
 from .._task.folders import Written, is_within
+from .._task.generators import Label
 from .._task.paths import PATHS_MAX
 from . import output
-from .display import say
+from .calls import Chunk
+from .display import printable
 from .folders import Folders
 from .roads import SITE
 
 _PATH_CHARACTERS_MAX = 4096
-_WARNINGS_MAX = 20
-"""Of one kind, for each executor."""
 
 _SOUGHT = "a call looked for `{}`, which stays on this device: name it in `reads=[…]`"
-_DROPPED = "a call wrote `{}`, which is dropped: only files in the folder of `writes=` come back"
-_REMOVED = "a call removed or renamed its copy of `{}`: the original stays"
-_OUTSIDE = "a call wrote `{}` on another device: name its folder in `writes=`"
+_DROPPED = (
+    "a call wrote `{}`, which would be lost: name its folder in `writes=`, or make it with "
+    "`tempfile` if only the call needs it"
+)
+_REMOVED = "a call removed or renamed its copy of `{}`: do that in the script"
 _BYPASSED = (
     "a call gave `{}` to another program or to compiled code, which uses that path on its own "
     "device instead of the copy of your folder: pass a relative path"
 )
-_REPLACED = "several calls wrote `{}`, each to its own copy: the last one to arrive stays"
-_KEPT = "a call replaced a file that `reads` does not name: the earlier one is now `{}`"
-_VARIABLE = "a call read the variable `{}`, whose value stays on this device: pass it in `env=`"
+_REPLACED = "several calls wrote `{}`, each to its own copy: give each call a file of its own"
+_UNSEEN = (
+    "a call may have meant to update `{}`, which it did not get: name it in `reads=[…]`, or "
+    "remove it first"
+)
+_VARIABLE = (
+    "a call read the variable `{0}`, whose value stays on this device: if workers may see it, "
+    'pass `env={{"{0}": os.environ["{0}"]}}`'
+)
+_LISTED = (
+    "a call listed the environment, but variables such as `{}` stay on this device: read each "
+    "by its name, and pass it in `env=`"
+)
+_REPEATED = (
+    "several calls drew from the script's generator `{}`, each from its own copy, so their "
+    "numbers would repeat: pass each call a seed, and seed a generator inside the function"
+)
 
 
 class Report(NamedTuple):
@@ -44,11 +62,14 @@ class Report(NamedTuple):
     bypassed: list[str]
     outside: dict[str, object]
     variables: dict[str, object]
+    lists_variables: bool
+    refusals: list[str]
+    drawn: list[Label]
 
     @staticmethod
     def read(fields: dict[str, object]) -> "Report":
         """Raises `BadResult`. A task leaves out the fields that are empty."""
-        match Report([], [], [], [], [], {}, {})._asdict() | fields:
+        match Report([], [], [], [], [], {}, {}, False, [], [])._asdict() | fields:
             case {
                 "written": list(written),
                 "sought": list(sought),
@@ -56,16 +77,26 @@ class Report(NamedTuple):
                 "removed": list(removed),
                 "bypassed": list(bypassed),
                 "outside": dict(outside),
-                "variables": dict(variables),
-            } if all(map(_are_paths, (sought, dropped, removed, bypassed, outside))):
-                if set(map(type, [*outside.values(), *variables.values()])) <= {int, str, NoneType}:
-                    files = output.check(written)
-                    return Report(files, sought, dropped, removed, bypassed, outside, variables)
-        raise BadResult("a result was refused: its report on files is malformed")
+                "variables": dict(read),
+                "lists_variables": bool(lists),
+                "refusals": list(refusals),
+                "drawn": list(drawn),
+            } if (
+                all(map(_are_texts, (sought, dropped, removed, bypassed, outside, read, refusals)))
+                and set(map(type, [*outside.values(), *read.values()])) <= {int, str, NoneType}
+                and all(map(_is_label, drawn))
+            ):
+                paths = (sought, dropped, removed, bypassed)
+                return Report(output.check(written), *paths, outside, read, lists, refusals, drawn)
+        raise BadResult("a result was refused: its report is malformed")
 
 
-def _are_paths(paths: Collection[object]) -> bool:
-    return len(paths) <= PATHS_MAX and all(isinstance(path, str) for path in paths)
+def _are_texts(texts: Collection[object]) -> bool:
+    return len(texts) <= PATHS_MAX and all(isinstance(text, str) for text in texts)
+
+
+def _is_label(label: object) -> bool:
+    return type(label) is tuple and tuple(map(type, label)) == (str, bytes)
 
 
 class Effects:
@@ -73,40 +104,77 @@ class Effects:
 
     def __init__(self, folders: Folders, env: Iterable[str]) -> None:
         self.folders = folders
-        self._given = {*env, "TZ"}
-        self._warned: defaultdict[str, set[str]] = defaultdict(set)
+        self.nonce = os.urandom(8)
+        self._given = set(env)
+        self._drawn: set[bytes] = set()
 
-    def apply(self, report: Report, code: Collection[str] = ()) -> None:
-        """`code` has the paths of the job's modules. Raises `Error` if a file cannot be stored."""
-        if report.variables:
-            for name, value in os.environ.copy().items():
-                if name not in self._given and report.variables.get(name, value) != value:
-                    self._warn(_VARIABLE, name, name)
-        # Before the files are stored: a call may have looked for one, and then made it.
-        self._warn_of(_SOUGHT, self._withheld(report.sought, code))
-        self._warn_of(_DROPPED, report.dropped)
-        self._warn_of(_BYPASSED, report.bypassed)
-        named = self.folders.named
-        self._warn_of(_REMOVED, (path for path in report.removed if is_within(path, named)))
-        elsewhere = (path for path, inode in report.outside.items() if _inode(path) != inode)
-        self._warn_of(_OUTSIDE, elsewhere)
+    def renew(self) -> None:
+        """Resident processes keep what failed calls have left. Later calls get a fresh state."""
+        self.nonce = os.urandom(8)
+        self.folders.renew()
+
+    def apply(self, report: Report, calls: Chunk, code: Collection[str] = ()) -> None:
+        """`code` has the paths of the job's modules. Raises `Error` if the calls must fail."""
         if not self.folders.accepts_code:
             output.refuse_code(report.written)
+        if report.written and not self.folders.writes:
+            raise BadResult("a result was refused: it has files, and `writes` names no folder")
+        for message, name in self._differences(report, calls, code):
+            raise CannotTravel(printable(message.format(name[:_PATH_CHARACTERS_MAX])))
         for entry in report.written:
-            self._store(entry)
+            self.folders.store(entry)
         self.folders.sync_names(report.written)
 
-    def _store(self, entry: Written) -> None:
-        if self.folders.writes is None:
-            raise BadResult("a result was refused: it has files, and `writes` names no folder")
-        name, _, mode = entry
-        path = os.path.join(self.folders.writes, name)
-        if self.folders.has_stored(path) and mode != "append":
-            self._warn_of(_REPLACED, [path])
-        if backup := self.folders.store(entry):
-            self._warn_of(_KEPT, [os.path.join(os.path.dirname(path), backup)])
+    def _differences(
+        self, report: Report, calls: Chunk, code: Collection[str]
+    ) -> Iterator[tuple[str, str]]:
+        """Yields a message and its subject for each way in which local calls would differ."""
+        yield from (("{}", refusal) for refusal in report.refusals)
+        if report.variables or report.lists_variables:
+            for environment in {id(call.environment): call.environment for call in calls}.values():
+                yield from self._missed_variables(report, environment)
+        # What other calls have stored meanwhile, the calls of a pool might not have found either.
+        began = max(call.submitted for call in calls)
+        yield from ((_BYPASSED, path) for path in report.bypassed)
+        yield from ((_SOUGHT, path) for path in self._withheld(report.sought, code, began))
+        yield from ((_DROPPED, path) for path in report.dropped)
+        yield from (
+            (_DROPPED, path) for path, node in report.outside.items() if _inode(path) != node
+        )
+        named = self.folders.named
+        yield from ((_REMOVED, path) for path in report.removed if is_within(path, named))
+        for entry in report.written:
+            yield from self._conflicts(entry, began)
+        for name, digest in report.drawn:
+            if digest in self._drawn:
+                yield _REPEATED, name
+            self._drawn.add(digest)
 
-    def _withheld(self, sought: list[str], code: Collection[str]) -> Iterable[str]:
+    def _missed_variables(
+        self, report: Report, environment: Mapping[bytes, bytes]
+    ) -> Iterator[tuple[str, str]]:
+        for key, data in environment.items():
+            name, value = os.fsdecode(key), os.fsdecode(data)
+            if name in self._given:
+                continue
+            if report.variables.get(name, value) != value:
+                yield _VARIABLE, name
+            elif report.lists_variables and variables.is_personal(name):
+                yield _LISTED, name
+
+    def _conflicts(self, entry: Written, began: float) -> Iterator[tuple[str, str]]:
+        name, data, mode = entry
+        path = os.path.join(self.folders.writes or "", name)
+        if data is None or mode == "append" or not os.path.isfile(path):
+            return
+        if self.folders.has_stored(path, since=began):
+            # Calls that update a file, such as a counter, may well arrive at the same bytes.
+            if self.folders.sends(path) or Path(path).read_bytes() != data:
+                yield _REPLACED, path
+        elif mode == "update" and not self.folders.sends(path):
+            yield _UNSEEN, path
+
+    def _withheld(self, sought: list[str], code: Collection[str], began: float) -> Iterator[str]:
         """The paths of this device that calls have missed, and that `reads` would give them."""
         for path in sought:
             path = path[:_PATH_CHARACTERS_MAX]
@@ -114,30 +182,27 @@ class Effects:
                 continue
             # A module may look beside its own file.
             bases = _own_import_folders() if path.startswith(f"{SITE}/") else [self.folders.cwd]
+            name = os.path.expanduser(path) if path[:2] == "~/" else path.removeprefix(f"{SITE}/")
             for base in bases:
-                local = os.path.abspath(os.path.join(base, path.removeprefix(f"{SITE}/")))
-                if self._is_withheld(local, _names_in(path, code)):
+                local = os.path.abspath(os.path.join(base, name))
+                if self._is_withheld(local, _names_in(path, code), began):
                     yield local
 
-    def _is_withheld(self, path: str, sent_names: Iterable[str]) -> bool:
-        if self.folders.sends(path) or path in self._warned[_SOUGHT]:
+    def _is_withheld(self, path: str, sent_names: Iterable[str], began: float) -> bool:
+        def is_known(inner: str) -> bool:
+            return self.folders.sends(inner) or self.folders.has_stored(inner, since=began)
+
+        def is_output_folder(inner: str) -> bool:
+            writes = self.folders.writes
+            return bool(writes and is_within(inner, [writes])) and os.path.isdir(inner)
+
+        if is_known(path):
             return False
         with suppress(OSError, ValueError):
             names = set(os.listdir(path)) - {"__pycache__", *sent_names}
-            return not all(self.folders.sends(os.path.join(path, name)) for name in names)
+            entries = [os.path.join(path, name) for name in names]
+            return not all(is_known(entry) or is_output_folder(entry) for entry in entries)
         return os.path.exists(path)
-
-    def _warn_of(self, message: str, paths: Iterable[str]) -> None:
-        for path in paths:
-            # One file stands for the others of its folder.
-            is_folder = os.path.isdir(path)
-            self._warn(message, path, path if is_folder else os.path.dirname(path))
-
-    def _warn(self, message: str, name: str, group: str) -> None:
-        warned = self._warned[message]
-        if group not in warned and len(warned) < _WARNINGS_MAX:
-            warned.add(group)
-            say(message.format(name[:_PATH_CHARACTERS_MAX].replace("\n", "\\n")))
 
 
 def _own_import_folders() -> list[str]:

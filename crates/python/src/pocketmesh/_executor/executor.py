@@ -15,22 +15,24 @@ from typing import Any, ParamSpec, TypeVar
 from .._errors import CannotTravel, Error, WrongResult
 from .._job import Data, open_data
 from .._sync import Client
+from .._task import variables
+from .._task.pieces import FUNCTION
 from .._task.site import INITIALIZER, ORIGINS, ZONE
 from ..types import Limits, NativeNeeds, Verification
 from .audience import Audience
 from .calls import SHARED_BYTES_MIN, Call, Setup
 from .daemon import Daemon
 from .dispatcher import Dispatcher
-from .display import Progress, disclose, is_watched, say_once
+from .display import Progress, disclose, is_watched
 from .effects import Effects
 from .extras import requirements
 from .folders import Folders
-from .modules import Import, Needs, follow
+from .modules import Import, Needs, follow, top
+from .origins import Origins
 from .pickling import Uses
 from .pieces import Packer
-from .pitfalls import pitfalls
 from .roads import SITE, Native, Road, Sandbox, task_files
-from .zone import zone_file
+from .zone import refuse_local_time_in_numpy, zone_file
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -133,8 +135,8 @@ class Executor(concurrent.futures.Executor):
             if native
             else Sandbox(self._daemon, has_bar, audience, check_trusted)
         )
-        effects = Effects(self._folders, env or {})
-        self._dispatcher = Dispatcher(self._daemon, self._road, effects, Progress(has_bar))
+        self._effects = Effects(self._folders, env or {})
+        self._dispatcher = Dispatcher(self._daemon, self._road, self._effects, Progress(has_bar))
         if audience is not Audience.FLEET and not unpickle_lenders:
             self._folders.refuse_code_in_output()
         self._name = name
@@ -158,15 +160,13 @@ class Executor(concurrent.futures.Executor):
         self._setup: Setup | None = None
         self._needs = Needs()
         # Calls often have the same function or the same large argument. They share its bytes.
-        self._shared = functools.lru_cache(maxsize=16)(lambda piece: piece)
+        self._shared = functools.lru_cache(maxsize=32)(lambda piece: piece)
 
+        self._origins = Origins(self._road.needs_of, modules)
+        self._environment: dict[bytes, bytes] = {}
+        self._initializer = initializer
+        self._initargs = tuple(initargs)
         self._surroundings: dict[str, bytes] = {}
-        if zone := zone_file(self._env.get("TZ", os.environ.get("TZ"))):
-            self._surroundings[ZONE] = zone
-        if initializer is not None:
-            packer = Packer(self._road, initializer)
-            self._surroundings[INITIALIZER] = pickle.dumps(packer.pack(tuple(initargs)), 5)
-            self._prepare(packer.uses)
 
     @property
     def _max_workers(self) -> int:
@@ -222,6 +222,14 @@ class Executor(concurrent.futures.Executor):
         Raises `WrongResult` if a result that a call has returned has proved wrong since.
         """
         self._close(wait=wait, cancel_futures=cancel_futures)
+        self._raise_wrong()
+
+    def _confirm(self) -> None:
+        """Waits until no result can be taken back any more, and raises `WrongResult` if one was."""
+        self._dispatcher.wait_for_jobs()
+        self._raise_wrong()
+
+    def _raise_wrong(self) -> None:
         if calls := self._dispatcher.take_wrong():
             raise WrongResult(calls)
 
@@ -252,18 +260,47 @@ class Executor(concurrent.futures.Executor):
         *,
         is_lazy: bool = False,
     ) -> list[Call]:
-        packer = Packer(self._road, fn, is_lazy=is_lazy)
+        with self._lock:
+            self._follow_script()
+        packer = self._packer(fn, is_lazy=is_lazy)
         calls = []
         for row in rows:
-            function, *arguments = packer.pack(row)
-            pieces = (self._shared(function), *map(self._argument, arguments))
+            packed = packer.pack(row)
+            common = map(self._shared, packed[: FUNCTION + 1])
+            pieces = (*common, *map(self._argument, packed[FUNCTION + 1 :]))
             if sum(map(len, pieces)) > CALL_BYTES_MAX:
-                raise CannotTravel("a call has more than 256 MiB: pass large data with `files=`")
-            calls.append(Call(pieces, keywords))
+                raise CannotTravel(
+                    "a call and the globals that it uses have more than 256 MiB: "
+                    "load large data inside the function, from `files=` or `reads=`"
+                )
+            calls.append(Call(pieces, keywords, self._environment))
         if calls:
             with self._lock:
                 self._dispatcher.add(self._name or _name_of(fn), self._prepare(packer.uses), calls)
         return calls
+
+    def _packer(self, fn: Callable[..., Any], *, is_lazy: bool = False) -> Packer:
+        return Packer(self._road, self._origins, self._effects.nonce, fn, is_lazy=is_lazy)
+
+    def _follow_script(self) -> None:
+        """Takes on what the script has changed in its process since the last submission."""
+        self._folders.follow_working_directory()
+        if self._environment != variables.present():
+            self._environment = variables.present().copy()
+        zone = zone_file(self._env.get("TZ", os.environ.get("TZ")))
+        if zone != self._surroundings.get(ZONE):
+            self._dispatcher.end_gathering()
+            self._surroundings.pop(ZONE, None)
+            self._surroundings |= {ZONE: zone} if zone else {}
+            self._setup = None
+        # Like a process pool, it runs under the state that the script has at the first call.
+        if self._initializer and INITIALIZER not in self._surroundings:
+            packer = Packer(self._road, self._origins, b"", self._initializer)
+            pickled = pickle.dumps(packer.pack(self._initargs), 5)
+            self._prepare(packer.uses)
+            self._origins.initialized = packer.globals
+            self._surroundings[INITIALIZER] = pickled
+            self._setup = None
 
     def _argument(self, piece: bytes) -> bytes:
         return self._shared(piece) if len(piece) >= SHARED_BYTES_MIN else piece
@@ -282,6 +319,9 @@ class Executor(concurrent.futures.Executor):
             self._setup = Setup(fields | self._options, code, requirements(needs))
             self._imports |= uses.imports
             self._needs = needs
+        # Only the sandbox lists its libraries.
+        if ZONE in self._surroundings and "numpy" in map(top, self._needs.libraries):
+            refuse_local_time_in_numpy(uses)
         self._road.classes.sent.update(uses.classes)
         leaving: dict[str, Iterable[str]] = {
             "data": ["all arguments and results", "your time zone"],
@@ -293,8 +333,6 @@ class Executor(concurrent.futures.Executor):
             "paths": {self._folders.cwd, *self._folders.named} if self._folders.named else (),
         }
         disclose(self._audience.value, leaving)
-        for warning in pitfalls(uses, self._needs):
-            say_once(warning)
         return self._setup
 
 

@@ -1,8 +1,10 @@
 """The folders that calls read, and the one to which they write. specs/protocol/executor.md §6."""
 
+import math
 import os
 import pickle
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -11,7 +13,6 @@ from .._task.folders import Layout, Version, Versions, Written, is_within, paren
 from .._task.site import CONTENTS, LAYOUT
 from . import hidden, output
 from .calls import Setup
-from .display import say_once
 from .roads import SITE
 
 Place = str | os.PathLike[str]
@@ -27,15 +28,12 @@ _DEFAULT_MEMORY_BYTES = 256 << 20
 
 
 class Folders:
-    """After its creation, only the dispatcher's thread changes it."""
+    """Only the dispatcher's thread packs and stores files."""
 
     def __init__(
         self, reads: Sequence[Place], writes: Place | None, files: dict[str, bytes]
     ) -> None:
-        try:
-            self.cwd = os.getcwd()
-        except FileNotFoundError:
-            self.cwd = "/"
+        self.cwd = _working_directory()
         self.reads = [os.path.abspath(path) for path in reads]
         self._whole = [os.path.abspath(path) for path in reads if os.fspath(path).endswith("/.")]
         self.writes = None if writes is None else os.path.abspath(writes)
@@ -51,6 +49,7 @@ class Folders:
         self._versions: Versions = {}
         self._packed: dict[str, bytes] = {}
         self._stored: Versions = {}
+        self._stored_at: dict[str, float] = {}
 
     def refuse_code_in_output(self) -> None:
         """A stranger who may write there could run code on this device."""
@@ -61,6 +60,15 @@ class Folders:
                     f"with this `writes`, a stranger could replace code in `{place}`: name a "
                     "folder for results alone, or set `fleet_only=True`"
                 )
+
+    def follow_working_directory(self) -> None:
+        cwd = _working_directory()
+        if self.named and cwd != self.cwd:
+            raise CannotTravel(
+                f"the script has left `{self.cwd}`, where the calls of this executor run: make "
+                "another executor after `os.chdir`"
+            )
+        self.cwd = cwd
 
     def sends(self, path: str) -> bool:
         if path in self._loose or is_within(path, self._whole):
@@ -92,25 +100,21 @@ class Folders:
         """Resident processes may have files that never arrived. Later jobs get fresh copies."""
         self._versions = {}
 
-    def has_stored(self, path: str) -> bool:
-        return path in self._stored
+    def has_stored(self, path: str, since: float) -> bool:
+        return self._stored_at.get(path, -math.inf) > since
 
-    def store(self, entry: Written) -> str | None:
-        """If it replaces a file that the call could not read, returns the new name of that one."""
-        name, data, mode = entry
+    def store(self, entry: Written) -> None:
+        name, data, _ = entry
         assert self.writes, "the caller has refused files without a folder"
         path = os.path.join(self.writes, name)
-        is_unseen = os.path.isfile(path) and not (self.sends(path) or self.has_stored(path))
-        backup = None
-        if mode == "update" and is_unseen:
-            backup = f".{os.path.basename(name)[:50]}.before-{os.urandom(4).hex()}"
+        if data is not None or not os.path.isdir(path):
+            self._stored_at[path] = time.monotonic()
         try:
-            output.store(self.writes, entry, backup)
+            output.store(self.writes, entry)
         except OSError as error:
             raise Error(f"cannot store `{path}`, which a call wrote: {error}") from error
         if data is not None:
             self._stored[path] = _version(path)
-        return backup
 
     def sync_names(self, entries: list[Written]) -> None:
         """After this, a power cut loses none of these stored entries."""
@@ -149,18 +153,18 @@ class Folders:
                 continue
             seen.add(path)
             if is_link and not is_within(os.path.realpath(path), allowed):
-                say_once(f"the link `{path}` stays here: add it to `reads` if its target may leave")
-            elif is_link and os.path.realpath(path) in map(os.path.realpath, parents(path)):
-                say_once(f"the link `{path}` stays here: it leads in a circle")
-            elif not output.is_portable(os.path.basename(path)):
-                say_once(f"{path!r} stays here: other devices cannot have this name")
-            elif is_folder:
+                raise _cannot_send(path, "it is a link out of `reads`, which must name its target")
+            if is_link and os.path.realpath(path) in map(os.path.realpath, parents(path)):
+                raise _cannot_send(path, "it is a link that leads in a circle")
+            if not output.is_portable(os.path.basename(path)):
+                raise _cannot_send(path, "other devices cannot have this name")
+            if is_folder:
                 yield path
                 queue += [os.path.join(path, name) for name in sorted(os.listdir(path))]
             elif os.path.isfile(path):
                 yield path
             elif os.path.lexists(path):
-                say_once(f"`{path}` stays here: it is not a regular file")
+                raise _cannot_send(path, "it is not a regular file")
 
     def _pack(self, versions: Versions) -> dict[str, bytes]:
         contents = {path: Path(path).read_bytes() for path in versions if versions[path]}
@@ -174,6 +178,17 @@ class Folders:
             f"{SITE}/{LAYOUT}": pickle.dumps(layout, 5),
             f"{SITE}/{CONTENTS}": b"".join(contents.values()),
         }
+
+
+def _cannot_send(path: str, reason: str) -> CannotTravel:
+    return CannotTravel(f"{path!r} cannot be sent: {reason}. Or name only the files beside it")
+
+
+def _working_directory() -> str:
+    try:
+        return os.getcwd()
+    except FileNotFoundError:
+        return "/"
 
 
 def _version(path: str) -> Version | None:

@@ -206,9 +206,9 @@ class Job:
         echo(stdout, stderr)
         advance(len(chunk))
         try:
-            self._effects.apply(report, self.batch.setup.files)
+            self._effects.apply(report, chunk, self.batch.setup.files)
         except Error as failure:
-            self._effects.folders.renew()
+            self._effects.renew()
             for call in chunk:
                 call.settle(error=failure)
             return

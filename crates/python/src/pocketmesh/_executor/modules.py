@@ -101,6 +101,10 @@ def imports_in(
                 yield from imports_in(ast.iter_child_nodes(node), package, False)
 
 
+def imports_of_own(name: str) -> list[Import]:
+    return list(_add_own(name, Needs()))
+
+
 def top(name: str) -> str:
     return name.partition(".")[0]
 

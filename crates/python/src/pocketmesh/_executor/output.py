@@ -61,11 +61,10 @@ def refuse_code(entries: list[Written]) -> None:
             )
 
 
-def store(root: str, entry: Written, backup: str | None) -> None:
+def store(root: str, entry: Written) -> None:
     """Follows no link below `root`. If it fails, an earlier file keeps its contents.
 
-    `backup` is a new name for that file, in the same folder. The contents are durable
-    afterwards, but the name only after `sync_names`.
+    The contents are durable afterwards, but the name only after `sync_names`.
     """
     path, data, mode = entry
     *above, name = path.split("/")
@@ -80,7 +79,7 @@ def store(root: str, entry: Written, backup: str | None) -> None:
         elif mode == "append":
             _append(folder, name, data)
         else:
-            _replace(folder, name, data, backup)
+            _replace(folder, name, data)
 
 
 def sync_names(root: str, entries: Iterable[Written]) -> None:
@@ -122,13 +121,11 @@ def _append(folder: int, name: str, data: bytes) -> None:
             raise
 
 
-def _replace(folder: int, name: str, data: bytes, backup: str | None) -> None:
+def _replace(folder: int, name: str, data: bytes) -> None:
     draft = f".pocketmesh-{os.urandom(8).hex()}"
     with _opened(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder) as file:
         try:
             _write(file, data)
-            if backup:
-                os.rename(name, backup, src_dir_fd=folder, dst_dir_fd=folder)
             os.replace(draft, name, src_dir_fd=folder, dst_dir_fd=folder)
         except OSError:
             os.remove(draft, dir_fd=folder)

@@ -12,7 +12,9 @@ import inspect
 import io
 import linecache
 import marshal
+import os
 import pickle
+import random
 import sys
 import types
 import typing
@@ -22,7 +24,7 @@ from typing import Any
 import cloudpickle
 
 from .._errors import CannotTravel
-from .._task import rebuild
+from .._task import generators, rebuild
 from . import classes, modules, search_trees, sources
 
 _CACHED = type(functools.cache(len))
@@ -40,8 +42,10 @@ class Uses:
     """The globals and enclosing variables that these functions read."""
     classes: dict[str, type] = dataclasses.field(default_factory=dict)
     """The classes that go by value, by the label under which results name them."""
-    memmaps: set[str] = dataclasses.field(default_factory=set)
-    """The files behind arrays that are writable here."""
+    met: dict[object, Any] = dataclasses.field(default_factory=dict)
+    """All functions and classes. Of closures with the same code, one stands for the others."""
+    is_shared: bool = True
+    """Whether several calls have what is being pickled, as opposed to an argument."""
     words: set[str] = dataclasses.field(default_factory=set)
     """The names and short texts in the functions that go by value, and among the arguments."""
     namespaces: dict[int, dict[str, object]] = dataclasses.field(default_factory=dict)
@@ -49,11 +53,15 @@ class Uses:
 
     def note(self, value: Any) -> None:
         """Is told of each value that is pickled, except for numbers, text and containers."""
+        if isinstance(value, types.FunctionType) and not is_importable(value):
+            self.met[id(value.__code__), id(value.__globals__)] = value
+        elif isinstance(value, types.FunctionType | type | _CACHED):
+            self.met[id(value)] = value
         if isinstance(value, types.ModuleType):
             self.imports.add(modules.Import(value.__name__))
         elif isinstance(value, types.FunctionType | type | _CACHED) and not is_importable(value):
             if isinstance(value, types.FunctionType):
-                self._note_function(value)
+                self.note_function(value)
             if (
                 not classes.is_generated(value)
                 and "." not in value.__qualname__.split("<locals>.")[-1]
@@ -65,8 +73,6 @@ class Uses:
             self.imports.add(modules.Import(home))
             if isinstance(value, type | types.BuiltinFunctionType):
                 self.words.add(value.__name__)
-        elif file := _file_written_by(value):
-            self.memmaps.add(file)
 
     def label(self, kind: type) -> str:
         """Lets results name a class that goes by value. A notebook may have several of one name."""
@@ -74,12 +80,12 @@ class Uses:
         self.classes[label] = kind
         return label
 
-    def _note_function(self, function: types.FunctionType) -> None:
-        if classes.is_generated(function) or _is_generic(function):
+    def note_function(self, function: types.FunctionType) -> None:
+        if classes.is_generated(function) or is_generic(function):
             return
-        self.imports |= _imports_of(function.__code__, function.__globals__.get("__package__"))
+        self.imports |= imports_of(function.__code__, function.__globals__.get("__package__"))
         self.words |= words_in(function.__code__) | short_texts(function.__defaults__ or ())
-        for name, value in (_globals_of(function) | _enclosed_by(function)).items():
+        for name, value in (globals_of(function) | enclosed_by(function)).items():
             if inspect.isroutine(value):
                 # A bound method takes its object along.
                 value = getattr(value, "__self__", type)
@@ -87,60 +93,83 @@ class Uses:
                 self.variables[name] = value
 
 
-class _Reducer:
-    """What both picklers take apart. cloudpickle would separate the shared cells of functions."""
+def _reduce(value: Any, uses: Uses) -> Any:
+    """What both picklers take apart. Returns `None` for all other values."""
+    match value:
+        case types.FunctionType() if not is_importable(value):
+            return reduce_function(value, uses)
+        case _ if isinstance(value, _CACHED) and not is_importable(value):
+            return rebuild.cached, (value.__wrapped__, value.cache_parameters())
+        case types.CellType():
+            return rebuild.cell, ()
+        case types.ModuleType():
+            return importlib.import_module, (value.__name__,)
+        case functools.cached_property():
+            # In Python 3.11 it has a lock.
+            return functools.cached_property, (value.func,), {"attrname": value.attrname}
+        case os._Environ():
+            # A copy would show workers every variable.
+            return getattr, (os, "environ" if value is os.environ else "environb")
+        case _ if value is sys.stdout or value is sys.stderr:
+            return getattr, (sys, "stdout" if value is sys.stdout else "stderr")
+        case random.SystemRandom():
+            return random.SystemRandom, ()
+        case _ if generators.is_generator(value):
+            return _reduce_generator(value, uses)
+        case _ if _writes_to_file(value):
+            # What a call wrote to its copy would be lost.
+            return rebuild.read_only, (value.copy(),)
+    return None
 
-    def __init__(self, uses: Uses) -> None:
-        self._uses = uses
 
-    def reduce(self, value: Any) -> Any:
-        """Returns `None` for all other values."""
-        match value:
-            case types.FunctionType() if not is_importable(value):
-                return self._reduce_function(value)
-            case _ if isinstance(value, _CACHED) and not is_importable(value):
-                return rebuild.cached, (value.__wrapped__, value.cache_parameters())
-            case types.CellType():
-                return rebuild.cell, ()
-            case types.ModuleType():
-                return importlib.import_module, (value.__name__,)
-            case functools.cached_property():
-                # In Python 3.11 it has a lock.
-                return functools.cached_property, (value.func,), {"attrname": value.attrname}
+def reduce_function(
+    function: types.FunctionType, uses: Uses, *, with_globals: bool = True
+) -> tuple[Any, ...]:
+    """cloudpickle would separate the shared cells of functions."""
+    if is_generic(function):
+        cases = dict(vars(function)["registry"])
+        return rebuild.generic, (function.__name__,), cases, None, None, rebuild.fill_generic
+    # Functions that share globals or a variable here do so in the task too.
+    about = {name: function.__globals__.get(name) for name in ("__name__", "__package__")}
+    namespace = uses.namespaces.setdefault(id(function.__globals__), about)
+    cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+    used = globals_of(function) if with_globals else {}
+    enclosed = enclosed_by(function)
+    names = ("__name__", "__qualname__", "__module__", "__defaults__", "__kwdefaults__")
+    state = (
+        used,
+        [(cells[name], value) for name, value in enclosed.items()],
+        {name: getattr(function, name) for name in names} | vars(function),
+        list(_submodules(function.__code__, [*used.values(), *enclosed.values()])),
+    )
+    parts = (function.__code__, namespace, cells)
+    return rebuild.function, parts, state, None, None, rebuild.fill_function
+
+
+def _reduce_generator(generator: object, uses: Uses) -> tuple[Any, ...] | None:
+    for module, found in generators.of_modules().items():
+        # A function such as `random.gauss` is a method of it.
+        if generator is found:
+            uses.imports.add(modules.Import(module))
+            return generators.of_module, (module,)
+    if not uses.is_shared:
         return None
-
-    def _reduce_function(self, function: types.FunctionType) -> tuple[Any, ...]:
-        if _is_generic(function):
-            cases = dict(vars(function)["registry"])
-            return rebuild.generic, (function.__name__,), cases, None, None, rebuild.fill_generic
-        # Functions that share globals or a variable here do so in the task too.
-        about = {name: function.__globals__.get(name) for name in ("__name__", "__package__")}
-        namespace = self._uses.namespaces.setdefault(id(function.__globals__), about)
-        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
-        used = _globals_of(function)
-        enclosed = _enclosed_by(function)
-        names = ("__name__", "__qualname__", "__module__", "__defaults__", "__kwdefaults__")
-        state = (
-            used,
-            [(cells[name], value) for name, value in enclosed.items()],
-            {name: getattr(function, name) for name in names} | vars(function),
-            list(_submodules(function.__code__, [*used.values(), *enclosed.values()])),
-        )
-        parts = (function.__code__, namespace, cells)
-        return rebuild.function, parts, state, None, None, rebuild.fill_function
+    uses.imports.add(modules.Import(type(generator).__module__))
+    names = (name for name, value in uses.variables.items() if value is generator)
+    name = next(names, type(generator).__name__)
+    return generators.arrive, (name, hex(id(generator)), pickle.dumps(generator, 5))
 
 
 class NativePickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, file: io.BytesIO, uses: Uses) -> None:
         super().__init__(file, protocol=5)
         self._uses = uses
-        self._reducer = _Reducer(uses)
 
     def reducer_override(self, value: Any) -> Any:
         self._uses.note(value)
         if isinstance(value, types.CodeType):
             return rebuild.bytecode, _bytecode_of(value, value.co_filename)
-        reduced = self._reducer.reduce(value) or super().reducer_override(value)
+        reduced = _reduce(value, self._uses) or super().reducer_override(value)
         match value, reduced:
             case type(), (make, args, state, *rest) if not is_importable(value):
                 return rebuild.labelled, (self._uses.label(value), make, args), state, *rest
@@ -153,7 +182,6 @@ class SourcePickler(pickle.Pickler):
         super().__init__(file, protocol=5)
         self._uses = uses
         self._version = version
-        self._reducer = _Reducer(uses)
 
     def reducer_override(self, value: Any) -> Any:
         self._uses.note(value)
@@ -176,7 +204,7 @@ class SourcePickler(pickle.Pickler):
                 # pandas keeps text in pyarrow if that is installed, and the sandbox has none.
                 texts = value.to_numpy(object, na_value=None)
                 return sys.modules["pandas"].array, (texts, value.dtype.name)
-        return search_trees.reduce(value) or self._reducer.reduce(value) or NotImplemented
+        return search_trees.reduce(value) or _reduce(value, self._uses) or NotImplemented
 
     def _reduce_code(self, code: types.CodeType) -> tuple[Any, ...]:
         if found := sources.find(code):
@@ -205,18 +233,18 @@ def short_texts(values: Iterable[object]) -> set[str]:
     return {value for value in values if type(value) is str and len(value) <= _WORD_CHARACTERS_MAX}
 
 
-def _file_written_by(value: Any) -> str | None:
-    """The file that changes with this value, if that is a writable memmap or a view of one."""
+def _writes_to_file(value: Any) -> bool:
+    """Whether it is a writable memmap, or a view of one."""
     numpy = sys.modules.get("numpy")
     if numpy and type(value) in (numpy.ndarray, numpy.memmap) and value.flags.writeable:
         while isinstance(value, numpy.ndarray):
             if isinstance(value, numpy.memmap) and value.mode in ("r+", "w+"):
-                return str(value.filename)
+                return True
             value = value.base
-    return None
+    return False
 
 
-def _is_generic(function: types.FunctionType) -> bool:
+def is_generic(function: types.FunctionType) -> bool:
     """Whether `functools.singledispatch` has made it. Its cache cannot be pickled."""
     return function.__code__.co_qualname == "singledispatch.<locals>.wrapper"
 
@@ -239,19 +267,19 @@ def _names_in(code: types.CodeType, *operations: str) -> tuple[str, ...]:
 
 
 @functools.lru_cache(maxsize=4096)
-def _imports_of(code: types.CodeType, package: str | None) -> frozenset[modules.Import]:
+def imports_of(code: types.CodeType, package: str | None) -> frozenset[modules.Import]:
     names = _names_in(code, "IMPORT_NAME")
     if names and (found := sources.find(code)) and isinstance(found.node.body, list):
         return frozenset(modules.imports_in(found.node.body, package))
     return frozenset(modules.Import(name, is_certain=False) for name in names if name)
 
 
-def _globals_of(function: types.FunctionType) -> dict[str, object]:
+def globals_of(function: types.FunctionType) -> dict[str, object]:
     names = _names_in(function.__code__, "LOAD_GLOBAL", "LOAD_NAME")
     return {name: function.__globals__[name] for name in names if name in function.__globals__}
 
 
-def _enclosed_by(function: types.FunctionType) -> dict[str, object]:
+def enclosed_by(function: types.FunctionType) -> dict[str, object]:
     values = {}
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         try:

@@ -1,4 +1,4 @@
-"""Pickles the function and the arguments of calls, so that a common object stays one object.
+"""Pickles the state, function and arguments of calls, so that a common object stays one object.
 
 Each is a pickle of its own, because many calls have the same function or the same large argument.
 specs/protocol/executor.md §5.
@@ -10,14 +10,17 @@ import itertools
 import pickle
 import pickletools
 import types
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from .._errors import CannotTravel
-from .._task.pieces import Reference
+from .._task import generators, settings
+from .._task.pieces import FUNCTION, STATE, Head, Reference
 from .calls import SHARED_BYTES_MIN
+from .origins import Origins
 from .pickling import Uses, is_importable, short_texts
 from .roads import Road
+from .state import Snapshot
 
 # A copy of these is as good as the original. The items of a tuple count on their own.
 _WITHOUT_IDENTITY = (str, bytes, tuple, types.BuiltinFunctionType, types.ModuleType)
@@ -34,27 +37,43 @@ Memo = dict[int, tuple[int, Any]]
 
 
 class _Piece:
-    def __init__(self, pickler: pickle.Pickler, file: io.BytesIO) -> None:
+    def __init__(
+        self, pickler: pickle.Pickler, file: io.BytesIO, common: dict[int, Reference]
+    ) -> None:
         self.data = file.getvalue()
+        self.common = common
+        """The objects that it takes from other pieces."""
         self._pickler = pickler
         self._file = file
+        self._end: int | None = None
+        """The size of the memo before the first probe."""
+        self._probed_bytes = 0
 
     @functools.cached_property
     def memo(self) -> Memo:
-        return self._pickler.memo.copy()
+        memo: Memo = self._pickler.memo.copy()
+        if self._end is None:
+            return memo
+        return {key: item for key, item in memo.items() if item[0] < self._end}
 
-    def probe(self, candidates: Memo) -> Memo:
-        """Returns the part of the memo that has these objects, and spoils the rest.
+    def shared_with(self, other: "_Piece") -> Memo:
+        """The part of the memo whose objects have an identity, and are in the other piece too.
 
-        For many small objects, a copy of the memo takes five times as long as pickling them.
+        For many small objects, a copy of the memo takes five times as long as pickling them. So
+        a large piece looks up a few objects one by one.
         """
-        marker: list[None] = []
-        self._pickler.dump(marker)
-        end = self._index(marker) or 0
+        self._probed_bytes += len(other.data) + len(other.memo) * _PROBE_BYTES
+        if "memo" in vars(self) or self._probed_bytes >= len(self.data):
+            keys = self.memo.keys() & other.memo.keys()
+            return {key: self.memo[key] for key in keys if _has_identity(self.memo[key][1])}
+        if self._end is None:
+            marker: list[None] = []
+            self._pickler.dump(marker)
+            self._end = self._index(marker) or 0
         found = {}
-        for key, (_, value) in candidates.items():
+        for key, (_, value) in other.memo.items():
             index = self._index(value) if _has_identity(value) else None
-            if index is not None and index < end:
+            if index is not None and index < self._end:
                 found[key] = index, value
         return found
 
@@ -73,73 +92,101 @@ class _Piece:
 class Packer:
     """Packs calls of one function, or raises `CannotTravel`."""
 
-    def __init__(self, road: Road, function: object, *, is_lazy: bool = False) -> None:
+    def __init__(
+        self, road: Road, origins: Origins, nonce: bytes, function: object, *, is_lazy: bool = False
+    ) -> None:
         """With `is_lazy`, a generator makes the arguments, and may change objects between calls."""
         if not callable(function):
             kind = type(function).__name__
             raise TypeError(f"a `{kind}` is not callable: pass the function itself")
         self.uses = Uses()
+        self.globals: dict[str, set[str]] = {}
+        """The globals of the user's modules that go along, by module."""
         self._road = road
+        self._origins = origins
+        self._nonce = nonce
         self._function = function
-        self._first = self._pickle(function, {})
         self._is_lazy = is_lazy
         self._has_changed = False
         self._sharing_calls = 0
+        self._first = self._pickle(function, FUNCTION, {})
+        self._settings = self._pickle(settings.changed(), STATE, {}).data
+        self._head = b""
+        self._state = self._first
+        self._extent: tuple[int, int] | None = None
 
     def pack(self, arguments: Sequence[object]) -> list[bytes]:
         self.uses.words |= short_texts(arguments)
-        values = [self._function, *arguments]
-        pieces = {0: self._first}
-        for position, value in enumerate(arguments, 1):
-            if type(value) not in _ATOMS:
-                pieces[position] = self._pickle(value, {})
+        values = dict(enumerate([self._function, *arguments], FUNCTION))
+        pieces = {
+            position: self._pickle(value, position, {})
+            for position, value in values.items()
+            if position > FUNCTION and type(value) not in _ATOMS
+        }
+        if self._extent != (len(self.uses.met), len(self.uses.imports)):
+            self._take_state()
+        elif self._is_lazy and pieces:
+            self._refresh(pieces.values())
+        pieces = {at: self._refer_to_state(values[at], at, pieces[at]) for at in pieces}
+        pieces = {FUNCTION: self._first} | pieces
         if len(pieces) > 1:
-            if self._is_lazy:
-                pieces[0] = self._current_function(pieces)
             self._link(values, pieces)
-        return [
-            pieces[position].data if position in pieces else pickle.dumps(value, 5)
-            for position, value in enumerate(values)
-        ]
+        own = [pieces[at].data if at in pieces else pickle.dumps(values[at], 5) for at in values]
+        return [self._head, self._state.data, *own]
 
-    def _current_function(self, pieces: dict[int, _Piece]) -> _Piece:
-        """An argument must not refer to an earlier state of itself in the function's pickle."""
-        known = self._first.memo
-        common = (key for at in pieces if at for key in pieces[at].memo.keys() & known.keys())
-        if any(_has_identity(known[key][1]) for key in common):
+    def _take_state(self) -> None:
+        """Is due for the first call, and whenever an argument brings further code."""
+        if self._extent:
+            self._first = self._pickle(self._function, FUNCTION, {})
+        self.uses.is_shared = True
+        snapshot = Snapshot(self._road, self._origins, self.uses)
+        self.globals = snapshot.take()
+        self._state = _Piece(snapshot.pickler, snapshot.file, {})
+        head = Head(self._nonce, sorted(self.globals), self._settings, generators.seeded())
+        self._head = pickle.dumps(tuple(head), 5)
+        self._first = self._refer_to_state(self._function, FUNCTION, self._first)
+        self._extent = len(self.uses.met), len(self.uses.imports)
+
+    def _refer_to_state(self, value: object, position: int, piece: _Piece) -> _Piece:
+        """After `from model import OPTIONS`, the script and the module have one object."""
+        if not self.globals:
+            return piece
+        common = {key: (STATE, index) for key, (index, _) in self._state.shared_with(piece).items()}
+        return self._pickle(value, position, common) if common else piece
+
+    def _refresh(self, arguments: Iterable[_Piece]) -> None:
+        """An argument must not refer to an earlier state of itself in another pickle."""
+        if any(
+            known.shared_with(piece) for piece in arguments for known in (self._first, self._state)
+        ):
             self._sharing_calls += 1
-            # While a large function stays the same, the checks become rarer.
+            before = self._first.data, self._state.data
+            # While large pickles stay the same, the checks become rarer.
             is_due = self._has_changed or self._sharing_calls.bit_count() == 1
-            if is_due or len(self._first.data) < _CHEAP_BYTES:
-                current = self._pickle(self._function, {})
-                self._has_changed |= current.data != self._first.data
-                self._first = current
-        return self._first
+            if is_due or sum(map(len, before)) < _CHEAP_BYTES:
+                self._take_state()
+                self._has_changed |= before != (self._first.data, self._state.data)
 
-    def _link(self, values: list[object], pieces: dict[int, _Piece]) -> None:
+    def _link(self, values: dict[int, object], pieces: dict[int, _Piece]) -> None:
         """Leaves each common object in one piece, and lets the others refer to it."""
         # A large piece keeps its objects, or else the function. So these stay alike in all calls.
         first, *others = sorted(pieces, key=lambda at: -max(len(pieces[at].data), SHARED_BYTES_MIN))
-        # The function's memo serves all calls. That of a large argument is rarely worth a copy.
-        if first > 0:
-            candidates = {key: item for at in others for key, item in pieces[at].memo.items()}
-            cost = sum(len(pieces[at].data) for at in others) + len(candidates) * _PROBE_BYTES
-            if cost < len(pieces[first].data):
-                pieces[first].memo = pieces[first].probe(candidates)
         owners: dict[int, int] = {}
         for position in others:
-            keys = pieces[position].memo.keys()
-            common: dict[int, Reference] = {}
-            for key in (keys & pieces[first].memo.keys()) | (keys & owners.keys()):
-                owner = owners.get(key, first)
-                index, value = pieces[owner].memo[key]
+            shared = pieces[first].shared_with(pieces[position])
+            common = {key: (first, index) for key, (index, _) in shared.items()}
+            for key in pieces[position].memo.keys() & owners.keys():
+                index, value = pieces[owners[key]].memo[key]
                 if _has_identity(value):
-                    common[key] = owner, index
+                    common[key] = owners[key], index
             if common:
-                pieces[position] = self._pickle(values[position], common)
+                pieces[position] = self._pickle(
+                    values[position], position, pieces[position].common | common
+                )
             owners |= dict.fromkeys(pieces[position].memo, position)
 
-    def _pickle(self, value: object, common: dict[int, Reference]) -> _Piece:
+    def _pickle(self, value: object, position: int, common: dict[int, Reference]) -> _Piece:
+        self.uses.is_shared = position <= FUNCTION
         file = io.BytesIO()
         pickler: Any = self._road.pickler(file, self.uses)
         if common:
@@ -152,7 +199,7 @@ class Packer:
             raise CannotTravel(
                 f"{self._culprit()} cannot be sent ({error}): make it inside the function"
             ) from None
-        return _Piece(pickler, file)
+        return _Piece(pickler, file, common)
 
     def _culprit(self) -> str:
         for name, value in reversed(self.uses.variables.items()):

@@ -12,8 +12,7 @@ from typing import Any
 
 from .. import _task
 from .._errors import BadResult, CannotTravel, Error
-from .._task.instances import PACKAGES_VARIABLE
-from .._task.site import PICKLES_VARIABLE, PRECOMPILED, UNPICKLE_HINT, ZONE
+from .._task.site import PACKAGES_VARIABLE, PICKLES_VARIABLE, PRECOMPILED, UNPICKLE_HINT, ZONE
 from ..types import NativeNeeds
 from . import forms, installed, modules, plain
 from .audience import Audience

@@ -7,7 +7,11 @@ import time
 import zoneinfo
 from pathlib import Path
 
-from .display import say
+from .._errors import CannotTravel
+from .pickling import Uses, short_texts
+
+_DATES_OF_NUMPY = ("datetime64", "M8", "busday_", "is_busday")
+_RULE_HINT = 'pass a rule, such as `env={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"}`'
 
 
 def is_utc() -> bool:
@@ -16,16 +20,13 @@ def is_utc() -> bool:
 
 @functools.cache
 def zone_file(setting: str | None) -> bytes | None:
-    """Reads a value of `TZ` as the C library does. Returns `None` for UTC, or with a warning."""
+    """Reads a value of `TZ` as the C library does. Returns `None` for UTC."""
     name = "/etc/localtime" if setting is None else setting.removeprefix(":")
     paths = [Path(folder, name) for folder in (*zoneinfo.TZPATH, "/")]
     path = next(filter(Path.is_file, paths), None)
     if setting is None and path is None:
         if not is_utc():
-            say(
-                "this device's time zone has no file, so calls may have another zone: pass a rule, "
-                'such as `env={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"}`'
-            )
+            raise CannotTravel(f"this device's time zone has no file: {_RULE_HINT}")
         return None
     if name in ("", "UTC"):
         return None
@@ -33,9 +34,21 @@ def zone_file(setting: str | None) -> bytes | None:
     try:
         zone = zoneinfo.ZoneInfo.from_file(io.BytesIO(data))
     except (ValueError, struct.error):
-        say(f"the time zone `{name}` has no file here, so calls may use UTC: check `TZ`")
-        return None
+        raise CannotTravel(f"the time zone `{name}` has no file here: {_RULE_HINT}") from None
     return None if zone.tzname(None) == "UTC" and not zone.utcoffset(None) else data
+
+
+def refuse_local_time_in_numpy(uses: Uses) -> None:
+    """numpy asks the C library, which no task can intercept. So only the code's words tell."""
+    words = uses.words | short_texts(uses.variables.values())
+    if "today" in words and any(word.startswith(_DATES_OF_NUMPY) for word in words):
+        raise CannotTravel(
+            'in the sandbox, numpy takes `"today"` in UTC: give it `datetime.date.today()`'
+        )
+    if {"local", "datetime_as_string"} <= words:
+        raise CannotTravel(
+            'in the sandbox, numpy takes `timezone="local"` as UTC: use `datetime.astimezone`'
+        )
 
 
 def _file_of_rule(rule: str) -> bytes:

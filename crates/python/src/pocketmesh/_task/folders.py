@@ -7,19 +7,26 @@ import os
 import stat
 import sys
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from importlib.machinery import SourceFileLoader
 from types import ModuleType
 from typing import Any, NamedTuple
 
-from .instances import PACKAGES_VARIABLE
+from . import misses
 from .paths import PATHS_MAX, Watch, is_above
-from .site import CONTENTS, LAYOUT, ORIGINS, SITE, load_from_site, open_in_site
+from .site import (
+    CONTENTS,
+    IS_SANDBOX,
+    LAYOUT,
+    ORIGINS,
+    PACKAGES,
+    SITE,
+    load_from_site,
+    open_in_site,
+)
 
 _COPY_BYTES = 1 << 20
 _JOB_FOLDER = os.path.dirname(SITE)
-_IS_SANDBOX = sys.platform == "wasi"
-_PACKAGES = {"pocketmesh", *os.environ.get(PACKAGES_VARIABLE, "").split(",")}
 
 # Libraries probe these to learn about the system, and to find its programs.
 _SYSTEM_FOLDERS = """/bin /dev /etc /proc /sbin /sys /usr/bin /usr/local/bin /usr/sbin
@@ -73,13 +80,15 @@ class Workspace:
     def __init__(self) -> None:
         self._layout: Layout | None = load_from_site(LAYOUT)
         # Only in the sandbox can the copies have the caller's own paths.
-        self._root = "" if _IS_SANDBOX else f"{_JOB_FOLDER}/root"
-        self._top = "/" if _IS_SANDBOX else _JOB_FOLDER
+        self._root = "" if IS_SANDBOX else f"{_JOB_FOLDER}/root"
+        self._top = "/" if IS_SANDBOX else _JOB_FOLDER
         self._cwd = _JOB_FOLDER
         self._named: list[str] = []
+        self._output: list[str] = []
         if self._layout:
             self._cwd = self._root + self._layout.cwd
             self._named = self._layout.named
+            self._output = [self._root + self._layout.writes] if self._layout.writes else []
             self._unpack(self._layout)
             _restore_origins(load_from_site(ORIGINS), self._named, self._root)
         above = {parent for path in self._named for parent in parents(path)}
@@ -87,7 +96,7 @@ class Workspace:
         self._known = self._scan()
         self._watch = Watch(self._redirect)
         self._watch.install()
-        if not _IS_SANDBOX:
+        if not IS_SANDBOX:
             from . import compiled
 
             compiled.install(self._watch)
@@ -96,21 +105,46 @@ class Workspace:
         os.chdir(self._cwd)
         self._watch.is_on = True
 
+    @contextmanager
+    def importing(self) -> Iterator[None]:
+        """The script has imported these modules too, and its state replaces what they find here."""
+        watch = self._watch
+        listed = watch.listed.copy()
+        opened = watch.rewritten | watch.appended
+        watch.is_importing = True
+        try:
+            with misses.forgiving():
+                yield
+        finally:
+            watch.is_importing = False
+        watch.listed = listed
+        watch.flush()
+        for path in (watch.rewritten | watch.appended) - opened:
+            if not is_within(path, self._output) and os.path.isfile(path):
+                watch.rewritten.discard(path)
+                if is_within(path, [self._top]):
+                    self._known[path] = Version.of(os.stat(path))
+
     def leave(self) -> dict[str, object]:
         """Returns the files that go to the caller, and the paths of which it should know."""
         watch = self._watch
         watch.is_on = False
-        if self._layout:
-            watch.flush()
+        watch.flush()
         os.chdir(self._cwd)
         found = self._scan()
         changed = {path for path, _ in found.items() - self._known.items()}
         changed |= watch.rewritten & found.keys()
         written = self._written(changed, found)
         dropped = {path for path in changed - written.keys() if found[path]}
+        dropped = {path for path in dropped if not self._is_scratch(path)}
         removed = self._known.keys() - found.keys()
-        listed = {path for path in watch.listed if is_above(path) or is_within(path, [self._top])}
-        sought = {path for path in watch.missed | listed - {SITE} if not _is_in_package(path)}
+        for path in sorted(watch.listed - {SITE}):
+            if is_above(path) or is_within(path, [self._top]):
+                misses.note("path", path)
+        sought = {path for path in misses.of("path") if not _is_in_package(path)}
+        sought |= set(_in_home(sought))
+        if len(sought) > PATHS_MAX:
+            misses.note("refusal", f"calls looked for over {PATHS_MAX} files that they lack")
         report: dict[str, object] = {
             "written": list(written.values()),
             "sought": self._for_caller(sought),
@@ -121,14 +155,22 @@ class Workspace:
         }
         self._known = found
         watch.clear()
+        misses.carry_over(lambda path: not is_within(path, self._output))
         return report
+
+    def _is_scratch(self, path: str) -> bool:
+        """Whether it is a file of `tempfile`, or a library's cache or settings."""
+        if not self._watch.temporary.isdisjoint([path, *parents(path)]):
+            return True
+        is_hidden = path.startswith(os.path.expanduser("~/."))
+        return is_hidden and not is_within(path, [_JOB_FOLDER, self._cwd])
 
     def _unpack(self, layout: Layout) -> None:
         for folder in ["/", *layout.folders]:
             # `makedirs` would take the library, which the runtime shows as `/usr`, for a folder.
             if self._root + folder not in ("/", "/tmp", "/out"):
                 os.mkdir(self._root + folder)
-        if _IS_SANDBOX:
+        if IS_SANDBOX:
             # Files in `/` count as output unless `/out` hides them: specs/protocol/execution.md §3.
             for path in [*layout.folders, *(path for path, _, _ in layout.files)]:
                 if os.path.dirname(path) == "/":
@@ -138,7 +180,7 @@ class Workspace:
                 with open(self._root + path, "wb") as file:
                     for at in range(0, size, _COPY_BYTES):
                         file.write(contents.read(min(size - at, _COPY_BYTES)))
-                if not _IS_SANDBOX:
+                if not IS_SANDBOX:
                     os.chmod(self._root + path, 0o700)
                     os.utime(self._root + path, ns=(changed, changed))
 
@@ -188,12 +230,12 @@ class Workspace:
 
     def _outside(self) -> dict[str, int]:
         """The inodes of what native calls wrote elsewhere on this device, except for caches."""
-        ignored = [self._top, "/proc", sys.prefix, os.path.expanduser("~/.cache")]
+        ignored = [self._top, "/proc", sys.prefix]
         paths = self._watch.rewritten | self._watch.appended
         inodes: dict[str, int] = {}
         for path in sorted(path for path in paths if not is_within(path, ignored)):
             with suppress(OSError):  # Another process may remove it at any time.
-                if len(inodes) < PATHS_MAX and os.path.isfile(path):
+                if len(inodes) < PATHS_MAX and os.path.isfile(path) and not self._is_scratch(path):
                     inodes[path] = os.stat(path).st_ino
         return inodes
 
@@ -210,12 +252,20 @@ class Workspace:
         return names
 
 
+def _in_home(paths: set[str]) -> Iterator[str]:
+    """The caller has another home. In its hidden folders, libraries look for their settings."""
+    home = os.path.expanduser("~/")
+    for path in paths:
+        if path.startswith(home) and not path.startswith(f"{home}."):
+            yield f"~/{path.removeprefix(home)}"
+
+
 def _is_in_package(path: str) -> bool:
     """Whether the path belongs to an installed package, all of whose files the job has."""
     if not path.startswith(f"{SITE}/"):
         return False
     name = path.removeprefix(f"{SITE}/").partition("/")[0]
-    return name in _PACKAGES or name.endswith(".dist-info")
+    return name in PACKAGES or name.endswith(".dist-info")
 
 
 def _restore_origins(origins: dict[str, str], named: list[str], root: str) -> None:

@@ -1,17 +1,13 @@
 """Takes objects apart that consist of their attributes. `_executor/instances.py` builds them."""
 
 import functools
-import os
 import sys
 import types
 from collections.abc import Callable
 from typing import Any
 
 from . import catalogue
-from .site import IS_GUARDED, SITE
-
-PACKAGES_VARIABLE = "POCKETMESH_PACKAGES"
-"""Lists the top-level modules among the job's files that are not the user's."""
+from .site import IS_GUARDED, PACKAGES, SITE
 
 _RUNTIME_PACKAGES = {"dateutil", "joblib", "narwhals", "numpy", "pandas", "scipy", "sklearn"}
 
@@ -32,7 +28,7 @@ def _is_own(kind: type) -> bool:
         "<locals>" in kind.__qualname__
         or ((IS_GUARDED or package in sys.stdlib_module_names) and not was_sent)
         or package in _RUNTIME_PACKAGES
-        or package in os.environ.get(PACKAGES_VARIABLE, "").split(",")
+        or package in PACKAGES
     )
 
 

@@ -1,7 +1,6 @@
 """Runs the calls of a chunk, and writes their answers. specs/protocol/executor.md §3."""
 
 import binascii
-import functools
 import io
 import os
 import pickle
@@ -11,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from . import plain, rebuild, variables
+from . import misses, plain, rebuild, variables
 from .folders import Workspace
 from .pieces import Loader
 from .site import INITIALIZER, IS_GUARDED, SITE, ZONE, load_from_site
@@ -19,8 +18,8 @@ from .site import INITIALIZER, IS_GUARDED, SITE, ZONE, load_from_site
 NONCE_BYTES = 15
 """Before the calls. By them, an executor knows its job again. They fill whole digits of base64."""
 
-PRINTED_BYTES_MAX = 64 << 10
-"""How much of what a chunk prints comes back, for each stream. The end is kept."""
+STDERR_BYTES_MAX = 64 << 10
+"""How much of a chunk's standard error comes back. The end is kept."""
 
 Encode = Callable[[object], bytes]
 
@@ -28,7 +27,8 @@ Encode = Callable[[object], bytes]
 class _Tail(io.RawIOBase):
     """Keeps the end of a stream. Libraries hold on to streams, so it outlives its chunk."""
 
-    def __init__(self) -> None:
+    def __init__(self, bytes_max: int) -> None:
+        self._bytes_max = bytes_max
         self._kept = bytearray()
 
     def writable(self) -> bool:
@@ -39,7 +39,7 @@ class _Tail(io.RawIOBase):
 
     def write(self, data: Any) -> int:
         self._kept += data
-        del self._kept[:-PRINTED_BYTES_MAX]
+        del self._kept[: -self._bytes_max]
         return len(data)
 
     def take(self) -> str:
@@ -48,8 +48,9 @@ class _Tail(io.RawIOBase):
         return text
 
 
-_STDOUT = _Tail()
-_STDERR = _Tail()
+# What calls print may be their result, so only the limit on output bounds it.
+_STDOUT = _Tail(sys.maxsize)
+_STDERR = _Tail(STDERR_BYTES_MAX)
 
 
 def sandboxed() -> None:
@@ -58,8 +59,7 @@ def sandboxed() -> None:
     _capture()
     _set_clock()
     variables.watch()
-    workspace = Workspace()
-    output.write(_run(sys.stdin.buffer.read(), plain.encode, workspace))
+    output.write(_Process(plain.encode).run(sys.stdin.buffer.read()))
     output.flush()
 
 
@@ -85,10 +85,9 @@ def resident() -> None:
     _capture()
     _set_zone()
     variables.watch()
-    workspace = Workspace()
-    encode = plain.encode if IS_GUARDED else _pickle
+    process = _Process(plain.encode if IS_GUARDED else _pickle)
     while head := requests.read(8):
-        answer = _run(requests.read(int.from_bytes(head, "little")), encode, workspace)
+        answer = process.run(requests.read(int.from_bytes(head, "little")))
         answers.writelines([len(answer).to_bytes(8, "little"), answer])
         answers.flush()
 
@@ -133,37 +132,54 @@ def _capture() -> None:
     sys.excepthook = lambda _, error, __: traceback.print_exception(error, file=sys.__stderr__)
 
 
-def _run(line: bytes, encode: Encode, workspace: Workspace) -> bytes:
-    calls = pickle.loads(binascii.a2b_base64(line)[NONCE_BYTES:])
-    loader = Loader()
-    answers: list[object] = []
-    seconds = 0.0
-    workspace.enter()
-    for pieces, keywords in calls:
-        try:
-            _initialize()
-            function, *values = loader.load(pieces)
-            named = dict(zip(keywords, values, strict=False))
-            # Loading imports modules, once. That says nothing about further calls.
-            began = time.perf_counter()
+class _Process:
+    """What lasts from one chunk to the next."""
+
+    def __init__(self, encode: Encode) -> None:
+        self._encode = encode
+        self._workspace = Workspace()
+        self._loader = Loader(self._workspace.importing)
+        self._initializer = load_from_site(INITIALIZER)
+
+    def run(self, line: bytes) -> bytes:
+        calls = pickle.loads(binascii.a2b_base64(line)[NONCE_BYTES:])
+        answers: list[object] = []
+        drawn: list[object] = []
+        seconds = 0.0
+        if not self._loader.begin_chunk(calls[0][0]):
+            misses.clear()
+        self._workspace.enter()
+        for pieces, keywords in calls:
             try:
-                answers.append(encode(function(*values[len(named) :], **named)))
-            finally:
-                seconds += time.perf_counter() - began
-        except BaseException as error:
-            answers.append(_raised(error, encode))
-    report = workspace.leave() | {"variables": variables.take()}
-    report = {name: field for name, field in report.items() if field}
-    return plain.encode((answers, seconds, _STDOUT.take(), _STDERR.take(), report))
+                self._initialize()
+                function, *values = self._loader.load(pieces)
+                named = dict(zip(keywords, values, strict=False))
+                # Loading imports modules, once. That says nothing about further calls.
+                began = time.perf_counter()
+                try:
+                    answers.append(self._encode(function(*values[len(named) :], **named)))
+                finally:
+                    seconds += time.perf_counter() - began
+                    drawn += self._loader.drawn_from()
+            except BaseException as error:
+                answers.append(_raised(error, self._encode))
+        report = self._workspace.leave() | {
+            "variables": variables.read(),
+            "lists_variables": bool(misses.of("listing")),
+            "refusals": misses.of("refusal")[:1],
+            "drawn": drawn,
+        }
+        report = {name: field for name, field in report.items() if field}
+        return plain.encode((answers, seconds, _STDOUT.take(), _STDERR.take(), report))
 
-
-@functools.cache
-def _initialize() -> None:
-    """Runs the initializer once in a process. If that raises, the next call tries again."""
-    if pieces := load_from_site(INITIALIZER):
-        with rebuild.keeping_globals():
-            initializer, *arguments = Loader().load(pieces)
-        initializer(*arguments)
+    def _initialize(self) -> None:
+        """Runs the initializer once. If that raises, the next call tries again."""
+        if self._initializer:
+            initializer, *arguments = self._loader.load(self._initializer)
+            with self._loader.initializing():
+                initializer(*arguments)
+            misses.make_lasting()
+            self._initializer = None
 
 
 def _raised(error: BaseException, encode: Encode) -> tuple[bytes, str, str]:

@@ -8,13 +8,15 @@ import io
 import os
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any
 
+from . import misses
 from .site import SITE
+from .state import Withheld
 
-PATHS_MAX = 256
+PATHS_MAX = 1 << 16
 """How many paths of one kind a task reports."""
 
 _WITH_ONE_PATH = """access chdir chmod listdir listxattr lstat mkdir open remove rmdir scandir stat
@@ -22,6 +24,8 @@ _WITH_ONE_PATH = """access chdir chmod listdir listxattr lstat mkdir open remove
 _WITH_TWO_PATHS = ("rename", "replace")
 # These search for source code, packages and a temporary folder, not for data.
 _SEARCHERS = ("linecache", "importlib.metadata", "tempfile")
+# These look at a path for their caller.
+_HELPERS = ("genericpath", "posixpath")
 
 
 class Watch:
@@ -30,8 +34,9 @@ class Watch:
     def __init__(self, redirect: Callable[[str], str]) -> None:
         self.redirect = redirect
         self.is_on = False
-        self.missed: set[str] = set()
+        self.is_importing = False
         self.listed: set[str] = set()
+        self.temporary: set[str] = set()
         self.rewritten: set[str] = set()
         self.appended: set[str] = set()
         self.bypassed: set[str] = set()
@@ -58,19 +63,19 @@ class Watch:
     def mode(self, path: str) -> str:
         """`update` means that the call might have built on an earlier file, had it found one."""
         if path in self.rewritten:
-            return "update" if {path, os.path.relpath(path)} & self.missed else "replace"
+            return "replace"
         # Compiled code, such as SQLite, opens files unseen.
         return "append" if path in self.appended else "update"
 
     def flush(self) -> None:
         for file in self.writers:
-            with suppress(ValueError):  # It is closed.
+            with suppress(OSError, ValueError):  # It is broken or closed.
                 file.flush()
 
     def clear(self) -> None:
         """A file that is open for appending, such as a log, outlives its chunk."""
         self.appended -= self.rewritten
-        for paths in (self.missed, self.listed, self.rewritten, self.bypassed):
+        for paths in (self.listed, self.rewritten, self.bypassed):
             paths.clear()
 
 
@@ -101,17 +106,26 @@ class _Wrapper:
         names = list(map(os.fsdecode, given))
         places = list(map(self._watch.redirect, names))
         rest = args[len(given) :]
-        is_search = _is_search(sys._getframe(1).f_globals.get("__name__"), names[0])
+        mode = rest[0] if rest else options.get("mode", "r")
+        caller = _caller()
+        is_search = _is_search(caller, self.__name__, names[0])
         try:
             result = self.__wrapped__(*(given if places == names else places), *rest, **options)
         except OSError as error:
+            if self._watch.is_importing and self.__module__ == "io" and set(mode) & set("wa"):
+                # The script has opened this file already, and calls may never use it.
+                return Withheld(f"a call used `{names[0]}`: name its folder in `writes=`")
             if isinstance(error, FileNotFoundError) and not is_search:
-                _add_sought(self._watch.missed, places[0])
+                _note_missed(places[0])
             if error.filename == places[0]:
                 error.filename = names[0]
             raise
         if not is_search:
-            self._note(places[-1], result, rest[0] if rest else options.get("mode", "r"))
+            self._note(places[-1], result, mode)
+        elif (caller, self.__module__) == ("tempfile", "os") and self.__name__ in ("mkdir", "open"):
+            # For a file without a name, it opens the folder.
+            if self.__name__ == "mkdir" or not os.path.isdir(places[0]):
+                _add(self._watch.temporary, places[0])
         if self.__name__ == "scandir" and places != names:
             return _Entries(result, names[0])
         return result
@@ -127,12 +141,25 @@ class _Wrapper:
             case "os", "rename" | "replace" | "truncate" | "remove" | "unlink":
                 _add(watch.rewritten, path)
             case "os", "listdir" | "scandir":
-                _add_sought(watch.listed, path)
+                watch.listed.update(_as_sought(path))
             case "os", "access" if not result:
-                _add_sought(watch.missed, path)
+                _note_missed(path)
 
 
-def _is_search(module: str | None, path: str) -> bool:
+def _caller() -> str:
+    """The module that has called a wrapper."""
+    frame: Any = sys._getframe(2)
+    while frame.f_globals.get("__name__") in _HELPERS:
+        if "realpath" in frame.f_code.co_name:
+            return "realpath"
+        frame = frame.f_back
+    return str(frame.f_globals.get("__name__"))
+
+
+def _is_search(module: str, function: str, path: str) -> bool:
+    # These do the same whether or not a file is there: one looks for links, the other at a target.
+    if module in ("realpath", "shutil") and function in ("lstat", "stat"):
+        return True
     # Within a package of the job, `pkgutil` may miss plug-ins that were not sent.
     return module in _SEARCHERS or (module == "pkgutil" and not path.startswith(f"{SITE}/"))
 
@@ -142,12 +169,18 @@ def _add(paths: set[str], path: str) -> None:
         paths.add(os.path.abspath(path))
 
 
-def _add_sought(paths: set[str], path: str) -> None:
+def _note_missed(path: str) -> None:
+    for sought in _as_sought(path):
+        misses.note("path", sought)
+
+
+def _as_sought(path: str) -> Iterator[str]:
     # Above the working directory, this device has other folders than the caller's.
     if is_above(path):
-        paths.add(path)
+        yield path
     elif path:
-        _add(paths, path)
+        with suppress(FileNotFoundError):  # The call has removed its working directory.
+            yield os.path.abspath(path)
 
 
 def is_above(path: str) -> bool:

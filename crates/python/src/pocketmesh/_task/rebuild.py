@@ -7,7 +7,7 @@ import functools
 import linecache
 import marshal
 import types
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from .site import IS_GUARDED
@@ -34,14 +34,20 @@ _initialized: dict[str, dict[str, Any]] = {}
 """The globals of the initializer's functions, by module. Calls see these instead of their own."""
 _latest: dict[str, dict[str, Any]] = {}
 """The globals of the last function that was made, by module."""
+_bound: dict[str, dict[str, Any]] = {}
+"""The globals of the modules that have the script's state. Their functions need no copies."""
 
 
 @contextlib.contextmanager
 def keeping_globals() -> Iterator[None]:
-    """Later functions take over the globals of the functions that are made meanwhile."""
-    _initialized.clear()
+    """Later functions take over the globals of the functions that were made so far."""
     yield
     _initialized.update(_latest)
+
+
+def bind(modules: Iterable[types.ModuleType]) -> None:
+    _bound.clear()
+    _bound.update((module.__name__, vars(module)) for module in modules)
 
 
 def code(source: Source) -> types.CodeType:
@@ -97,6 +103,7 @@ def function(
 ) -> types.FunctionType:
     """The function gets its globals later, because they may refer to it."""
     namespace["__builtins__"] = builtins
+    namespace = _bound.get(namespace["__name__"], namespace)
     closure = tuple(cells.get(name, cell()) for name in compiled.co_freevars)
     return types.FunctionType(compiled, namespace, closure=closure)
 
@@ -104,8 +111,9 @@ def function(
 def fill_function(made: types.FunctionType, state: tuple[Any, ...]) -> None:
     used, contents, attributes, _submodules = state
     module = made.__globals__["__name__"]
-    made.__globals__.update(used | _initialized.get(module, {}))
-    _latest[module] = made.__globals__
+    if module not in _bound:
+        made.__globals__.update(used | _initialized.get(module, {}))
+        _latest[module] = made.__globals__
     for held, value in contents:
         held.cell_contents = value
     for name, value in attributes.items():
@@ -192,6 +200,11 @@ def fill_generic(made: Any, cases: dict[type, object]) -> None:
 
 def method(unbound: types.FunctionType, owner: object) -> types.MethodType:
     return types.MethodType(unbound, owner)
+
+
+def read_only(array: Any) -> object:
+    array.flags.writeable = False
+    return array
 
 
 def exception(kind: type[BaseException], args: tuple[object, ...]) -> BaseException:

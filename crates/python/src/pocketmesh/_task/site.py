@@ -2,6 +2,7 @@
 
 import os
 import pickle
+import sys
 from typing import Any, BinaryIO
 
 SITE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -13,6 +14,12 @@ LAYOUT = "folders.pickle"
 ORIGINS = "origins.pickle"
 PRECOMPILED = "precompiled.pickle"
 ZONE = "zone.tzif"
+
+IS_SANDBOX = sys.platform == "wasi"
+
+PACKAGES_VARIABLE = "POCKETMESH_PACKAGES"
+PACKAGES = {"pocketmesh", *os.environ.get(PACKAGES_VARIABLE, "").split(",")}
+"""The top-level modules among the job's files that are not the user's."""
 
 PICKLES_VARIABLE = "POCKETMESH_PICKLES"
 """Is set if the requester unpickles the results of all devices."""

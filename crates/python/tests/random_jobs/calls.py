@@ -91,7 +91,7 @@ OF_MODULES = [
     State("lab.units.convert = lambda x: x + $N", "units.convert(x)"),
     State("", "pathlib.Path('data/a.csv').read_text()", options=(("reads", ("data",)),)),
     State(
-        "os.mkdir('out')",
+        "os.makedirs('out', exist_ok=True)",
         "pathlib.Path(f'out/{x}.txt').write_text(str(x))",
         options=(("writes", "out"),),
     ),

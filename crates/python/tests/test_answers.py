@@ -48,6 +48,18 @@ def test_joblib_raises_for_a_result_that_proves_wrong(alone, monkeypatch):
         joblib.Parallel()([joblib.delayed(abs)(-1)])
 
 
+def test_the_client_raises_for_an_output_that_proves_wrong(alone):
+    class Cheated(Client):
+        def get(self, path):
+            retracted = {"retracted": {"handed_out": 1, "handed_out_tasks": [0]}}
+            return super().get(path) | retracted if path.endswith("/report") else super().get(path)
+
+    job = Cheated(alone).submit("builtin:wordcount", inputs=[b"word"])
+    with pytest.raises(WrongResult) as raised:
+        job.result()
+    assert raised.value.calls == [0] and job.result(partial=True).stdout == job.output(0)
+
+
 @pytest.mark.usefixtures("data_dir")
 def test_a_returned_result_that_proves_wrong_is_raised_at_the_end(tmp_path, caplog):
     def slow_word(number):

@@ -7,6 +7,7 @@ import random
 import signal
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import daemons
@@ -148,6 +149,22 @@ def test_the_settings_on_cost_and_privacy_hold(tmp_path, caplog):
         assert "your fleet, and to no others" in caplog.text
         with Executor(folder, fleet_only=False) as ex, pytest.raises(Error, match="ask_above"):
             ex.submit(abs, -1).result()
+
+
+def test_the_notice_says_whether_calls_wait_for_a_mesh(tmp_path, caplog):
+    def notice(variable, **options):
+        caplog.clear()
+        with Executor(tmp_path, env={variable: "1"}, **options) as ex:
+            ex.submit(abs, -1).cancel()
+        return caplog.text
+
+    with ExitStack() as stack:
+        daemons.Daemon(stack, BINARY, tmp_path).launch_on_loopback()
+        assert "until you choose a mesh" in notice("AT_HOME")
+        assert "other people's devices" in notice("LEFT_TO_OTHERS", mesh=True)
+        cli(tmp_path, "config", "set", "network", "main")
+        until(lambda: not Client(tmp_path).status()["lacks_mesh"])
+        assert "other people's devices" in notice("CHOSEN")
 
 
 def test_a_daemon_starts_only_with_consent_and_works_for_nobody_else(tmp_path, monkeypatch):

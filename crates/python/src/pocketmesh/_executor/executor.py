@@ -128,7 +128,7 @@ class Executor(concurrent.futures.Executor):
         if needs and self._daemon.trusted() is None:
             raise Error("the daemon is too old for `needs`: start the one of this package")
         self._audience = audience = Audience.choose(
-            self._daemon, native=native, fleet_only=fleet_only, trusted_only=trusted_only
+            self._daemon, native=native, fleet_only=fleet_only, trusted_only=trusted_only, mesh=mesh
         )
         self._road: Road = (
             Native(self._daemon, extras, audience, needs, unpickle_lenders)

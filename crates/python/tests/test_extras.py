@@ -1,10 +1,11 @@
 """Which optional dependencies go with native calls."""
 
 import os
+import pkgutil
 
 import pytest
 
-from pocketmesh import Executor, TaskFailed
+from pocketmesh import CannotTravel, Executor, TaskFailed
 from pocketmesh._executor import extras, installed
 from pocketmesh._executor.roads import Native
 
@@ -59,7 +60,7 @@ def test_a_call_imports_a_compiled_extra(own, monkeypatch):
         assert ex.submit(lambda: __import__("numpy").__name__).result() == "numpy"
 
 
-def test_calls_go_on_without_extras_that_a_device_cannot_install(own, site, monkeypatch, caplog):
+def test_extras_that_a_device_cannot_install_fail_only_their_users(own, site, monkeypatch):
     def work(x):
         with open(log, "a") as file:
             print(x, file=file)
@@ -71,9 +72,10 @@ def test_calls_go_on_without_extras_that_a_device_cannot_install(own, site, monk
     calls = range(9 * os.cpu_count())
     with Executor(own, native=True) as ex:
         assert list(ex.map(work, calls)) == [-x for x in calls]
+        with pytest.raises(CannotTravel, match="looked for `shelf`.*could not install"):
+            ex.submit(lambda: pkgutil.resolve_name("shelf")).result()
         assert ex.submit(abs, -1).result() == 1
     assert sorted(map(int, log.read_text().split())) == list(calls)
-    assert caplog.text.count("without optional dependencies") == 1
 
     with Executor(own, native=True, modules=["reader"]) as ex:
         with pytest.raises(TaskFailed, match="uv cannot make the environment"):

@@ -359,6 +359,7 @@ FORGED = [{"written": [("a", None, "replace"), (name, b"", "replace")]} for name
     {"written": [("a", b"", "replace"), ("a/x", b"", "replace")]},
     {"sought": ["x"] * (PATHS_MAX + 1)},
     {"drawn": [("rng", [])]},
+    {"modules": [1]},
     {"dropped": [1]},
     {"outside": []},
     {"variables": {"PATH": np.ones(2)}},

@@ -5,6 +5,7 @@ forged the report, so nothing that it names is sent. specs/protocol/executor.md 
 """
 
 import os
+import re
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -17,13 +18,14 @@ from .._task import variables
 from .._task.folders import Written, is_within
 from .._task.generators import Label
 from .._task.paths import PATHS_MAX
-from . import output
+from . import modules, output
 from .calls import Chunk
 from .display import printable
 from .folders import Folders
 from .roads import SITE
 
 _PATH_CHARACTERS_MAX = 4096
+_MODULE = re.compile(r"\w{1,80}(\.\w{1,80}){0,8}")
 
 _SOUGHT = "a call looked for `{}`, which stays on this device: name it in `reads=[…]`"
 _DROPPED = (
@@ -48,6 +50,10 @@ _LISTED = (
     "a call listed the environment, but variables such as `{}` stay on this device: read each "
     "by its name, and pass it in `env=`"
 )
+_MISSING = (
+    "a call went on without the module `{0}`, which this device has: send it with "
+    '`modules=["{0}"]`, and use `native=True` if the sandbox cannot run it'
+)
 _REPEATED = (
     "several calls drew from the script's generator `{}`, each from its own copy, so their "
     "numbers would repeat: pass each call a seed, and seed a generator inside the function"
@@ -63,13 +69,14 @@ class Report(NamedTuple):
     outside: dict[str, object]
     variables: dict[str, object]
     lists_variables: bool
+    modules: list[str]
     refusals: list[str]
     drawn: list[Label]
 
     @staticmethod
     def read(fields: dict[str, object]) -> "Report":
         """Raises `BadResult`. A task leaves out the fields that are empty."""
-        match Report([], [], [], [], [], {}, {}, False, [], [])._asdict() | fields:
+        match Report([], [], [], [], [], {}, {}, False, [], [], [])._asdict() | fields:
             case {
                 "written": list(written),
                 "sought": list(sought),
@@ -79,15 +86,17 @@ class Report(NamedTuple):
                 "outside": dict(outside),
                 "variables": dict(read),
                 "lists_variables": bool(lists),
+                "modules": list(missing),
                 "refusals": list(refusals),
                 "drawn": list(drawn),
             } if (
                 all(map(_are_texts, (sought, dropped, removed, bypassed, outside, read, refusals)))
+                and _are_texts(missing)
                 and set(map(type, [*outside.values(), *read.values()])) <= {int, str, NoneType}
                 and all(map(_is_label, drawn))
             ):
-                paths = (sought, dropped, removed, bypassed)
-                return Report(output.check(written), *paths, outside, read, lists, refusals, drawn)
+                paths = (sought, dropped, removed, bypassed, outside)
+                return Report(output.check(written), *paths, read, lists, missing, refusals, drawn)
         raise BadResult("a result was refused: its report is malformed")
 
 
@@ -133,6 +142,7 @@ class Effects:
         if report.variables or report.lists_variables:
             for environment in {id(call.environment): call.environment for call in calls}.values():
                 yield from self._missed_variables(report, environment)
+        yield from ((_MISSING, name) for name in report.modules if _has_module(name))
         # What other calls have stored meanwhile, the calls of a pool might not have found either.
         began = max(call.submitted for call in calls)
         yield from ((_BYPASSED, path) for path in report.bypassed)
@@ -203,6 +213,10 @@ class Effects:
             entries = [os.path.join(path, name) for name in names]
             return not all(is_known(entry) or is_output_folder(entry) for entry in entries)
         return os.path.exists(path)
+
+
+def _has_module(name: str) -> bool:
+    return bool(_MODULE.fullmatch(name) and modules.find(name))
 
 
 def _own_import_folders() -> list[str]:

@@ -1,13 +1,14 @@
-"""The optional dependencies of native calls. No call may fail because a device lacks one."""
+"""The optional dependencies of native calls. If a device lacks one, only its users fail."""
 
 import re
 from typing import Any
 
-from .display import say
+from .._task.site import LEFT_OUT_VARIABLE
+from . import installed
 from .modules import Needs
 
 # A worker writes this instead of starting the task's process: crates/native/src/python.rs.
-_INSTALL_FAILURE = re.compile(r"pocketmesh on (\S+): uv cannot make the environment.*\n")
+_INSTALL_FAILURE = re.compile(r"pocketmesh on \S+: uv cannot make the environment")
 
 
 def requirements(needs: Needs) -> tuple[str, ...]:
@@ -25,13 +26,11 @@ def add_to(fields: dict[str, Any], lines: tuple[str, ...]) -> dict[str, Any]:
     return fields | {"native": fields["native"] | {"python": python}}
 
 
+def leave_out(fields: dict[str, Any], lines: tuple[str, ...]) -> dict[str, Any]:
+    """Returns the fields of a native job whose calls fail if they look for these packages."""
+    variable = LEFT_OUT_VARIABLE, ",".join(installed.modules_of(lines))
+    return fields | {"env": [*fields["env"], variable]}
+
+
 def is_install_failure(stderr: str) -> bool:
     return bool(_INSTALL_FAILURE.match(stderr))
-
-
-def warn(stderr: str) -> None:
-    message = (
-        r"the device \1 cannot install all packages, so the calls go on without optional "
-        r"dependencies: name those that they need in `modules=[…]`\n"
-    )
-    say(_INSTALL_FAILURE.sub(message, stderr, count=1).strip())

@@ -127,6 +127,15 @@ def optional_for(module: str) -> list[Package]:
     return found
 
 
+def modules_of(requirements: Collection[str]) -> list[str]:
+    """The top-level modules of these installed packages."""
+    return sorted(
+        module
+        for module, names in _providers().items()
+        if any(_package(name).requirement in requirements for name in names)
+    )
+
+
 def _is_installable(package: Package) -> bool:
     needed = (wanted for wanted in package.requirements if _applies(wanted, ""))
     return package.is_published and all(_package(it.name).meets(it) for it in needed)

@@ -104,9 +104,9 @@ class Job:
         shared = {piece: f"{_digest(piece).hex()}.pickle" for piece in self.batch.shared}
         files = self.batch.setup.files | {f"{SITE}/{name}": data for data, name in shared.items()}
         fields = self.batch.setup.fields
-        self._has_extras = self._road.with_extras and bool(self.batch.setup.extras)
-        if self._has_extras:
-            fields = extras.add_to(fields, self.batch.setup.extras)
+        if optional := self.batch.setup.extras:
+            self._has_extras = self._road.can_install_extras
+            fields = (extras.add_to if self._has_extras else extras.leave_out)(fields, optional)
         setup = self._effects.folders.add_to(Setup(fields, files))
         lines = b"".join(self._line(chunk, shared) for chunk in self._open.values())
         try:
@@ -235,9 +235,7 @@ class Job:
         stderr = self._stream(self.id, task, "stderr").decode(errors="replace")
         if not extras.is_install_failure(stderr):
             return False
-        if self._road.with_extras:
-            self._road.with_extras = False
-            extras.warn(stderr)
+        self._road.can_install_extras = False
         return True
 
     def _failure(self, task: int) -> TaskFailed | None:

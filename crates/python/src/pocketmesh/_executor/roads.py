@@ -57,8 +57,8 @@ def _packages_among_files(needs: Needs) -> str:
 class Road(abc.ABC):
     chunk_seconds: float
     """How long a task should take, by its own clock."""
-    with_extras = False
-    """Whether new jobs get optional dependencies."""
+    can_install_extras = True
+    """Until a device fails to. New jobs then lack the optional dependencies."""
     guards_against_lenders = False
     """Whether `decode` must know who has sent a result."""
 
@@ -204,7 +204,7 @@ class Native(Road):
         unpickle_lenders: bool = False,
     ) -> None:
         super().__init__(daemon, audience)
-        self.with_extras = with_extras
+        self._with_extras = with_extras
         self.guards_against_lenders = audience is Audience.TRUSTED and not unpickle_lenders
         self._device_needs = {"needs": dict(device_needs)} if device_needs else {}
         self._cores = (device_needs or {}).get("cores") or 1
@@ -223,7 +223,7 @@ class Native(Road):
         needs = Needs()
         if top(module) in sys.stdlib_module_names:
             return needs
-        if self.with_extras:
+        if self._with_extras:
             needs.optional = set(installed.optional_for(module))
         for package in installed.packages_for(top(module)):
             # With cloudpickle among the files, a call that uses no package needs no download.

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from . import misses, plain, rebuild, variables
+from . import imports, misses, plain, rebuild, variables
 from .folders import Workspace
 from .pieces import Loader
 from .site import INITIALIZER, IS_GUARDED, SITE, ZONE, load_from_site
@@ -138,6 +138,7 @@ class _Process:
     def __init__(self, encode: Encode) -> None:
         self._encode = encode
         self._workspace = Workspace()
+        imports.watch()
         self._loader = Loader(self._workspace.importing)
         self._initializer = load_from_site(INITIALIZER)
 
@@ -151,21 +152,23 @@ class _Process:
         self._workspace.enter()
         for pieces, keywords in calls:
             try:
-                self._initialize()
-                function, *values = self._loader.load(pieces)
-                named = dict(zip(keywords, values, strict=False))
-                # Loading imports modules, once. That says nothing about further calls.
-                began = time.perf_counter()
-                try:
-                    answers.append(self._encode(function(*values[len(named) :], **named)))
-                finally:
-                    seconds += time.perf_counter() - began
-                    drawn += self._loader.drawn_from()
+                with imports.calling():
+                    self._initialize()
+                    function, *values = self._loader.load(pieces)
+                    named = dict(zip(keywords, values, strict=False))
+                    # Loading imports modules, once. That says nothing about further calls.
+                    began = time.perf_counter()
+                    try:
+                        answers.append(self._encode(function(*values[len(named) :], **named)))
+                    finally:
+                        seconds += time.perf_counter() - began
+                        drawn += self._loader.drawn_from()
             except BaseException as error:
                 answers.append(_raised(error, self._encode))
         report = self._workspace.leave() | {
             "variables": variables.read(),
             "lists_variables": bool(misses.of("listing")),
+            "modules": imports.missed(),
             "refusals": misses.of("refusal")[:1],
             "drawn": drawn,
         }
@@ -176,7 +179,7 @@ class _Process:
         """Runs the initializer once. If that raises, the next call tries again."""
         if self._initializer:
             initializer, *arguments = self._loader.load(self._initializer)
-            with self._loader.initializing():
+            with self._loader.initializing(), imports.calling():
                 initializer(*arguments)
             misses.make_lasting()
             self._initializer = None

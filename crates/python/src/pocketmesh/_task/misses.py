@@ -6,10 +6,10 @@ the state of the modules does. specs/protocol/executor.md §5.
 
 import contextlib
 import itertools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Literal
 
-Kind = Literal["variable", "listing", "path", "refusal"]
+Kind = Literal["variable", "listing", "path", "module", "refusal"]
 
 _CARRIED_PATHS_MAX = 256
 """Caches fill in the first calls, while later ones may each look for a path of their own."""
@@ -37,6 +37,11 @@ def of(kind: Kind) -> list[str]:
     return [name for its_kind, name in _lasting | _current if its_kind == kind]
 
 
+def forget(kind: Kind, names: Iterable[str]) -> None:
+    for name in names:
+        _current.pop((kind, name), None)
+
+
 @contextlib.contextmanager
 def forgiving() -> Iterator[None]:
     """The misses of a block that succeeds do not count, until `unforgive`."""
@@ -61,5 +66,4 @@ def clear() -> None:
 def carry_over(is_input: Callable[[str], bool]) -> None:
     """Ends a chunk. A missing file that calls may write themselves says nothing of later calls."""
     kept = set(itertools.islice(filter(is_input, of("path")), _CARRIED_PATHS_MAX))
-    for path in set(of("path")) - kept:
-        _current.pop(("path", path), None)
+    forget("path", set(of("path")) - kept)

@@ -21,6 +21,9 @@ PACKAGES_VARIABLE = "POCKETMESH_PACKAGES"
 PACKAGES = {"pocketmesh", *os.environ.get(PACKAGES_VARIABLE, "").split(",")}
 """The top-level modules among the job's files that are not the user's."""
 
+LEFT_OUT_VARIABLE = "POCKETMESH_LEFT_OUT"
+"""The modules of the optional dependencies that a job lacks, because an installation has failed."""
+
 PICKLES_VARIABLE = "POCKETMESH_PICKLES"
 """Is set if the requester unpickles the results of all devices."""
 
@@ -31,6 +34,14 @@ UNPICKLE_HINT = (
     "With `Executor(unpickle_lenders=True)` any object comes back, but lenders can then run code "
     "on your device"
 )
+
+
+def is_users(namespace: dict[str, Any]) -> bool:
+    """A function that came by value has no module. A built-in one is called from `main`."""
+    spec = namespace.get("__spec__")
+    if spec is None or spec.name == f"{__package__}.main":
+        return True
+    return str(spec.origin).startswith(f"{SITE}/") and spec.name.partition(".")[0] not in PACKAGES
 
 
 def open_in_site(name: str) -> BinaryIO:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, MutableMapping
 from typing import Any
 
 from . import misses
-from .site import PACKAGES, SITE
+from .site import is_users
 
 # These functions of the standard library read variables for their caller.
 _READERS = {"__contains__", "__iter__", "expandvars", "get", "getenv", "getenvb", "setdefault"}
@@ -31,7 +31,7 @@ class _Noting(MutableMapping[Any, Any]):
         name = os.fsdecode(key)
         reader = _reader()
         if not _OF_THE_TASK.fullmatch(name):
-            if _is_users(reader.f_globals):
+            if is_users(reader.f_globals):
                 misses.note("variable", name)
             elif not (_OF_THE_DEVICE.fullmatch(name) or os.fsencode(name) in present()):
                 # A resident process imports a library once.
@@ -42,7 +42,7 @@ class _Noting(MutableMapping[Any, Any]):
         return MutableMapping.__contains__(self, key)
 
     def __iter__(self) -> Iterator[Any]:
-        if _is_users(_reader().f_globals):
+        if is_users(_reader().f_globals):
             misses.note("listing", "")
         return super().__iter__()
 
@@ -53,7 +53,7 @@ class _Copy(_Noting, collections.UserDict[Any, Any]):
 
 class _Watched(_Noting, os._Environ):  # type: ignore[type-arg]
     def copy(self) -> Any:
-        return _Copy(self) if _is_users(sys._getframe(1).f_globals) else super().copy()
+        return _Copy(self) if is_users(sys._getframe(1).f_globals) else super().copy()
 
 
 def present() -> dict[bytes, bytes]:
@@ -67,14 +67,6 @@ def _reader() -> Any:
     while frame.f_back and frame.f_code.co_name in _READERS:
         frame = frame.f_back
     return frame
-
-
-def _is_users(namespace: dict[str, Any]) -> bool:
-    """A function that came by value has no module. A built-in one is called from `main`."""
-    spec = namespace.get("__spec__")
-    if spec is None or spec.name == f"{__package__}.main":
-        return True
-    return str(spec.origin).startswith(f"{SITE}/") and spec.name.partition(".")[0] not in PACKAGES
 
 
 def watch() -> None:

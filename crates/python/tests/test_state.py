@@ -5,6 +5,7 @@ import csv
 import decimal
 import functools
 import importlib
+import importlib.util
 import locale
 import math
 import os
@@ -15,14 +16,16 @@ import warnings
 from contextlib import suppress
 from pathlib import Path
 
+import joblib
 import numpy as np
 import pytest
 
+import pocketmesh.joblib
 from pocketmesh import CannotTravel, Client, Executor
 from pocketmesh._executor import pieces
 from pocketmesh._task import generators, settings
 
-MODEL = """import dataclasses, enum, functools, logging, os, random, threading, types
+MODEL = """import dataclasses, enum, functools, logging, os, random, sys, threading, types, typing
 from .units import FACTORS
 
 RATE = 1
@@ -106,11 +109,21 @@ def load(rate):
     TABLE = [rate]
     OPTIONS["loaded"] = rate
 
+class Row(typing.TypedDict):
+    rate: float
+
 class Meta(type):
     pass
 
 class Schema(metaclass=Meta):
     pass
+
+def by_formula(formula):
+    scope = sys._getframe(1).f_globals
+    return [scope[name.strip("@")] + 0 for name in formula.split() if name.strip("@") in scope]
+
+def by_formulas():
+    return by_formula("x > @RATE") + by_formula("y ~ GONE")
 
 def upload():
     return TOKEN
@@ -200,6 +213,8 @@ def test_what_cannot_travel_fails_only_the_calls_that_use_it(road, model):
             ex.submit(by_name, model, "RATE").result()
         units = sys.modules["lab.units"]
         assert ex.submit(lambda name: getattr(units, name), "METRE").result() == 1
+        assert ex.submit(model.Row, rate=1).result() == {"rate": 1}
+        assert ex.submit(model.by_formulas).result() == [1, 1]
         with pytest.raises(CannotTravel, match="read the variable `LAB_"):
             ex.submit(model.Schema).result()
 
@@ -326,6 +341,41 @@ def test_only_one_call_draws_from_each_state_of_a_generator(road, model):
         assert len(set(ex.map(random.Random.random, copies))) == 1
 
 
+@pytest.mark.usefixtures("unseeded_afterwards")
+def test_joblib_gives_each_task_its_own_seed_as_its_processes_do(alone):
+    random.seed(1)
+    with joblib.parallel_config(backend=pocketmesh.joblib.Backend(daemon=alone)):
+        drawn = joblib.Parallel()(joblib.delayed(random.random)() for _ in range(3))
+    assert len(set(drawn)) == 3
+
+
+@on_both_roads
+def test_a_call_fails_if_it_goes_on_without_a_module_that_the_script_has(road):
+    def caught(name):
+        with suppress(ImportError):
+            return importlib.import_module(name).__name__
+
+    def is_there(name):
+        return bool(importlib.util.find_spec(name))
+
+    with Executor(**road) as ex:
+        for ask in (caught, is_there):
+            with pytest.raises(CannotTravel, match="went on without the module `iniconfig`"):
+                ex.submit(ask, "iniconfig").result()
+            names = ["nowhere", "colorsys"]
+            assert list(ex.map(ask, names)) == list(map(ask, names))
+
+
+def test_a_module_that_reads_a_file_at_import_gets_it_or_fails(alone, model):
+    Path("lab/rate.txt").write_text("5")
+    Path("lab/units.py").write_text("METRE = open(__file__[:-8] + 'rate.txt').read()\nFACTORS = []")
+    importlib.reload(sys.modules["lab.units"])
+    with Executor(alone) as ex, pytest.raises(CannotTravel, match="lab/rate.txt`.* in `reads="):
+        ex.submit(model.by_import).result()
+    with Executor(alone, reads=["lab/rate.txt"]) as ex:
+        assert ex.submit(model.by_import).result() == "5"
+
+
 @on_both_roads
 def test_a_call_fails_if_it_reads_a_variable_that_it_lacks(road, monkeypatch):
     def caught(name):
@@ -345,6 +395,15 @@ def test_a_call_fails_if_it_reads_a_variable_that_it_lacks(road, monkeypatch):
         if road["native"]:
             run = ex.submit(lambda: subprocess.call(["true"], env=os.environ.copy()))
             assert run.result() == 0
+
+
+def test_a_cache_that_a_call_makes_on_this_device_is_no_missed_file(own):
+    def warm():
+        folder = Path.home() / ".cache" / "lab"
+        folder.mkdir(parents=True, exist_ok=folder.exists())
+
+    with Executor(own, native=True) as ex:
+        assert ex.submit(warm).exception() is None
 
 
 def test_a_module_that_has_kept_a_miss_fails_its_later_calls_too(own, model):

@@ -22,6 +22,12 @@ _CALLS_AHEAD = 10_000
 chunks, and the daemon see that it needs help."""
 
 
+class _Executor(Executor):
+    def _seeded(self) -> dict[str, bytes]:
+        """joblib's own processes do not inherit the script's seeds either."""
+        return {}
+
+
 class Backend(ParallelBackendBase):  # type: ignore[misc]
     default_n_jobs = -1
     supports_retrieve_callback = True
@@ -29,7 +35,7 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
     def __init__(self, nesting_level: int | None = None, **options: Any) -> None:
         super().__init__(nesting_level=nesting_level)
         self._options = options
-        self._executor = self._default = Executor(**options)
+        self._executor = self._default = _Executor(**options)
         self._pending: set[Future[Any]] = set()
         self._context = contextvars.copy_context()
         self._is_aborted = False
@@ -42,7 +48,7 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
     def configure(self, n_jobs: int = -1, parallel: Any = None, **given: Any) -> int:
         # `given` has the further arguments of `Parallel`, and joblib's settings for its own pools.
         own = {key: given[key] for key in inspect.signature(Executor).parameters if key in given}
-        self._executor = Executor(**self._options | own) if own else self._default
+        self._executor = _Executor(**self._options | own) if own else self._default
         if parallel is not None and str(parallel.pre_dispatch).replace(" ", "") == "2*n_jobs":
             parallel.pre_dispatch = _CALLS_AHEAD
         return self.effective_n_jobs(n_jobs)

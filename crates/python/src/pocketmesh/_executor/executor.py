@@ -15,7 +15,7 @@ from typing import Any, ParamSpec, TypeVar
 from .._errors import CannotTravel, Error, WrongResult
 from .._job import Data, open_data
 from .._sync import Client
-from .._task import variables
+from .._task import generators, variables
 from .._task.pieces import FUNCTION
 from .._task.site import INITIALIZER, ORIGINS, ZONE
 from ..types import Limits, NativeNeeds, Verification
@@ -280,7 +280,12 @@ class Executor(concurrent.futures.Executor):
         return calls
 
     def _packer(self, fn: Callable[..., Any], *, is_lazy: bool = False) -> Packer:
-        return Packer(self._road, self._origins, self._effects.nonce, fn, is_lazy=is_lazy)
+        nonce = self._effects.nonce
+        return Packer(self._road, self._origins, nonce, fn, self._seeded(), is_lazy=is_lazy)
+
+    def _seeded(self) -> dict[str, bytes]:
+        """The states with which calls find `random` and `numpy.random`. The others are random."""
+        return generators.seeded()
 
     def _follow_script(self) -> None:
         """Takes on what the script has changed in its process since the last submission."""
@@ -295,7 +300,7 @@ class Executor(concurrent.futures.Executor):
             self._setup = None
         # Like a process pool, it runs under the state that the script has at the first call.
         if self._initializer and INITIALIZER not in self._surroundings:
-            packer = Packer(self._road, self._origins, b"", self._initializer)
+            packer = Packer(self._road, self._origins, b"", self._initializer, self._seeded())
             pickled = pickle.dumps(packer.pack(self._initargs), 5)
             self._prepare(packer.uses)
             self._origins.initialized = packer.globals

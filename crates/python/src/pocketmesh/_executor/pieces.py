@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from .._errors import CannotTravel
-from .._task import generators, settings
+from .._task import settings
 from .._task.pieces import FUNCTION, STATE, Head, Reference
 from .calls import SHARED_BYTES_MIN
 from .origins import Origins
@@ -93,7 +93,14 @@ class Packer:
     """Packs calls of one function, or raises `CannotTravel`."""
 
     def __init__(
-        self, road: Road, origins: Origins, nonce: bytes, function: object, *, is_lazy: bool = False
+        self,
+        road: Road,
+        origins: Origins,
+        nonce: bytes,
+        function: object,
+        seeded: dict[str, bytes],
+        *,
+        is_lazy: bool = False,
     ) -> None:
         """With `is_lazy`, a generator makes the arguments, and may change objects between calls."""
         if not callable(function):
@@ -106,6 +113,7 @@ class Packer:
         self._origins = origins
         self._nonce = nonce
         self._function = function
+        self._seeded = seeded
         self._is_lazy = is_lazy
         self._has_changed = False
         self._sharing_calls = 0
@@ -142,7 +150,7 @@ class Packer:
         snapshot = Snapshot(self._road, self._origins, self.uses)
         self.globals = snapshot.take()
         self._state = _Piece(snapshot.pickler, snapshot.file, {})
-        head = Head(self._nonce, sorted(self.globals), self._settings, generators.seeded())
+        head = Head(self._nonce, sorted(self.globals), self._settings, self._seeded)
         self._head = pickle.dumps(tuple(head), 5)
         self._first = self._refer_to_state(self._function, FUNCTION, self._first)
         self._extent = len(self.uses.met), len(self.uses.imports)

@@ -3,6 +3,7 @@
 import dis
 import functools
 import itertools
+import re
 from types import CodeType
 from typing import NamedTuple
 
@@ -40,6 +41,9 @@ def reach_of(code: CodeType) -> Reach:
         if step.opname not in ("COPY", "EXTENDED_ARG")
     ]
     names = {step.argval for step in steps if step.opname in _ON_GLOBALS}
+    for step in steps:
+        if isinstance(step.argval, str):
+            names.update(_names_in_formula(step.argval))
     attributes = {step.argval for step in steps if step.opname in _ON_ATTRIBUTES}
     whole = set()
     for step, following in itertools.pairwise(steps):
@@ -51,3 +55,8 @@ def reach_of(code: CodeType) -> Reach:
         elif step.opname in _LOADS and not is_named:
             whole.add(step.argval)
     return Reach(frozenset(names), frozenset(attributes), frozenset(whole))
+
+
+def _names_in_formula(text: str) -> list[str]:
+    """pandas and statsmodels look these up for their caller: `x > @LIMIT`, `y ~ np.log(x)`."""
+    return re.findall(r"\w+" if "~" in text else r"(?<!\w)@(\w+)", text)

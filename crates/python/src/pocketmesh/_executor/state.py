@@ -3,7 +3,6 @@
 The result is a list of steps for `_task/state.py`. specs/protocol/executor.md §5.
 """
 
-import abc
 import copyreg
 import dataclasses
 import enum
@@ -30,6 +29,8 @@ _SET_BY_IMPORT = frozenset(
     """__annotations__ __builtins__ __cached__ __dict__ __doc__ __file__ __loader__ __name__
     __package__ __path__ __spec__""".split()
 )
+_PLAIN_METACLASSES = ("abc", "builtins", "typing")
+"""The modules whose metaclasses leave the values of a class in its attributes."""
 _LOCKS = {type(threading.Lock()): threading.Lock, type(threading.RLock()): threading.RLock}
 
 
@@ -165,7 +166,7 @@ class Snapshot:
                 self._uses.met[id(field.default_factory)] = field.default_factory
         if issubclass(kind, enum.Enum):
             self._send_members(kind)
-        elif type(kind) not in (type, abc.ABCMeta) or hasattr(kind, "__attrs_attrs__"):
+        elif type(kind).__module__ not in _PLAIN_METACLASSES or hasattr(kind, "__attrs_attrs__"):
             # A library has built it from what the import found, and we cannot replace that.
             self._write(misses.unforgive)
 

@@ -142,6 +142,7 @@ class Workspace:
             if is_above(path) or is_within(path, [self._top]):
                 misses.note("path", path)
         sought = {path for path in misses.of("path") if not _is_in_package(path)}
+        sought = {path for path in sought if not self._is_scratch(path)}
         sought |= set(_in_home(sought))
         if len(sought) > PATHS_MAX:
             misses.note("refusal", f"calls looked for over {PATHS_MAX} files that they lack")

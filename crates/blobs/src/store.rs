@@ -9,6 +9,7 @@ mod catalogue;
 mod excerpts;
 mod expected;
 mod files;
+mod hold;
 mod inspection;
 mod keeping;
 mod notes;
@@ -21,6 +22,7 @@ use crate::{buffers::Buffers, tree::PART_BYTES};
 use catalogue::Catalogue;
 use excerpts::Excerpts;
 use files::Files;
+pub use hold::Hold;
 pub use inspection::Inspection;
 pub use keeping::{Blob, Freed, Scrubbed};
 pub use notes::Notes;
@@ -40,8 +42,8 @@ pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// A folder of blobs. Clones share it.
 ///
 /// A blob is *pinned* while somebody needs it. When the quota is reached, the least recently used
-/// blobs without a pin are evicted. A blob whose file no longer matches its hash is moved aside and
-/// counts as missing.
+/// blobs without a pin or a [`Hold`] are evicted. A blob whose file no longer matches its hash is
+/// moved aside and counts as missing.
 ///
 /// ```
 /// use pocketmesh_blobs::Store;
@@ -144,6 +146,28 @@ pub enum GetError {
     Io(#[from] io::Error),
 }
 
+impl From<PutError> for io::Error {
+    fn from(error: PutError) -> Self {
+        let kind = match error {
+            PutError::Io(error) => return error,
+            PutError::QuotaExceeded { .. } => io::ErrorKind::QuotaExceeded,
+            PutError::TooLong { .. } | PutError::WrongHash { .. } => io::ErrorKind::InvalidData,
+            PutError::Removed(_) => io::ErrorKind::Other,
+        };
+        Self::new(kind, error)
+    }
+}
+
+impl From<GetError> for io::Error {
+    fn from(error: GetError) -> Self {
+        match error {
+            GetError::Io(error) => error,
+            GetError::Missing(_) => Self::new(io::ErrorKind::NotFound, error),
+            GetError::TooLong { .. } => Self::new(io::ErrorKind::InvalidData, error),
+        }
+    }
+}
+
 impl Store {
     /// Opens or creates the folder, and removes files that a crash left incomplete. It evicts
     /// nothing, even beyond the quota, because the owners have not pinned their blobs yet.
@@ -207,12 +231,12 @@ impl Store {
 
     fn put_with(&self, bytes: &[u8], durability: Durability) -> Result<BlobId, PutError> {
         let id = BlobId::of(bytes);
-        if self.can_reuse(id, durability) {
-            return Ok(id);
+        if !self.can_reuse(id, durability) {
+            let mut writer = self.writer(bytes.len() as u64)?;
+            writer.write(bytes)?;
+            writer.finish_as(id, durability)?;
         }
-        let mut writer = self.writer(bytes.len() as u64)?;
-        writer.write(bytes)?;
-        writer.finish_as(id, durability)?;
+        self.spare(id);
         Ok(id)
     }
 
@@ -334,10 +358,10 @@ impl Store {
         Ok(held)
     }
 
-    /// Removes a blob unless it is pinned. Returns whether it was removed.
+    /// Removes a blob unless it is pinned or held. Returns whether it was removed.
     pub fn remove_unpinned(&self, id: BlobId) -> io::Result<bool> {
         let mut catalogue = self.catalogue();
-        let may_go = !catalogue.is_pinned(id) && catalogue.remove(id);
+        let may_go = !catalogue.is_needed(id) && catalogue.remove(id);
         if may_go {
             self.remove_file(id)?;
         }

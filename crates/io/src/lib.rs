@@ -12,6 +12,7 @@
 //! | run as many requests at once as the line needs | [`InFlight`] |
 //! | run a future, or work that blocks, beside the caller | [`spawn`], [`spawn_blocking`] |
 //! | wait for work that blocks | [`blocking`] |
+//! | tell whether an error may pass | [`is_shortage`] |
 //! | read the wall clock | [`now`] |
 //! | reuse idle streams | [`Pool`] |
 //! | serve a bounded number of connections | [`Listener`] |
@@ -39,6 +40,7 @@ mod metadata;
 pub mod nat64;
 mod offload;
 mod pool;
+mod shortage;
 pub mod source_ip;
 mod spawned;
 mod state_file;
@@ -54,6 +56,7 @@ pub use listener::{Accept, Listener};
 pub use metadata::is_metadata_service;
 pub use offload::{blocking, simulate_on_this_thread};
 pub use pool::Pool;
+pub use shortage::is_shortage;
 pub use spawned::{Spawned, spawn, spawn_blocking};
 pub use state_file::{Damage, OnDamage, StateFile};
 pub use watched::Watched;

@@ -240,6 +240,9 @@ pub fn restore(task: &Task, blobs: &dyn Blobs, place: &TaskFolder) -> io::Result
         && let Err(error) = fill(task, blobs, place)
     {
         files::remove(&place.path().join(FOLDER))?;
+        if pocketmesh_io::is_shortage(&error) {
+            return Err(error);
+        }
         return Err(io::Error::other(format!(
             "cannot restore {FOLDER}/: {error}"
         )));

@@ -95,18 +95,28 @@ fn hide(dir: &Path) -> io::Result<()> {
     }
     // Otherwise no folder above `dir` could be listed.
     let rights = AccessFs::from_all(ABI::V10) & !AccessFs::ReadDir;
-    let entries = dir.ancestors().skip(1).flat_map(std::fs::read_dir);
-    let granted = entries
+    let mut listings = Vec::new();
+    for folder in dir.ancestors().skip(1) {
+        match std::fs::read_dir(folder) {
+            Err(error) if pocketmesh_io::is_shortage(&error) => return Err(error),
+            listing => listings.extend(listing.map(Vec::from_iter)),
+        }
+    }
+    let granted = listings
+        .into_iter()
         .flatten()
         .flatten()
         .map(|entry| entry.path())
         // A link may lead to `dir`. Any other target is granted where it really is.
         .filter(|path| !dir.starts_with(path) && !path.is_symlink())
         .chain([dir.join(crate::OPEN_FOLDER)]);
-    Ruleset::default()
+    let ruleset = Ruleset::default()
         .handle_access(rights)
         .and_then(Ruleset::create)
-        .and_then(|ruleset| ruleset.add_rules(path_beneath_rules(granted, rights)))
+        .and_then(|ruleset| ruleset.add_rules(path_beneath_rules(granted, rights)));
+    // The rules silently skip a path that they cannot open, also for lack of a descriptor.
+    std::fs::File::open(dir)?;
+    ruleset
         .and_then(|ruleset| ruleset.restrict_self())
         .map_err(io::Error::other)?;
     Ok(())

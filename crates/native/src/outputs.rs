@@ -146,8 +146,7 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
     // Another run would end the same way, perhaps after days.
     if outline.bytes() > blobs.quota() {
         return Err(refused(io::Error::other(format!(
-            "they take {}, and this device can store only {}; its owner can raise \
-             `storage.quota`, or free some disk space",
+            "they take {}, and this device can store only {}; its owner can raise `storage.quota`",
             Size(outline.bytes()),
             Size(blobs.quota())
         ))));
@@ -225,6 +224,8 @@ pub fn save_list(folder: &Folder, blobs: &dyn Blobs) -> io::Result<Output> {
     blobs.save(&mut list.as_bytes(), list.len() as u64)
 }
 
-fn refused(why: io::Error) -> Fault {
-    Fault::Task(FAILED, format!("cannot return the output files: {why}"))
+fn refused(error: io::Error) -> Fault {
+    Fault::unless_shortage(error, |why| {
+        Fault::Task(FAILED, format!("cannot return the output files: {why}"))
+    })
 }

@@ -164,7 +164,10 @@ impl Folders {
             let path = Path::new("/").join(place);
             let hashed = || self.hashes.of(&path, &path.metadata()?);
             if let Entry::File(file) = entry
-                && !hashed().is_ok_and(|now| now.id == file.content.id)
+                && hashed()
+                    .map_err(|error| Fault::unreadable(place, error))?
+                    .id
+                    != file.content.id
             {
                 return Err(Fault::changed(place));
             }

@@ -195,5 +195,6 @@ fn start_in(
         .current_dir(here)
         .env_clear()
         .envs(variables);
-    Process::start(group, command, task.memory).map_err(|error| Fault::not_started(name, error))
+    Process::start(group, command, task.memory)
+        .map_err(|error| Fault::unless_shortage(error, |error| Fault::not_started(name, error)))
 }

@@ -1,6 +1,7 @@
 //! A native task, and the ways in which it ends.
 
 use crate::loans::Loan;
+use pocketmesh_io::is_shortage;
 use pocketmesh_types::{
     BlobId, Bytes, Exit, Folder, JobId, Native, Outcome, Output, PeerId, TaskIndex, TaskInput,
     job::TaskLimits, limits, text::span,
@@ -32,7 +33,7 @@ pub trait Blobs: Send + Sync {
         task: TaskIndex,
     ) -> io::Result<Vec<String>>;
     fn save(&self, bytes: &mut dyn Read, len: u64) -> io::Result<Output>;
-    /// The most bytes that all blobs together can take.
+    /// The most bytes that all blobs together can take, however full the disk is now.
     fn quota(&self) -> u64;
 }
 
@@ -126,6 +127,15 @@ impl Fault {
         Self::Device(io::ErrorKind::Interrupted.into())
     }
 
+    /// What `blame` makes of an error, unless that is a shortage, which says nothing about the task.
+    pub fn unless_shortage(error: io::Error, blame: impl FnOnce(io::Error) -> Self) -> Self {
+        if is_shortage(&error) {
+            Self::Device(error)
+        } else {
+            blame(error)
+        }
+    }
+
     /// This device lacks something that another may have.
     pub fn unsupported(why: impl Into<String>) -> Self {
         Self::Device(io::Error::new(io::ErrorKind::Unsupported, why.into()))
@@ -145,6 +155,11 @@ impl Fault {
             format!("/{place}")
         );
         Self::Task(NOT_STARTED, why)
+    }
+
+    /// The same if the file cannot be read, except in a shortage.
+    pub fn unreadable(place: &str, error: io::Error) -> Self {
+        Self::unless_shortage(error, |_| Self::changed(place))
     }
 
     pub fn not_found(name: &str) -> Self {

@@ -176,6 +176,7 @@ impl Disk {
     fn check(&self, nameless: u64) -> Result<(), Fault> {
         let named: io::Result<u64> = self.folders.iter().map(|path| files::size(path)).sum();
         let why = match named {
+            Err(error) if pocketmesh_io::is_shortage(&error) => return Err(error.into()),
             // A folder that the daemon cannot read could hold any amount.
             Err(error) => format!(
                 "cannot measure the task's use of the disk: {error}; keep its folders few and \

@@ -15,6 +15,7 @@ use crate::{
     task::{Blobs, Ended, FAILED, Fault, Flags, Setup, Task},
     variables::{CARDS, Variables},
 };
+use pocketmesh_io::is_shortage;
 use pocketmesh_types::{
     Bytes, Exit, Folder, Fuel, JobId, Outcome, Output, PeerId, TaskInput, limits,
     placeholder::{Row, fill_columns, with_index},
@@ -362,7 +363,7 @@ impl Workplace {
         }
         match checkpoints::restore(task, &*site.blobs, &self.folder) {
             Ok(()) => {}
-            Err(error) if task.setup.requester == site.me => {
+            Err(error) if task.setup.requester == site.me && !is_shortage(&error) => {
                 site.remark(&format!("warning: {error}; the task begins anew"), attempt)?;
             }
             // The requester's copy may be sound, and the checkpoints of a new run would replace it.

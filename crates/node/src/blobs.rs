@@ -23,7 +23,10 @@ pub use announcements::{ANNOUNCED_BYTES_MIN, record_key};
 pub use holders::Holders;
 pub use streams::PROTOCOL;
 
-use crate::admission::{Admitted, Gate};
+use crate::{
+    admission::{Admitted, Gate},
+    shortage::Shortage,
+};
 use access::AccessControl;
 use announcements::Announcements;
 use fault::ItemFault;
@@ -36,7 +39,7 @@ use machine_code::CodeFiles;
 use parking_lot::Mutex;
 use pocketmesh_blobs::{
     FetchError, Fetched, Options, Progress, Providers, Sharing, Store, Uplink, Wanted, fetch,
-    own_order, serve, store::PutError,
+    own_order, serve, store::Hold,
 };
 use pocketmesh_io::{STALL_TIMEOUT, spawn, spawn_blocking};
 use pocketmesh_network::{Event, Handle, Window};
@@ -76,8 +79,21 @@ pub struct FetchEnded {
     pub item: Item,
     /// Whether the whole item is now stored.
     pub found: bool,
-    /// Whether it failed because our own store is full.
+    /// Whether it failed for lack of room, or after a shortage on this device had delayed it.
     pub lacks_room: bool,
+    /// Keeps an item that was found in the store.
+    pub hold: Option<Arc<Hold>>,
+}
+
+impl FetchEnded {
+    fn missing(item: Item) -> Self {
+        Self {
+            item,
+            found: false,
+            lacks_room: false,
+            hold: None,
+        }
+    }
 }
 
 /// The exchange of blobs with other peers.
@@ -106,15 +122,6 @@ pub struct Exchange {
     transfers: Arc<Mutex<BTreeMap<PeerId, (u64, Duration)>>>,
     pub(crate) announcements: Arc<Announcements>,
     pub(crate) flows: Arc<Flows>,
-}
-
-impl From<PutError> for ItemFault {
-    fn from(error: PutError) -> Self {
-        match error {
-            PutError::QuotaExceeded { needed_bytes, .. } => Self::NoRoom(needed_bytes),
-            _ => Self::Missing,
-        }
-    }
 }
 
 impl Exchange {
@@ -210,6 +217,7 @@ impl Exchange {
     /// The end of the fetch arrives through the channel that [`new`](Self::new) returned.
     pub fn fetch(&self, item: Item, len: u64, files_max: u64, mut from: Holders) {
         self.sort_silent_last(&mut from.from);
+        from.hold = Some(Arc::new(Hold::new(&self.store)));
         let cause = self.cause_of(from.from.first().copied().unwrap_or(self.network.peer_id()));
         let refused = self.queue.lock().add(
             cause,
@@ -220,18 +228,10 @@ impl Exchange {
                 from,
             },
         );
-        if let Some(found) = refused {
+        if refused.is_some() {
             tracing::debug!(?cause, "refused a fetch: too many are queued for its cause");
             let fetched = self.fetched.clone();
-            spawn(async move {
-                fetched
-                    .send(FetchEnded {
-                        item,
-                        found,
-                        lacks_room: false,
-                    })
-                    .await
-            });
+            spawn(async move { fetched.send(FetchEnded::missing(item)).await });
         }
         self.start_queued();
     }
@@ -249,16 +249,21 @@ impl Exchange {
         self.start_queued();
     }
 
-    /// Continues the fetches for which the store has room by now.
+    /// Continues the fetches whose shortage may be over.
     pub fn use_room(&self) {
         let room = self.store.room();
         self.queue.lock().use_room(room);
         self.start_queued();
     }
 
-    /// The most room that a single fetch lacks, in bytes. `None` if there is room for all.
-    pub fn lacking_bytes(&self) -> Option<u64> {
-        self.queue.lock().lacking_bytes()
+    /// What the fetch of an output waits for, if one does.
+    pub fn shortage(&self) -> Option<Shortage> {
+        self.queue.lock().shortage()
+    }
+
+    /// What has failed any other fetch twice.
+    pub fn shortage_for_others(&self) -> Option<Shortage> {
+        self.queue.lock().shortage_for_others()
     }
 
     fn start_queued(&self) {
@@ -287,8 +292,9 @@ impl Exchange {
             }
             Item::Tree(id) => self.fetch_tree(Output { id, len }, files_max, &from).await,
         };
-        if let Err(ItemFault::NoRoom(bytes)) = fetched
-            && from.waits_for_room
+        // The data of another peer's job may never fit into our quota, so that peer is told.
+        if let Err(ItemFault::Shortage(shortage)) = &fetched
+            && (from.waits_for_room || matches!(shortage, Shortage::Device(_)))
         {
             let request = FetchRequest {
                 item,
@@ -296,37 +302,26 @@ impl Exchange {
                 files_max,
                 from,
             };
-            self.queue.lock().put_aside(cause, request, bytes);
-            return self.start_queued();
-        }
-        let lacks_room = matches!(fetched, Err(ItemFault::NoRoom(_)));
-        let found = fetched.inspect_err(|fault| fault.log(&from)).is_ok();
-        let mut ended: Vec<FetchEnded> = Vec::new();
-        ended.extend(
             self.queue
                 .lock()
-                .end(cause, item, found)
-                .map(|found| FetchEnded {
-                    item,
-                    found,
-                    lacks_room,
-                }),
-        );
+                .put_aside(cause, request, shortage.clone());
+            return self.start_queued();
+        }
+        let is_short = from.has_waited || matches!(fetched, Err(ItemFault::Shortage(_)));
+        let found = fetched.inspect_err(|fault| fault.log(&from)).is_ok();
+        let end = self.queue.lock().end(cause, item, found);
+        let mut ended = Vec::from_iter(end.map(|found| FetchEnded {
+            item,
+            found,
+            lacks_room: is_short && !found,
+            hold: from.hold.take().filter(|_| found),
+        }));
         if let [only] = from.from.as_slice()
             && !found
             && self.silent.lock().contains(only)
         {
-            ended.extend(
-                self.queue
-                    .lock()
-                    .give_up(cause, *only)
-                    .into_iter()
-                    .map(|item| FetchEnded {
-                        item,
-                        found: false,
-                        lacks_room: false,
-                    }),
-            );
+            let lost = self.queue.lock().give_up(cause, *only);
+            ended.extend(lost.into_iter().map(FetchEnded::missing));
         }
         self.start_queued();
         for fetched in ended {
@@ -360,6 +355,7 @@ impl Exchange {
     /// Fetches the blob, unless it is stored. If a stored blob has another length, the message that
     /// named it was wrong, and no fetch can succeed.
     async fn fetch_blob(&self, blob: Output, from: &Holders) -> Result<(), ItemFault> {
+        from.keep(blob.id);
         // A warm executor does not read its files again, so they would look unused.
         match self.store.reuse(blob.id) {
             Some(len) if len == blob.len => Ok(()),
@@ -387,7 +383,8 @@ impl Exchange {
         let tree = match self.read_tree(list, files_max, from.may_be_folder).await {
             Ok(tree) => tree,
             Err(fault) => {
-                if !was_here {
+                if !was_here && !matches!(fault, ItemFault::Shortage(_)) {
+                    from.hold.iter().for_each(|hold| hold.retain(|_| false));
                     self.drop_list(list.id);
                 }
                 return Err(fault);
@@ -464,6 +461,7 @@ impl Exchange {
             self.fetch_blob(content, from).await
         } else if content.id == BlobId::of(b"") {
             // An empty file needs no fetch.
+            from.keep(content.id);
             self.store.put(b"").map(drop).map_err(ItemFault::from)
         } else {
             Err(ItemFault::Missing)

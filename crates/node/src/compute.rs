@@ -12,6 +12,7 @@ pub mod job_blobs;
 pub mod job_notes;
 mod large_files;
 pub mod last_words;
+mod leased;
 pub mod local;
 pub mod machine_code;
 pub mod models;
@@ -20,6 +21,7 @@ pub mod native;
 pub mod outputs;
 pub mod parts;
 pub mod pins;
+pub mod preparer;
 pub mod progress;
 pub mod proofs;
 pub mod provisional;
@@ -36,20 +38,25 @@ use crate::{
     compute::job_notes::{JobNotes, NotesTable, describe},
     grants::GrantFiles,
     home::Config,
+    shortage::{Shortage, Watch, probe_descriptors},
 };
 use attempts::Attempts;
 use checkpoints::CheckpointBlobs;
 use large_files::Insight;
+use leased::LeasedBlobs;
 use native::Saved;
 use outputs::Outputs;
-use parts::{InputReader, InputsRead};
-use pocketmesh_blobs::{Store, store::Usage};
-use pocketmesh_io::{spawn, spawn_blocking};
+use parts::InputsRead;
+use pocketmesh_blobs::{
+    Store,
+    store::{Hold, Usage},
+};
+use pocketmesh_io::spawn_blocking;
 use pocketmesh_native::Progress;
 use pocketmesh_protocol::{
-    Peer,
+    Item, Peer,
     compute::{
-        Effect, Event, Executed, FanIn, Gathered, Input, NoOutcome, Record, RunId,
+        Effect, Event, Executed, Input, NoOutcome, Record, RunId,
         jobs::{Jobs, view::JobView},
     },
 };
@@ -58,37 +65,15 @@ use pocketmesh_wire::{
     Message, Verified, envelope,
     message::{FileQuery, NativeProgress, TaskProgress, Void},
 };
+use preparer::{Prepared, Preparer, Work};
 use progress::Outbox;
 use proofs::{Claims, Parts, ProofStore};
 use provisional::{Transcript, Transcripts};
-use results::{ResultFilter, Results};
+use results::Results;
 use runner::Finished;
 use runs::Runs;
 use std::{io, sync::Arc};
 use tokio::sync::{mpsc, watch};
-
-/// Prepared inputs that wait for the event loop. Beyond this number, reading waits.
-const PREPARED_MAX: usize = 64;
-
-/// What another thread has prepared for the protocol.
-pub enum Prepared {
-    /// Inputs for the tasks or the checks of a job of ours.
-    Parts(JobId, InputsRead),
-    /// For its reduction, or why that failed.
-    Gathered(JobId, Result<Gathered, String>),
-    /// The result of a search among the large files.
-    Searched(Input),
-}
-
-impl Prepared {
-    pub fn has_failed(&self) -> bool {
-        match self {
-            Self::Parts(_, read) => read.parts.iter().any(|(_, input)| input.is_none()),
-            Self::Gathered(_, result) => result.is_err(),
-            Self::Searched(_) => false,
-        }
-    }
-}
 
 /// What the last run has left of its jobs, beside the protocol's state.
 pub struct Kept {
@@ -108,8 +93,11 @@ pub struct Compute {
     store: Store,
     exchange: Exchange,
     runs: Runs,
-    input_reader: InputReader,
-    prepared: mpsc::Sender<Prepared>,
+    preparer: Preparer,
+    watch: Watch,
+    leased: LeasedBlobs,
+    /// On merged outputs, between the end of their run and their record.
+    merged: Vec<Hold>,
     outputs: Outputs,
     checkpoints: CheckpointBlobs,
     attempts: Attempts,
@@ -130,9 +118,8 @@ impl Compute {
         kept: Kept,
         jobs: &Jobs,
     ) -> (Self, mpsc::Receiver<Prepared>) {
-        let (prepared, receiver) = mpsc::channel(PREPARED_MAX);
+        let (preparer, receiver) = Preparer::new(store.clone(), kept.results.clone());
         let compute = Self {
-            input_reader: InputReader::new(store.clone()),
             attempts: Attempts::new(store.clone(), kept.results.clone(), jobs),
             outbox: Outbox::default(),
             outputs: Outputs::new(store.clone(), kept.results),
@@ -140,7 +127,10 @@ impl Compute {
             store,
             exchange,
             runs,
-            prepared,
+            preparer,
+            watch: Watch::default(),
+            leased: LeasedBlobs::default(),
+            merged: Vec::new(),
             transcripts: Transcripts::default(),
             claims: kept.claims,
             proof_store: kept.proof_store,
@@ -179,17 +169,16 @@ impl Compute {
             Effect::Cancel(run) => self.runs.cancel(run),
             Effect::Suspend(run) => self.runs.suspend(run),
             Effect::Resume(run) => self.runs.resume(run),
-            Effect::Discard { item, len } => self.outputs.discard(item, len),
+            Effect::Discard { item, len } => {
+                self.leased.release_input(&item);
+                self.outputs.discard(item, len);
+            }
             Effect::ReadParts { job, table, tasks } => {
-                self.read(job, move |reader| {
-                    reader.read(parts::owner(&job), table, &tasks)
-                });
+                self.preparer
+                    .begin(job, Work::Read { table, tasks }, peer.jobs());
             }
             Effect::ReadChecks { job, table, checks } => {
-                let results = self.results().filtered(ResultFilter::all());
-                self.read(job, move |reader| {
-                    reader.read_checks(&job, table, &results, &checks)
-                });
+                self.preparer.read_checks(job, table, checks)
             }
             Effect::ReleaseParts { job, blobs } => {
                 let owner = parts::owner(&job);
@@ -197,9 +186,12 @@ impl Compute {
                     self.store.unpin(blob, owner);
                 }
             }
-            Effect::Gather { job, from, fan_in } => self.gather(job, from, fan_in, peer.jobs()),
+            Effect::Gather { job, from, fan_in } => {
+                self.preparer
+                    .begin(job, Work::Gather { from, fan_in }, peer.jobs());
+            }
             Effect::KeepClaim { job, claim } => self.claims.keep(job, claim),
-            Effect::FindLargeFile { job, files } => self.search(move |store| {
+            Effect::FindLargeFile { job, files } => self.preparer.search(move |store| {
                 let file = large_files::largest(store, files);
                 Input::LargeFileFound { job, file }
             }),
@@ -211,53 +203,17 @@ impl Compute {
 
     fn search_for(&self, asker: PeerId, query: FileQuery, insight: Insight) {
         let exchange = self.exchange.clone();
-        self.search(move |store| Input::FileSearched {
+        self.preparer.search(move |store| Input::FileSearched {
             asker,
             job: query.job,
             file: large_files::search(store, &exchange, asker, query, insight),
         });
     }
 
-    /// Searches the store, without blocking the loop.
-    fn search(&self, search: impl FnOnce(&Store) -> Input + Send + 'static) {
-        let store = self.store.clone();
-        let done = self.prepared.clone();
-        // Sending fails only when the daemon stops.
-        spawn_blocking(move || done.blocking_send(Prepared::Searched(search(&store))).ok());
-    }
-
-    /// Reads inputs for one of our jobs, without blocking the loop.
-    fn read(&self, job: JobId, read: impl FnOnce(&InputReader) -> InputsRead + Send + 'static) {
-        let reader = self.input_reader.clone();
-        let done = self.prepared.clone();
-        // Sending fails only when the daemon stops.
-        spawn_blocking(move || done.blocking_send(Prepared::Parts(job, read(&reader))).ok());
-    }
-
-    /// Gathers the outputs of the job `from` for the reduction of `job`.
-    fn gather(&self, job: JobId, from: JobId, fan_in: FanIn, jobs: &Jobs) {
-        let Some(reduction) = jobs.reduction(&job) else {
-            return;
-        };
-        let fan_in = reduce::fan_in_for(reduction.spec().program, fan_in);
-        // A single run reads the outputs of the tasks, even if a stored job has begun a tree.
-        let from = if fan_in == FanIn::All { job } else { from };
-        let Some(finals) = jobs.get(&from).map(|from| from.finals()) else {
-            return;
-        };
-        let results = self.results().filtered(ResultFilter::finals(finals));
-        let store = self.store.clone();
-        let done = self.prepared.clone();
-        spawn(async move {
-            let result = reduce::gather(store, results, job, from, fan_in).await;
-            // The receiver is gone only when the daemon stops. The next run then repeats this step.
-            let _ = done.send(Prepared::Gathered(job, result)).await;
-        });
-    }
-
-    pub fn on_prepared(&mut self, prepared: Prepared) -> Input {
-        match prepared {
-            Prepared::Parts(job, InputsRead { parts, problem }) => {
+    /// Returns what the protocol is to be told. `None` if the step is repeated later.
+    pub fn on_prepared(&mut self, prepared: Prepared) -> Option<Input> {
+        Some(match prepared {
+            Prepared::Parts(job, InputsRead { parts, problem, .. }) => {
                 if let Some(problem) = problem {
                     let text = format!(
                         "tasks cannot be run, because their input is not available: {problem}"
@@ -268,10 +224,30 @@ impl Compute {
             }
             Prepared::Gathered(job, result) => Input::Gathered { job, result },
             Prepared::Searched(input) => input,
+            Prepared::Postponed(step, shortage) => {
+                self.preparer.postpone(step, shortage);
+                return None;
+            }
+        })
+    }
+
+    /// An item has arrived. Those that have asked for it take its blobs over.
+    pub fn on_fetched(&mut self, item: Item, hold: &Arc<Hold>, peer: &Peer) {
+        let jobs = Vec::from_iter(peer.jobs().awaiting(item));
+        for job in &jobs {
+            hold.pin_for(job.0);
+        }
+        if jobs.is_empty() {
+            self.leased.add_input(item, Arc::clone(hold));
         }
     }
 
-    /// Returns what the protocol is to be told. `None` if the task runs again when there is room.
+    /// Whether the disk should be measured before this end is judged.
+    pub fn may_lack_room(&self, finished: &Finished) -> bool {
+        self.runs.may_lack_room(finished)
+    }
+
+    /// Returns what the protocol is to be told. `None` if the run is repeated later.
     pub fn on_finished(
         &mut self,
         finished: Finished,
@@ -282,7 +258,27 @@ impl Compute {
         {
             self.exchange.restrict(&executed.outcome, requester);
         }
-        self.runs.end(finished, peer.jobs())
+        let run = finished.0;
+        let ended = self.runs.end(finished, peer)?;
+        Some(ended.map(|(executed, hold)| {
+            if let Some(hold) = hold {
+                self.keep_outputs(run, hold, peer);
+            }
+            executed
+        }))
+    }
+
+    fn keep_outputs(&mut self, run: RunId, hold: Hold, peer: &Peer) {
+        let jobs = peer.jobs();
+        if let Some((lease, task)) = peer.seat_of(run) {
+            self.leased.add_outputs(lease, task, hold);
+        } else if let Some((job, _)) = jobs.task_of(&run) {
+            if jobs.get(&job).is_some_and(JobView::is_running) {
+                hold.pin_for(job.0);
+            }
+        } else if jobs.runs_here(&run) {
+            self.merged.push(hold);
+        }
     }
 
     pub fn on_checkpoint(&mut self, Saved { run, files, bytes }: Saved, peer: &Peer) -> Input {
@@ -361,8 +357,10 @@ impl Compute {
         &self.attempts
     }
 
-    pub fn review_checkpoints(&mut self, peer: &Peer) {
+    /// Releases the blobs that no task needs any more.
+    pub fn review_blobs(&mut self, peer: &Peer) {
         self.checkpoints.pin_undelivered(peer);
+        self.leased.review(peer);
         self.checkpoints.sweep(self.exchange.is_serving());
     }
 
@@ -377,6 +375,7 @@ impl Compute {
     ) {
         match &message.content {
             Message::Piece(piece) => self.transcripts.on_piece(peer.jobs(), from, piece),
+            Message::Verdicts(verdicts) => self.leased.on_verdicts(verdicts),
             Message::NativeProgress(NativeProgress { tasks }) => {
                 for (lease, task, progress) in tasks {
                     if let Some(job) = peer.jobs().of_lease(lease) {
@@ -503,6 +502,7 @@ impl Compute {
                 self.ends.send_modify(|ends| *ends += 1);
             }
             Event::Reduced { job, .. } => {
+                self.merged.clear();
                 self.store.unpin_all(pins::gathered_for(job));
                 pins::release(&self.store, jobs, job);
                 self.ends.send_modify(|ends| *ends += 1);
@@ -536,16 +536,37 @@ impl Compute {
         self.exchange.retain(&peer.awaited());
     }
 
-    /// Continues the runs and the fetches for which the store may have room by now.
-    pub fn use_room(&mut self) {
-        self.exchange.use_room();
-        self.runs.use_room();
+    /// Finds out whether a shortage lasts. Call this before [`try_again`](Self::try_again).
+    pub fn watch_shortage(&mut self) {
+        let of_runs = self.runs.shortage_for_others();
+        let of_others = of_runs.or_else(|| self.exchange.shortage_for_others());
+        self.watch.on_check(probe_descriptors(), of_others);
     }
 
-    /// Whether an output of this job waits for room in the store.
-    pub fn lacks_room(&self, job: &JobId, jobs: &Jobs) -> bool {
-        let is_fetching = jobs.get(job).is_some_and(|view| view.awaits_data());
-        self.runs.lacks_room(job, jobs) || (is_fetching && self.exchange.lacking_bytes().is_some())
+    /// Whether it does, so that this device must not work with other peers.
+    pub fn is_short(&self) -> bool {
+        self.watch.lasting().is_some()
+    }
+
+    /// Repeats the fetches, runs and steps whose shortage may be over.
+    pub fn try_again(&mut self, peer: &Peer) {
+        self.exchange.use_room();
+        if peer.capacity().is_disk_full() {
+            return;
+        }
+        let room = self.store.room();
+        self.runs.try_again(room);
+        self.preparer.try_again(room, peer.jobs());
+    }
+
+    /// The shortage that this job waits for, if it does.
+    pub fn shortage_of(&self, job: JobView<'_>, jobs: &Jobs) -> Option<Shortage> {
+        let id = job.id();
+        self.preparer
+            .shortage_of(&id)
+            .or_else(|| self.runs.shortage_of(&id, jobs))
+            .or_else(|| job.awaits_data().then(|| self.exchange.shortage())?)
+            .or_else(|| self.watch.lasting().filter(|_| job.is_running()).cloned())
     }
 
     /// Tells the protocol how much processor time its executions have used.

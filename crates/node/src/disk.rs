@@ -28,7 +28,11 @@ use pocketmesh_store::{
 use pocketmesh_types::{Instant, JobId, size::Size};
 use retention::{Ages, Item, Stock, Why};
 use space::{Budget, DiskMonitor};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+
+/// How long an upload may wait for its job, which may have others to send or a question to ask.
+/// *Guess*.
+const UPLOAD_GRACE: Duration = Duration::from_secs(3_600);
 
 /// The journal and the index, as a start has opened them.
 pub struct Files {
@@ -76,6 +80,7 @@ pub struct Disk {
 
 impl Disk {
     pub fn new(files: Files, store: Store, space: DiskMonitor, entries: &'static [Entry]) -> Self {
+        store.set_grace(UPLOAD_GRACE);
         Self {
             journal: files.journal,
             high_water_mark: files.high_water_mark,
@@ -201,8 +206,8 @@ impl Disk {
     }
 
     /// Measures the free space, and lowers the quota of blobs so that they never take the space
-    /// that has to stay free. Returns whether the disk is full, if that has changed.
-    pub fn measure(&mut self, quota: Size) -> Option<bool> {
+    /// that has to stay free.
+    pub fn measure(&mut self, quota: Size) {
         self.space.refresh();
         let usage = self.store.usage();
         let quota = self.space.quota(usage.used_bytes, quota.0);
@@ -216,15 +221,11 @@ impl Disk {
                 }
             });
         }
-        self.space.take_change()
     }
 
-    /// Refills the journal's reserve if there is space. Returns whether the daemon has to restart
-    /// now. `has_changed` says that the last measurement differed from the one before.
+    /// Refills the journal's reserve while nothing is short. Returns whether the daemon has to
+    /// restart now. `has_changed` says that a shortage has just ended.
     pub async fn recover_space(&mut self, has_changed: bool) -> bool {
-        if self.space.is_full() {
-            return false;
-        }
         // Filling the journal's reserve also proves that the disk accepts writes again.
         match self.space.fill_reserve() {
             Ok(false) if !has_changed => {}

@@ -14,8 +14,9 @@ use crate::{
     blobs::{FetchEnded, Holders},
     clock::{Clock, wall},
     compute::{
-        Compute, Prepared,
+        Compute,
         native::{Saved, is_lent},
+        preparer::Prepared,
         progress,
         runner::Finished,
         runs::next_finished,
@@ -33,6 +34,7 @@ use crate::{
 use futures::future::BoxFuture;
 use gossip::RawGossip;
 use mesh::Mesh;
+use pocketmesh_io::is_shortage;
 use pocketmesh_network::{Event, Events};
 use pocketmesh_protocol::{self as protocol, Effect, Input, Item, Peer, Record, RecordId, compute};
 use pocketmesh_store::journal;
@@ -169,8 +171,8 @@ impl Driver {
                     self.on_finished(runs).await?;
                 }
                 Some(saved) = sources.saved.recv() => self.on_checkpoint(saved).await,
-                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await?,
-                Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await?,
+                Some(prepared) = sources.prepared.recv() => self.on_prepared(prepared).await,
+                Some(ended) = sources.fetched.recv() => self.on_fetched(ended).await,
                 Some(request) = sources.requests.recv() => {
                     let effects = self.on_request(request);
                     self.perform(effects).await;
@@ -302,11 +304,15 @@ impl Driver {
     }
 
     /// Begins a fetch. `holders` is private if the item belongs to a single task.
-    fn fetch(&self, item: Item, len: u64, files_max: u64, mut holders: Holders) {
+    fn fetch(&mut self, item: Item, len: u64, files_max: u64, mut holders: Holders) {
+        if !holders.is_private {
+            // The files of a new lease may need the room of those of an earlier one.
+            self.compute.review_blobs(&self.peer);
+        }
         let blobs = &self.services.blobs;
         holders.may_be_folder = matches!(item, Item::Tree(_)) && self.peer.awaits_folder(&item);
         let is_of_member = holders.from.iter().any(|peer| self.peer.is_member(peer));
-        if let Some(job) = self.peer.jobs().awaiting(&item) {
+        if let Some(job) = self.peer.jobs().awaiting(item).next() {
             // A worker of ours has delivered. If there is no room, it is not to blame.
             holders.waits_for_room = true;
             if let Some(flows) = blobs.flows.of(&job) {
@@ -364,9 +370,15 @@ impl Driver {
             {
                 self.expiries.push(compute::Input::Expired { job, why });
             }
-            if let Err(error) = self.compute.on_record(record, self.peer.jobs()) {
-                tracing::error!(%error, "failed to write results; a restart restores them");
-                self.disk.require_restart();
+            match self.compute.on_record(record, self.peer.jobs()) {
+                Ok(()) => {}
+                Err(error) if is_shortage(&error) => {
+                    tracing::warn!(%error, "failed to write results; they wait in memory");
+                }
+                Err(error) => {
+                    tracing::error!(%error, "failed to write results; a restart restores them");
+                    self.disk.require_restart();
+                }
             }
             self.payments.on_record(record);
         }
@@ -507,12 +519,11 @@ impl Driver {
 
     async fn on_finished(&mut self, finished: Vec<Finished>) -> Result<(), LoopError> {
         self.compute.gather_last_news(&self.peer);
+        if finished.iter().any(|end| self.compute.may_lack_room(end)) {
+            self.check_room().await?;
+        }
         let mut runs = Vec::with_capacity(finished.len());
         for (run, result) in finished {
-            let is_lost = result.is_err() && self.peer.jobs().runs_here(&run);
-            if is_lost && self.is_out_of_space().await? {
-                continue;
-            }
             if let Some(end) = self.compute.on_finished((run, result), &self.peer) {
                 if let Ok(executed) = &end {
                     self.observer
@@ -530,19 +541,16 @@ impl Driver {
         Ok(())
     }
 
-    async fn on_prepared(&mut self, prepared: Prepared) -> Result<(), LoopError> {
-        if !(prepared.has_failed() && self.is_out_of_space().await?) {
-            let input = self.compute.on_prepared(prepared);
+    async fn on_prepared(&mut self, prepared: Prepared) {
+        if let Some(input) = self.compute.on_prepared(prepared) {
             self.tell(input).await;
         }
-        Ok(())
     }
 
-    /// Tells the protocol how a fetch has ended, unless a full disk has lost a worker's output.
-    async fn on_fetched(&mut self, ended: FetchEnded) -> Result<(), LoopError> {
+    async fn on_fetched(&mut self, ended: FetchEnded) {
         let FetchEnded { item, found, .. } = ended;
-        if !found && self.peer.jobs().awaiting(&item).is_some() && self.is_out_of_space().await? {
-            return Ok(());
+        if let Some(hold) = &ended.hold {
+            self.compute.on_fetched(item, hold, &self.peer);
         }
         if ended.lacks_room {
             self.tell(Input::NoRoom(item)).await;
@@ -553,7 +561,6 @@ impl Driver {
             self.tell(measured).await;
         }
         self.tell(Input::Fetched { item, found }).await;
-        Ok(())
     }
 }
 

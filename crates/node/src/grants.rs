@@ -98,7 +98,7 @@ impl GrantFiles {
         let table = &self.table;
         self.unsaved
             .retain(|&worker, note| save_wrong_result(table, worker, note).is_err());
-        self.rows = table.read();
+        self.rows = table.read_again(&self.rows);
         self.suspensions = self.rows.wrong_results();
         self.suspensions.extend(&self.unsaved);
     }

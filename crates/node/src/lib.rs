@@ -29,6 +29,7 @@
 //! | `admission` | the gate that keeps denied peers from all streams |
 //! | `home` | the key, the configuration and the layout of a data folder |
 //! | `answers` | building blocks for the handlers of requests |
+//! | `shortage` | which failures are this device's own, and so mean waiting |
 //! | `statements` | opens sealed receipts and vouchers |
 //! | `clock` | the two clocks |
 
@@ -49,6 +50,7 @@ mod journal;
 mod measures;
 mod run;
 mod services;
+mod shortage;
 mod statements;
 mod transfer;
 mod views;

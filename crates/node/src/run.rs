@@ -7,11 +7,7 @@ pub use error::RunError;
 use crate::{
     blobs,
     compute::{
-        ahead::AheadOfNeed,
-        machine_code::MachineCode,
-        models::Models,
-        runner::{QUEUE_LEN, not_stored},
-        sandbox,
+        ahead::AheadOfNeed, machine_code::MachineCode, models::Models, runner::QUEUE_LEN, sandbox,
     },
     control::{ControlServer, loopback},
     credit,
@@ -219,7 +215,7 @@ fn loader(store: &Store) -> Loader {
             return Ok(Blob::of_file(len, file));
         }
         // The file of an excerpt has other bytes too, which no runner may see.
-        let reader = store.reader(id).map_err(std::io::Error::other)?;
+        let reader = store.reader(id)?;
         Ok(Blob::new(reader.limit(), reader))
     })
 }
@@ -243,9 +239,7 @@ fn start_executor(
     };
     let saver_store = store.clone();
     let saver: OutputStore = Arc::new(move |mut bytes, len| {
-        let id = saver_store
-            .put_reader(&mut bytes, len, Durability::Refetchable)
-            .map_err(not_stored)?;
+        let id = saver_store.put_reader(&mut bytes, len, Durability::Refetchable)?;
         Ok(Output { id, len })
     });
     let executor = sandbox::start(options.clone(), loader(store), Some(saver))?;

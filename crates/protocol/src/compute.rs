@@ -201,6 +201,7 @@ impl State {
     /// Our store has no room for an item that we fetch.
     pub fn on_no_room(&mut self, context: &mut Context, item: Item) {
         self.execution.on_no_room(context, item);
+        self.jobs.on_no_room(context, &item);
     }
 
     /// A client has paid: executions that waited for the payment may start.

@@ -100,6 +100,9 @@ pub enum ProgramError {
     /// The compiler could not be run. This says nothing about the program.
     #[error("this machine could not compile the program: {0}")]
     NoCompiler(String),
+    /// A process did not start, or the disk has failed. Another attempt may succeed.
+    #[error("{0}")]
+    Device(String),
 }
 
 /// How many characters of a program's own text an error message shows.

@@ -9,6 +9,7 @@ use crate::engine::LoadError;
 use crate::executor::{
     Compiling, Executor, Loader, OnPrepared, Priority, QueueFull, Submission, Ticket,
 };
+use crate::program::ProgramError;
 use crate::task::{Executed, Failure, OutputData, Stdin, Task};
 use pocketmesh_types::job::TaskLimits;
 use pocketmesh_types::{BlobId, Fuel, ProfileId, UnixTime};
@@ -71,6 +72,9 @@ impl Shared {
     fn judge(&self, result: Result<Executed<OutputData>, Failure>) -> Result<(), Failure> {
         let outcome = match result {
             Ok(executed) => executed.outcome,
+            Err(failure @ Failure::Load(LoadError::Program(ProgramError::Device(_)))) => {
+                return Err(failure);
+            }
             // Not a failure of the waiting task's program, whose owner might be blamed for it.
             Err(failure) => return Err(Failure::Host(format!("in its self-test: {failure}"))),
         };

@@ -158,10 +158,15 @@ async fn blobs_are_listed_kept_released_and_collected() {
     assert!(kept.kept && kept.pinned);
     assert_eq!(client.call(DESCRIBE_BLOB, one).await.unwrap(), kept);
     assert_eq!(client.call(LIST_BLOBS, ()).await.unwrap().blobs.len(), 2);
-    let collected = client
-        .call(COLLECT_BLOBS, &CollectBlobs { check: true })
-        .await
-        .unwrap();
+    let collect = || client.call(COLLECT_BLOBS, &CollectBlobs { check: true });
+    assert_eq!(
+        collect().await.unwrap().blobs,
+        0,
+        "an upload awaits its job"
+    );
+    client.call(KEEP_BLOB, other).await.unwrap();
+    client.call(RELEASE_BLOB, other).await.unwrap();
+    let collected = collect().await.unwrap();
     assert_eq!((collected.blobs, collected.good), (1, 1));
     assert_eq!(
         code(client.call(DESCRIBE_BLOB, other).await),

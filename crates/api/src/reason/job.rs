@@ -14,6 +14,9 @@ declare! {
     DISK_FULL_HERE = "disk_full_here":
         "this device's disk is full",
         "free some space, and the job continues by itself";
+    DEVICE_FAILS = "device_fails":
+        "this device fails, and tries again: Too many open files (os error 24)",
+        "remove that cause, and the job continues by itself";
     IDENTITY_ELSEWHERE = "identity_elsewhere":
         "another device uses the identity of this one, and gets its messages",
         "stop that device, and create a peer of its own there with `pocketmesh init`";

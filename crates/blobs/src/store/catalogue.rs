@@ -6,7 +6,7 @@ use crate::tree;
 use pocketmesh_types::{BlobId, Hash};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    time::SystemTime,
+    time::{Duration, Instant, SystemTime},
 };
 
 /// The least space that a blob takes on disk. Counting it makes the quota bound the number of
@@ -51,8 +51,12 @@ pub struct Catalogue {
     uses: u64,
     owners: BTreeMap<BlobId, BTreeSet<Hash>>,
     pinned: BTreeMap<Hash, BTreeSet<BlobId>>,
+    /// The number of holds on each blob that has any.
+    holds: BTreeMap<BlobId, u32>,
     /// Discarded blobs with their costs, the oldest first.
     discarded: VecDeque<(BlobId, u64)>,
+    /// How long a blob is [spared](Self::spare).
+    grace: Duration,
 }
 
 #[derive(Debug)]
@@ -60,6 +64,7 @@ struct Indexed {
     entry: Entry,
     last_use: u64,
     demand: Demand,
+    spared_until: Option<Instant>,
 }
 
 /// How often a blob was put or fetched.
@@ -103,7 +108,9 @@ impl Catalogue {
             uses: 0,
             owners: BTreeMap::new(),
             pinned: BTreeMap::new(),
+            holds: BTreeMap::new(),
             discarded: VecDeque::new(),
+            grace: Duration::ZERO,
         }
     }
 
@@ -128,6 +135,17 @@ impl Catalogue {
         self.touch(id)
     }
 
+    pub fn set_grace(&mut self, grace: Duration) {
+        self.grace = grace;
+    }
+
+    /// Somebody is about to pin or hold this blob. Until then, only a new blob evicts it.
+    pub fn spare(&mut self, id: BlobId) {
+        if let Some(indexed) = self.blobs.get_mut(&id) {
+            indexed.spared_until = Some(Instant::now() + self.grace);
+        }
+    }
+
     /// The one who put or fetched a blob no longer needs it. Removes blobs that were discarded
     /// before and that nobody has asked for since, and returns them.
     pub fn discard(&mut self, id: BlobId) -> Vec<BlobId> {
@@ -146,7 +164,7 @@ impl Catalogue {
         {
             bytes -= cost;
             let demand = self.blobs.get(&oldest).map(|indexed| indexed.demand);
-            if demand == Some(Demand::Discarded) && !self.is_pinned(oldest) {
+            if demand == Some(Demand::Discarded) && !self.is_needed(oldest) {
                 self.remove(oldest);
                 removed.push(oldest);
             }
@@ -169,11 +187,10 @@ impl Catalogue {
                 entry,
                 last_use,
                 demand,
+                spared_until: None,
             },
         );
-        if !self.owners.contains_key(&id) {
-            self.make_evictable(id);
-        }
+        self.make_evictable(id);
     }
 
     /// Removes a blob, but not its pins. Returns whether it was here.
@@ -242,7 +259,7 @@ impl Catalogue {
     }
 
     /// Removes the least recently used blobs until the quota is met, and returns them.
-    pub fn evict_to_quota(&mut self) -> Vec<BlobId> {
+    fn evict_to_quota(&mut self) -> Vec<BlobId> {
         let mut evicted = Vec::new();
         while self.used_bytes > self.quota_bytes {
             let Some((_, id)) = self.by_use.first_key_value() else {
@@ -251,6 +268,26 @@ impl Catalogue {
             let id = *id;
             self.remove(id);
             evicted.push(id);
+        }
+        evicted
+    }
+
+    /// Like that, but keeps spared blobs, and stops once at most `used_max` bytes are used.
+    pub fn evict_unspared(&mut self, used_max: u64) -> Vec<BlobId> {
+        let now = Instant::now();
+        let mut used = self.used_bytes;
+        let mut evicted = Vec::new();
+        for id in self.by_use.values() {
+            let indexed = &self.blobs[id];
+            if used <= used_max {
+                break;
+            } else if indexed.spared_until.is_none_or(|until| until <= now) {
+                used = used.saturating_sub(quota_cost(indexed.entry.len));
+                evicted.push(*id);
+            }
+        }
+        for id in &evicted {
+            self.remove(*id);
         }
         evicted
     }
@@ -277,6 +314,23 @@ impl Catalogue {
         }
     }
 
+    pub fn hold(&mut self, id: BlobId) {
+        self.make_unevictable(id);
+        *self.holds.entry(id).or_default() += 1;
+    }
+
+    pub fn release_hold(&mut self, id: BlobId) {
+        if let Some(others @ 1..) = self.holds.remove(&id).map(|holds| holds - 1) {
+            self.holds.insert(id, others);
+        }
+        self.make_evictable(id);
+    }
+
+    /// Whether a blob is pinned or held.
+    pub fn is_needed(&self, id: BlobId) -> bool {
+        self.is_pinned(id) || self.holds.contains_key(&id)
+    }
+
     pub fn is_pinned(&self, id: BlobId) -> bool {
         self.owners.contains_key(&id)
     }
@@ -295,15 +349,6 @@ impl Catalogue {
     /// All blobs, ordered by hash.
     pub fn all(&self) -> impl Iterator<Item = (BlobId, Entry)> {
         self.blobs.iter().map(|(id, indexed)| (*id, indexed.entry))
-    }
-
-    /// Removes all evictable blobs, and returns them.
-    pub fn evict_all(&mut self) -> Vec<BlobId> {
-        let evicted: Vec<BlobId> = self.by_use.values().copied().collect();
-        for id in &evicted {
-            self.remove(*id);
-        }
-        evicted
     }
 
     pub fn usage(&self) -> Usage {
@@ -326,8 +371,9 @@ impl Catalogue {
         }
     }
 
+    /// Does nothing to a blob that is still needed.
     fn make_evictable(&mut self, id: BlobId) {
-        let Some(indexed) = self.blobs.get(&id) else {
+        let Some(indexed) = self.blobs.get(&id).filter(|_| !self.is_needed(id)) else {
             return;
         };
         if self.by_use.insert(indexed.last_use, id).is_none() {
@@ -338,9 +384,10 @@ impl Catalogue {
     }
 
     fn make_unevictable(&mut self, id: BlobId) {
-        let Some(indexed) = self.blobs.get(&id) else {
+        let Some(indexed) = self.blobs.get_mut(&id) else {
             return;
         };
+        indexed.spared_until = None;
         if self.by_use.remove(&indexed.last_use).is_some() {
             self.evictable_bytes = self
                 .evictable_bytes
@@ -402,6 +449,34 @@ mod tests {
         assert!(catalogue.reserve(BLOCK_BYTES).is_err());
         catalogue.unpin_all(two);
         assert_eq!(catalogue.reserve(BLOCK_BYTES).unwrap(), [id(0)]);
+    }
+
+    #[test]
+    fn a_blob_stays_until_its_last_hold_and_its_last_pin_are_gone() {
+        let mut catalogue = catalogue(2, 0);
+        catalogue.hold(id(0));
+        catalogue.hold(id(0));
+        catalogue.insert(id(0), entry(1, false));
+        assert!(!catalogue.is_pinned(id(0)));
+        catalogue.pin(id(0), Hash::of(b"job"));
+        catalogue.release_hold(id(0));
+        catalogue.unpin_all(Hash::of(b"job"));
+        assert_eq!(catalogue.evict_unspared(0), []);
+        catalogue.release_hold(id(0));
+        assert_eq!(catalogue.evict_unspared(0), [id(0)]);
+    }
+
+    #[test]
+    fn a_spared_blob_yields_only_to_a_new_one_until_it_has_had_an_owner() {
+        let mut catalogue = catalogue(3, 3);
+        catalogue.set_grace(Duration::from_secs(3_600));
+        catalogue.spare(id(0));
+        catalogue.spare(id(1));
+        assert_eq!(catalogue.evict_unspared(0), [id(2)]);
+        catalogue.pin(id(1), Hash::of(b"job"));
+        catalogue.unpin_all(Hash::of(b"job"));
+        assert_eq!(catalogue.evict_unspared(0), [id(1)]);
+        assert_eq!(catalogue.reserve(3 * BLOCK_BYTES).unwrap(), [id(0)]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::{GetError, Store, catalogue::quota_cost};
 use pocketmesh_types::{BlobId, Hash};
-use std::io;
+use std::{io, time::Duration};
 
 /// A blob as shown to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +55,17 @@ impl Store {
         self.0.files.set_kept(id, false)?;
         self.unpin(id, user());
         Ok(())
+    }
+
+    /// Sets for how long blobs are [spared](Self::spare). At first they are not.
+    pub fn set_grace(&self, grace: Duration) {
+        self.catalogue().set_grace(grace);
+    }
+
+    /// Keeps a blob through [`collect`](Self::collect) and a lower quota until its next pin or hold,
+    /// for at most the grace. Every put does that, because an owner learns the hash only afterwards.
+    pub fn spare(&self, id: BlobId) {
+        self.catalogue().spare(id);
     }
 
     /// Whether a blob is here, and survives a power cut.
@@ -132,12 +143,13 @@ impl Store {
             .collect()
     }
 
-    /// Removes everything that is not pinned, including the remains of interrupted fetches.
+    /// Removes everything that is not pinned, held or [spared](Self::spare), including the remains
+    /// of interrupted fetches.
     pub fn collect(&self) -> io::Result<Freed> {
         let before = self.usage().used_bytes;
         let partial = self.discard_all_idle()?;
         let mut catalogue = self.catalogue();
-        let evicted = catalogue.evict_all();
+        let evicted = catalogue.evict_unspared(0);
         evicted.iter().try_for_each(|id| self.remove_file(*id))?;
         drop(catalogue);
         let bytes = before.saturating_sub(self.usage().used_bytes);
@@ -194,7 +206,7 @@ impl Store {
             len,
             held,
             kept: catalogue.is_pinned_by(id, user()),
-            pinned: catalogue.is_pinned(id),
+            pinned: catalogue.is_needed(id),
         }
     }
 }

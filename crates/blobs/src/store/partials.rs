@@ -186,7 +186,7 @@ impl Store {
         while self.catalogue().would_exceed(0) && self.discard_idle(&mut partials)? {}
         let mut catalogue = self.catalogue();
         catalogue
-            .evict_to_quota()
+            .evict_unspared(quota_bytes)
             .into_iter()
             .try_for_each(|id| self.remove_file(id))
     }

@@ -103,7 +103,9 @@ impl Writer {
     /// Makes the blob visible under the hash of its bytes.
     pub fn finish(mut self, durability: Durability) -> Result<BlobId, PutError> {
         let id = self.builder.finish();
+        let store = self.store.clone();
         self.admit(id, durability)?;
+        store.spare(id);
         Ok(id)
     }
 
@@ -149,6 +151,10 @@ impl Writer {
                 use_noted: 0,
             },
         );
+        // Syncing its name takes long enough for a collection to come between.
+        if durability == Durability::Durable {
+            catalogue.spare(id);
+        }
         catalogue.release(std::mem::take(&mut self.reserved));
         drop(catalogue);
         if durability == Durability::Durable {

@@ -102,7 +102,8 @@ impl<'a> Fetch<'a> {
                 "" => self.folders.own_list(self.hello.list),
                 path => Path::new("/").join(path),
             };
-            let source = open_unchanged(&place, file).ok_or_else(|| Fault::changed(path))?;
+            let source =
+                open_unchanged(&place, file).map_err(|error| Fault::unreadable(path, error))?;
             let mut partial = fs::File::create(self.cache.partial(file.content.id))?;
             io::copy(&mut source.take(file.content.len), &mut partial)?;
         }

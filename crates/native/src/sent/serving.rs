@@ -78,13 +78,18 @@ impl Folders {
         exchange::send(stream, &welcome)?;
         answer(stream, |stream, (path, offset), buffer| {
             let file = match list.entries().get(path) {
-                _ if path.is_empty() => File::open(&place).ok(),
+                _ if path.is_empty() => File::open(&place),
                 Some(Entry::File(listed)) => {
                     index::open_unchanged(&Path::new("/").join(path), listed)
                 }
-                _ => None,
+                _ => return Ok(()),
             };
-            let Some(mut file) = file else { return Ok(()) };
+            let mut file = match file {
+                Ok(file) => file,
+                // After a broken stream the worker asks again. No bytes would mean a changed file.
+                Err(error) if pocketmesh_io::is_shortage(&error) => return Err(error),
+                Err(_) => return Ok(()),
+            };
             file.seek(SeekFrom::Start(*offset))?;
             while send_piece(stream, &mut file, buffer)? > 0 {}
             Ok(())

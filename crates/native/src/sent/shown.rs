@@ -93,7 +93,7 @@ impl Shown {
         for path in returns {
             files::create_parents(here, path.as_ref()).map_err(|error| {
                 let why = format!("cannot make the folder for {path:?}: {error}");
-                Fault::Task(FAILED, why)
+                Fault::unless_shortage(error, |_| Fault::Task(FAILED, why))
             })?;
         }
         let mut open = Vec::from_iter(std::mem::take(&mut self.relative).into_iter().rev());

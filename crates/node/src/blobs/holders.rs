@@ -1,8 +1,9 @@
 //! The peers from which a blob can be fetched.
 
 use super::flows::Flow;
-use pocketmesh_blobs::Sharing;
-use pocketmesh_types::PeerId;
+use pocketmesh_blobs::{Sharing, store::Hold};
+use pocketmesh_types::{BlobId, PeerId};
+use std::sync::Arc;
 
 /// The source sends fewer bytes sooner than its fetchers could find each other.
 const SHARED_BYTES_MIN: u64 = 512 << 10;
@@ -17,6 +18,10 @@ pub struct Holders {
     pub co_fetchers: Vec<PeerId>,
     /// Whether a fetch waits while the quota has no room for the blob. Otherwise it fails.
     pub waits_for_room: bool,
+    /// Whether a shortage on this device has put the fetch aside before.
+    pub has_waited: bool,
+    /// Keeps what arrives in the store, until those who have asked for it take it over.
+    pub hold: Option<Arc<Hold>>,
     /// Whether the blob comes from our fleet, or belongs to one task. Then nobody else is asked for
     /// it or told of it: a stranger who poses as a provider would learn its id, and could download
     /// it.
@@ -30,6 +35,13 @@ pub struct Holders {
 }
 
 impl Holders {
+    /// Holds a blob, before it enters the store.
+    pub fn keep(&self, blob: BlobId) {
+        if let Some(hold) = &self.hold {
+            hold.add(blob);
+        }
+    }
+
     /// The holders of a blob or of files with so many bytes in all.
     pub fn for_bytes(&self, bytes: u64) -> Self {
         Self {

@@ -10,6 +10,7 @@
 //! all its causes have failed.
 
 use super::holders::Holders;
+use crate::shortage::Shortage;
 use pocketmesh_protocol::Item;
 use pocketmesh_types::{PeerId, Prefix, fairness::FairQueue};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,18 +50,19 @@ pub struct FetchQueue {
     waiting: FairQueue<Cause, FetchRequest>,
     /// The running fetches, each with the handle that stops it.
     running: BTreeMap<Cause, BTreeMap<Item, AbortHandle>>,
-    /// The fetches for which the store has no room.
+    /// The fetches that wait for the end of a shortage.
     without_room: Vec<PutAside>,
     /// For each item, the causes whose fetches have not ended.
     wanted: BTreeMap<Item, BTreeSet<Cause>>,
 }
 
-/// A fetch that continues when the store has room for it.
+/// A fetch that continues when its shortage may be over.
 struct PutAside {
     cause: Cause,
     request: FetchRequest,
-    /// The room that it lacked.
-    bytes: u64,
+    shortage: Shortage,
+    /// Whether it was put aside before.
+    is_repeated: bool,
 }
 
 impl Default for FetchQueue {
@@ -138,14 +140,16 @@ impl FetchQueue {
         Some(found)
     }
 
-    /// Puts a running fetch aside until the store has room for `bytes` more. Other fetches take its
-    /// place: one of them may be all that another job needs to end, which makes room.
-    pub fn put_aside(&mut self, cause: Cause, request: FetchRequest, bytes: u64) {
+    /// Puts a running fetch aside. Other fetches take its place: one of them may be all that
+    /// another job needs to end, which makes room.
+    pub fn put_aside(&mut self, cause: Cause, mut request: FetchRequest, shortage: Shortage) {
         self.stopped(cause, request.item);
+        let is_repeated = std::mem::replace(&mut request.from.has_waited, true);
         self.without_room.push(PutAside {
             cause,
             request,
-            bytes,
+            shortage,
+            is_repeated,
         });
     }
 
@@ -155,34 +159,33 @@ impl FetchQueue {
             if !self.is_needed(&aside) {
                 continue;
             }
-            let PutAside {
-                cause,
-                request,
-                bytes,
-            } = aside;
+            let bytes = aside.shortage.bytes();
             let queued = if bytes <= room {
-                self.waiting.push(cause, request)
+                self.waiting.push(aside.cause, aside.request)
             } else {
-                Err(request)
+                Err(aside.request)
             };
             match queued {
                 Ok(()) => room -= bytes,
-                Err(request) => self.without_room.push(PutAside {
-                    cause,
-                    request,
-                    bytes,
-                }),
+                Err(request) => self.without_room.push(PutAside { request, ..aside }),
             }
         }
     }
 
-    /// The most room that a single fetch lacks, in bytes. `None` if there is room for all.
-    pub fn lacking_bytes(&self) -> Option<u64> {
-        let needed = self
-            .without_room
-            .iter()
-            .filter(|aside| self.is_needed(aside));
-        needed.map(|aside| aside.bytes).max()
+    /// What the fetch of an output waits for, if one does.
+    pub fn shortage(&self) -> Option<Shortage> {
+        self.shortage_where(|aside| aside.request.from.waits_for_room)
+    }
+
+    /// What has failed any other fetch twice.
+    pub fn shortage_for_others(&self) -> Option<Shortage> {
+        self.shortage_where(|aside| !aside.request.from.waits_for_room && aside.is_repeated)
+    }
+
+    fn shortage_where(&self, is_meant: impl Fn(&PutAside) -> bool) -> Option<Shortage> {
+        let mut all = self.without_room.iter();
+        let found = all.find(|aside| is_meant(aside) && self.is_needed(aside))?;
+        Some(found.shortage.clone())
     }
 
     /// Whether the item of this fetch is still missing, and needed.
@@ -350,15 +353,19 @@ mod tests {
         let mut queue = FetchQueue::default();
         (0..6).for_each(|number| assert_eq!(queue.add(cause, request(number, &[GREEDY])), None));
         assert_eq!(start(&mut queue).len(), RUNNING_PER_CAUSE_MAX);
-        (0..4).for_each(|number| queue.put_aside(cause, request(number, &[GREEDY]), 100));
+        for number in 0..4 {
+            let mut output = request(number, &[GREEDY]);
+            output.from.waits_for_room = true;
+            queue.put_aside(cause, output, Shortage::Room(100));
+        }
         assert_eq!(start(&mut queue), [(cause, item(4)), (cause, item(5))]);
-        assert_eq!(queue.lacking_bytes(), Some(100));
+        assert_eq!(queue.shortage(), Some(Shortage::Room(100)));
         queue.use_room(99);
         assert!(start(&mut queue).is_empty());
         queue.use_room(250);
         assert_eq!(start(&mut queue), [(cause, item(0)), (cause, item(1))]);
         queue.retain(&BTreeSet::new());
-        assert_eq!(queue.lacking_bytes(), None);
+        assert_eq!(queue.shortage(), None);
         queue.use_room(1_000);
         assert!(start(&mut queue).is_empty());
     }

@@ -31,12 +31,12 @@ async fn an_output_without_room_is_fetched_when_there_is_room() {
         id
     });
     until(|| requester.store.contains(small)).await;
-    until(|| requester.exchange.lacking_bytes().is_some()).await;
+    until(|| requester.exchange.shortage().is_some()).await;
     requester.exchange.use_room();
     assert!(!requester.store.contains(large));
 
     requester.store.set_quota(1 << 20).expect("set");
     requester.exchange.use_room();
-    assert_eq!(requester.exchange.lacking_bytes(), None);
+    assert_eq!(requester.exchange.shortage(), None);
     until(|| requester.store.contains(large)).await;
 }

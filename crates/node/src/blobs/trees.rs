@@ -3,6 +3,7 @@
 use pocketmesh_blobs::{Store, store::GetError};
 use pocketmesh_types::tree::{Tree, TreeError};
 use pocketmesh_types::{BlobId, Folder, Hash, Output, limits};
+use std::io;
 
 /// Why a tree cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -15,6 +16,17 @@ pub enum ReadError {
     /// The blob is not a valid list.
     #[error("blob {0} is not a list of files: {1}")]
     List(BlobId, TreeError),
+}
+
+impl From<ReadError> for io::Error {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Blob(error) => error.into(),
+            ReadError::Text(_) | ReadError::List(..) => {
+                Self::new(io::ErrorKind::InvalidData, error)
+            }
+        }
+    }
 }
 
 /// Reads the tree of a list. Its files may be missing.

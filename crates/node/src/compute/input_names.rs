@@ -3,7 +3,10 @@
 //! The table of a job's inputs knows only blobs (specs/protocol/jobs.md §8). The names of the files
 //! are in a blob of their own, which never leaves this device.
 
-use crate::compute::{input_paths::InputPaths, parts::InputReader};
+use crate::{
+    compute::{input_paths::InputPaths, parts::InputReader},
+    shortage::outlast,
+};
 use pocketmesh_api::{InputPart, Split};
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_types::{
@@ -117,9 +120,9 @@ impl InputParts {
         if names.is_empty() || names.len > NAMES_BYTES_MAX {
             return None;
         }
-        let text = store.get(names.id, names.len).ok()?;
+        let text = outlast(|| store.get(names.id, names.len)).ok()?;
         let names: Names = serde_json::from_slice(&text).ok()?;
-        let (mut rows, sources) = InputReader::new(store.clone()).open(table).ok()?;
+        let (mut rows, sources) = outlast(|| InputReader::new(store.clone()).open(table)).ok()?;
         rows.seek(SeekFrom::Start(sources.row_at(0))).ok()?;
         Some(Self {
             names,

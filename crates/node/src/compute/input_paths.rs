@@ -9,7 +9,7 @@ use pocketmesh_blobs::Store;
 use pocketmesh_protocol::Run;
 use pocketmesh_types::{Output, TaskIndex, Tree, limits, placeholder::fill_names};
 use serde::{Deserialize, Serialize};
-use std::ops::Range;
+use std::{io, ops::Range};
 
 /// The name of the list under `/in`.
 pub const FILE: &str = ".input-paths.json";
@@ -78,23 +78,28 @@ impl InputPaths {
 pub struct Namer(Mutex<Option<(Output, InputPaths)>>);
 
 impl Namer {
-    /// `None` unless the job's `files` have a valid list. Blocks on the disk for a new job.
+    /// Fails unless the job's `files` have a valid list. Blocks on the disk for a new job.
     pub fn fill(
         &self,
         store: &Store,
         args: &[String],
         files: Output,
         task: TaskIndex,
-    ) -> Option<Vec<String>> {
+    ) -> io::Result<Vec<String>> {
+        let invalid = || {
+            let why = "the paths of its inputs cannot be read";
+            io::Error::new(io::ErrorKind::InvalidData, why)
+        };
         let mut last = self.0.lock();
         let (_, paths) = match &mut *last {
             Some(known) if known.0 == files => known,
             other => {
-                let Output { id, len } = InputPaths::locate(&trees::read(store, files).ok()?)?;
-                other.insert((files, InputPaths::parse(&store.get(id, len).ok()?)?))
+                let list = InputPaths::locate(&trees::read(store, files)?).ok_or_else(invalid)?;
+                let paths = InputPaths::parse(&store.get(list.id, list.len)?);
+                other.insert((files, paths.ok_or_else(invalid)?))
             }
         };
-        paths.fill(args, task)
+        paths.fill(args, task).ok_or_else(invalid)
     }
 }
 

@@ -1,14 +1,16 @@
 //! Joins the runner of native tasks with the store and the event loop. specs/protocol/native.md.
 
 use super::input_paths::Namer;
-use super::runner::{Fault, TaskRunner, not_stored};
+use super::runner::{Fault, TaskRunner};
 use super::sent::FolderStreams;
 use crate::{
     admission::Admitted,
     blobs::{Exchange, trees},
-    home::{CARDS, MEMORY},
+    home::{CARDS, MEMORY, Size},
+    shortage::Shortage,
 };
 use pocketmesh_blobs::{Durability, Store};
+use pocketmesh_io::is_shortage;
 use pocketmesh_native::{Blobs, Ended, Lane, Runner, Setup, Task, loans::Loan};
 use pocketmesh_protocol::{Executed, Peer, RunId, compute::NativeRun};
 use pocketmesh_sandbox::{Failure, Tap};
@@ -16,7 +18,10 @@ use pocketmesh_types::{BlobId, Folder, Output, PeerId, TaskIndex};
 use std::{
     io::{self, Read},
     path::Path,
-    sync::{Arc, LazyLock},
+    sync::{
+        Arc, LazyLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     thread,
 };
 use tokio::sync::mpsc;
@@ -37,6 +42,7 @@ pub struct NativeRuns {
     runner: Runner,
     streams: FolderStreams,
     saved: mpsc::Sender<Saved>,
+    quota: Arc<AtomicU64>,
 }
 
 impl NativeRuns {
@@ -59,7 +65,12 @@ impl NativeRuns {
         };
         let (saved, receiver) = mpsc::channel(SAVED_MAX);
         let streams = FolderStreams::new(exchange.clone());
-        let blobs = Stored(store.clone(), Namer::default());
+        let quota = Arc::default();
+        let blobs = Stored {
+            store: store.clone(),
+            namer: Namer::default(),
+            quota: Arc::clone(&quota),
+        };
         let runner = Runner::new(dir, me, blobs, streams.clone(), on_done);
         runner.set_cards(CARDS.clone());
         let runs = Self {
@@ -67,12 +78,19 @@ impl NativeRuns {
             runner,
             streams,
             saved,
+            quota,
         };
         (runs, receiver)
     }
 
     pub fn runner(&self) -> &Runner {
         &self.runner
+    }
+
+    /// Outputs beyond the owner's quota fail their task. The store's own also falls with the free
+    /// space, for which a task waits.
+    pub fn set_quota(&self, quota: Size) {
+        self.quota.store(quota.0, Relaxed);
     }
 
     /// Serves a peer that asks for sent files.
@@ -168,8 +186,10 @@ fn memory_share(cores: u16) -> u64 {
 }
 
 fn fault_of(error: io::Error) -> Fault {
-    if error.kind() == io::ErrorKind::QuotaExceeded {
-        return Fault::Failed(Failure::NotStored(error));
+    // A command can cause other errors itself, by what it does to its folder.
+    let is_of_device = is_shortage(&error) || error.kind() == io::ErrorKind::ReadOnlyFilesystem;
+    if let Some(shortage) = Shortage::of(&error).filter(|_| is_of_device) {
+        return Fault::Shortage(shortage);
     }
     // A stop of its job is no fault.
     if error.kind() != io::ErrorKind::Interrupted {
@@ -181,15 +201,19 @@ fn fault_of(error: io::Error) -> Fault {
     }
 }
 
-struct Stored(Store, Namer);
+struct Stored {
+    store: Store,
+    namer: Namer,
+    quota: Arc<AtomicU64>,
+}
 
 impl Blobs for Stored {
     fn open(&self, id: BlobId) -> io::Result<Box<dyn Read>> {
-        Ok(Box::new(self.0.reader(id).map_err(io::Error::other)?))
+        Ok(Box::new(self.store.reader(id)?))
     }
 
     fn folder(&self, list: Output) -> io::Result<Folder> {
-        trees::read_folder(&self.0, list).map_err(io::Error::other)
+        Ok(trees::read_folder(&self.store, list)?)
     }
 
     fn name_input(
@@ -198,19 +222,17 @@ impl Blobs for Stored {
         files: Output,
         task: TaskIndex,
     ) -> io::Result<Vec<String>> {
-        let named = self.1.fill(&self.0, command, files, task);
-        named.ok_or_else(|| io::Error::other("the paths of its inputs cannot be read"))
+        self.namer.fill(&self.store, command, files, task)
     }
 
     fn save(&self, mut bytes: &mut dyn Read, len: u64) -> io::Result<Output> {
         let id = self
-            .0
-            .put_reader(&mut bytes, len, Durability::Refetchable)
-            .map_err(not_stored)?;
+            .store
+            .put_reader(&mut bytes, len, Durability::Refetchable)?;
         Ok(Output { id, len })
     }
 
     fn quota(&self) -> u64 {
-        self.0.usage().quota_bytes
+        self.quota.load(Relaxed)
     }
 }

@@ -3,7 +3,10 @@
 //!
 //! No task's input is a file of its own. A long one is an excerpt of its source blob.
 
-use crate::compute::results::{FilteredResults, stdout_of};
+use crate::{
+    compute::results::{FilteredResults, stdout_of},
+    shortage::Shortage,
+};
 use parking_lot::Mutex;
 use pocketmesh_blobs::{
     Store,
@@ -31,6 +34,15 @@ pub struct InputsRead {
     pub parts: Inputs,
     /// Why an input could not be read, if one could not.
     pub problem: Option<String>,
+    /// Set if this device has failed. Then no input counts as lost.
+    pub shortage: Option<Shortage>,
+}
+
+impl InputsRead {
+    fn note(&mut self, error: PartError) {
+        self.problem = Some(error.to_string());
+        self.shortage = self.shortage.take().or(Shortage::of(&error.into()));
+    }
 }
 
 /// Reads the inputs of tasks. All calls block on the disk.
@@ -53,6 +65,18 @@ pub enum PartError {
     Changed(BlobId),
     #[error("failed to read the input: {0}")]
     Io(#[from] io::Error),
+}
+
+impl From<PartError> for io::Error {
+    fn from(error: PartError) -> Self {
+        match error {
+            PartError::Blob(error) => error.into(),
+            PartError::Io(error) => error,
+            PartError::Table(_) | PartError::Changed(_) => {
+                Self::new(io::ErrorKind::InvalidData, error)
+            }
+        }
+    }
 }
 
 /// The owner under which a job pins the parts that are excerpts.
@@ -95,22 +119,20 @@ impl InputReader {
     /// Reads the inputs of these tasks. Those that are too long for a message become excerpts,
     /// which are pinned for `owner`.
     pub fn read(&self, owner: Hash, table: Output, tasks: &[TaskIndex]) -> InputsRead {
+        let mut read = InputsRead::default();
         let (file, sources) = match self.open(table) {
             Ok(opened) => opened,
             Err(error) => {
-                let parts = tasks.iter().map(|&task| (task, None)).collect();
-                return InputsRead {
-                    parts,
-                    problem: Some(error.to_string()),
-                };
+                read.parts = tasks.iter().map(|&task| (task, None)).collect();
+                read.note(error);
+                return read;
             }
         };
-        let mut read = InputsRead::default();
         let mut last_source = None;
         for &task in tasks {
             let input = row(&file, &sources, task)
                 .and_then(|part| self.input(owner, &sources, part, &mut last_source))
-                .inspect_err(|error| read.problem = Some(error.to_string()));
+                .map_err(|error| read.note(error));
             read.parts.push((task, input.ok()));
         }
         read
@@ -133,7 +155,7 @@ impl InputReader {
         });
         InputsRead {
             parts: parts.collect(),
-            problem: None,
+            ..InputsRead::default()
         }
     }
 
@@ -302,7 +324,8 @@ mod tests {
             .input;
         let before = store.usage().blobs;
         let input_reader = InputReader::new(store.clone());
-        let InputsRead { parts, problem } = input_reader.read(Hash::default(), cut.table, &[3, 1]);
+        let InputsRead { parts, problem, .. } =
+            input_reader.read(Hash::default(), cut.table, &[3, 1]);
         assert_eq!((problem, store.usage().blobs), (None, before));
         for (task, input) in parts {
             let Some(TaskInput::Blob(id, len)) = input else {
@@ -324,7 +347,7 @@ mod tests {
             .input;
         store.remove(one.blob).expect("removed");
         let input_reader = InputReader::new(store.clone());
-        let InputsRead { parts, problem } =
+        let InputsRead { parts, problem, .. } =
             input_reader.read(Hash::default(), cut.table, &[0, 2, 3]);
         assert_eq!(
             parts
@@ -335,7 +358,7 @@ mod tests {
         );
         assert!(problem.is_some_and(|problem| problem.contains(&one.blob.to_string())));
         store.remove(cut.table.id).expect("removed");
-        let InputsRead { parts, problem } = input_reader.read(Hash::default(), cut.table, &[4]);
+        let InputsRead { parts, problem, .. } = input_reader.read(Hash::default(), cut.table, &[4]);
         assert!(parts[0].1.is_none() && problem.is_some());
     }
 
@@ -358,7 +381,7 @@ mod tests {
             // Some of these blobs do not fit. None of them may evict a pinned one.
             drop(store.put(&[fill; 60_000]));
         }
-        let InputsRead { parts, problem } =
+        let InputsRead { parts, problem, .. } =
             InputReader::new(store.clone()).read(owner(&id), cut.table, &[0, 1]);
         assert!(
             parts.iter().all(|(_, input)| input.is_some()),

@@ -3,7 +3,10 @@
 
 mod gather;
 
-use crate::compute::{pins, results::FilteredResults};
+use crate::{
+    compute::{pins, results::FilteredResults},
+    shortage::Shortage,
+};
 use gather::Outputs;
 use pocketmesh_api::Builtin;
 use pocketmesh_blobs::{Durability, Store, store::PutError};
@@ -23,25 +26,34 @@ pub fn fan_in_for(program: BlobId, asked: FanIn) -> FanIn {
 }
 
 /// Gathers the outputs of the job `from` for the reduction of `job`. Those that are copied are
-/// pinned for that reduction.
+/// pinned for that reduction. The inner error ends the reduction.
 pub async fn gather(
     store: Store,
     results: FilteredResults,
     job: JobId,
     from: JobId,
     fan_in: FanIn,
-) -> Result<Gathered, String> {
+) -> Result<Result<Gathered, String>, Shortage> {
     let gathered = spawn_blocking(move || {
         let outputs = Outputs {
             store: &store,
             results,
             job: from,
         };
-        outputs
-            .gather(fan_in, from != job, pins::gathered_for(&job))
-            .map_err(|error| error.to_string())
+        outputs.gather(fan_in, from != job, pins::gathered_for(&job))
     });
-    Ok(match gathered.await.map_err(|error| error.to_string())?? {
+    match gathered.await {
+        Ok(Ok(gathered)) => Ok(Ok(for_protocol(gathered))),
+        Ok(Err(error)) => {
+            let reason = error.to_string();
+            error.into_shortage().map_or(Ok(Err(reason)), Err)
+        }
+        Err(panic) => Ok(Err(panic.to_string())),
+    }
+}
+
+fn for_protocol(gathered: gather::Gathered) -> Gathered {
+    match gathered {
         gather::Gathered::Reduced(outcome) => Gathered::Single(outcome),
         gather::Gathered::Joined(None) => Gathered::Joined(TaskInput::None),
         gather::Gathered::Joined(Some(Output { id, len })) => {
@@ -56,7 +68,7 @@ pub async fn gather(
                 names: Output::default(),
             },
         }),
-    })
+    }
 }
 
 /// Keeps what is needed of a reduce program that ran on this device: its standard output, synced,

@@ -10,7 +10,7 @@ mod reader;
 pub mod retractions;
 mod salvage;
 
-use crate::blobs::trees;
+use crate::{blobs::trees, shortage::outlast};
 use inherited::{INHERITED, Inheritances};
 use loss::Losses;
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ use reader::Reader;
 use retractions::{HANDED_OUT, RETRACTED, Retractions};
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::{BTreeMap, VecDeque, btree_map::Entry},
     fs,
     io::{self, BufRead, BufReader, Cursor, Read, Seek as _, SeekFrom},
     ops::Range,
@@ -37,19 +37,19 @@ use std::{
 pub struct Results {
     folder: Arc<Path>,
     /// The first batch of a job waits here, if it is short, for another one or for the job's
-    /// compaction. Creating the files would take longer than a small job. Locked before `writers`.
-    unwritten: Arc<Mutex<BTreeMap<JobId, Batch>>>,
+    /// compaction. Creating the files would take longer than a small job. So do all batches that
+    /// could not be written, the oldest first. Locked before `writers`.
+    unwritten: Arc<Mutex<BTreeMap<JobId, VecDeque<Batch>>>>,
     /// The open files of jobs that have added results lately.
     writers: Arc<Mutex<BTreeMap<JobId, Batches>>>,
-    /// The jobs whose files lack a batch, because it could not be written.
-    incomplete: Arc<Mutex<BTreeSet<JobId>>>,
     losses: Losses,
     retractions: Retractions,
     inheritances: Inheritances,
+    is_for_downloads: bool,
 }
 
 /// Encoded results, and the range in which their tasks lie.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct Batch {
     tasks: Range<TaskIndex>,
     bytes: Vec<u8>,
@@ -138,8 +138,16 @@ impl Results {
             folder,
             unwritten: Arc::default(),
             writers: Arc::default(),
-            incomplete: Arc::default(),
             losses: Losses::default(),
+            is_for_downloads: false,
+        }
+    }
+
+    /// The same results, whose readers [outlast] a shortage.
+    pub fn for_downloads(&self) -> Self {
+        Self {
+            is_for_downloads: true,
+            ..self.clone()
         }
     }
 
@@ -184,15 +192,10 @@ impl Results {
         self.folder.join(job.to_string())
     }
 
-    /// Adds results, or replaces them. If that fails, a wrong result may have missed its
-    /// correction. So none of the job's results can be read or synced until a start restores them.
+    /// Adds results, or replaces them. If they cannot be written, readers find them in memory, and
+    /// the job's next results or its [`sync`](Self::sync) try again.
     pub fn put(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
         self.retractions.compare(job, tasks);
-        self.append(job, tasks)
-            .inspect_err(|_| _ = self.incomplete.lock().insert(*job))
-    }
-
-    fn append(&self, job: &JobId, tasks: &[FinalTask]) -> io::Result<()> {
         let numbers = tasks.iter().map(|result| result.task);
         let Some((first, last)) = numbers.clone().min().zip(numbers.max()) else {
             return Ok(());
@@ -201,22 +204,23 @@ impl Results {
             tasks: first..last + 1,
             bytes: batch::encode(tasks),
         };
-        self.flush(job)?;
-        if batch.bytes.len() <= UNWRITTEN_BYTES_MAX
-            && let mut unwritten = self.unwritten.lock()
+        let mut unwritten = self.unwritten.lock();
+        let may_wait = batch.bytes.len() <= UNWRITTEN_BYTES_MAX
             && unwritten.len() < UNWRITTEN_MAX
-            && !self.folder_of(job).try_exists()?
-        {
-            unwritten.insert(*job, batch);
-            return Ok(());
-        }
-        self.write_batch(job, &batch)
+            && !unwritten.contains_key(job)
+            && matches!(self.folder_of(job).try_exists(), Ok(false));
+        unwritten.entry(*job).or_default().push_back(batch);
+        drop(unwritten);
+        if may_wait { Ok(()) } else { self.flush(job) }
     }
 
-    /// Writes the batch that waits in memory, if the job has one.
+    /// Writes the batches of a job that wait in memory.
     fn flush(&self, job: &JobId) -> io::Result<()> {
-        if let Entry::Occupied(waiting) = self.unwritten.lock().entry(*job) {
-            self.write_batch(job, waiting.get())?;
+        if let Entry::Occupied(mut waiting) = self.unwritten.lock().entry(*job) {
+            while let Some(batch) = waiting.get().front() {
+                self.write_batch(job, batch)?;
+                waiting.get_mut().pop_front();
+            }
             waiting.remove();
         }
         Ok(())
@@ -236,12 +240,12 @@ impl Results {
 
     /// Opens the files of a job for reading. `None` if it has none.
     fn open(&self, job: &JobId) -> io::Result<Option<Batches>> {
-        if self.incomplete.lock().contains(job) {
-            return Err(io::Error::other(
-                "some results could not be written; the daemon restores them when the disk has room",
-            ));
+        let open = || Batches::open(&self.folder_of(job));
+        if self.is_for_downloads {
+            outlast(open)
+        } else {
+            open()
         }
-        Batches::open(&self.folder_of(job))
     }
 
     /// Makes the results of an ended job durable, and returns their size in bytes. Reads each of
@@ -454,7 +458,7 @@ impl FilteredResults {
 
 /// Reads the standard output of these results, one after the other.
 pub fn join(results: impl Iterator<Item = io::Result<FinalTask>>, store: Store) -> impl Read {
-    chain(results.map(move |task| stdout_of(&task?, &store).map_err(io::Error::other)))
+    chain(results.map(move |task| stdout_of(&task?, &store)))
 }
 
 /// Many readers as one. Each is opened when the one before has ended.
@@ -516,12 +520,13 @@ pub fn output_blobs(task: &FinalTask, store: &Store) -> Vec<BlobId> {
     blobs
 }
 
-/// Opens the standard output of a task. It is empty if the task has none.
-pub fn stdout_of(task: &FinalTask, store: &Store) -> Result<Box<dyn BufRead + Send>, GetError> {
+/// Opens the standard output of a task. It is empty if the task has none. [Outlasts](outlast) a
+/// shortage.
+pub fn stdout_of(task: &FinalTask, store: &Store) -> io::Result<Box<dyn BufRead + Send>> {
     Ok(match (&task.stdout, task.outcome) {
         (Some(bytes), _) => Box::new(Cursor::new(bytes.to_vec())),
         (None, Some(outcome)) if outcome.stdout.len > 0 => {
-            let (file, _) = store.open_file(outcome.stdout.id)?;
+            let (file, _) = outlast(|| store.open_file(outcome.stdout.id))?;
             Box::new(BufReader::with_capacity(PIECE_BYTES, file))
         }
         _ => Box::new(io::empty()),
@@ -536,7 +541,7 @@ pub fn stderr_end(task: &FinalTask, store: &Store, max: u64) -> Result<Vec<u8>, 
             Ok(bytes[bytes.len().saturating_sub(max)..].to_vec())
         }
         (None, Some(outcome)) if outcome.stderr.len > 0 => {
-            let (mut file, len) = store.open_file(outcome.stderr.id)?;
+            let (mut file, len) = outlast(|| store.open_file(outcome.stderr.id))?;
             file.seek(SeekFrom::Start(len.saturating_sub(max)))?;
             let mut end = Vec::new();
             file.read_to_end(&mut end)?;
@@ -570,7 +575,7 @@ mod tests {
     use pocketmesh_types::Hash;
 
     #[test]
-    fn a_result_whose_correction_was_not_written_is_neither_read_nor_synced() {
+    fn a_correction_that_cannot_be_written_is_read_from_memory_and_synced_later() {
         let folder = tempfile::tempdir().expect("a folder");
         let results = Results::new(folder.path().into());
         let job = JobId::default();
@@ -580,8 +585,15 @@ mod tests {
         let read_only = results.open(&job).expect("opened").expect("files");
         results.writers.lock().insert(job, read_only);
         put(b"right").expect_err("not written");
-        assert!(results.filtered(ResultFilter::all()).get(&job, 0).is_err());
-        assert!(results.sync(&job, &RangeSet::from_iter([0])).is_err());
+        let right = Some(batch::tests::printed(0, b"right"));
+        let read = |from: &Results| from.filtered(ResultFilter::all()).get(&job, 0);
+        assert_eq!(read(&results).expect("read"), right);
+        let sync = || results.sync(&job, &RangeSet::from_iter([0]));
+        sync().expect_err("not written");
+        results.writers.lock().clear();
+        sync().expect("synced");
+        let restarted = Results::new(folder.path().into());
+        assert_eq!(read(&restarted).expect("read"), right);
     }
 
     #[test]

@@ -3,17 +3,22 @@
 use crate::{
     blobs::trees,
     compute::{input_paths::Namer, reduce},
+    shortage::Shortage,
 };
 use parking_lot::Mutex;
 use pocketmesh_blobs::{Store, store::PutError};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_sandbox::{
-    self as sandbox, Executor, Failure, OutputData, Priority, Stdin, Submission, Tap, Task, Ticket,
+    self as sandbox, Executor, Failure, LoadError, OutputData, Priority, ProgramError, Stdin,
+    Submission, Tap, Task, Ticket,
 };
 use pocketmesh_types::{BlobId, Bytes, Output, TaskInput, Tree, limits};
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
-use tokio::{runtime::Handle, sync::mpsc};
+use tokio::{
+    runtime::Handle,
+    sync::mpsc::{self, error::TrySendError},
+};
 
 /// Finished tasks that wait for the event loop: as many as may run or wait, so that an executor's
 /// thread never blocks on this queue.
@@ -32,6 +37,23 @@ pub enum Fault {
     Failed(Failure),
     /// This device lacks something that a native task needs.
     Unfit,
+    /// This device has failed, and the task has had no part in that.
+    Shortage(Shortage),
+}
+
+impl From<Failure> for Fault {
+    fn from(failure: Failure) -> Self {
+        let shortage = match &failure {
+            Failure::NotStored(error) | Failure::Load(LoadError::Read(error)) => {
+                Shortage::of(error)
+            }
+            Failure::Load(LoadError::Program(ProgramError::Device(cause))) => {
+                Some(Shortage::Device(cause.clone()))
+            }
+            _ => None,
+        };
+        shortage.map_or(Self::Failed(failure), Self::Shortage)
+    }
 }
 
 /// A tree of files, and the id of its list.
@@ -51,6 +73,7 @@ pub struct TaskRunner {
     tickets: Arc<Mutex<BTreeMap<RunId, Option<Ticket>>>>,
     last_tree: Arc<Mutex<Option<NamedTree>>>,
     namer: Arc<Namer>,
+    runtime: Handle,
 }
 
 impl TaskRunner {
@@ -65,6 +88,7 @@ impl TaskRunner {
                 tickets: Arc::default(),
                 last_tree: Arc::default(),
                 namer: Arc::default(),
+                runtime: Handle::current(),
             },
             receiver,
         )
@@ -97,25 +121,30 @@ impl TaskRunner {
     }
 
     fn read_and_submit(&self, mut run: Run, priority: Priority, tap: Option<Tap>) {
-        let stdin = match &run.stdin {
-            TaskInput::None => Some(Stdin::default()),
-            TaskInput::Inline(bytes) => Some(bytes.to_vec().into()),
-            &TaskInput::Blob(blob, len) if len <= STDIN_HELD_BYTES => {
-                self.store.get(blob, len).ok().map(Stdin::from)
+        match self.read_inputs(&mut run) {
+            Ok((stdin, files)) => self.submit(run, priority, tap, stdin, files),
+            Err(error) => {
+                let gone = || Failure::Host(format!("its input is gone: {error}")).into();
+                let fault = Shortage::of(&error).map_or_else(gone, Fault::Shortage);
+                self.finish(run.run, Err(fault));
             }
-            &TaskInput::Blob(id, len) => Some(Stdin::Blob(Output { id, len })),
+        }
+    }
+
+    /// Completes the arguments of a run, and returns its standard input and its files.
+    fn read_inputs(&self, run: &mut Run) -> io::Result<(Stdin, Arc<Tree>)> {
+        let stdin = match &run.stdin {
+            TaskInput::None => Stdin::default(),
+            TaskInput::Inline(bytes) => bytes.to_vec().into(),
+            &TaskInput::Blob(blob, len) if len <= STDIN_HELD_BYTES => {
+                self.store.get(blob, len)?.into()
+            }
+            &TaskInput::Blob(id, len) => Stdin::Blob(Output { id, len }),
         };
         if let Some(task) = run.named_input {
-            let Some(args) = self.namer.fill(&self.store, &run.args, run.files, task) else {
-                let why = "the paths of its inputs cannot be read";
-                return self.finish(run.run, Err(Failure::Host(why.into())));
-            };
-            run.args = args;
+            run.args = self.namer.fill(&self.store, &run.args, run.files, task)?;
         }
-        match stdin.zip(self.read_tree(run.files)) {
-            Some((stdin, files)) => self.submit(run, priority, tap, stdin, files),
-            None => self.finish(run.run, Err(Failure::Host("its input is gone".into()))),
-        }
+        Ok((stdin, self.read_tree(run.files)?))
     }
 
     /// Returns the tree of a list that is empty or was the last to be read. All tasks of a job have
@@ -130,15 +159,13 @@ impl TaskRunner {
             .map(|(_, tree)| Arc::clone(tree))
     }
 
-    fn read_tree(&self, list: Output) -> Option<Arc<Tree>> {
+    fn read_tree(&self, list: Output) -> io::Result<Arc<Tree>> {
         if let Some(tree) = self.known_tree(list) {
-            return Some(tree);
+            return Ok(tree);
         }
-        let read = trees::read(&self.store, list)
-            .inspect_err(|error| tracing::warn!(%error, "failed to read a task's input files"));
-        let tree = Arc::new(read.ok()?);
+        let tree = Arc::new(trees::read(&self.store, list)?);
         *self.last_tree.lock() = Some((list.id, Arc::clone(&tree)));
-        Some(tree)
+        Ok(tree)
     }
 
     /// Stops a task. Its end is still reported.
@@ -185,7 +212,7 @@ impl TaskRunner {
     ) {
         let id = run.run;
         // Syncing a large output would block the executor's thread for too long.
-        let runtime = run.is_reduction.then(Handle::current);
+        let runtime = run.is_reduction.then(|| self.runtime.clone());
         let task = Task {
             tap,
             ..task_of(run, stdin, files)
@@ -202,7 +229,7 @@ impl TaskRunner {
         let mut tickets = self.tickets.lock();
         if !tickets.contains_key(&id) {
             drop(tickets);
-            return self.finish(id, Err(Failure::Stopped));
+            return self.finish(id, Err(Failure::Stopped.into()));
         }
         let submission = Submission {
             task,
@@ -213,7 +240,8 @@ impl TaskRunner {
             Ok(ticket) => drop(tickets.insert(id, Some(ticket))),
             Err(_) => {
                 drop(tickets);
-                self.finish(id, Err(Failure::Host("too many tasks wait".into())));
+                let shortage = Shortage::Device("too many tasks wait".into());
+                self.finish(id, Err(Fault::Shortage(shortage)));
             }
         }
     }
@@ -224,10 +252,9 @@ impl TaskRunner {
         result: Result<sandbox::Executed<OutputData>, Failure>,
         keep: impl FnOnce(sandbox::Executed<OutputData>) -> Result<Executed, PutError>,
     ) {
-        let result = result.and_then(|executed| {
-            keep(executed).map_err(|error| Failure::NotStored(not_stored(error)))
-        });
-        self.finish(run, result);
+        let result = result
+            .and_then(|executed| keep(executed).map_err(|error| Failure::NotStored(error.into())));
+        self.finish(run, result.map_err(Fault::from));
     }
 
     /// Returns the short outputs, which travel in the claim. Long outputs, and files with their
@@ -273,25 +300,15 @@ impl TaskRunner {
         }
     }
 
-    fn finish(&self, run: RunId, result: Result<Executed, Failure>) {
+    fn finish(&self, run: RunId, result: Result<Executed, Fault>) {
         self.tickets.lock().remove(&run);
-        // The channel holds as many results as the executor accepts tasks, and its receiver lives
-        // as long as the daemon.
-        if self
-            .finished
-            .try_send((run, result.map_err(Fault::Failed)))
-            .is_err()
-        {
-            tracing::error!("lost a finished task: the queue to the event loop is full");
+        // The channel holds as many results as the executor accepts tasks, but those that it has
+        // refused come on top. Its receiver lives as long as the daemon.
+        if let Err(TrySendError::Full(end)) = self.finished.try_send((run, result)) {
+            let finished = self.finished.clone();
+            self.runtime
+                .spawn(async move { finished.send(end).await.ok() });
         }
-    }
-}
-
-/// Converts an error of the store for the sandbox. Its kind says whether the quota is full.
-pub fn not_stored(error: PutError) -> io::Error {
-    match error {
-        PutError::QuotaExceeded { .. } => io::Error::new(io::ErrorKind::QuotaExceeded, error),
-        _ => io::Error::other(error),
     }
 }
 

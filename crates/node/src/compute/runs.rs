@@ -1,15 +1,14 @@
-//! Starts executions, and judges how they ended. A task of our own whose output finds no room has
-//! not failed: it runs again when there is room. specs/protocol/jobs.md §10.
+//! Starts executions, and judges how they ended. A run that a shortage has failed has not ended:
+//! it is repeated. specs/protocol/journal.md §7.
 
 use super::{
     last_words::LastWords,
     native::{NativeRuns, is_lent},
-    pins,
     provisional::{PieceSender, Transcripts},
     runner::{Fault, Finished, TaskRunner},
 };
-use crate::{blobs::trees, home::Config};
-use pocketmesh_blobs::Store;
+use crate::{blobs::trees, home::Config, shortage::Shortage};
+use pocketmesh_blobs::{Store, store::Hold};
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_native::{Lane, loans::Loan};
 use pocketmesh_protocol::{
@@ -17,8 +16,8 @@ use pocketmesh_protocol::{
     compute::{Executed, NativeRun, NoOutcome, Run, RunId, jobs::Jobs},
 };
 use pocketmesh_sandbox::{Executor, Failure, LoadError, Priority, Tap};
-use pocketmesh_types::{JobId, Outcome, limits};
-use std::{collections::BTreeMap, io, num::NonZeroUsize, sync::Arc, time::Duration};
+use pocketmesh_types::{JobId, Outcome, Output, limits};
+use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
 /// Waits until an execution has ended, and returns all that have.
@@ -40,20 +39,26 @@ pub(super) fn priority(is_ours: bool, is_dedicated: bool, cpu_percent: u8) -> Pr
     }
 }
 
-/// The run of a task of our own, until the protocol knows its end.
+/// A run, until the protocol knows its end.
 #[derive(Debug)]
-struct OwnRun {
-    run: Execution,
-    /// It waits until the store has more room than this, in bytes. `None` while it runs.
-    needs_more_than: Option<u64>,
-    has_waited: bool,
+struct Begun {
+    execution: Execution,
+    is_own: bool,
+    /// `None` while it runs.
+    waits_for: Option<Shortage>,
+    shortages: u32,
+    /// Its job stops, so it is not repeated.
+    is_terminated: bool,
 }
 
 #[derive(Debug, Clone)]
 enum Execution {
-    Sandboxed(Box<Run>),
-    Native(Box<NativeRun>),
+    Sandboxed(Box<Run>, Priority),
+    Native(Box<NativeRun>, Option<Loan>),
 }
+
+/// The outcome of a run, and the hold on its outputs if any are in the store.
+pub type Kept = (Executed, Option<Hold>);
 
 /// The executions on this device, for its owner and for other peers.
 pub struct Runs {
@@ -63,7 +68,7 @@ pub struct Runs {
     executor: Arc<dyn Executor>,
     store: Store,
     piece_sender: Arc<PieceSender>,
-    own: BTreeMap<RunId, OwnRun>,
+    begun: BTreeMap<RunId, Begun>,
     /// Of our own runs that may be the last attempt.
     last_words: BTreeMap<RunId, LastWords>,
     /// Whether the work of others need not wait for the owner's programs.
@@ -85,7 +90,7 @@ impl Runs {
             executor,
             store,
             piece_sender,
-            own: BTreeMap::new(),
+            begun: BTreeMap::new(),
             last_words: BTreeMap::new(),
             dedicated,
         }
@@ -93,10 +98,9 @@ impl Runs {
 
     /// Starts an execution. If it is of our own job, its provisional output goes to `transcripts`.
     pub fn execute(&mut self, run: Run, peer: &Peer, config: &Config, transcripts: &Transcripts) {
-        if peer.jobs().task_of(&run.run).is_some() {
-            self.remember(run.run, Execution::Sandboxed(run.clone().into()));
-        }
         let priority = self.priority_of(run.run, peer, config);
+        let execution = Execution::Sandboxed(run.clone().into(), priority);
+        self.remember(run.run, execution, peer);
         self.executor
             .set_cores(priority, self.cores_at(priority, peer, config));
         let tap = self.listen(&run, peer, config, transcripts);
@@ -112,12 +116,9 @@ impl Runs {
         config: &Config,
         transcripts: &Transcripts,
     ) {
-        if execution.requester == peer.me() {
-            self.remember(
-                execution.run.run,
-                Execution::Native(execution.clone().into()),
-            );
-        }
+        let copy = Execution::Native(execution.clone().into(), loan.cloned());
+        self.remember(execution.run.run, copy, peer);
+        self.native.set_quota(config.storage.quota);
         let runner = self.native.runner();
         runner.set_cores(Lane::Own, config.jobs.cores().max(1).into());
         runner.set_cores(Lane::Members, peer.capacity().slots().into());
@@ -129,13 +130,22 @@ impl Runs {
         &self.native
     }
 
-    fn remember(&mut self, id: RunId, run: Execution) {
-        let own = OwnRun {
-            run,
-            needs_more_than: None,
-            has_waited: false,
+    fn remember(&mut self, run: RunId, execution: Execution, peer: &Peer) {
+        let begun = Begun {
+            execution,
+            is_own: peer.lease_of(run).is_none(),
+            waits_for: None,
+            shortages: 0,
+            is_terminated: false,
         };
-        self.own.insert(id, own);
+        self.begun.insert(run, begun);
+    }
+
+    fn repeat(&self, execution: Execution) {
+        match execution {
+            Execution::Sandboxed(run, priority) => self.runner.execute(*run, priority, None),
+            Execution::Native(run, loan) => self.native.execute(*run, loan.as_ref(), None),
+        }
     }
 
     /// What sees the streams of a run before its end.
@@ -182,19 +192,20 @@ impl Runs {
     }
 
     pub fn cancel(&mut self, run: RunId) {
-        self.own.remove(&run);
+        self.begun.remove(&run);
         self.last_words.remove(&run);
         self.runner.cancel(run);
         self.native.runner().cancel(run.0);
     }
 
-    /// Asks a command to end. One that waits for room runs once more, and ends at once.
+    /// Asks a command to end. One that waits runs once more, and ends at once.
     pub fn terminate(&mut self, run: RunId) {
-        if let Some(own) = self.own.get_mut(&run)
-            && own.needs_more_than.take().is_some()
-            && let Execution::Native(execution) = own.run.clone()
-        {
-            self.native.execute(*execution, None, None);
+        if let Some(begun) = self.begun.get_mut(&run) {
+            begun.is_terminated = true;
+            if begun.waits_for.take().is_some() {
+                let execution = begun.execution.clone();
+                self.repeat(execution);
+            }
         }
         self.native.runner().terminate(run.0);
     }
@@ -242,84 +253,149 @@ impl Runs {
         NonZeroUsize::new(cores.into()).unwrap_or(NonZeroUsize::MIN)
     }
 
+    /// Whether a full disk could explain how a run has ended. A command writes to the disk itself,
+    /// and reports that like any other failure.
+    pub fn may_lack_room(&self, (run, result): &Finished) -> bool {
+        match result {
+            Ok(executed) => {
+                !executed.outcome.is_success() && self.begun.get(run).is_some_and(Begun::is_native)
+            }
+            Err(fault) => matches!(fault, Fault::Shortage(_)),
+        }
+    }
+
     /// Returns what the protocol needs to know about the end of an execution. `None` if it has to
     /// run again.
-    pub fn end(
-        &mut self,
-        (run, result): Finished,
-        jobs: &Jobs,
-    ) -> Option<Result<Executed, NoOutcome>> {
-        if let Some((job, _)) = jobs.task_of(&run)
-            && jobs.get(&job).is_some_and(|view| view.is_running())
-            && !self.keep_result(&job, &result)
+    pub fn end(&mut self, finished: Finished, peer: &Peer) -> Option<Result<Kept, NoOutcome>> {
+        let is_suspect = peer.capacity().is_disk_full() && self.may_lack_room(&finished);
+        let (run, result) = finished;
+        let may_wait = self.may_wait(run, peer.jobs());
+        let result = match result {
+            Ok(_) if is_suspect && may_wait => {
+                let cause = "a command has failed during a shortage";
+                Err(Fault::Shortage(Shortage::Device(cause.into())))
+            }
+            Ok(executed) => self
+                .hold_outputs(run, &executed.outcome)
+                .map(|hold| (executed, hold))
+                .map_err(Fault::Shortage),
+            Err(fault) => Err(fault),
+        };
+        if let Err(Fault::Shortage(shortage)) = &result
+            && let Some(begun) = self.begun.get_mut(&run).filter(|_| may_wait)
+            && begun.wait(shortage.clone(), self.store.room())
         {
-            self.wait_for_room(run);
             return None;
         }
-        self.own.remove(&run);
+        self.begun.remove(&run);
         let last_words = self.last_words.remove(&run);
-        Some(result.map_err(|fault| {
+        Some(result.map_err(|fault| match fault {
+            Fault::Failed(failure) => {
+                let unexplained = no_outcome(&failure);
+                last_words.map_or(unexplained, |words| {
+                    NoOutcome::Explained(words.explained(&explain(&failure)))
+                })
+            }
+            Fault::Shortage(_) => NoOutcome::HostFailed,
             // An explanation would end the task, which another device may be able to run.
-            let Fault::Failed(failure) = fault else {
-                return NoOutcome::ProgramRefused;
-            };
-            let unexplained = no_outcome(&failure);
-            last_words.map_or(unexplained, |words| {
-                NoOutcome::Explained(words.explained(&explain(&failure)))
-            })
+            Fault::Unfit => NoOutcome::ProgramRefused,
         }))
     }
 
-    /// Pins what a task of our own has written. Returns whether the store had room for all of it.
-    fn keep_result(&self, job: &JobId, result: &Result<Executed, Fault>) -> bool {
-        match result {
-            Ok(executed) => self.keep_outputs(job, &executed.outcome),
-            Err(Fault::Failed(Failure::NotStored(error))) => {
-                error.kind() != io::ErrorKind::QuotaExceeded
+    /// Whether anybody would use the outcome of a later attempt.
+    fn may_wait(&self, run: RunId, jobs: &Jobs) -> bool {
+        let job = jobs.task_of(&run).and_then(|(job, _)| jobs.get(&job));
+        let is_wanted = |begun: &Begun| !begun.is_terminated;
+        job.is_none_or(|job| job.is_running()) && self.begun.get(&run).is_some_and(is_wanted)
+    }
+
+    /// Fails if an output has been evicted or collected since it was written.
+    fn hold_outputs(&self, run: RunId, outcome: &Outcome) -> Result<Option<Hold>, Shortage> {
+        let is_long = |output: &Output| output.len > limits::INLINE_BYTES_MAX as u64;
+        let mut blobs =
+            Vec::from_iter([outcome.stdout, outcome.stderr].into_iter().filter(is_long));
+        let lost = || {
+            let bytes = outcome.stdout.len + outcome.stderr.len + outcome.files_bytes;
+            if bytes > self.store.room() {
+                Shortage::Room(bytes)
+            } else {
+                Shortage::Device("an output was removed right after its task".into())
             }
-            Err(_) => true,
+        };
+        if self.begun.get(&run).is_some_and(Begun::is_reduction) {
+            blobs = vec![outcome.stdout];
+        } else if !outcome.files.is_empty() {
+            let folder = trees::read_folder(&self.store, outcome.files)
+                .map_err(|error| Shortage::of(&error.into()).unwrap_or_else(lost))?;
+            blobs.extend(folder.contents().chain([outcome.files]));
+        }
+        if blobs.is_empty() {
+            return Ok(None);
+        }
+        let hold = Hold::new(&self.store);
+        blobs.iter().for_each(|blob| hold.add(blob.id));
+        if !blobs.iter().all(|blob| self.store.contains(blob.id)) {
+            drop(hold);
+            return Err(lost());
+        }
+        Ok(Some(hold))
+    }
+
+    /// Repeats the runs whose shortage may be over, if the store has this `room`.
+    pub fn try_again(&mut self, room: u64) {
+        let due = self.begun.values_mut().filter_map(|begun| {
+            begun
+                .waits_for
+                .take_if(|shortage| shortage.bytes() <= room)?;
+            Some(begun.execution.clone())
+        });
+        for execution in Vec::from_iter(due) {
+            self.repeat(execution);
         }
     }
 
-    fn keep_outputs(&self, job: &JobId, outcome: &Outcome) -> bool {
-        let streams = [outcome.stdout, outcome.stderr].into_iter();
-        let mut blobs = streams.filter(|output| output.len > limits::INLINE_BYTES_MAX as u64);
-        if blobs.clone().next().is_none() && outcome.files.is_empty() {
-            return true;
-        }
-        // Until this pin, the output of another task could take their space.
-        pins::pin_outcome(&self.store, outcome, job);
-        blobs.all(|blob| self.store.contains(blob.id))
-            && trees::is_whole(&self.store, outcome.files)
+    /// What a run of this job waits for, if one does.
+    pub fn shortage_of(&self, job: &JobId, jobs: &Jobs) -> Option<Shortage> {
+        self.shortage_where(|run, begun| match jobs.task_of(run) {
+            Some((of, _)) => of == *job,
+            None => begun.is_reduction() && jobs.is_reducing(job),
+        })
     }
 
-    fn wait_for_room(&mut self, run: RunId) {
-        if let Some(own) = self.own.get_mut(&run) {
-            // The first time, the room may have been taken only for a moment.
-            own.needs_more_than = Some(if own.has_waited { self.store.room() } else { 0 });
-            own.has_waited = true;
-        }
+    /// What has failed the run of another peer twice.
+    pub fn shortage_for_others(&self) -> Option<Shortage> {
+        self.shortage_where(|_, begun| !begun.is_own && begun.shortages > 1)
     }
 
-    /// Continues the runs for which the store may have room by now.
-    pub fn use_room(&mut self) {
-        let room = self.store.room();
-        for own in self.own.values_mut() {
-            if own.needs_more_than.take_if(|bytes| room > *bytes).is_some() {
-                match own.run.clone() {
-                    Execution::Sandboxed(run) => self.runner.execute(*run, Priority::Normal, None),
-                    Execution::Native(run) => self.native.execute(*run, None, None),
-                }
-            }
-        }
+    fn shortage_where(&self, is_meant: impl Fn(&RunId, &Begun) -> bool) -> Option<Shortage> {
+        self.begun.iter().find_map(|(run, begun)| {
+            let shortage = begun.waits_for.as_ref()?;
+            is_meant(run, begun).then(|| shortage.clone())
+        })
+    }
+}
+
+impl Begun {
+    fn is_native(&self) -> bool {
+        matches!(self.execution, Execution::Native(..))
     }
 
-    /// Whether a run of this job waits until its output has room.
-    pub fn lacks_room(&self, job: &JobId, jobs: &Jobs) -> bool {
-        let is_its = |run| jobs.task_of(run).is_some_and(|(of, _)| of == *job);
-        self.own
-            .iter()
-            .any(|(run, own)| own.needs_more_than.is_some() && is_its(run))
+    fn is_reduction(&self) -> bool {
+        matches!(&self.execution, Execution::Sandboxed(run, _) if run.is_reduction)
+    }
+
+    /// Returns whether the run waits for the end of a shortage.
+    fn wait(&mut self, shortage: Shortage, room: u64) -> bool {
+        self.shortages += 1;
+        let shortage = match shortage {
+            _ if self.shortages == 1 => shortage,
+            // Its output may never fit here, and its requester can run it elsewhere.
+            Shortage::Room(_) if !self.is_own && !self.is_native() => return false,
+            _ => shortage.beyond(room),
+        };
+        tracing::debug!(%shortage, "a run waits");
+        self.waits_for = Some(shortage);
+        true
     }
 }
 
@@ -345,7 +421,6 @@ fn no_outcome(failure: &Failure) -> NoOutcome {
             tracing::warn!(%error, "the sandbox refused a program");
             return NoOutcome::ProgramRefused;
         }
-        Failure::NotStored(error) => tracing::warn!(%error, "failed to store an output"),
         error => tracing::debug!(%error, "a task ended without an outcome"),
     }
     NoOutcome::HostFailed

@@ -4,7 +4,7 @@
 //! `pocketmesh_native` moves files with blocking calls. Each stream has a thread of its own here.
 
 use super::parts::InputReader;
-use crate::{admission::Admitted, blobs::Exchange};
+use crate::{admission::Admitted, blobs::Exchange, shortage::outlast};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::STALL_TIMEOUT;
@@ -164,9 +164,8 @@ fn read_rows(store: &Store, job: &JobSpec) -> Result<Vec<Row>, String> {
     if !(job.has_inputs() && job.native.as_ref().is_some_and(|native| native.rows)) {
         return Ok(Vec::new());
     }
-    let (_, sources) = InputReader::new(store.clone())
-        .open(job.inputs)
-        .map_err(text)?;
+    let (_, sources) =
+        outlast(|| InputReader::new(store.clone()).open(job.inputs)).map_err(text)?;
     if sources.bytes() > NATIVE_ROWS_BYTES_MAX {
         let max = NATIVE_ROWS_BYTES_MAX >> 20;
         return Err(format!(
@@ -175,7 +174,7 @@ fn read_rows(store: &Store, job: &JobSpec) -> Result<Vec<Row>, String> {
     }
     let mut rows = Vec::new();
     for source in sources.blobs() {
-        for line in BufReader::new(store.reader(source.id).map_err(text)?).lines() {
+        for line in BufReader::new(outlast(|| store.reader(source.id)).map_err(text)?).lines() {
             let row = serde_json::from_str(&line.map_err(text)?);
             rows.push(
                 row.map_err(|error| format!("row {} is not valid: {error}", rows.len() + 1))?,

@@ -4,6 +4,8 @@ use super::{ControlServer, damage, models, pieces};
 use crate::{
     answers::{on_disk, put_into},
     compute::pins,
+    driver::Driver,
+    shortage::outlast,
     transfer,
 };
 use futures::{StreamExt, stream};
@@ -17,12 +19,12 @@ use pocketmesh_api::{
 };
 use pocketmesh_blobs::{
     Durability, FetchError, Fetched, Progress, Wanted,
-    store::{Blob, GetError, PutError},
+    store::{Blob, PutError},
 };
 use pocketmesh_io::{Spawned, spawn, spawn_blocking};
 use pocketmesh_network::Handle;
 use pocketmesh_types::{BlobId, PeerId, limits};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 /// The time between two progress updates of a fetch.
 const UPDATE_EVERY: Duration = Duration::from_millis(100);
@@ -40,18 +42,29 @@ pub(super) fn register(api: &mut Api, server: &Arc<ControlServer>) {
 
 async fn put(server: &ControlServer, bytes: Chunks) -> Answer<pocketmesh_api::Blob> {
     server.require_room().await?;
-    put_into(&server.store, bytes).await
+    match put_into(&server.store, bytes).await {
+        Err(failure) if failure.code == Code::Quota => {
+            // The store knows only its quota, which falls with the free space.
+            let refusal = server.with_driver(Driver::refusal_of_disk).await?;
+            Err(refusal.map_or(failure, |why| {
+                Failure::new(Code::Quota, format!("the data does not fit: {why}"))
+            }))
+        }
+        stored => stored,
+    }
 }
 
 pub(super) async fn get(server: &ControlServer, id: BlobId) -> Answer<Chunks> {
-    let (file, _) = server.store.open_file(id).map_err(|error| match error {
-        GetError::Missing(_) if server.store.is_damaged(id) => {
+    let store = server.store.clone();
+    let opened = on_disk(move || outlast(|| store.open_file(id))).await?;
+    let (file, _) = opened.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound if server.store.is_damaged(id) => {
             let cause = server.store.fate_of(id);
             let message = format!("{cause}: `pocketmesh status` says what to do");
             Failure::new(Code::NotFound, message)
         }
-        GetError::Missing(_) => missing(id),
-        error => Failure::internal(error),
+        io::ErrorKind::NotFound => missing(id),
+        _ => Failure::internal(error),
     })?;
     Ok(pieces(Box::new(move || Ok(Box::new(file)))))
 }

@@ -8,6 +8,7 @@ use crate::{
     answers::{on_disk, put_failure},
     blobs::trees,
     compute::{checks, results::FilteredResults, sent},
+    shortage::outlast,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_api::{
@@ -176,7 +177,7 @@ fn lines_of(
     returns: &Returns,
 ) -> io::Result<Vec<TaskFiles>> {
     let list = result.outcome.map(|it| it.files).unwrap_or_default();
-    let folder = trees::read_folder(store, list).map_err(io::Error::other)?;
+    let folder = outlast(|| trees::read_folder(store, list))?;
     let empty = TaskFiles {
         index: first_index.saturating_add(u64::from(result.task)),
         returned: returns.of_result(result).unwrap_or_default(),

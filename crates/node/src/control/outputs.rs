@@ -74,7 +74,7 @@ fn with_head(
         trusted: result.trusted,
     })?;
     line.push(b'\n');
-    let stdout = stdout_of(result, store).map_err(io::Error::other)?;
+    let stdout = stdout_of(result, store)?;
     Ok(Box::new(Cursor::new(line).chain(stdout)))
 }
 

@@ -6,12 +6,13 @@ use crate::{
     answers::{on_disk, put_failure, stopping},
     blobs::builtins,
     compute::checks::program_refusal,
+    shortage::{Shortage, outlast},
 };
 use pocketmesh_api::builtin::BuiltinProgram;
 use pocketmesh_api::{
     Answer, Builtin, CheckedPrograms, Code, Compiling, Failure, JobPrograms, Refusal,
 };
-use pocketmesh_sandbox::{self as sandbox, LoadError};
+use pocketmesh_sandbox::{self as sandbox, LoadError, ProgramError};
 use pocketmesh_types::{BlobId, job::TaskLimits};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -80,7 +81,8 @@ async fn require_blob(server: &ControlServer, id: BlobId) -> Answer<()> {
     // The compiled code may outlive the blob, which workers need. Opening the blob also finds
     // damage, and makes it the last to be evicted.
     let store = server.store.clone();
-    if on_disk(move || store.open_file(id).is_ok()).await? {
+    if on_disk(move || outlast(|| store.open_file(id)).is_ok()).await? {
+        server.store.spare(id);
         return Ok(());
     }
     let builtin = Builtin::with_id(id).ok_or(Refusal::NoBlob(id))?;
@@ -107,6 +109,12 @@ async fn compile_one(server: &ControlServer, id: BlobId, what: &'static str) -> 
 
 fn failure_of(id: BlobId, what: &'static str, failure: sandbox::Failure) -> Failure {
     match failure {
+        sandbox::Failure::Load(LoadError::Program(ProgramError::Device(cause))) => {
+            Failure::internal(format!("{cause}: run `pocketmesh doctor`"))
+        }
+        sandbox::Failure::Load(LoadError::Read(error)) if Shortage::of(&error).is_some() => {
+            Failure::internal(error)
+        }
         sandbox::Failure::Load(LoadError::Program(error)) => program_refusal(what, error).into(),
         sandbox::Failure::Load(LoadError::Read(_) | LoadError::WrongBytes(_)) => {
             Refusal::NoBlob(id).into()

@@ -68,7 +68,7 @@ impl ControlServer {
             store: handles.store,
             models: Arc::new(models),
             exchange: driver.services().blobs.clone(),
-            results: driver.compute().results().clone(),
+            results: driver.compute().results().for_downloads(),
             proof_store: handles.proof_store,
             executor: handles.executor,
             ends: driver.compute().ends(),

@@ -308,7 +308,15 @@ pub async fn require_disk(server: &ControlServer) -> Answer<()> {
         let stopped = driver.credit_stopped();
         match stopped.filter(|_| driver.disk().is_journal_broken()) {
             Some(reason) => Some((Code::Internal, reason)),
-            None => Some((Code::Quota, driver.disk().space().shortage()?)),
+            None => {
+                let usage = driver.compute().store_usage();
+                let is_full = usage.pinned_bytes >= usage.quota_bytes;
+                let of_disk = || driver.refusal_of_disk().filter(|_| is_full);
+                Some((
+                    Code::Quota,
+                    driver.disk().space().shortage().or_else(of_disk)?,
+                ))
+            }
         }
     });
     obstacle.await?.map_or(Ok(()), |(code, reason)| {

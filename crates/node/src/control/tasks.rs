@@ -76,7 +76,7 @@ async fn read(
             return Ok(Box::new(io::empty()));
         };
         if stream == TaskStream::Stdout {
-            return Ok(stdout_of(&result, &store).map_err(io::Error::other)?);
+            return Ok(stdout_of(&result, &store)?);
         }
         let end = stderr_end(&result, &store, STDERR_BYTES_MAX).map_err(io::Error::other)?;
         Ok(Box::new(Cursor::new(end)))

@@ -12,9 +12,10 @@ use std::{
 /// How often the daemon checks the disk. Even a fast disk writes less in this time than the space
 /// that must stay free.
 pub const CHECK_EVERY: Duration = Duration::from_secs(2);
-/// A twentieth of the disk must stay free, and at least this many bytes.
+/// A twentieth of the disk must stay free, within these bounds in bytes.
 const FREE_PARTS: u64 = 20;
 const FREE_BYTES_MIN: u64 = 256 << 20;
+const FREE_BYTES_MAX: u64 = 2 << 30;
 /// On a small disk, at most a tenth must stay free. Otherwise the disk would be of no use.
 const FREE_PARTS_SMALL: u64 = 10;
 /// Work resumes only when another quarter of that space is free. So it does not stop and start all
@@ -50,7 +51,7 @@ impl DiskSpace {
 
     fn new(Capacity { free, total }: Capacity, keep_free: Option<Size>) -> Self {
         let usual = (total / FREE_PARTS)
-            .max(FREE_BYTES_MIN)
+            .clamp(FREE_BYTES_MIN, FREE_BYTES_MAX)
             .min(total / FREE_PARTS_SMALL);
         Self {
             free,
@@ -74,9 +75,19 @@ impl DiskSpace {
     }
 
     /// The quota of blobs that take `used` bytes now.
-    fn quota(&self, used: u64) -> u64 {
+    pub fn quota(&self, used: u64) -> u64 {
         used.saturating_add(self.free)
             .saturating_sub(self.and_quarters(BLOBS_LEAVE_QUARTERS))
+    }
+
+    /// Why the disk takes no more blobs, in one sentence.
+    pub fn refusal(&self) -> String {
+        format!(
+            "only {} of the disk are free, and the data of jobs must leave {}: free some space, \
+             or reserve less with `pocketmesh config set storage.keep_free SIZE`",
+            Size(self.free),
+            Size(self.and_quarters(BLOBS_LEAVE_QUARTERS))
+        )
     }
 
     /// The space that must stay free, and this many quarters of it in addition.
@@ -133,8 +144,6 @@ pub struct DiskMonitor {
     room: Option<DiskSpace>,
     budget: Budget,
     is_full: bool,
-    /// The state that the protocol was told last.
-    reported_full: bool,
     needs_restart: bool,
 }
 
@@ -151,7 +160,6 @@ impl DiskMonitor {
             room: None,
             budget: Budget::default(),
             is_full: false,
-            reported_full: false,
             needs_restart: false,
         };
         space.refresh();
@@ -210,13 +218,6 @@ impl DiskMonitor {
         self.is_full
     }
 
-    /// Returns the new state if the protocol has not been told of it yet.
-    pub fn take_change(&mut self) -> Option<bool> {
-        let has_changed = self.reported_full != self.is_full;
-        self.reported_full = self.is_full;
-        has_changed.then_some(self.is_full)
-    }
-
     /// Why there is too little space, in one sentence.
     pub fn shortage(&self) -> Option<String> {
         self.room
@@ -238,6 +239,12 @@ impl DiskMonitor {
         let is_short = |room: DiskSpace| room.shortage(self.is_full).is_some();
         self.room.is_some_and(is_short)
             || self.quota(used, wanted) < wanted.saturating_sub(self.budget.charged())
+    }
+
+    /// Why such blobs find no room, if the free space [is the limit](Self::is_the_limit).
+    pub fn refusal(&self, used: u64, wanted: u64) -> Option<String> {
+        let room = self.room.filter(|_| self.is_the_limit(used, wanted))?;
+        Some(room.refusal())
     }
 
     /// Writes the journal's reserve if it is missing. Returns whether it was.
@@ -273,12 +280,22 @@ mod tests {
         let keep_free = |total: u64| DiskSpace::new(Capacity { free: 0, total }, None).keep_free;
         assert_eq!(keep_free(12 * MIB), 12 * MIB / 10);
         assert_eq!(keep_free(4096 * MIB), 256 * MIB);
-        assert_eq!(keep_free(100 * 1024 * MIB), 5 * 1024 * MIB);
+        assert_eq!(keep_free(20 * 1024 * MIB), 1024 * MIB);
         let small = Capacity {
             free: 0,
             total: 12 * MIB,
         };
         assert_eq!(DiskSpace::new(small, Some(Size(MIB))).keep_free, MIB);
+    }
+
+    #[test]
+    fn a_large_disk_with_60_gib_free_has_room_for_jobs() {
+        let capacity = Capacity {
+            free: 60 << 30,
+            total: 16 << 40,
+        };
+        let room = DiskSpace::new(capacity, None);
+        assert_eq!((room.shortage(true), room.quota(0)), (None, 57 << 30));
     }
 
     #[test]

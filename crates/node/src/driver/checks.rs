@@ -7,6 +7,7 @@ use crate::{
         housekeeping, peers,
         retention::{self, Item, Why},
     },
+    shortage::probe_descriptors,
     views::{job_transfer, members},
 };
 use pocketmesh_io::spawn_blocking;
@@ -40,9 +41,10 @@ impl Driver {
         self.follow_settings().await;
         self.locate_all().await;
         self.check_folder().await;
-        self.check_disk().await?;
-        self.compute.review_checkpoints(&self.peer);
-        self.compute.use_room();
+        self.compute.watch_shortage();
+        self.check_room().await?;
+        self.compute.review_blobs(&self.peer);
+        self.compute.try_again(&self.peer);
         Ok(())
     }
 
@@ -250,28 +252,19 @@ impl Driver {
         }
     }
 
-    /// Tells the protocol whether there is space for work. specs/protocol/journal.md §7.
-    async fn check_disk(&mut self) -> Result<(), LoopError> {
-        let change = self.disk.measure(self.home.config().storage.quota);
-        if let Some(is_full) = change {
-            self.tell(Input::DiskFull(is_full)).await;
+    /// Tells the protocol whether this device has what work takes. specs/protocol/journal.md §7.
+    pub(super) async fn check_room(&mut self) -> Result<(), LoopError> {
+        self.disk.measure(self.home.config().storage.quota);
+        let is_short = self.disk.space().is_full() || self.compute.is_short();
+        let has_changed = is_short != self.peer.capacity().is_disk_full();
+        if has_changed {
+            self.tell(Input::DiskFull(is_short)).await;
         }
-        if self.disk.recover_space(change.is_some()).await {
+        // Without descriptors, a new process would end at once.
+        if !is_short && probe_descriptors().is_ok() && self.disk.recover_space(has_changed).await {
             return Err(LoopError::DiskHasRoom);
         }
         Ok(())
-    }
-
-    /// Whether something failed because the disk is full. In that case, the protocol must not be
-    /// told of the failure: it would blame a worker, or give up a task. The daemon restarts once
-    /// there is space, and then tries again.
-    pub(super) async fn is_out_of_space(&mut self) -> Result<bool, LoopError> {
-        self.check_disk().await?;
-        let is_full = self.disk.space().is_full();
-        if is_full {
-            self.disk.require_restart();
-        }
-        Ok(is_full)
     }
 
     pub(super) async fn run_housekeeping(&mut self) {

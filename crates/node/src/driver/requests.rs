@@ -223,6 +223,13 @@ impl Driver {
         }
     }
 
+    /// Why blobs find no room, if that is for the disk and not for the owner's quota.
+    pub fn refusal_of_disk(&self) -> Option<String> {
+        let used = self.compute.store_usage().used_bytes;
+        let quota = self.config().storage.quota.0;
+        self.disk.space().refusal(used, quota)
+    }
+
     /// Why payments are stopped, if they are.
     pub fn credit_stopped(&self) -> Option<String> {
         let accounts = self.peer.settlement().accounts();

@@ -5,14 +5,14 @@
 //! writes new rows. The daemon ends them, and moves one on when the owner confirms that.
 
 use crate::home::layout::GRANTS;
-use pocketmesh_io::consent;
+use pocketmesh_io::{consent, is_shortage};
 use pocketmesh_native::loans::Loan;
 use pocketmesh_protocol::grants::{Grant, Kind};
 use pocketmesh_types::{JobId, PeerId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
 };
@@ -108,10 +108,22 @@ impl Table {
 
     /// A damaged or copied file gives nothing.
     pub fn read(&self) -> Rows {
-        let files = consent::list(&self.0).into_iter();
-        let rows = files.filter_map(|path| {
+        self.read_again(&Rows::default())
+    }
+
+    /// The same, but a row stays as it was `before` while a shortage keeps us from opening its
+    /// file. A withdrawn row ends all the same, because finding that out takes no descriptor.
+    pub fn read_again(&self, before: &Rows) -> Rows {
+        let mut files = BTreeSet::from_iter(consent::list(&self.0));
+        files.extend(before.0.keys().map(|grant| self.file(grant)));
+        let rows = files.into_iter().filter_map(|path| {
             let grant = grant_of(&path)?;
-            Some((grant, serde_json::from_str(&consent::read(&path)?).ok()?))
+            let row = match consent::check(&path) {
+                Ok(text) => serde_json::from_str(&text?).ok()?,
+                Err(damage) if is_shortage(&damage.cause) => before.0.get(&grant)?.clone(),
+                Err(_) => return None,
+            };
+            Some((grant, row))
         });
         Rows(rows.collect())
     }

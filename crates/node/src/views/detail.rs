@@ -6,6 +6,7 @@ use crate::{
     compute::Compute,
     disk::space::DiskMonitor,
     grants::GrantFiles,
+    shortage::Shortage,
     transfer,
     views::{
         answer,
@@ -164,10 +165,11 @@ pub fn current<'a>(jobs: &'a Jobs, view: JobView<'a>) -> JobView<'a> {
 /// What a job waits for. `None` if somebody works on it, or did a moment ago.
 pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
     // On a full disk, tasks may seem to run while their results wait for the journal.
-    let lacks_room =
-        facts.space.is_full() || facts.compute.lacks_room(&view.id(), facts.peer.jobs());
-    if view.is_running() && lacks_room {
+    if view.is_running() && facts.space.is_full() {
         return Some(lack_of_room(facts, view));
+    }
+    if let Some(finding) = shortage_of(facts, view) {
+        return Some(finding);
     }
     let wait = facts.peer.wait_of(&view.id())?;
     let has_nobody = view.progress().workers == 0 && !view.takes_part();
@@ -187,13 +189,21 @@ pub fn why_expired(facts: JobFacts<'_>, id: &JobId) -> Option<String> {
     let jobs = facts.peer.jobs();
     let view = jobs.get(id)?;
     let finding = match view.phase() {
-        Phase::Storing(End::Expired) if facts.compute.lacks_room(id, jobs) => {
-            lack_of_room(facts, view)
-        }
-        Phase::Storing(End::Expired) => explain(facts, view, &view.waited_for()?),
+        Phase::Storing(End::Expired) => match shortage_of(facts, view) {
+            Some(finding) => finding,
+            None => explain(facts, view, &view.waited_for()?),
+        },
         _ => return None,
     };
     Some(reasons::line(&finding))
+}
+
+/// The shortage on this device that a run, a read or a fetch of the job waits for.
+fn shortage_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
+    Some(match facts.compute.shortage_of(view, facts.peer.jobs())? {
+        Shortage::Device(cause) if !facts.space.is_full() => reasons::of_device(&cause),
+        Shortage::Device(_) | Shortage::Room(_) => lack_of_room(facts, view),
+    })
 }
 
 /// Says whether the disk or the quota is full. Either one stops work, and lowers the quota of the

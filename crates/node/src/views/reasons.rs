@@ -175,5 +175,10 @@ pub fn of_quota(usage: &Usage) -> Finding {
     job::QUOTA_FULL.saying(text)
 }
 
+/// This device has failed in another way than for lack of room.
+pub fn of_device(cause: &str) -> Finding {
+    job::DEVICE_FAILS.saying(format!("this device fails, and tries again: {cause}"))
+}
+
 #[cfg(test)]
 pub(crate) mod tests;

@@ -14,6 +14,7 @@ use crate::{
         pins,
         results::{FilteredResults, ResultFilter, stderr_end, stdout_of},
     },
+    shortage::outlast,
 };
 use pocketmesh_api::{FailedTask, InputPart, JobDetail, Report, ResultRow, TaskResult, TaskState};
 use pocketmesh_blobs::Store;
@@ -106,7 +107,7 @@ impl TaskLister {
             let input = listing.add(&result, state);
             if let Some(outcome) = result.outcome {
                 fuel = fuel.saturating_add(outcome.fuel.0);
-                let files = trees::read_folder(store, outcome.files).map_err(text)?;
+                let files = outlast(|| trees::read_folder(store, outcome.files)).map_err(text)?;
                 report.files += files.entries().len() as u64;
                 if !self.is_reduced {
                     // Opened in any case, to notice if it is gone.

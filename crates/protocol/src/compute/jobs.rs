@@ -192,9 +192,11 @@ impl Jobs {
         self.runs.len().saturating_sub(queued) + self.reductions.runs().len()
     }
 
-    /// A job of ours that waits for this output.
-    pub fn awaiting(&self, item: &Item) -> Option<JobId> {
-        self.table.find(|job| job.outputs().awaits(item))
+    /// The jobs of ours that wait for this output.
+    pub fn awaiting(&self, item: Item) -> impl Iterator<Item = JobId> {
+        let open = self.table.open();
+        open.filter(move |job| job.outputs().awaits(&item))
+            .map(JobView::id)
     }
 
     /// Whether a native job waits for this list, as an output or as a checkpoint.
@@ -562,6 +564,14 @@ impl Jobs {
         self.table
             .change_open(context, |job, context| job.on_output(context, item, found));
         self.after(context);
+    }
+
+    /// A shortage on this device has delayed a fetch, which is about to fail.
+    pub fn on_no_room(&mut self, context: &mut Context, item: &Item) {
+        self.table.change_open(context, |job, _| {
+            job.on_no_room(item);
+            false
+        });
     }
 
     /// The driver has read inputs.

@@ -254,6 +254,12 @@ impl Peer {
         self.compute.execution().run(run).map(|run| run.lease)
     }
 
+    /// The same with the task.
+    pub fn seat_of(&self, run: RunId) -> Option<(LeaseId, TaskIndex)> {
+        let run = self.compute.execution().run(run)?;
+        Some((run.lease, run.task))
+    }
+
     /// Whether a peer belongs to our fleet.
     pub fn is_member(&self, peer: &PeerId) -> bool {
         self.fleet.is_member(&self.context, peer)

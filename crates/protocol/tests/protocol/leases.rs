@@ -317,6 +317,33 @@ fn a_requester_with_a_full_disk_assigns_nothing_until_there_is_room() {
 }
 
 #[test]
+fn a_worker_is_not_blamed_for_outputs_that_a_shortage_has_cost() {
+    for is_requester_short in [true, false] {
+        let (mut world, requester, workers) =
+            World::mesh_with(51, 1, &[(0, Behaviour::KeepsOutputs)]);
+        let (worker, job) = (workers[0], job("large", 40, 1));
+        world.submit_plain(requester, &job);
+        while world.peer(requester).awaited().is_empty() {
+            world.run_for(millis(1));
+        }
+        if is_requester_short {
+            for item in world.peer(requester).awaited() {
+                world.tell(requester, Input::NoRoom(item));
+            }
+        } else {
+            world.tell(worker, Input::DiskFull(true));
+        }
+        world.node_mut(worker).behaviour = Behaviour::Honest;
+        world.run_for(seconds(1));
+        world.tell(worker, Input::DiskFull(false));
+        // A worker that has withheld an output gets no lease for a minute.
+        world.complete_right(requester, &job, seconds(45));
+        let ends = over(&world, requester, worker);
+        assert!(ends.len() > 1 && !ends.contains(&SILENT), "{ends:?}");
+    }
+}
+
+#[test]
 fn a_peer_that_cannot_be_paid_serves_nobody() {
     let (mut world, requester, workers) = World::mesh(48, 3);
     let id = world.submit_plain(requester, &job("count", 4_000, 1));

@@ -246,7 +246,7 @@ fn a_child_that_is_not_an_executor_is_reported() {
         let sealed = start(config(1, &["fake", mode]), &[&wasm]);
         let refused = refusal(&sealed, &wasm, &crate::rig::task().limits);
         assert!(
-            matches!(&refused, ProgramError::NoCompiler(why) if why.contains("is not an executor")),
+            matches!(&refused, ProgramError::Device(why) if why.contains("is not an executor")),
             "{refused}"
         );
         let why = sealed.seal().expect_err("no executor").to_string();

@@ -174,7 +174,7 @@ impl End {
                 ))
             }
             Err(Failure::Load(LoadError::Program(error)))
-                if !matches!(error, ProgramError::NoCompiler(_)) =>
+                if !matches!(error, ProgramError::NoCompiler(_) | ProgramError::Device(_)) =>
             {
                 Ok(Self::Refused(Refusal::of(error)))
             }
@@ -205,7 +205,9 @@ impl Refusal {
             ProgramError::Memory { .. } => Self::Memory,
             ProgramError::Files { .. } => Self::Files,
             ProgramError::Tables => Self::Tables,
-            ProgramError::TooExpensive | ProgramError::NoCompiler(_) => Self::TooExpensive,
+            ProgramError::TooExpensive | ProgramError::NoCompiler(_) | ProgramError::Device(_) => {
+                Self::TooExpensive
+            }
         }
     }
 }

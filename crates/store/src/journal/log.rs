@@ -2,8 +2,10 @@
 //! specs/protocol/journal.md §3.
 
 use super::{Failure, writer::BATCH_BYTES_TARGET};
-use crate::reserve::is_disk_full;
-use pocketmesh_io::files::{Disk, write_all};
+use pocketmesh_io::{
+    files::{Disk, write_all},
+    is_shortage,
+};
 use pocketmesh_ledger::journal::Chain;
 use std::io;
 
@@ -68,7 +70,8 @@ impl Failure {
         Self {
             step,
             reason: error.to_string(),
-            disk_full: is_disk_full(error),
+            // A checkpoint opens files, so a lack of descriptors needs the same restart.
+            disk_full: is_shortage(error),
         }
     }
 }

@@ -57,7 +57,8 @@ pub fn disk(dir: &Path, storage: &Storage) -> Finding {
         "{free} free; the peer may use {quota}, and leaves at least {} free",
         Size(room.keep_free)
     );
-    match room.free - room.keep_free {
+    match room.quota(0) {
+        0 => Finding::lacks(what, room.refusal()),
         usable if usable < quota.0 => Finding::lacks(what, shown).remedy(
             "the quota does not fit: free some space, or lower it with \
                 `pocketmesh config set storage.quota SIZE`",

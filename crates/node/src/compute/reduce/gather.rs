@@ -5,6 +5,7 @@
 
 use crate::compute::results::{FilteredResults, stdout_of};
 use crate::compute::split::{SplitError, SplitInput, tabulate};
+use crate::shortage::Shortage;
 use pocketmesh_blobs::{
     Durability, Store,
     store::{GetError, PutError, Writer},
@@ -65,6 +66,18 @@ pub enum GatherError {
     Sources(#[from] InvalidTable),
     #[error("failed to read an output: {0}")]
     Io(#[from] io::Error),
+}
+
+impl GatherError {
+    /// `None` if another attempt would fail too.
+    pub fn into_shortage(self) -> Option<Shortage> {
+        Shortage::of(&match self {
+            Self::Blob(error) => error.into(),
+            Self::Put(error) | Self::Table(SplitError::Store(error)) => error.into(),
+            Self::Io(error) => error,
+            _ => return None,
+        })
+    }
 }
 
 impl Outputs<'_> {

@@ -91,16 +91,19 @@ impl Reader {
             ..Block::default()
         };
         let mut written_end = 0;
-        // In this order, because a batch leaves memory only when it is in the files.
-        let unwritten = self.results.unwritten.lock().get(&self.job).cloned();
-        let files = self.results.open(&self.job)?;
-        if let Some(batch) = unwritten {
-            self.block.add(0, &batch.bytes)?;
-            written_end = batch.tasks.end;
-        } else if let Some(mut batches) = files {
+        // This may wait, so it comes before the lock.
+        let mut files = self.results.open(&self.job)?;
+        // Batches in memory replace rows in the files, so they must not move there meanwhile.
+        let unwritten = Some(self.results.unwritten.lock());
+        let unwritten = unwritten.filter(|all| all.contains_key(&self.job));
+        if files.is_none() {
+            // Some may have done so just now.
+            files = Batches::open(&self.results.folder_of(&self.job))?;
+        }
+        if let Some(mut batches) = files {
             let tasks = self.block.tasks.clone();
             written_end = batches.scan_past_damage(tasks, |found| match found {
-                Found::Intact(offset, batch) => self.block.add(offset, batch),
+                Found::Intact(offset, batch) => self.block.add(Some(offset), batch),
                 // Without a list of tasks, nobody would notice the gap.
                 Found::Damaged(_, error) if self.filter.end().is_none() => Err(error),
                 Found::Damaged(tasks, error) => {
@@ -109,6 +112,10 @@ impl Reader {
                 }
             })?;
             self.block.batches = Some(batches);
+        }
+        for batch in unwritten.iter().flat_map(|all| &all[&self.job]) {
+            self.block.add(None, &batch.bytes)?;
+            written_end = written_end.max(batch.tasks.end);
         }
         self.tasks.end = self.tasks.end.min(self.filter.end().unwrap_or(written_end));
         Ok(())
@@ -130,13 +137,15 @@ impl Iterator for Reader {
 }
 
 impl Block {
-    /// Notes the rows of a batch. They replace those of earlier batches.
-    fn add(&mut self, mut offset: u64, batch: &[u8]) -> io::Result<()> {
+    /// Notes the rows of a batch. They replace those of earlier batches. One that is not in the
+    /// file has no `offset`.
+    fn add(&mut self, offset: Option<u64>, batch: &[u8]) -> io::Result<()> {
         let (head, spans) = batch::split(batch)?;
         let head = Arc::new(head);
-        let is_cached = self.cached.len() + batch.len() <= CACHED_BYTES_MAX;
+        let in_file = offset.filter(|_| self.cached.len() + batch.len() > CACHED_BYTES_MAX);
+        let is_cached = in_file.is_none();
+        let offset = in_file.unwrap_or(self.cached.len() as u64);
         if is_cached {
-            offset = self.cached.len() as u64;
             self.cached.extend_from_slice(batch);
         }
         for span in spans.iter().filter(|span| self.tasks.contains(&span.task)) {

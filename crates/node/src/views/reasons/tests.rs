@@ -137,6 +137,7 @@ fn examples() -> [Vec<Finding>; 5] {
         pinned_bytes: 900 << 20,
         quota_bytes: 1 << 30,
     };
+    let cause = "Too many open files (os error 24)";
     let waits = waits().map(|wait| of_job(&wait, &needs()));
     let require: Requirements = "country=DE".parse().expect("valid");
     let unmet = require.unmet(&Default::default());
@@ -144,7 +145,7 @@ fn examples() -> [Vec<Finding>; 5] {
         .filter(|&fate| fate != Fate::Rigged)
         .map(|fate| requester::of_fate(fate, &needs()));
     [
-        [&[of_quota(&usage)][..], &waits].concat(),
+        [&[of_quota(&usage), of_device(cause)][..], &waits].concat(),
         theirs.chain(unmet.as_ref().map(requester::unfit)).collect(),
         Rule::ALL.map(of_rule).into(),
         fates().map(worker::of_fate).collect(),

@@ -484,6 +484,11 @@ impl GrantedLease {
         self.over == Some(LeaseEnded::Disconnected)
     }
 
+    /// Whether the worker has said that it cannot go on: it has given the lease up, or is about to.
+    pub fn has_withdrawn(&self) -> bool {
+        self.is_leaving() || matches!(self.over, Some(LeaseEnded::Declined(_)))
+    }
+
     /// The worker of such a lease is back, and still holds it.
     pub fn revive(&mut self, now: Instant) {
         self.over = None;

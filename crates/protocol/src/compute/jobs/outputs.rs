@@ -25,6 +25,8 @@ pub struct Awaited {
     pub(super) asked: BTreeSet<PeerId>,
     /// The tasks that wait for it.
     pub(super) tasks: BTreeSet<TaskIndex>,
+    /// Whether this device has delayed the fetch, so that the peers may have dropped the output.
+    pub(super) was_delayed: bool,
 }
 
 impl Outputs {
@@ -80,6 +82,13 @@ impl Outputs {
     /// The outputs that are being fetched.
     pub fn awaited(&self) -> impl Iterator<Item = Item> + '_ {
         self.awaited.keys().copied()
+    }
+
+    /// This device has delayed the fetch of an output.
+    pub fn on_delayed(&mut self, item: &Item) {
+        if let Some(awaited) = self.awaited.get_mut(item) {
+            awaited.was_delayed = true;
+        }
     }
 
     /// The fetch of an output has ended. `None` if no task waited for it.

@@ -416,7 +416,7 @@ impl ProgramStore {
         }
         let stored = incoming.and_then(CompiledFileWriter::finish);
         Ok(stored.map_err(|error| {
-            ProgramError::NoCompiler(format!("failed to store the compiled program: {error}"))
+            ProgramError::Device(format!("failed to store the compiled program: {error}"))
         }))
     }
 }
@@ -436,7 +436,7 @@ fn check(link: &mut Link, wasm: Wasm, wait: &Wait<'_>) -> Exchange<Needs> {
 }
 
 fn no_compiler(error: LaunchError) -> ProgramError {
-    ProgramError::NoCompiler(error.to_string())
+    ProgramError::Device(format!("no compiler could be started ({error})"))
 }
 
 /// A program whose first bytes have been examined.

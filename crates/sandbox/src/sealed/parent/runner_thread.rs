@@ -229,8 +229,8 @@ impl<'a> RunnerThread<'a> {
             "failed to start an executor"
         );
         if self.failed_starts >= FAILED_STARTS_MAX {
-            let failure = format!("no executor could be started ({why}): run `pocketmesh doctor`");
-            entry.finish(Err(Failure::Host(failure)));
+            let failure = format!("no executor could be started ({why})");
+            entry.finish(Err(Failure::Load(ProgramError::Device(failure).into())));
         } else {
             self.shared.put_back([entry].into_iter());
         }
@@ -490,7 +490,10 @@ impl<'a> RunnerThread<'a> {
                     running.finish(Err(Failure::Stopped))
                 }
                 LinkError::StoreFailed(error) => {
-                    let error = std::io::Error::new(error.kind(), error.to_string());
+                    let error = match error.raw_os_error() {
+                        Some(code) => io::Error::from_raw_os_error(code),
+                        None => io::Error::new(error.kind(), error.to_string()),
+                    };
                     running.finish(Err(Failure::NotStored(error)));
                 }
                 // It was stopped earlier, and its callback has been called.

@@ -127,8 +127,15 @@ impl Backlog {
 
     /// Whether this blob is the input of any task.
     pub fn has_input(&self, blob: BlobId) -> bool {
-        let mut tasks = self.tasks.values();
-        tasks.any(|task| matches!(task.input, TaskInput::Blob(input, _) if input == blob))
+        self.inputs().any(|input| input == blob)
+    }
+
+    /// The inputs of its tasks that are blobs.
+    pub fn inputs(&self) -> impl Iterator<Item = BlobId> {
+        self.tasks.values().filter_map(|task| match task.input {
+            TaskInput::Blob(input, _) => Some(input),
+            TaskInput::None | TaskInput::Inline(_) => None,
+        })
     }
 
     /// Adds a task, unless it is already here. Returns whether it was new.

@@ -318,6 +318,8 @@ impl Hiring<'_> {
             LeaseEnded::Declined(DeclineReason::DevicePaused | DeclineReason::Unknown) => {}
             // It has had no task for a while, and may be needed again at any time.
             LeaseEnded::Declined(DeclineReason::Busy) if was_accepted => {}
+            // In a shortage, this device may have failed to serve the program.
+            LeaseEnded::Declined(_) if context.capacity.is_disk_full() => {}
             // A stranger bids again when it likes, but a member or a lender would be hired at once.
             LeaseEnded::Declined(_) if !is_paid => self.roster.avoid(context.now, worker),
             LeaseEnded::Ended(_) | LeaseEnded::Declined(_) => {}

@@ -261,6 +261,10 @@ impl Waiting<'_> {
             |peer: &&PeerId| self.roster.accepts(context.now, peer) && context.may_hire(peer);
         let peers = mesh.connected().filter(may_bid).count() + mesh.strangers();
         if peers == 0 {
+            // A worker that has said why it cannot work is not hired for a while, but is no cheat.
+            if let Some(end @ LeaseEnded::Declined(_)) = self.roster.last_end() {
+                return WaitReason::Left(end);
+            }
             let peers = mesh.connected().count();
             return WaitReason::Distrusted { peers };
         }

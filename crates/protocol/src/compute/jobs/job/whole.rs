@@ -644,6 +644,10 @@ impl Job {
                     self.miss(context, lease)
                 }
                 Some(Fault::Gone) => self.on_lease_ended(context, lease, LeaseEnded::Disconnected),
+                // Its tasks may wait for inputs that this device cannot read.
+                Some(Fault::Silent) if context.capacity.is_disk_full() => {
+                    self.end_lease(context, lease, EndReason::Unknown);
+                }
                 Some(Fault::Silent) => self.end_lease(context, lease, EndReason::Silent),
                 Some(Fault::Stalled | Fault::Withholds) => self.dismiss(context, lease, false),
                 Some(Fault::CutOff) => self.dismiss(context, lease, true),

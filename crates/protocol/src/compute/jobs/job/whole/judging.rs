@@ -10,6 +10,7 @@ use crate::{
             heartbeats::MISSED_AFTER,
             job::{hearing::Refutation, seating::unseat},
             lease::{GrantedLease, Holder, Relation},
+            outputs::Awaited,
             tally::{OWN_FAILURES_MAX, RETURNED_MAX},
         },
         verification::{AskTerms, ClaimError, ClaimTerms, Committing, Stage, Step},
@@ -18,10 +19,7 @@ use crate::{
     effect::Effect,
     input::Item,
 };
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 use pocketmesh_types::{BlobId, Bytes, ClaimId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};
 use pocketmesh_wire::message::{
@@ -246,7 +244,8 @@ impl Job {
             }
             unseat(&mut self.roster, &mut self.tally, task, &lease);
             returned.push(task);
-            if has_failed {
+            // In a shortage, this device may have failed to serve the input.
+            if has_failed && !context.capacity.is_disk_full() {
                 if let Some(granted) = self.roster.get_mut(&lease) {
                     granted.add_returned(context.now);
                     if self.spec.is_native() {
@@ -400,6 +399,11 @@ impl Job {
         }
     }
 
+    /// A shortage on this device has delayed a fetch.
+    pub fn on_no_room(&mut self, item: &Item) {
+        self.outputs.on_delayed(item);
+    }
+
     /// The fetch of an output has ended. Returns whether a task was waiting for it.
     pub fn on_output(&mut self, context: &mut Context, item: Item, is_found: bool) -> bool {
         let saved = self.checkpoints.on_fetched(context, item, is_found);
@@ -411,14 +415,14 @@ impl Job {
         let Some(awaited) = self.outputs.take_awaited(&item) else {
             return !saved.is_empty();
         };
-        for task in awaited.tasks {
+        for &task in &awaited.tasks {
             let Some(outcome) = self.tally.get(task).and_then(|ballot| ballot.decided()) else {
                 continue;
             };
             if is_found {
                 self.outputs.add(task, item);
             } else {
-                self.on_undelivered(context, task, &outcome, &awaited.asked);
+                self.on_undelivered(context, task, &outcome, &awaited);
             }
             let ballot = self.tally.get(task);
             if ballot.is_some_and(|ballot| ballot.decided() == Some(outcome)) {
@@ -429,30 +433,37 @@ impl Job {
     }
 
     /// Workers that claimed this outcome were asked for its outputs, and did not deliver. They lose
-    /// their seats, and those that are connected lose their leases.
+    /// their seats, and those that are connected lose their leases. A shortage on either side is no
+    /// fault: the task only runs again.
     fn on_undelivered(
         &mut self,
         context: &mut Context,
         task: TaskIndex,
         outcome: &Outcome,
-        asked: &BTreeSet<PeerId>,
+        awaited: &Awaited,
     ) {
         let Some(ballot) = self.tally.get_mut(task) else {
             return;
         };
         let mut seats = ballot.agreeing(outcome);
-        seats.retain(|(_, worker)| asked.contains(worker));
+        seats.retain(|(_, worker)| awaited.asked.contains(worker));
         if seats.is_empty() {
             return;
         }
         ballot.withdraw_decision();
         for (lease, worker) in seats {
             unseat(&mut self.roster, &mut self.tally, task, &lease);
-            if context.mesh.is_connected(&worker) {
-                let silence = self
-                    .roster
-                    .get(&lease)
-                    .map(|granted| granted.silence(context.now));
+            if !context.mesh.is_connected(&worker) {
+                continue;
+            }
+            let granted = self.roster.get(&lease);
+            if awaited.was_delayed
+                || context.capacity.is_disk_full()
+                || granted.is_some_and(GrantedLease::has_withdrawn)
+            {
+                self.end_lease(context, lease, EndReason::Unknown);
+            } else {
+                let silence = granted.map(|granted| granted.silence(context.now));
                 self.dismiss(context, lease, silence > Some(MISSED_AFTER));
             }
         }

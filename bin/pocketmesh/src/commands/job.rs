@@ -19,7 +19,7 @@ use crate::outcome::{Error, Exit, Outcome};
 use crate::{
     format::{quantity, spending},
     job::summary::{gain, trust},
-    job::{failed, job_files, retracted},
+    job::{failed, failed_items, job_files, retracted},
     output,
     system::wait,
 };
@@ -157,7 +157,7 @@ async fn watch(context: &Context, job: &str, folder: Option<&Path>, layout: Layo
     let job = run::follow::snapshot(&client, job).await?;
     let interrupted = wait::interrupted().map_err(Error::failed)?;
     let wanted = Wanted::new(folder, layout)?;
-    run::attend(
+    let exit = run::attend(
         context,
         job.id,
         job.tasks,
@@ -166,7 +166,8 @@ async fn watch(context: &Context, job: &str, folder: Option<&Path>, layout: Layo
         None,
         interrupted,
     )
-    .await
+    .await?;
+    failed_items::verdict(&client, &job, exit).await
 }
 
 async fn history(context: &Context, job: &str) -> Outcome {
@@ -257,7 +258,8 @@ async fn fetch(context: &Context, job: &str, wanted: Wanted) -> Outcome {
         go_home,
         ..wanted
     };
-    run::fetch(context, &client, &id, wanted, &told, None, None).await
+    let exit = run::fetch(context, &client, &id, wanted, &told, None, None).await?;
+    failed_items::verdict(&client, &summary, exit).await
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {

@@ -69,8 +69,13 @@ fn texts_give_the_same_vectors_in_every_form_and_cut_ones_are_counted() {
     assert_eq!(refused["error"]["code"], "context_length_exceeded");
     assert_contains(&text_of(&refused["error"]["message"]), "input 1 ");
     let long = format!("\"{}\"\nno string\n", "a ".repeat(511));
-    let written = run(&place, "embed -i in -o out -- --json", long);
+    let written = run(&place, "embed -i in -o out -- --json", &long);
     assert_partial(&written, "1 text cut", "1 item failed");
+    let detached = Ended::from(run(&place, "embed -i in --id-only -- --json", &long));
+    for verb in ["watch", "get"] {
+        let line = format!("-q job {verb} {}", detached.succeeds().trim());
+        assert_partial(&run(&place, &line, ""), "partial", "2 items without");
+    }
 }
 
 #[test]

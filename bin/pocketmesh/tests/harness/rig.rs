@@ -279,12 +279,17 @@ impl Testnet {
     /// Limits the size of all files that a peer writes, as on a full disk; `None` removes the
     /// limit.
     pub fn limit_files(&self, peer: usize, bytes: Option<u64>) {
+        self.limit(peer, Resource::Fsize, bytes);
+    }
+
+    /// Sets a soft limit of a peer, and returns the one before.
+    pub fn limit(&self, peer: usize, resource: Resource, current: Option<u64>) -> Option<u64> {
         let pid = Pid::from_raw(i32::try_from(self.pid(peer)).expect("a pid"));
         let limit = Rlimit {
-            current: bytes,
-            maximum: None,
+            current,
+            ..rustix::process::getrlimit(resource)
         };
-        prlimit(pid, Resource::Fsize, limit).expect("limited");
+        prlimit(pid, resource, limit).expect("limited").current
     }
 
     /// Kills a peer with SIGKILL.

@@ -1,4 +1,4 @@
-//! A requester whose disk fills up continues by itself when there is space again.
+//! A job waits while a device lacks space or descriptors, and then continues by itself.
 //! specs/protocol/journal.md §7.
 
 use super::{
@@ -7,7 +7,7 @@ use super::{
 };
 use crate::program::{assert_contains, typed};
 use crate::rig::{Killed, Testnet, guest};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Signal, kill_process};
 use serde_json::Value;
 use std::{
     fs::{self, File},
@@ -187,6 +187,32 @@ fn a_daemon_started_on_a_full_disk_continues_when_there_is_space() {
     disk.free();
     assert_done(&mesh);
     drop(requester);
+}
+
+#[test]
+fn a_job_says_that_its_device_has_no_descriptors_and_then_ends_right() {
+    let mesh = Testnet::start(2);
+    let [input, out, said] = ["input", "out", "said"].map(|name| mesh.dir().join(name));
+    fs::write(&input, "one two\n".repeat(12_000)).expect("written");
+    let (program, input) = (guest("wordcount"), input.display().to_string());
+    let line = "run {} -i {} --split bytes=8000 --replicas 1";
+    let has_said = |text| fs::read_to_string(&said).is_ok_and(|said| said.contains(text));
+
+    // No input is read before the worker has bid.
+    let worker = Suspended::new(mesh.pid(0));
+    let mut run = mesh.command(1, &typed(line, &[&program, &input]));
+    run.stdout(File::create(&out).expect("made"));
+    run.stderr(File::create(&said).expect("made"));
+    let mut run = run.spawn().expect("it runs");
+    mesh.wait_until("the job waits for it", || has_said("0/12 tasks"));
+    let usual = mesh.limit(1, Resource::Nofile, Some(8));
+    drop(worker);
+    mesh.wait_until("the job says why it waits", || has_said("open files"));
+    mesh.limit(1, Resource::Nofile, usual);
+
+    assert!(run.wait().expect("it ends").success());
+    let counts = fs::read_to_string(&out).expect("read");
+    assert_eq!(counts.matches("1000").count(), 2 * 12, "{counts}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::job::live::Live;
 use crate::outcome::Error;
 use futures::{Stream, StreamExt};
 use pocketmesh_api::job::{DESCRIBE_JOB, FOLLOW_JOB};
-use pocketmesh_api::reason::job::QUEUED;
+use pocketmesh_api::reason::job::{DEVICE_FAILS, QUEUED};
 use pocketmesh_api::{Client, ClientError, Code, JobSummary, ResultScope, Running, Update};
 use pocketmesh_types::UnixTime;
 use std::time::Duration;
@@ -63,12 +63,17 @@ pub async fn follow(
             Err(error) => return Err(error.into()),
         };
         *running = None;
+        // A daemon without descriptors accepts no connection, but its job only waits.
+        let is_alive = matches!(error, ClientError::Slow(_));
         let since = *stopped_since.get_or_insert_with(|| {
-            view.progress
-                .line("the daemon has stopped: start it again to continue the job; waiting");
+            view.progress.line(if is_alive {
+                "the daemon does not answer, perhaps for lack of file descriptors; waiting"
+            } else {
+                "the daemon has stopped: start it again to continue the job; waiting"
+            });
             Instant::now()
         });
-        if since.elapsed() > RETURN_WITHIN {
+        if !is_alive && since.elapsed() > RETURN_WITHIN {
             return Err(error.into());
         }
         sleep(RETRY).await;
@@ -147,7 +152,9 @@ impl View<'_> {
                     for line in self.forecast.due_terms(&job, self.began.elapsed()) {
                         self.progress.line(&line);
                     }
-                    if self.forecast.is_outdated(&job) {
+                    // A device that fails may take no further request, which would stall this one.
+                    let may_ask = job.waits_for.as_deref() != Some(DEVICE_FAILS.code());
+                    if may_ask && self.forecast.is_outdated(&job) {
                         let detail = client.call(DESCRIBE_JOB, id).await?;
                         let news = self
                             .forecast
@@ -159,7 +166,7 @@ impl View<'_> {
                     if job.state.is_final() || is_enough {
                         return Ok(job);
                     }
-                    if job.waits_for.as_deref() != Some(QUEUED.code()) {
+                    if may_ask && job.waits_for.as_deref() != Some(QUEUED.code()) {
                         self.show_output().await;
                     }
                 }

@@ -30,7 +30,7 @@ use pocketmesh_protocol::{
         status::{Phase, Summary, WaitReason, WorkerView},
     },
 };
-use pocketmesh_types::{Auditors, Fuel, JobId, TaskIndex, outcome::Output, text};
+use pocketmesh_types::{Auditors, Fuel, JobId, NoBidReason, TaskIndex, outcome::Output, text};
 use std::time::Duration;
 
 /// How long nobody works on a job that has workers, before its owner is told why.
@@ -170,6 +170,11 @@ pub fn wait_of(facts: JobFacts<'_>, view: JobView<'_>) -> Option<Finding> {
     }
     if let Some(finding) = shortage_of(facts, view) {
         return Some(finding);
+    }
+    // Workers may deliver, but this device cannot check them.
+    let has_failed_self_test = facts.peer.capacity().pause_reason() == NoBidReason::OtherProfile;
+    if has_failed_self_test && view.is_running() && !view.spec().is_native() {
+        return Some(reason::device::SELF_TEST_FAILED.finding());
     }
     let wait = facts.peer.wait_of(&view.id())?;
     let has_nobody = view.progress().workers == 0 && !view.takes_part();

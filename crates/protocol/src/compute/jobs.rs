@@ -21,7 +21,7 @@
 //! | [`tally`] | what workers say about each task |
 //! | [`own_runs`] | the tasks that wait to be run here |
 //! | [`audits`] | the results that wait for their audits, by a [`plan`] |
-//! | [`single_runs`] | the final results that only one worker has computed |
+//! | [`reliance`] | the workers on whose word each final result rests |
 //! | [`spot_checks`] | the results that rest on trust |
 //! | [`checkpoints`] | how far native tasks have come |
 //! | [`attempts`] | which native tasks have failed, and on which devices |
@@ -75,8 +75,8 @@ pub mod reduction;
 pub mod reductions;
 pub mod refusals;
 pub mod releases;
+pub mod reliance;
 pub mod roster;
-pub mod single_runs;
 mod speed;
 pub mod spot_checks;
 pub mod submissions;

@@ -13,8 +13,8 @@ use crate::{
             lease::Relation,
             outputs::Outputs,
             parts::Parts,
+            reliance::Reliance,
             roster::Roster,
-            single_runs::SingleRuns,
             spot_checks::{Sample, SpotChecks},
             tally::Tally,
             tasks::Tasks,
@@ -55,7 +55,7 @@ pub struct Finals<'a> {
     pub(super) attempts: &'a mut Attempts,
     pub(super) audits: &'a mut Audits,
     pub(super) checkpoints: &'a mut Checkpoints,
-    pub(super) single_runs: &'a mut SingleRuns,
+    pub(super) reliance: &'a mut Reliance,
     pub(super) spot_checks: &'a mut SpotChecks,
     pub(super) counts: &'a mut Counts,
     pub(super) outputs: &'a mut Outputs,
@@ -228,7 +228,7 @@ impl Finals<'_> {
 
     /// Takes back the final results that only refuted workers have computed. Returns their tasks.
     pub fn reopen_doubted(&mut self, context: &mut Context) -> Vec<TaskIndex> {
-        let doubted = self.single_runs.doubted().iter().map(|(&worker, tasks)| {
+        let doubted = self.reliance.doubted().iter().map(|(&worker, tasks)| {
             // A record under way would make its task final again.
             let stored = tasks.iter().filter(|&task| !self.tasks.is_storing(task));
             (worker, stored.collect::<RangeSet>())
@@ -255,7 +255,7 @@ impl Finals<'_> {
         self.tasks.reopen(tasks);
         self.counts.reopened += u64::from(tasks.len());
         for task in tasks.iter() {
-            self.single_runs.remove(task);
+            self.reliance.remove(task);
             self.counts.unsuccessful = self.tasks.set_failed(task, false);
         }
     }
@@ -327,7 +327,7 @@ impl Finals<'_> {
                 let mut workers = checkers;
                 workers.push(window.owner());
                 workers.extend(held.beside.map(|(_, worker)| worker));
-                self.single_runs.add(task, &workers);
+                self.reliance.add(task, &workers);
             }
             self.count(task, Some(&held.outcome));
             results.push((task, held));
@@ -342,10 +342,10 @@ impl Finals<'_> {
             self.spot_checks.count(worker);
         }
         if self.tasks.is_final(task.task) {
-            self.single_runs.remove(task.task);
+            self.reliance.remove(task.task);
         }
         let workers = self.relied_on(task);
-        self.single_runs.add(task.task, workers);
+        self.reliance.add(task.task, workers);
         self.count(task.task, task.outcome.as_ref());
     }
 

@@ -10,8 +10,8 @@ use crate::{
             own_runs::OwnRuns,
             parts::Parts,
             plan::{Paired, aim},
+            reliance::Reliance,
             roster::Roster,
-            single_runs::SingleRuns,
             tally::Tally,
             tasks::Tasks,
         },
@@ -36,7 +36,7 @@ pub struct Summing<'a> {
     pub(super) own_runs: &'a OwnRuns,
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a Roster,
-    pub(super) single_runs: &'a SingleRuns,
+    pub(super) reliance: &'a Reliance,
     pub(super) tally: &'a Tally,
     pub(super) tasks: &'a Tasks,
 }
@@ -78,7 +78,7 @@ impl Summing<'_> {
             paid,
             owed: Credits(owed),
             alone_ms: self.alone_ms(),
-            ran_once: Some(self.single_runs.count()),
+            ran_once: Some(self.reliance.ran_once()),
             dear_price: self.market.dear_price(),
             since_restart: self.life.is_restored(),
         }

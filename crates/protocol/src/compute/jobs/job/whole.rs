@@ -36,8 +36,8 @@ use crate::{
             own_runs::OwnRuns,
             parts::Parts,
             plan::AuditPlan,
+            reliance::Reliance,
             roster::Roster,
-            single_runs::SingleRuns,
             spot_checks::SpotChecks,
             tally::Tally,
             tasks::Tasks,
@@ -98,7 +98,7 @@ pub struct Job {
     outputs: Outputs,
     own_runs: OwnRuns,
     budget: Budget,
-    single_runs: SingleRuns,
+    reliance: Reliance,
     spot_checks: SpotChecks,
     checkpoints: Checkpoints,
     attempts: Attempts,
@@ -132,7 +132,7 @@ impl Job {
             outputs: Outputs::default(),
             own_runs: OwnRuns::new(options.own_slots),
             budget: Budget::new(&spec, inputs.longest()),
-            single_runs: SingleRuns::default(),
+            reliance: Reliance::default(),
             spot_checks: SpotChecks::default(),
             checkpoints: Checkpoints::new(id),
             attempts: Attempts::new(id, placement),
@@ -217,7 +217,7 @@ impl Job {
             is_ending: self.is_ending(),
             attempts: &mut self.attempts,
             checkpoints: &mut self.checkpoints,
-            single_runs: &mut self.single_runs,
+            reliance: &mut self.reliance,
             spot_checks: &mut self.spot_checks,
             audits: &mut self.audits,
             counts: &mut self.counts,
@@ -405,7 +405,7 @@ impl Job {
     pub fn take_end(&mut self, context: &mut Context) -> Option<End> {
         // The journal keeps the order of records, so the end can share a sync with the last
         // results.
-        if self.single_runs.doubted().is_empty() {
+        if self.reliance.doubted().is_empty() {
             self.steering().end_if_done();
         }
         let end = self.life.take_end(context.reputation.windows())?;
@@ -478,7 +478,7 @@ impl Job {
             self.own_runs.clear();
             self.parts.clear();
             self.roster.on_finished();
-            self.single_runs.clear();
+            self.reliance.clear();
             self.tally.clear();
             self.trials.clear();
         }
@@ -796,7 +796,7 @@ impl Job {
     /// too, even if its lease has ended. Returns whether the job has changed.
     pub fn on_refuted(&mut self, context: &mut Context, worker: PeerId) -> bool {
         let has_left = self.roster.leases_of(&worker).is_empty();
-        let has_results = self.audits.has_window(&worker) || self.single_runs.has(&worker);
+        let has_results = self.audits.has_window(&worker) || self.reliance.has(&worker);
         if !self.life.is_running() || (has_left && !has_results) {
             return false;
         }

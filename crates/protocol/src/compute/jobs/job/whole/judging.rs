@@ -333,7 +333,7 @@ impl Job {
     pub fn exclude(&mut self, context: &mut Context, worker: PeerId) {
         // This comes first, so that the worker does not get its own tasks again.
         self.roster.exclude(worker);
-        self.single_runs.on_refuted(worker);
+        self.reliance.on_refuted(worker);
         for task in self.auditing().void(context, &worker) {
             self.reopen(context, task);
             self.steps(context, self.spec.check_of(task).as_slice());

@@ -432,7 +432,7 @@ impl<'a> JobView<'a> {
             own_runs: &self.0.own_runs,
             parts: &self.0.parts,
             roster: &self.0.roster,
-            single_runs: &self.0.single_runs,
+            reliance: &self.0.reliance,
             tally: &self.0.tally,
             tasks: &self.0.tasks,
         }

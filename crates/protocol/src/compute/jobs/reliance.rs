@@ -8,20 +8,20 @@ use pocketmesh_types::{PeerId, RangeSet, TaskIndex};
 /// The word of a refuted worker is worth nothing. So a result is *doubted* once all workers that
 /// have computed it are refuted, and its task has to run again.
 #[derive(Debug, Default)]
-pub struct SingleRuns {
+pub struct Reliance {
     by_worker: BTreeMap<PeerId, RangeSet>,
     /// The results that only one worker has computed.
     single: RangeSet,
-    count: u64,
+    ran_once: u64,
     refuted: BTreeSet<PeerId>,
     /// Each result is listed under one of its workers. No set is empty.
     doubted: BTreeMap<PeerId, RangeSet>,
 }
 
-impl SingleRuns {
+impl Reliance {
     /// The number of results that ran only once. It outlasts [`clear`](Self::clear).
-    pub fn count(&self) -> u64 {
-        self.count
+    pub fn ran_once(&self) -> u64 {
+        self.ran_once
     }
 
     /// A result is final on the word of these workers.
@@ -33,7 +33,7 @@ impl SingleRuns {
             self.by_worker.entry(worker).or_default().insert(task);
         }
         if workers.len() == 1 && self.single.insert(task) {
-            self.count += 1;
+            self.ran_once += 1;
         }
         if workers.iter().all(|worker| self.refuted.contains(worker)) {
             self.doubted.entry(first).or_default().insert(task);
@@ -46,7 +46,7 @@ impl SingleRuns {
             tasks.remove(task);
         }
         if self.single.remove(task) {
-            self.count -= 1;
+            self.ran_once -= 1;
         }
         self.doubted.retain(|_, tasks| {
             tasks.remove(task);
@@ -87,7 +87,7 @@ impl SingleRuns {
     /// Forgets the tasks: the job has ended.
     pub fn clear(&mut self) {
         *self = Self {
-            count: self.count,
+            ran_once: self.ran_once,
             ..Self::default()
         };
     }

@@ -7,7 +7,6 @@
 pub mod attempts;
 pub mod custody;
 pub mod failed;
-pub mod failed_items;
 pub mod input_files;
 pub mod inputs;
 pub mod job_files;

@@ -19,7 +19,7 @@ use crate::outcome::{Error, Exit, Outcome};
 use crate::{
     format::{quantity, spending},
     job::summary::{gain, trust},
-    job::{failed, failed_items, job_files, retracted},
+    job::{failed, job_files, retracted},
     output,
     system::wait,
 };
@@ -167,7 +167,7 @@ async fn watch(context: &Context, job: &str, folder: Option<&Path>, layout: Layo
         interrupted,
     )
     .await?;
-    failed_items::verdict(&client, &job, exit).await
+    failed::items::verdict(&client, &job, exit).await
 }
 
 async fn history(context: &Context, job: &str) -> Outcome {
@@ -259,7 +259,7 @@ async fn fetch(context: &Context, job: &str, wanted: Wanted) -> Outcome {
         ..wanted
     };
     let exit = run::fetch(context, &client, &id, wanted, &told, None, None).await?;
-    failed_items::verdict(&client, &summary, exit).await
+    failed::items::verdict(&client, &summary, exit).await
 }
 
 async fn remove(context: &Context, jobs: &[String]) -> Outcome {

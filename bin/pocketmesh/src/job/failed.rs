@@ -1,5 +1,7 @@
 //! Shows failed tasks: how each ended, what it read, and what it said last.
 
+pub mod items;
+
 use crate::format::terminal::one_line;
 use pocketmesh_api::{FailedTask, InputPart};
 use pocketmesh_types::Exit;

@@ -15,24 +15,22 @@ use pocketmesh_api::{
     rules::CHECK_RULES,
     trust::{GET_TRUST, listed},
 };
-use pocketmesh_node::{
-    Home,
-    grants::Table,
-    home::{LAYOUT, in_ascii},
-    upgrade,
-};
+use pocketmesh_node::{Home, grants::Table, home::in_ascii, upgrade};
 use pocketmesh_types::PeerId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
 };
 
+/// The first version of the data folder that has the table of grants.
+const GRANTS_SINCE: u32 = 11;
+
 /// Devices with their names: `OWNER/DEVICE` in a closed mesh, and else the short id.
 pub type Devices = BTreeMap<PeerId, String>;
 
 /// The table of grants. In the folder of an earlier release, it first takes over what that has given.
 pub fn table(context: &Context) -> Result<Table, Error> {
-    if context.home()?.layout() < LAYOUT {
+    if context.home()?.layout() < GRANTS_SINCE {
         if Home::is_in_use(&context.dir) {
             return Err(Error::failed(format!(
                 "the daemon of an earlier release still runs, and would not see this: restart it \

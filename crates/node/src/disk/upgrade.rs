@@ -81,6 +81,10 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
                  results, which older releases cannot read",
         run: |home, _| Ok(move_consents(home.dir())?),
     },
+    Step {
+        change: "the journal may get jobs of the profile `det-4`, which older releases would stop",
+        run: |_, _| Ok(()),
+    },
 ];
 
 /// The steps that the next start takes in this folder, in their order.

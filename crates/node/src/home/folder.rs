@@ -18,7 +18,7 @@ pub(super) const FIRST_NETWORK: &str = layout::FIRST_NETWORK.name;
 /// Holds the version of the folder's layout, on one line.
 pub(super) const VERSION: &str = layout::VERSION.name;
 /// The version that this release writes.
-pub const LAYOUT: u32 = 11;
+pub const LAYOUT: u32 = 12;
 /// The oldest version that it opens. The daemon [upgrades](crate::disk::upgrade) older folders.
 pub const OLDEST_LAYOUT: u32 = 1;
 /// What every data folder has.

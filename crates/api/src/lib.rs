@@ -93,7 +93,7 @@ pub use server::{Api, Local, Loopback, ModelPort, Tokens, serve};
 pub use socket::{BindError, Listener, SOCKET_PATH_BYTES_MAX};
 pub use status::{JobCounts, JobSpace, Offers, Provide, Reach, Status, Storage, Work};
 pub use submit::{
-    CheckedPrograms, Compiling, Input, JobPrograms, Limits, Reduce, Source, Split, SubmitJob,
+    CheckedPrograms, Compiling, Input, JobPrograms, Limits, Reduce, Source, Split, Step, SubmitJob,
     Submitted,
 };
 pub use task::{JobTask, RerunJob, TaskStream};

@@ -86,6 +86,9 @@ pub struct SubmitJob {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<f64>", range(min = 0, max = 1))]
     pub answer_risk: Option<Chance>,
+    /// Makes the job one of several steps, each of which may read the results of those before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<Step>,
     /// The highest price of a seat, in nano-credits per gigafuel. The default is the daemon's own
     /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -145,6 +148,22 @@ impl SubmitJob {
             limits: self.limits,
         }
     }
+}
+
+/// A job's place among several steps. It is checked as a whole, as one with `reduce` is. Its
+/// `promise.answer_risk` and `cost.ran_once` include the steps before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Step {
+    /// The number of all steps. They share the default of `answer_risk` equally.
+    pub count: u32,
+    /// The highest chance that colluders have changed a result of an earlier step: 0 for the first
+    /// one. Absent if there is no such bound.
+    #[schemars(with = "Option<f64>", range(min = 0, max = 1))]
+    pub earlier_risk: Option<Chance>,
+    /// How many results of earlier steps ran only once.
+    #[serde(default)]
+    pub earlier_ran_once: u32,
 }
 
 /// The programs of a job that is about to be submitted.

@@ -105,8 +105,11 @@ impl TaskStream {
 #[serde(default, deny_unknown_fields)]
 pub struct RerunJob {
     /// Whether to run only the tasks that failed or have no result. The new job takes over the
-    /// other results.
+    /// other results. If only the reduce program has failed, only that runs.
     pub failed: bool,
+    /// As in the `reduce` of a new job. The default is the old job's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fan_in: Option<u32>,
     /// Another program, which was uploaded. By default the program is the same.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<BlobId>,

@@ -185,8 +185,14 @@ pub struct Rerun {
     #[arg(long, conflicts_with = "changed")]
     pub unchanged: bool,
     /// Run only the tasks that failed or have no result, and take over the other results
+    ///
+    /// If only the reduce program has failed, only that runs again.
     #[arg(long)]
     pub failed: bool,
+    /// How many outputs one run of the reduce program reads, as for `run` [default: as in the old
+    /// job]
+    #[arg(long, value_name = "N|all", value_parser = quantity::fan_in)]
+    pub fan_in: Option<u32>,
     /// The most to spend on the new job, in nano-credits [default: the old job's budget]
     #[arg(long, value_name = "X", value_parser = quantity::amount)]
     pub budget: Option<Credits>,

@@ -4,7 +4,7 @@
 use super::path;
 use crate::format::quantity;
 use clap::Args;
-use pocketmesh_api::{Chance, Split};
+use pocketmesh_api::{Chance, Split, Step};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::limits::REPLICAS_MAX;
@@ -155,6 +155,9 @@ pub struct Run {
     pub task: Task,
     #[command(flatten)]
     pub submitting: Submitting,
+    /// Set by `job submit` for a file with several steps.
+    #[arg(skip)]
+    pub step: Option<Step>,
     /// Arguments for the program, after `--`
     ///
     /// `{index}` becomes the task's number. `{input}` becomes the path of a file under /in that
@@ -239,7 +242,7 @@ pub struct Trust {
     ///
     /// Every result of another person's device then runs at least twice, so one cheat changes
     /// nothing. A lower chance takes more checks; with 0, this device repeats every task. The flag
-    /// implies --check-trusted.
+    /// implies --check-trusted. In a job file, the chance covers the steps before this one too.
     #[arg(long, value_name = "P", value_parser = quantity::chance, conflicts_with = "replicas")]
     pub answer_risk: Option<Chance>,
     /// Who repeats the tasks drawn for audits: own for this device, mesh for other workers, auto

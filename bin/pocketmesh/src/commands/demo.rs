@@ -201,6 +201,7 @@ async fn submit(client: &Client, verification: Policy) -> Result<Submitted, Erro
         check_trusted: false,
         assume_independent: false,
         answer_risk: None,
+        step: None,
         require: Default::default(),
         deadline_ms: None,
     };

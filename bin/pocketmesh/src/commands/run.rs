@@ -448,6 +448,7 @@ pub async fn fetch(
 fn note_quality(context: &Context, report: &Report, told: &Forecast) {
     let is_brief = told.is_brief()
         && report.unchecked.is_empty()
+        && report.promise.answer_risk.is_none_or(|risk| risk == 0.0)
         && report.cost.ran_once.is_none_or(|results| results == 0);
     for line in ending::quality(
         &report.promise,

@@ -26,7 +26,7 @@ use task_files::{ended_early, save};
 /// The standard output of all tasks, joined in task order.
 const STDOUT: &str = "stdout";
 /// How the result was computed and checked.
-const REPORT: &str = "report.json";
+pub const REPORT: &str = "report.json";
 /// Proof of what was paid for it.
 const RECEIPTS: &str = "receipts.cbor";
 /// What single tasks left behind, each in a folder named after its `{index}`: the files from

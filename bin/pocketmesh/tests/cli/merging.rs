@@ -3,6 +3,9 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Ended, Place, assert_contains, list, text_of};
+use crate::rig::report_in;
+use pocketmesh_types::PeerId;
+use serde_json::{Value, json};
 
 /// A program that prints `len` bytes: `text`, and then zeros.
 fn printer(text: &str, len: u32) -> Vec<u8> {
@@ -52,7 +55,9 @@ fn the_reduce_program_reads_large_outputs_once_unless_a_tree_is_asked_for() {
     place.file("measure.wasm", wat::parse_str(MEASURE).expect("valid"));
     let run = place.runner(&["run", "print.wasm", "--reduce", "measure.wasm"]);
     assert_eq!(run("--range 0..3").succeeds(), "#".repeat(18));
-    assert_eq!(run("--range 0..3 --fan-in 2").succeeds(), "");
+    let jobs = place.run(&["--json", "job", "list"]).json();
+    let id = text_of(&list(&jobs)[0]["id"]);
+    assert_eq!(place.ok(&["job", "rerun", &id, "--fan-in", "2"]), "");
 }
 
 #[test]
@@ -86,6 +91,37 @@ fn a_reduce_program_whose_files_would_be_lost_fails() {
     let ran = place.runner(&["run"])(line);
     failed_job(&place, &ran);
     assert_contains(&ran.stderr, "it wrote files");
+}
+
+#[test]
+fn no_step_builds_on_a_result_that_is_partial_unchecked_or_that_of_cheats() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    place.file("print.wasm", printer("", 1));
+    let steps = "program = 'print.wasm'\n[[step]]\noutput = 'a'\n[[step]]\noutput = 'b'\n[[step]]";
+    place.file("job.toml", steps);
+    place.ok(&["job", "submit", "job.toml"]);
+    let mut sound = report_in(&place.path("a"));
+    let workers = [1, 2].map(|byte| PeerId([byte; 32]));
+    sound["promise"]["answer_risk"] = json!(0.1);
+    sound["workers"] = json!(workers.map(|peer| json!({
+        "peer": peer, "price": 1, "done": 1, "accepted": 1, "voided": 0, "running": 0,
+        "late": 0, "owed": "0", "state": "finished",
+    })));
+    let resume = |folder: &str, field: &str, value: Value| {
+        let mut changed = sound.clone();
+        *changed.pointer_mut(field).expect(field) = value;
+        place.file("a/report.json", sound.to_string());
+        place.file(&format!("{folder}/report.json"), changed.to_string());
+        place.run(&["job", "submit", "job.toml", "--from", "3"])
+    };
+    resume("a", "/state", json!("partial")).fails(2, &["step 1 has no complete result"]);
+    resume("a", "/cost/ran_once", json!(1)).fails(2, &["not checked as a whole", "--from 1"]);
+    let claims = workers.map(|peer| json!({ "peer": peer, "task": 0 }));
+    resume("b", "/cost/claims", json!(claims)).fails(1, &["caught cheating", "--from 1"]);
+    let with_one_cheat = resume("b", "/cost/claims", json!(claims[..1]));
+    with_one_cheat.succeeds();
+    assert_contains(&with_one_cheat.stderr, "any result: at most 10 %");
 }
 
 #[test]

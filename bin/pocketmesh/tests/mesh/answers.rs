@@ -1,7 +1,7 @@
 //! Jobs that are checked as a whole, and what the margin and the checks do to a budget.
 
 use crate::program::{assert_contains, text_of, typed};
-use crate::rig::{Testnet, guest};
+use crate::rig::{Testnet, guest, report_in};
 use serde_json::Value;
 
 const REQUESTER: usize = 1;
@@ -76,6 +76,33 @@ fn results_that_are_taken_over_add_their_risk_even_after_a_restart() {
     let _daemon = mesh.restart(REQUESTER);
     let detail = mesh.json(REQUESTER, &["job", "describe", &text_of(&report["job"])]);
     assert!((risk_of(&detail) - risk_of(&report)).abs() < 1e-9);
+}
+
+#[test]
+fn the_steps_of_a_job_file_are_checked_as_a_whole_and_share_one_risk() {
+    let mesh = mesh_of(6);
+    let program = empty_program(&mesh);
+    // The last step runs on this device, and adds no risk of its own.
+    let steps = format!(
+        "program = {program:?}
+         [[step]]\nmesh = true\naudit = 'mesh'\nrange = '0..100'\noutput = 'first'
+         [[step]]\nmesh = true\naudit = 'mesh'\nrange = '0..100'\noutput = 'second'
+         [[step]]\ninput = ['second:']\nanswer_risk = '3%'"
+    );
+    let file = super::checks::write(&mesh, "steps.toml", steps);
+    let said = mesh.ok(REQUESTER, &["job", "submit", &file]).stderr;
+    let said = String::from_utf8_lossy(&said);
+    let last = said.split("3 of 3").nth(1).expect("a third step");
+    assert_contains(last, "any result: at most 1.8 %");
+
+    let first = report_in(&mesh.dir().join("first"));
+    assert!((risk_of(&first) - 0.009).abs() < 1e-6);
+    assert_eq!(first["cost"]["ran_once"], 0);
+    let resumed = mesh.json(REQUESTER, &["job", "submit", &file, "--from", "3"]);
+    let again = mesh.json(REQUESTER, &["job", "rerun", &text_of(&resumed["job"])]);
+    for report in [resumed, again] {
+        assert!((risk_of(&report) - 0.018).abs() < 1e-6);
+    }
 }
 
 #[test]

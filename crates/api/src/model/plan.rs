@@ -211,6 +211,7 @@ impl Plan {
             check_trusted: false,
             assume_independent: false,
             answer_risk: None,
+            step: None,
             require: Default::default(),
             deadline_ms: None,
         }

@@ -207,6 +207,7 @@ fn job(input: Input) -> SubmitJob {
         check_trusted: false,
         assume_independent: false,
         answer_risk: None,
+        step: None,
         deadline_ms: Some(7_200_000),
         require: Default::default(),
     }

@@ -40,6 +40,11 @@ fn requested(
             target != Target::default() || request.check.is_some() || answer_risk.is_some()
         }
     };
+    // Like that of a merged job, this default implies no checks of trusted devices.
+    let of_step = request.step.filter(|_| !is_native).and_then(|step| {
+        let of_all = AnswerRisk::of(request.verification, None, true)?;
+        Some(AnswerRisk(of_all.0 / step.count.max(1)))
+    });
     let options = JobOptions {
         own_slots: match &request.native {
             _ if request.mesh || placement.excluded.contains(&server.network.peer_id()) => 0,
@@ -53,7 +58,7 @@ fn requested(
             assumes_independent: request.assume_independent,
         },
         require: request.require,
-        answer_risk,
+        answer_risk: answer_risk.or(of_step),
         ..JobOptions::default()
     };
     resolve(options, request.fleet_only, is_native)

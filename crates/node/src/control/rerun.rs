@@ -77,6 +77,7 @@ async fn prepare(
         .ok_or_else(|| Failure::no_job(&id))??;
     check_blobs(server, &id, &earlier.spec).await?;
     change_native(server, &request, &mut earlier).await?;
+    change_fan_in(&request, &mut earlier)?;
     let options = options(server, id, &request, &earlier).await?;
     let files = InputFiles::over(&server.store, earlier.spec.files, request.files).await?;
     files.check_input_name(&earlier.spec.input_name)?;
@@ -135,6 +136,7 @@ async fn prepare(
         reduce: earlier.reduce,
         options,
         results: Vec::new(),
+        inherited: earlier.bequest.steps.map(Inherited::from),
     };
     Ok((prepared, successes))
 }
@@ -156,6 +158,17 @@ async fn list_sent_again(server: &ControlServer, job: &mut JobSpec) -> Answer<Ve
         notes.push("sent files have changed; the tasks that run get them as they are now".into());
     }
     Ok(notes)
+}
+
+fn change_fan_in(request: &RerunJob, earlier: &mut Earlier) -> Answer<()> {
+    if request.fan_in.is_none() {
+        return Ok(());
+    }
+    let message = "the job has no reduce program: leave out --fan-in";
+    let reduce = earlier.reduce.as_mut();
+    let reduce = reduce.ok_or_else(|| Failure::new(Code::Invalid, message))?;
+    reduce.fan_in = submit::fan_in_of(request.fan_in);
+    Ok(())
 }
 
 /// Applies the needs and the placement of a request to the old job.

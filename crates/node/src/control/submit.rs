@@ -6,11 +6,14 @@ use super::{
     server::ControlServer,
 };
 use crate::{
-    answers::put_failure,
+    answers::{on_disk, put_failure},
     clock::wall,
     compute::{
         job_blobs, pins,
-        results::pin_outputs,
+        results::{
+            inherited::{EarlierSteps, Inherited},
+            pin_outputs,
+        },
         split::{self, Described, SplitError, SplitInput},
     },
     views::{answer, detail, needs, reasons, trust},
@@ -164,6 +167,7 @@ async fn assemble_run(
             ..options
         },
         results: Vec::new(),
+        inherited: request.step.map(|step| EarlierSteps::of(step).into()),
         notes: [divided.notes, notes].concat(),
     };
     let prepared = naming::name_inputs(server, &request.input, prepared).await?;
@@ -208,6 +212,8 @@ pub struct PreparedJob {
     pub checkpoints: Vec<(TaskIndex, Checkpoint)>,
     /// Results of an earlier job that count for this one too.
     pub results: Vec<FinalTask>,
+    /// How these, and the results of earlier steps, were checked.
+    pub inherited: Option<Inherited>,
     /// What the owner should know about the input.
     pub notes: Vec<String>,
 }
@@ -261,8 +267,14 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
         placement,
         checkpoints,
         results,
+        inherited,
         notes,
     } = prepared;
+    if let Some(inherited) = inherited {
+        let inheritances = server.results.inheritances().clone();
+        let saved = on_disk(move || inheritances.save(&id, inherited)).await?;
+        saved.map_err(Failure::internal)?;
+    }
     let store = server.store.clone();
     let spec = job.clone();
     let reducer = reduce.as_ref().map(|reduce| reduce.program);
@@ -355,7 +367,7 @@ pub async fn submitted(
 }
 
 /// Converts the number in a request, in which 0 means all.
-fn fan_in_of(number: Option<u32>) -> FanIn {
+pub(super) fn fan_in_of(number: Option<u32>) -> FanIn {
     match number {
         None => FanIn::Sizes,
         Some(0) => FanIn::All,

@@ -50,7 +50,7 @@ fn total(of_tasks: f64, of_levels: f64, asked: Option<AnswerRisk>) -> f64 {
     (of_tasks + of_levels.max(reserved)).min(1.0)
 }
 
-/// The chance that any result of a job is wrong, with those that it has taken over.
+/// The chance that any result of a job is wrong, with those that it has taken over or reads.
 fn of_tasks(peer: &Peer, results: &Results, view: JobView<'_>) -> Option<f64> {
     let inherited = results.inheritances().of(&view.id());
     Some(of_own_results(peer, view)? + inherited.map_or(Some(0.0), |it| it.answer_risk)?)
@@ -94,7 +94,9 @@ fn tasks_ran_once(peer: &Peer, results: &Results, view: JobView<'_>) -> Option<u
 pub fn bequest(peer: &Peer, results: &Results, view: JobView<'_>) -> Inherited {
     // Results on trust name their device, so the new job counts them by itself.
     let on_trust: u64 = view.unchecked().values().sum();
+    let inherited = results.inheritances().of(&view.id());
     Inherited {
+        steps: inherited.and_then(|inherited| inherited.steps),
         answer_risk: of_tasks(peer, results, view).filter(|_| on_trust == 0),
         ran_once: tasks_ran_once(peer, results, view).map(|all| all.saturating_sub(on_trust)),
     }

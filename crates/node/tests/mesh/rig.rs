@@ -57,6 +57,7 @@ pub fn job(program: BlobId, input: Input, args: &[&str]) -> SubmitJob {
         check_trusted: false,
         assume_independent: false,
         answer_risk: None,
+        step: None,
         deadline_ms: None,
         require: Default::default(),
     }

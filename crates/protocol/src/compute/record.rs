@@ -278,7 +278,7 @@ pub enum ReduceError {
     #[error("it was stopped")]
     Stopped,
     /// The job has failed tasks, and its owner did not ask to merge the outputs all the same.
-    #[error("{0} of the tasks failed, and a merged output would not show that")]
+    #[error("{0} of the tasks failed or have no result, and a merged output would not show that")]
     TasksFailed(TaskIndex),
     #[error("the budget does not cover job {}, which it has to read", .0.short())]
     BudgetSpent(JobId),

@@ -885,6 +885,12 @@ class Split7(TypedDict):
 Split: TypeAlias = Split1 | Split2 | Literal["file"] | Split3 | Split4 | Split5 | Split6 | Split7
 
 
+class Step(TypedDict):
+    count: int
+    earlier_ran_once: NotRequired[int]
+    earlier_risk: NotRequired[float | None]
+
+
 class StopModel(TypedDict):
     name: NotRequired[str | None]
 
@@ -1732,6 +1738,7 @@ class RerunJob(TypedDict):
     env: NotRequired[list[tuple[str, str]]]
     exclude: NotRequired[list[str]]
     failed: NotRequired[bool]
+    fan_in: NotRequired[int | None]
     files: NotRequired[list[InputFile]]
     fleet_only: NotRequired[bool | None]
     limits: NotRequired[Limits]
@@ -2577,6 +2584,7 @@ class SubmitJob(TypedDict):
     reduce: NotRequired[Reduce | None]
     require: NotRequired[Requirements]
     retries: NotRequired[int | None]
+    step: NotRequired[Step | None]
     stream: NotRequired[bool]
     trusted_only: NotRequired[bool]
     verification: NotRequired[Verification]

@@ -1,15 +1,21 @@
 //! `job submit`: runs the steps of a job file, one after the other. specs/guides/job-files.md.
 
+mod earlier;
+
 use crate::cli::Submit;
 use crate::commands::run::{self, Plan};
 use crate::commands::storage::jobs as stored;
 use crate::context::Context;
 use crate::format::quantity;
+use crate::job::custody;
 use crate::job::inputs::InputArgs;
 use crate::job::job_files::{self, Step};
 use crate::job::program::Program;
 use crate::job::result_folder::ResultFolder;
 use crate::outcome::{Error, Exit, Outcome};
+use earlier::EarlierSteps;
+use pocketmesh_api::{Chance, RefutedClaim, job::DESCRIBE_JOB};
+use pocketmesh_types::JobId;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf, absolute};
 use std::time::Instant;
@@ -24,7 +30,8 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
             "there is no step {first}: use --from with 1 to {count}"
         )));
     }
-    steps.drain(..first - 1);
+    share_risks(&mut steps);
+    let skipped = Vec::from_iter(steps.drain(..first - 1));
     apply_flags(context, args, &mut steps)?;
     enter_folder_of(context, &args.file, &mut steps)?;
     check(context, &steps)?;
@@ -33,17 +40,39 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
         context.note(format!("{steps} checked; nothing was submitted"));
         return Ok(Exit::Complete);
     }
-    for (number, Step { run, places }) in (first..).zip(steps) {
+    let mut earlier = EarlierSteps::default();
+    for (number, step) in (1..).zip(&skipped) {
+        earlier
+            .add(context, number, step.run.output.as_deref())
+            .await?;
+    }
+    for (number, Step { mut run, places }) in (first..).zip(steps) {
+        // A step can read an earlier one in too many ways to tell: by a link, an import or a native
+        // command. So all are checked as a whole.
         if count > 1 {
-            context.note(run::row("step", format!("{number} of {count}")));
+            let step = earlier.next(count);
+            run.step = Some(step);
+            let doubt = match step.earlier_risk {
+                Some(_) => "",
+                None => "; one wrong result of an earlier step can change its result",
+            };
+            context.note(run::row("step", format!("{number} of {count}{doubt}")));
         }
         let context = Context {
             started: Instant::now(),
             ..context.clone()
         };
-        let ended = run::run(&context, run).await;
+        let output = run.output.clone();
+        let custodian = run.custodian.clone();
+        let mut job = None;
+        let ended = run::run_and_tell(&context, run, |id| job = Some(id)).await;
         let exit = ended.as_ref().map_or_else(|error| error.exit, |exit| *exit);
         if exit == Exit::Complete {
+            if number < count {
+                earlier.add(&context, number, output.as_deref()).await?;
+            } else if let Some(job) = job.filter(|_| count > 1) {
+                earlier.refute(&refuted_in(&context, custodian.as_deref(), job).await?)?;
+            }
             continue;
         }
         if number < count && matches!(exit, Exit::Partial | Exit::Interrupted) {
@@ -61,6 +90,36 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
         };
     }
     Ok(Exit::Complete)
+}
+
+/// Makes each `answer_risk` hold for its step and those before it together.
+fn share_risks(steps: &mut [Step]) {
+    let mut share: Option<u64> = None;
+    for (index, Step { run, .. }) in steps.iter_mut().enumerate().rev() {
+        let asked = run.trust.answer_risk;
+        let own = asked.map(|risk| u64::from(risk.ppb()) / (index as u64 + 1));
+        share = share.into_iter().chain(own).min();
+        if !run.command.native && run.trust.replicas.is_none() {
+            run.trust.answer_risk = share.and_then(Chance::of_ppb);
+        }
+    }
+}
+
+/// The claims that a job has refuted.
+async fn refuted_in(
+    context: &Context,
+    custodian: Option<&str>,
+    job: JobId,
+) -> Result<Vec<RefutedClaim>, Error> {
+    let client = match custodian {
+        Some(name) => custody::at(context, name).await?.client(),
+        None => context.client(),
+    };
+    Ok(client
+        .call(DESCRIBE_JOB, &job.to_string())
+        .await?
+        .cost
+        .claims)
 }
 
 fn apply_flags(context: &Context, args: &Submit, steps: &mut [Step]) -> Result<(), Error> {

@@ -1,10 +1,11 @@
-//! What holds for the results that a job has taken over from an earlier one.
+//! What holds for the results of earlier jobs that a job has taken over, or reads as its input.
 //! specs/protocol/housekeeping.md §1.
 //!
-//! The journal has these results as if this device had computed them, and the earlier job may be
+//! The journal has these results as if they came from this device, and the earlier jobs may be
 //! removed. Without this note, the new job would claim its own bound for them.
 
 use parking_lot::Mutex;
+use pocketmesh_api::Step;
 use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_types::JobId;
 use serde::{Deserialize, Serialize};
@@ -13,16 +14,46 @@ use std::{collections::BTreeMap, fs, io, path::Path, sync::Arc};
 /// The file with a job's [`Inherited`], as JSON.
 pub(super) const INHERITED: &str = "inherited";
 
-/// How the earlier job has checked its results. The default claims nothing.
+/// How the earlier jobs have checked their results. The default claims nothing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Inherited {
     /// The highest chance that any of them is wrong. `None` if there is no such bound.
     pub answer_risk: Option<f64>,
     /// At most this many of them ran only once, besides those on trust. `None` if that is unknown.
     pub ran_once: Option<u64>,
+    /// The part of both that is due to earlier steps. It also holds if all tasks run again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steps: Option<EarlierSteps>,
 }
 
-/// The notes of all jobs that have taken over results.
+/// The same for the steps whose results a job reads.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct EarlierSteps {
+    answer_risk: Option<f64>,
+    ran_once: u64,
+}
+
+impl EarlierSteps {
+    /// Those before this one.
+    pub fn of(step: Step) -> Self {
+        Self {
+            answer_risk: step.earlier_risk.map(f64::from),
+            ran_once: step.earlier_ran_once.into(),
+        }
+    }
+}
+
+impl From<EarlierSteps> for Inherited {
+    fn from(steps: EarlierSteps) -> Self {
+        Self {
+            answer_risk: steps.answer_risk,
+            ran_once: Some(steps.ran_once),
+            steps: Some(steps),
+        }
+    }
+}
+
+/// The notes of all jobs that have one.
 #[derive(Debug, Clone)]
 pub struct Inheritances {
     /// Has a folder for each job.
@@ -38,7 +69,7 @@ impl Inheritances {
         }
     }
 
-    /// `None` if the job has taken over nothing.
+    /// `None` if the job rests on no other.
     pub fn of(&self, job: &JobId) -> Option<Inherited> {
         self.jobs.lock().get(job).copied()
     }

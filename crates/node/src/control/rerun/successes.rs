@@ -72,10 +72,7 @@ impl Successes {
         let inherited = self.inherited;
         let (first, rest) = self.next_batch().await?;
         if !first.is_empty() {
-            let inheritances = server.results.inheritances().clone();
-            let job = prepared.id();
-            let saved = on_disk(move || inheritances.save(&job, inherited)).await?;
-            saved.map_err(Failure::internal)?;
+            prepared.inherited = Some(inherited);
         }
         let lacking = prepared.job.tasks as usize - first.len();
         prepared.results = first;

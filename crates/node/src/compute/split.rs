@@ -148,6 +148,12 @@ pub fn split(
         Split::Tar(count) => bundles::archives(store, owner, sources, count),
         _ => split_lines(store, owner, sources, rule, header),
     };
+    if let Ok(Described { input, .. }) = &described {
+        // The pin has ended their grace, and the job pins them only when it is accepted.
+        for blob in input.sources.blobs() {
+            store.spare(blob.id);
+        }
+    }
     store.unpin_all(owner);
     described
 }

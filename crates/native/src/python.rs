@@ -20,7 +20,7 @@ use pocketmesh_types::{Exit, Hash, JobId, PeerId, PythonEnvironment, limits};
 use std::{
     collections::BTreeMap,
     env, fs,
-    io::{Read, Seek, SeekFrom},
+    io::{self, Read, Seek, SeekFrom},
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
@@ -208,6 +208,10 @@ impl Request<'_> {
         else {
             return Ok(());
         };
+        // The disk may have room again by now, so only its words tell.
+        if complaint.contains("No space left on device") {
+            return Err(Fault::Device(io::ErrorKind::StorageFull.into()));
+        }
         let why = "uv cannot make the environment: check the version and the requirements";
         Err(Fault::Task(FAILED, format!("{why}\n{complaint}")))
     }

@@ -7,7 +7,13 @@ import pytest
 from conftest import BINARY
 from daemons import run
 
+FORMS = {
+    "calm": ["0..40"],
+    # One at a time, so that the seed of a failure has all the shortages that hit its job.
+    "shortages": ["1000..1015", "--shortages", "--at-once", "1"],
+}
 
-@pytest.mark.parametrize("args", [["0..40"], ["1000..1015", "--shortages"]], ids=["calm", "short"])
+
+@pytest.mark.parametrize("args", FORMS.values(), ids=list(FORMS))
 def test_random_jobs_give_what_local_processes_give(args):
     run(sys.executable, "-m", "random_jobs", BINARY, *args, cwd=Path(__file__).parent)

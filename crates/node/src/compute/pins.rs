@@ -13,7 +13,7 @@ use pocketmesh_protocol::{
     ReduceError,
     compute::jobs::{Jobs, reduction::Reduction, view::JobView},
 };
-use pocketmesh_types::{Hash, JobId, JobSpec, Outcome};
+use pocketmesh_types::{Hash, JobId, JobSpec, Outcome, Output};
 
 /// The owner under which a job pins its inputs and those of its reduction.
 pub fn inputs_of(job: &JobId) -> Hash {
@@ -42,6 +42,15 @@ pub fn pin_inputs(store: &Store, job: &JobSpec, id: &JobId) {
     // They say to which paths its results return.
     if job.native.as_ref().is_some_and(|native| native.rows) {
         parts::pin(store, job, id.0);
+    }
+}
+
+/// Pins what says which file each task has read, for as long as the job is known. Its outputs are
+/// named by that.
+pub fn pin_names(store: &Store, job: &JobSpec, names: Output, id: &JobId) {
+    if !names.is_empty() {
+        store.pin(names.id, id.0);
+        store.pin(job.inputs.id, id.0);
     }
 }
 

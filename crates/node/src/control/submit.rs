@@ -284,7 +284,7 @@ pub async fn hand_over(server: &ControlServer, mut prepared: PreparedJob) -> Ans
         .map_err(Failure::internal)?
         .map_err(Failure::internal)?;
     pins::pin_inputs(&server.store, &job, &id);
-    server.store.pin(inputs.names().id, id.0);
+    pins::pin_names(&server.store, &job, inputs.names(), &id);
     server.store.pin(options.origins.id, id.0);
     pin_outputs(&server.store, &id, &results);
     if let Some(reduce) = &reduce {

@@ -333,7 +333,7 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         } => {
             let id = JobId(pocketmesh_wire::envelope::id(&job.clone().into()));
             pins::pin_inputs(store, job, &id);
-            store.pin(inputs.names().id, id.0);
+            pins::pin_names(store, job, inputs.names(), &id);
             store.pin(origins.id, id.0);
             if let Some(reduce) = reduce {
                 store.pin(reduce.program, pins::inputs_of(&id));

@@ -123,9 +123,9 @@ fn device_called(driver: &Driver, name: &str) -> Answer<PeerId> {
 }
 
 /// Reads what a job sends as it is now, and puts the lists into the job.
-pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answer<Vec<String>> {
+pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answer<()> {
     let Some(mut native) = job.native.clone().filter(|it| it.needs_abilities()) else {
-        return Ok(Vec::new());
+        return Ok(());
     };
     job.check().map_err(Refusal::Bounds)?;
     let folders = |driver: &Driver| Arc::clone(driver.compute().native().runner().folders());
@@ -139,7 +139,7 @@ pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answ
     };
     let read = on_disk(read).await?;
     job.native = Some(read.map_err(|message| Failure::new(Code::Invalid, message))?);
-    Ok(Vec::new())
+    Ok(())
 }
 
 /// Fails if a task could not return a path, or if two would return the same.

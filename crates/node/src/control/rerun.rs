@@ -153,7 +153,8 @@ fn with_variables(
 /// Returns notes for the owner.
 async fn list_sent_again(server: &ControlServer, job: &mut JobSpec) -> Answer<Vec<String>> {
     let before = job.native.clone();
-    let mut notes = native::list_sent(server, job).await?;
+    native::list_sent(server, job).await?;
+    let mut notes = Vec::new();
     if job.native != before {
         notes.push("sent files have changed; the tasks that run get them as they are now".into());
     }

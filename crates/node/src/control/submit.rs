@@ -153,7 +153,7 @@ async fn assemble_run(
         epoch: wall(),
         nonce: nonce()?,
     };
-    let notes = native::list_sent(server, &mut job).await?;
+    native::list_sent(server, &mut job).await?;
     let prepared = PreparedJob {
         placement,
         checkpoints: Vec::new(),
@@ -168,7 +168,7 @@ async fn assemble_run(
         },
         results: Vec::new(),
         inherited: request.step.map(|step| EarlierSteps::of(step).into()),
-        notes: [divided.notes, notes].concat(),
+        notes: divided.notes,
     };
     let prepared = naming::name_inputs(server, &request.input, prepared).await?;
     quote::fit_checks(server, prepared).await

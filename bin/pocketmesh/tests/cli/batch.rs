@@ -82,6 +82,7 @@ fn outputs_are_tagged_and_merged_at_once_or_later() {
     let job = text_of(&cli(&format!("{run} --tag --one-header -o out --json")).json()["job"]);
     let both = "input\th\nlogs/a.csv\t1\nlogs/a.csv\t#\nlogs/a.csv\t2\nlogs/a.csv\t#\n";
     assert_eq!(fs::read_to_string(place.path("out/stdout")).unwrap(), both);
+    cli("blob gc").succeeds();
     assert_eq!(
         cli(&format!("job get {job} --tag --one-header")).succeeds(),
         both

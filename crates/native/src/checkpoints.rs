@@ -165,6 +165,8 @@ impl<'a> Checkpoints<'a> {
         let listing = files::list(&self.folder)?;
         family.map_or(Ok(()), |family| require_closed(&listing, family))?;
         let outline = self.outline(&listing);
+        // A task must not continue from a part of its state.
+        outline.require_whole()?;
         if outline.bytes() > bytes_max(self.task) {
             let why =
                 "the checkpoint is larger than its limit: raise `--output-limit`, or save less";
@@ -208,10 +210,6 @@ impl<'a> Checkpoints<'a> {
         let Some(report) = report.filter(|_| !outline.entries.is_empty()) else {
             return Ok(());
         };
-        if let Some(warning) = outline.warning().filter(|_| self.reported.is_none()) {
-            self.reported = Some(true);
-            self.live.note(warning);
-        }
         copy.rewind()?;
         for entry in outline.entries.values_mut() {
             if let Entry::File(file) = entry {
@@ -260,7 +258,8 @@ fn fill(task: &Task, blobs: &dyn Blobs, place: &TaskFolder) -> io::Result<()> {
         let path = format!("{FOLDER}/{path}");
         match entry {
             Entry::File(file) => {
-                place.write(&path, blobs.open(file.content.id)?.take(file.content.len))
+                let bytes = blobs.open(file.content.id)?.take(file.content.len);
+                place.write(&path, bytes).map(drop)
             }
             Entry::Link(target) => files::symlink(place.path(), path.as_ref(), target.as_ref()),
             Entry::Folder => files::create_folder(place.path(), path.as_ref()),

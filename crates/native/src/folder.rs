@@ -8,7 +8,7 @@ use pocketmesh_types::Output;
 use std::{
     fs,
     io::{self, Read},
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
 
@@ -24,6 +24,8 @@ pub struct TaskFolder {
     root: Temporary,
     /// What it held before the first task.
     original: Listing,
+    /// The input of the latest task, as that has found it.
+    input: Option<(PathBuf, Entry)>,
 }
 
 impl TaskFolder {
@@ -31,6 +33,7 @@ impl TaskFolder {
         let mut folder = Self {
             root: Temporary::new_in(parent)?,
             original: Listing::new(),
+            input: None,
         };
         for (path, file) in blobs.folder(files)?.files() {
             folder.write(path, blobs.open(file.content.id)?)?;
@@ -49,10 +52,17 @@ impl TaskFolder {
     }
 
     /// Adds a file. A tree has no modes, so each file may be a program.
-    pub fn write(&self, name: &str, mut bytes: impl Read) -> io::Result<()> {
+    pub fn write(&self, name: &str, mut bytes: impl Read) -> io::Result<Entry> {
         let mut file = files::create(self.path(), name.as_ref())?;
         io::copy(&mut bytes, &mut file)?;
-        file.set_modified(SystemTime::now() - AGE)
+        file.set_modified(SystemTime::now() - AGE)?;
+        Ok(Entry::from(&rustix::fs::fstat(&file)?))
+    }
+
+    /// Adds the input of one task.
+    pub fn write_input(&mut self, name: &str, bytes: impl Read) -> io::Result<()> {
+        self.input = Some((name.into(), self.write(name, bytes)?));
+        Ok(())
     }
 
     /// Removes what a task has added. Returns whether the folder is as it was at first.
@@ -69,12 +79,20 @@ impl TaskFolder {
         Ok(kept == self.original.len())
     }
 
-    /// Whether an entry is one of the job's files, and no task has changed it.
-    pub fn is_original(&self, path: &Path, now: &Entry) -> bool {
-        self.original.get(path).is_some_and(|then| {
-            let is_same = then.inode == now.inode && then.kind == now.kind && then.mode == now.mode;
-            let is_unwritten = then.modified_ns == now.modified_ns && then.len == now.len;
-            is_same && (now.kind.is_dir() || is_unwritten)
-        })
+    /// Whether an entry is the task's input or one of the job's files, and unchanged.
+    pub fn is_given(&self, path: &Path, now: &Entry) -> bool {
+        let input = self.input.as_ref().filter(|(name, _)| name == path);
+        self.is_original(path, now) || input.is_some_and(|(_, then)| is_unchanged(then, now))
     }
+
+    fn is_original(&self, path: &Path, now: &Entry) -> bool {
+        let then = self.original.get(path);
+        then.is_some_and(|then| is_unchanged(then, now))
+    }
+}
+
+fn is_unchanged(then: &Entry, now: &Entry) -> bool {
+    let is_same = then.inode == now.inode && then.kind == now.kind && then.mode == now.mode;
+    let is_unwritten = then.modified_ns == now.modified_ns && then.len == now.len;
+    is_same && (now.kind.is_dir() || is_unwritten)
 }

@@ -3,15 +3,14 @@
 use crate::{
     checkpoints,
     files::{self, Listing},
-    folder::{OUT, TaskFolder},
+    folder::{OUT, TEMPORARY, TaskFolder},
     task::{Blobs, FAILED, Fault},
 };
 use pocketmesh_types::{
-    Folder, Output,
+    Folder, Native, Output,
     folder::{self, Entry, File, is_within},
     limits,
     size::Size,
-    text::count,
 };
 use rustix::fs::FileType;
 use std::{
@@ -22,6 +21,7 @@ use std::{
 
 /// What a task returns, and what it may.
 pub struct Wanted<'a> {
+    pub native: &'a Native,
     /// The paths that it returns besides those in `out/`.
     pub returns: &'a [String],
     /// What stands for sent files, which are not its own.
@@ -61,7 +61,8 @@ impl Outline {
                 .and_then(|target| target.into_os_string().into_string().ok())
                 .filter(|target| folder::is_text(target))
                 .map(Entry::Link),
-            _ => None,
+            // Pipes and sockets hold no data.
+            _ => return,
         };
         match (path.to_str().filter(|path| folder::is_path(path)), entry) {
             (Some(path), Some(entry)) => {
@@ -97,25 +98,23 @@ impl Outline {
         lens.fold(0, u64::saturating_add)
     }
 
-    /// Says what is left out, if anything is.
-    pub fn warning(&self) -> Option<String> {
-        let first = self.left_out.first()?;
-        let others = match self.left_out.len() - 1 {
-            0 => String::new(),
-            more => format!(" and {}", count(more as u64, "other")),
-        };
-        Some(format!(
-            "warning: left out {first:?}{others}: only files, folders and links with names in \
-             UTF-8 and without control characters can travel"
-        ))
+    /// Fails if anything is left out.
+    pub fn require_whole(&self) -> io::Result<()> {
+        match self.left_out.first() {
+            None => Ok(()),
+            Some(first) => Err(io::Error::other(format!(
+                "{first:?} cannot travel; names and the targets of links must be UTF-8 without \
+                 control characters"
+            ))),
+        }
     }
 }
 
-/// The outputs of a task, and what its owner should know about them.
-#[derive(Default)]
+/// The outputs of a task, and what they lack.
 pub struct Taken {
     pub files: Folder,
-    pub warning: Option<String>,
+    /// An error if something that it has written is not among them.
+    pub whole: Result<(), Fault>,
     /// A path that it should have written.
     pub missing: Option<String>,
 }
@@ -129,9 +128,10 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
     for (source, found) in &listing {
         let is_returned = wanted.returns.iter().any(|path| source.starts_with(path));
         let path = match source.strip_prefix(OUT) {
-            _ if wanted.sent.contains(source) || place.is_original(source, found) => continue,
+            _ if wanted.sent.contains(source) || place.is_given(source, found) => continue,
             _ if is_returned => source,
             Ok(path) if path != Path::new("") && !wanted.collides(path, found) => path,
+            Err(_) if wanted.takes_stray(source, found, &listing) => source,
             Ok(_) | Err(_) => continue,
         };
         outline.add(root, source, path, found);
@@ -163,12 +163,31 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
     let is_missing = |path: &&String| !listing.contains_key(Path::new(path));
     Ok(Taken {
         missing: wanted.returns.iter().find(is_missing).cloned(),
-        warning: outline.warning(),
+        whole: outline.require_whole().map_err(refused),
         files: checked(outline, wanted.is_tree).map_err(refused)?,
     })
 }
 
 impl Wanted<'_> {
+    /// Whether the task's own folder holds results, as in the sandbox. A task that names its results
+    /// has no others, and a resident process still needs its files.
+    fn takes_strays(&self) -> bool {
+        self.returns.is_empty() && !self.native.resident
+    }
+
+    /// Whether something outside `out/` is a result. If both have a name, that in `out/` counts.
+    fn takes_stray(&self, path: &Path, found: &files::Entry, listing: &Listing) -> bool {
+        let is_scratch = path.starts_with(TEMPORARY)
+            || (self.native.checkpoints && path.starts_with(checkpoints::FOLDER))
+            || path.iter().any(|name| name == "__pycache__");
+        let in_out = Path::new(OUT).join(path);
+        let is_taken = in_out.ancestors().any(|above| {
+            let other = listing.get(above);
+            other.is_some_and(|other| above == in_out || !other.kind.is_dir())
+        });
+        self.takes_strays() && found.kind.is_file() && !is_scratch && !is_taken
+    }
+
     /// Whether something in `out/` would get the path of a returned file, or of one of its folders.
     fn collides(&self, path: &Path, found: &files::Entry) -> bool {
         let mut returns = self.returns.iter().map(Path::new);
@@ -178,7 +197,7 @@ impl Wanted<'_> {
 
 /// All that may be returned, by its path in the task's folder.
 fn list(root: &Path, wanted: &Wanted<'_>) -> io::Result<Listing> {
-    if !wanted.returns.is_empty() {
+    if wanted.takes_strays() || !wanted.returns.is_empty() {
         return files::list(root);
     }
     let below = files::list(&root.join(OUT))?.into_iter();

@@ -193,6 +193,7 @@ impl Site {
     ) -> Result<(), Fault> {
         let bytes_max = attempt.task.folder_bytes_max;
         let wanted = Wanted {
+            native: &place.setup.native,
             returns: &attempt.returns,
             sent: place.sent.placed(),
             checkpoint: attempt.checkpoint.as_ref().filter(|_| !has_succeeded),
@@ -204,8 +205,10 @@ impl Site {
         };
         let taken = outputs::take(&place.folder, &wanted, &*self.blobs)?;
         attempt.files = taken.files;
-        if let Some(warning) = taken.warning {
-            self.remark(&warning, attempt)?;
+        match taken.whole {
+            // A task that has failed keeps its own exit code.
+            Err(Fault::Task(_, why)) if !has_succeeded => self.remark(&why, attempt)?,
+            whole => whole?,
         }
         match taken.missing.filter(|_| has_succeeded) {
             Some(path) => Err(Fault::Task(
@@ -359,7 +362,7 @@ impl Workplace {
         let task = &attempt.task;
         if !task.input_name.is_empty() {
             self.folder
-                .write(&task.input_name, site.open(&task.stdin)?)?;
+                .write_input(&task.input_name, site.open(&task.stdin)?)?;
         }
         match checkpoints::restore(task, &*site.blobs, &self.folder) {
             Ok(()) => {}

@@ -57,7 +57,7 @@ pub struct NativeJob {
     ///
     /// Your own devices need `native allow`. Other devices must `lend` to you, and you must `trust`
     /// them. Nobody checks the results, and a task may run twice. A task finds the files of -i
-    /// SRC:DST in its current folder, and writes its output files to out/. A local program such as
+    /// SRC:DST in its current folder, and you get the files that it writes there. A local program such as
     /// ./simulate is uploaded with the job. By default a task may run for 30 days, and print 1GiB.
     #[arg(long, requires = "args", conflicts_with_all = NOT_NATIVE)]
     pub native: bool,

@@ -112,6 +112,36 @@ fn a_command_gets_the_names_of_inputs_and_can_be_repaired() {
 }
 
 #[test]
+fn what_a_task_writes_in_its_folder_comes_back_or_the_job_fails() {
+    let device = Device::allowed();
+    device.place.file("in", "old\n");
+    device.place.file("kept", "kept\n");
+    let script = "mkdir plots __pycache__; echo new | tee result.csv plots/a both __pycache__/a \
+                  $TMPDIR/a; echo out >out/both";
+    device.ok("run --native -i in -i kept: -o got -- sh -c {}", &[script]);
+    let names = |path| crate::program::names(&device.place.path(path));
+    assert_eq!(names("got/tasks/0"), ["both", "plots", "result.csv"]);
+    let read = |name| fs::read_to_string(device.place.path(name)).expect(name);
+    let texts = ["got/tasks/0/both", "got/tasks/0/plots/a"].map(read);
+    assert_eq!(texts, ["out\n", "new\n"]);
+
+    let line = "run --native -i in -o edited -- sh -c {} {input}";
+    device.ok(line, &["echo more >>$0"]);
+    assert_eq!(read("edited/tasks/0/input"), "old\nmore\n");
+
+    for (line, script, reason) in [
+        ("run --native -- sh -c {}", "echo >'a\tb'", "cannot travel"),
+        (
+            "run --native -o links -- sh -c {}",
+            "ln -s /etc out/a",
+            "partial: links",
+        ),
+    ] {
+        assert_contains(&device.fails(line, &[script]), reason);
+    }
+}
+
+#[test]
 fn a_member_gets_files_and_inputs_and_returns_files() {
     let (laptop, server) = pair();
     // Each task finds the folder as it was sent, whatever the one before has done to it.

@@ -257,14 +257,11 @@ pub fn the_daemon_survives_hostile_folders() {
     ] {
         device.assert_fails(device.confined(line), reason);
     }
-    for line in ["ln -s $ROOT/private out/odd", "mkfifo out/odd"] {
-        assert!(
-            device
-                .run(device.confined(line))
-                .unwrap()
-                .contains("left out")
-        );
-    }
+    device.assert_fails(
+        device.confined("ln -s $ROOT/private out/odd"),
+        "cannot travel",
+    );
+    assert_eq!(device.run(device.confined("mkfifo out/odd")).unwrap(), "");
     let resident = r#"for n in 1 2 3; do
         head -c 8 >/dev/null; rm -r input out; ln -s $ROOT/private input; ln -s $ROOT out
         printf '\1\0\0\0\0\0\0\0%s' $n

@@ -75,8 +75,11 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     let view = jobs.shown(id)?;
     let reduction = jobs.reduction(id);
     let progress = view.progress();
-    let loss = facts.compute.results().losses().finding(id);
-    let state = match state_of(view, reduction) {
+    let state = state_of(view, reduction);
+    let doubt =
+        || trust::doubt(facts.peer, facts.grants, view).filter(|_| state == JobState::Complete);
+    let loss = facts.compute.results().losses().finding(id).or_else(doubt);
+    let state = match state {
         JobState::Complete if loss.is_some() => JobState::Partial,
         state => state,
     };

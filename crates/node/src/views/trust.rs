@@ -130,6 +130,21 @@ pub fn suspensions_in(peer: &Peer, grants: &GrantFiles, view: JobView<'_>) -> Ve
     warnings.collect()
 }
 
+/// Says so if a job has unchecked results of a device that has returned a wrong one.
+pub fn doubt(peer: &Peer, grants: &GrantFiles, view: JobView<'_>) -> Option<Finding> {
+    if grants.suspensions().is_empty() {
+        return None;
+    }
+    let mut rows = unchecked(peer, grants, view).into_iter();
+    let suspect = rows.find(|row| row.is_suspended && row.results > 0)?;
+    let note = WrongResult {
+        job: view.id(),
+        results: suspect.results,
+        jobs: 1,
+    };
+    Some(warning(&suspect.name, &note))
+}
+
 fn warning(name: &str, note: &WrongResult) -> Finding {
     let mut text = format!("{name} has returned a wrong result, so your trust in it is suspended");
     let mut remedy = format!(

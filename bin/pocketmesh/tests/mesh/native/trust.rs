@@ -96,6 +96,9 @@ fn trusted_results_are_reported_as_unchecked_until_one_is_wrong() {
         assert_contains(&text, "ben/pc has returned a wrong result");
         assert_contains(&text, "--check-trusted");
     }
+    let doubted = ana.run("job get {}", &[&job]);
+    assert_eq!(doubted.code, 3, "{doubted:?}");
+    assert_contains(&doubted.stderr, "its 6 unchecked results may be wrong");
     ana.ok("trust --all", &[]);
     assert_contains(&ana.ok("trust", &[]), "suspended");
     ana.ok("trust ben", &[]);

@@ -70,7 +70,7 @@ fn fates() -> impl Iterator<Item = Fate> {
         .chain(others)
 }
 
-fn waits() -> [WaitReason; 26] {
+fn waits() -> [WaitReason; 27] {
     [
         WaitReason::Paused,
         WaitReason::DiskFull,

@@ -37,7 +37,8 @@ pub use plan::Plan;
 use pocketmesh_api::job::DESCRIBE_JOB;
 use pocketmesh_api::result::{GET_REPORT, GET_STDOUT, MARK_FETCHED};
 use pocketmesh_api::{
-    Attached, Client, JobState, Quote, Report, ResultScope, RunJob, Running, Start, Submitted,
+    Attached, Client, ClientError, Code, JobState, Quote, Report, ResultScope, RunJob, Running,
+    Start, Submitted,
 };
 use pocketmesh_types::{BlobId, JobId, text::quoted};
 use std::fmt::Display;
@@ -50,6 +51,8 @@ pub use wanted::Wanted;
 const ID_DIGITS: usize = 12;
 /// How many failed tasks are shown at the end.
 const FAILED_SHOWN: usize = 5;
+/// How often an input is uploaded again. A store that cannot hold all of it would lose a part each time.
+const UPLOADS_REPEATED_MAX: u32 = 3;
 /// The output of a job that lasts longer goes to its folder meanwhile. *Guess*.
 const STREAM_AFTER: Duration = Duration::from_millis(50);
 
@@ -193,10 +196,25 @@ pub fn print_job_file(run: &ArgMatches, plan: &Plan) -> Outcome {
 async fn submit(context: &Context, plan: &Plan, mut request: RunJob) -> Result<Begun, Error> {
     let client = context.client();
     let mut has_asked = false;
+    let mut uploads_repeated = 0;
     loop {
         let activity = Activity::new(context, &[]);
         activity.show("splitting the input into tasks");
-        let (start, running) = client.run(&request).await.map_err(Error::not_submitted)?;
+        let (start, running) = match client.run(&request).await {
+            // Until the job is accepted, another job's upload or `blob gc` can remove its blobs. The
+            // request names them by their hashes, so a file that has changed cannot slip in.
+            Err(ClientError::Failed(failure))
+                if failure.code == Code::NotFound
+                    && uploads_repeated < UPLOADS_REPEATED_MAX
+                    && plan.can_be_read_again() =>
+            {
+                uploads_repeated += 1;
+                plan.prepare(&activity, &client).await?;
+                plan.upload(&activity, &client).await?;
+                continue;
+            }
+            answer => answer.map_err(Error::not_submitted)?,
+        };
         drop(activity);
         match start {
             Start::NotCompiled => {

@@ -1,9 +1,11 @@
 //! Results go only by the stated rules: not for their number, and not by a wrong clock.
 //! specs/protocol/housekeeping.md §6.
 
+use crate::harness::terminal;
 use crate::lone::LoneDaemon;
-use crate::program::{Place, guest, list, names, typed};
+use crate::program::{Ended, Place, assert_contains, guest, list, names, typed};
 use crate::rig::{DAEMON, Killed, LIMIT, Testnet, poll};
+use pocketmesh_types::BlobId;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -209,4 +211,30 @@ fn each_removal_is_logged_with_its_rule_and_spares_foreign_files() {
     }
     let status = place.run(&["--json", "status"]).json();
     assert!(list(&status["damage"]).is_empty(), "{status}");
+}
+
+#[test]
+fn an_input_that_is_collected_before_its_job_is_accepted_is_uploaded_again() {
+    let place = Place::new();
+    let _daemon = LoneDaemon::start(&place);
+    // Only a job that may cost something asks.
+    place.ok(&["config", "set", "network", "main"]);
+    place.ok(&["config", "set", "jobs.ask_above", "1"]);
+    let text = "word\n".repeat(10_000);
+    let blob = BlobId::of(text.as_bytes()).to_string();
+    let values = [&*guest("wordcount"), &*place.file("text", &text)];
+    let waiting = place.command(&typed("run {} -i {}", &values));
+    let ended = terminal::answer_later(waiting, "[y/N]", || {
+        // Another job takes the upload for its own, and ends.
+        let other = place.run(&typed("--json run {} --yes -i {}", &values));
+        place.ok(&["job", "rm", other.json()["job"].as_str().expect("an id")]);
+        poll(LIMIT, "the input is collected", || {
+            place.ok(&["blob", "gc"]);
+            !place.ok(&["--json", "blob", "ls"]).contains(&blob)
+        });
+        "y\n"
+    });
+    let ended = Ended::from(ended.expect("a terminal"));
+    ended.succeeds();
+    assert_contains(&ended.stderr, "10000");
 }

@@ -13,7 +13,16 @@ use std::{
 };
 
 /// Types `answer`. The output's `stderr` is all that the terminal has shown.
-pub fn run(mut command: Command, answer: &str) -> io::Result<Output> {
+pub fn run(command: Command, answer: &str) -> io::Result<Output> {
+    answer_later(command, "", || answer)
+}
+
+/// The same, but calls `answer` only when the terminal has shown `question`.
+pub fn answer_later<'a>(
+    mut command: Command,
+    question: &str,
+    answer: impl FnOnce() -> &'a str,
+) -> io::Result<Output> {
     let (mut ours, theirs) = open()?;
     let terminal = theirs.try_clone()?;
     command.stdout(theirs.try_clone()?).stderr(theirs);
@@ -27,8 +36,13 @@ pub fn run(mut command: Command, answer: &str) -> io::Result<Output> {
     let mut child = command.spawn()?;
     // Reading ends, with an error, when only the child has had the other side and has closed it.
     drop(command);
-    ours.write_all(answer.as_bytes())?;
     let mut shown = Vec::new();
+    while !shown.ends_with(question.as_bytes()) {
+        let mut byte = [0];
+        ours.read_exact(&mut byte)?;
+        shown.extend(byte);
+    }
+    ours.write_all(answer().as_bytes())?;
     drop(ours.read_to_end(&mut shown));
     Ok(Output {
         status: child.wait()?,

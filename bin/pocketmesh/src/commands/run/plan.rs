@@ -329,6 +329,12 @@ impl Plan {
         }
     }
 
+    /// Whether all inputs are plain files: a pipe gives its bytes only once.
+    pub fn can_be_read_again(&self) -> bool {
+        self.sources().iter().all(|source| source.len().is_some())
+            && self.files.files().iter().all(|file| file.len.is_some())
+    }
+
     /// How many bytes will be uploaded, not counting standard input, whose length is unknown.
     fn bytes(&self) -> u64 {
         let streams: u64 = self.sources().iter().filter_map(Source::len).sum();

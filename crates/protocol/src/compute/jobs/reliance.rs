@@ -40,6 +40,19 @@ impl Reliance {
         }
     }
 
+    /// One more worker agrees with a final result, such as one whose copy came late.
+    pub fn confirm(&mut self, task: TaskIndex, worker: PeerId) {
+        let has = |tasks: &RangeSet| tasks.contains(task);
+        // A result that this device has computed rests on nobody.
+        if self.by_worker.get(&worker).is_some_and(has) || !self.by_worker.values().any(has) {
+            return;
+        }
+        self.by_worker.entry(worker).or_default().insert(task);
+        if !self.refuted.contains(&worker) {
+            self.end_doubt(task);
+        }
+    }
+
     /// A result is no longer final, or another has replaced it.
     pub fn remove(&mut self, task: TaskIndex) {
         for tasks in self.by_worker.values_mut() {
@@ -48,6 +61,10 @@ impl Reliance {
         if self.single.remove(task) {
             self.ran_once -= 1;
         }
+        self.end_doubt(task);
+    }
+
+    fn end_doubt(&mut self, task: TaskIndex) {
         self.doubted.retain(|_, tasks| {
             tasks.remove(task);
             !tasks.is_empty()

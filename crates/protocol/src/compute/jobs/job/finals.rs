@@ -397,6 +397,9 @@ impl Finals<'_> {
                 continue;
             };
             for (lease, outcome) in ballot.pay() {
+                if let Some(granted) = self.roster.get(&lease) {
+                    self.reliance.confirm(task, granted.worker());
+                }
                 let row = Row::of(task, &outcome, input_len);
                 accepted.entry(lease).or_default().push(row);
             }

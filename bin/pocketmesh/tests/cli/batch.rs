@@ -1,7 +1,9 @@
 //! Jobs over many files: their names in arguments and results.
 
+use super::keeping::listed;
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, guest, names, text_of};
+use crate::rig::{LIMIT, poll};
 use std::fs;
 
 /// Prints its last argument, without a line end.
@@ -82,7 +84,14 @@ fn outputs_are_tagged_and_merged_at_once_or_later() {
     let job = text_of(&cli(&format!("{run} --tag --one-header -o out --json")).json()["job"]);
     let both = "input\th\nlogs/a.csv\t1\nlogs/a.csv\t#\nlogs/a.csv\t2\nlogs/a.csv\t#\n";
     assert_eq!(fs::read_to_string(place.path("out/stdout")).unwrap(), both);
+    let unfetched = cli(&format!("{run} --id-only"));
+    let unfetched = unfetched.succeeds().trim();
+    poll(LIMIT, "the job is complete", || {
+        listed(&place, unfetched).is_some_and(|job| job["state"] == "complete")
+    });
     cli("blob gc").succeeds();
+    let tagged = cli(&format!("job get {unfetched} --tag --one-header"));
+    assert_eq!(tagged.succeeds(), both);
     assert_eq!(
         cli(&format!("job get {job} --tag --one-header")).succeeds(),
         both

@@ -245,12 +245,12 @@ mod tests {
     fn a_folder_of_another_version_is_refused() {
         let (_root, home) = fresh();
         let version = home.dir().join(VERSION);
-        fs::write(&version, "12\n").expect("written");
+        fs::write(&version, "13\n").expect("written");
         fs::write(home.config_path(), "[what a later release may write]").expect("written");
         let error = Home::open(home.dir()).expect_err("later").to_string();
         assert!(
             error.contains(
-                "has version 12, and this release opens 1 to 11: use the release that made it"
+                "has version 13, and this release opens 1 to 12: use the release that made it"
             ),
             "{error}"
         );

@@ -3,7 +3,7 @@
 
 use crate::{
     steps::crashes,
-    world::{Crash, World, fuel, id_of, job, millis, seconds},
+    world::{Crash, World, fuel, id_of, job, millis, reduce, seconds},
 };
 use pocketmesh_protocol::{
     End, FanIn, FinalTask, Inputs, Peer, ReduceError, ReduceSpec,
@@ -240,7 +240,11 @@ fn a_job_whose_budget_has_ended_is_not_reduced() {
     let (mut world, requester, _) = World::mesh(506, 3);
     let mut job = poor(job("short", TASKS, 2));
     job.budget = job.budget.map(|budget| Credits(budget.0 / 2));
-    let id = world.submit_reduced(requester, &job, FanIn::All);
+    let whole = ReduceSpec {
+        partial: false,
+        ..reduce(FanIn::All)
+    };
+    let id = world.submit_with(requester, &job, Inputs::None, Some(whole), <_>::default());
     let merged = merge(&mut world, requester, id);
     let missing = TASKS - world.finals(requester, id).len() as TaskIndex;
     assert_eq!(merged, Err(ReduceError::TasksFailed(missing)));

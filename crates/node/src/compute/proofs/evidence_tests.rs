@@ -188,12 +188,9 @@ fn a_wrong_claim_is_proved_and_a_right_one_is_not() {
 fn a_proof_that_this_machine_cannot_replay_is_undecided() {
     let folder = tempfile::tempdir().expect("a folder");
     let store = Store::open(folder.path(), 1 << 30).expect("a store");
-    let made = job(
-        &store,
-        &b"words\n".repeat(1000),
-        ProfileId(pocketmesh_types::Hash([3; 32])),
-    );
+    let mut made = job(&store, &b"words\n".repeat(1000), profile());
     let right = truth(&store, &made.0, &made.1);
+    made.0.profile = ProfileId(pocketmesh_types::Hash([3; 32]));
     let evidence = read(&proof(&store, made, wrong(right), right)).expect("a proof");
     assert!(
         matches!(verify(&evidence, vec![], SETTINGS), Verdict::Undecided(why) if why.contains("profile"))

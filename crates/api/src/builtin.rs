@@ -52,27 +52,6 @@ pub struct Runtime {
     modules: BTreeSet<String>,
 }
 
-/// The ids that runtimes had in earlier releases, the oldest first. Stored jobs, studies and the
-/// owner's lists of programs name them.
-const FORMER_IDS: [(&str, &str); 4] = [
-    (
-        "python-numpy",
-        "1944dc5b81aa40eb95da4e0a23ccb002c43bded5f327c18b1714236483111757",
-    ),
-    (
-        "python-science",
-        "1d86b29226056c8e55a3b1a6272668cb39689136487aad7d763967b2aa41baa7",
-    ),
-    (
-        "python-numpy",
-        "aed5c3f55be99e6c088ec249e4f5546a8923f278566d64d89d969bcaee2cf1b8",
-    ),
-    (
-        "python-science",
-        "74df47756cff7eedefbdc5a79117f1540813632740b5d68660ed53e1034e7ea0",
-    ),
-];
-
 impl Runtime {
     /// All of them, beginning with the smallest.
     pub fn all() -> &'static [Self] {
@@ -83,22 +62,10 @@ impl Runtime {
         &ALL
     }
 
-    /// The runtime that has this id, or had it in an earlier release.
+    /// The runtime that has this id, or once had it.
     pub fn with_any_id(id: BlobId) -> Option<&'static Self> {
         let mut all = Self::all().iter();
-        all.find(|runtime| runtime.ids().any(|it| it == id))
-    }
-
-    /// Its ids in all releases, the oldest first.
-    pub fn ids(&self) -> impl Iterator<Item = BlobId> {
-        let former = FORMER_IDS.iter().filter(|(name, _)| *name == self.name);
-        let parse = |(_, id): &(_, &str)| id.parse().expect("a test reads these");
-        former.map(parse).chain([self.id])
-    }
-
-    /// The id that every release with this runtime knows.
-    pub fn first_id(&self) -> BlobId {
-        self.ids().next().unwrap_or(self.id)
+        all.find(|runtime| runtime.id == id || former_ids(&runtime.name).contains(&id))
     }
 
     /// Whether a task can import this top-level module.
@@ -127,54 +94,21 @@ impl Runtime {
     }
 }
 
-/// The ids that the programs for models had in earlier releases.
-const FORMER_GUESTS: [(Builtin, &str); 8] = [
-    (
-        Builtin::Embed,
-        "5c1118e55b46aec5fadb09cfab28411c83c83a9e8c4c541f39c242e93f40b7d4",
-    ),
-    (
-        Builtin::Generate,
-        "56c275dc778a88c79ee3c5398748f7005b4b5c17d483b8a70f10199cbebef314",
-    ),
-    (
-        Builtin::GenerateCheck,
-        "8f8376cf7daa68cb08bd3c4e43ec0a5c7765965a743fd041f87df5874d4ea38e",
-    ),
-    (
-        Builtin::Classify,
-        "838c1a223f9e9ff9e9ae55e57ed69b4a9a956b4d15f3536e4f09d91a9f27887a",
-    ),
-    (
-        Builtin::Embed,
-        "4e5b79b55a6779635bcf1bdcc503d8b037a2deaaaf3d694a6eb9c9a68df19a32",
-    ),
-    (
-        Builtin::Generate,
-        "f2146e1283731d5057083004e42a8fdb2f175d3e285e2f9538ac1f2c3d5becde",
-    ),
-    (
-        Builtin::GenerateCheck,
-        "9d53827cc3d46429e29da906ee8ee52d47d17d6a9b57316bdeada2471497f272",
-    ),
-    (
-        Builtin::Classify,
-        "a85a644668761cae0b417bdc90b0ebea5c389e6935c73316832bc452fac10c32",
-    ),
-];
+/// The ids that each program had before it changed, by its name, the oldest first. Stored jobs,
+/// studies and the owner's lists of programs name them.
+static FORMER_IDS: LazyLock<BTreeMap<String, Vec<BlobId>>> = LazyLock::new(|| {
+    serde_json::from_str(include_str!("../former-ids.json")).expect("a test reads this list")
+});
 
-/// The ids that stand for the same program in an owner's list: for a runtime or the program of a
-/// model, those of all releases.
+fn former_ids(name: &str) -> &'static [BlobId] {
+    FORMER_IDS.get(name).map_or(&[], Vec::as_slice)
+}
+
+/// The ids that stand for the same program in an owner's list, the oldest first.
 pub fn versions_of(program: BlobId) -> Vec<BlobId> {
-    if let Some(runtime) = Runtime::with_any_id(program) {
-        return runtime.ids().collect();
-    }
-    let mut guests = FORMER_GUESTS.iter().map(|(guest, _)| {
-        let former = FORMER_GUESTS.iter().filter(|(other, _)| other == guest);
-        let former = former.map(|(_, id)| id.parse().expect("a test reads these"));
-        Vec::from_iter(former.chain([guest.id()]))
-    });
-    guests
+    Builtin::all()
+        .filter(|builtin| FORMER_IDS.contains_key(builtin.name()))
+        .map(|builtin| [former_ids(builtin.name()), &[builtin.id()]].concat())
         .find(|ids| ids.contains(&program))
         .unwrap_or(vec![program])
 }
@@ -312,6 +246,23 @@ impl Builtin {
                 packages: runtime.packages.clone(),
                 modules: runtime.modules.clone(),
             }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_former_id_stands_for_a_built_in_program() {
+        for (name, former) in &*FORMER_IDS {
+            let builtin = Builtin::all().find(|it| it.name() == name).unwrap();
+            assert!(!former.contains(&builtin.id()), "{name}");
+            let ids = [former.as_slice(), &[builtin.id()]].concat();
+            for id in &ids {
+                assert_eq!(versions_of(*id), ids, "{name}");
+            }
         }
     }
 }

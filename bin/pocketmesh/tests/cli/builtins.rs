@@ -2,7 +2,7 @@
 
 use crate::lone::LoneDaemon;
 use crate::program::{Place, assert_contains, guest, list, names, text_of, typed};
-use pocketmesh_api::builtin::{LIST_PROGRAMS, Runtime};
+use pocketmesh_api::builtin::{LIST_PROGRAMS, Runtime, versions_of};
 use pocketmesh_api::{Builtin, Client, submit::COMPILE_PROGRAMS};
 use pocketmesh_node::Home;
 use pocketmesh_types::Output;
@@ -82,7 +82,7 @@ fn a_runtime_that_an_earlier_release_has_listed_is_removed_by_its_name() {
     let place = Place::new();
     place.ok(&["init"]);
     for runtime in Runtime::all() {
-        let former = runtime.first_id().to_string();
+        let former = versions_of(Builtin::Python(runtime).id())[0].to_string();
         let name = format!("builtin:{}", Builtin::Python(runtime).name());
         assert_contains(&place.ok(&["deny", "add", &former]), &former);
         assert_eq!(place.ok(&["deny", "rm", &name]), "");

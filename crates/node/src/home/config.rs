@@ -771,7 +771,7 @@ mod tests {
         let present = pocketmesh_api::Builtin::Python(runtime).id();
         let me = PeerId([1; 32]);
         let mut config = Config::parse(&Config::template("main", 1)).expect("valid");
-        config.allow.programs = [runtime.first_id()].into();
+        config.allow.programs = [versions_of(present)[0]].into();
         assert!(config.admission(me).admits(&me, &present));
         config.deny = std::mem::take(&mut config.allow);
         assert!(!config.admission(me).admits(&me, &present));

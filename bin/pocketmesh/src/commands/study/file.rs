@@ -7,7 +7,7 @@ use crate::{
     outcome::Error,
     system::{fresh_folder::parent, wait, whole_file},
 };
-use pocketmesh_api::model::ModelKind;
+use pocketmesh_api::{Builtin, model::ModelKind};
 use pocketmesh_node::study::{
     file::{Draft, Executable, FileError, Inputs, StudyFile},
     program::Files,
@@ -89,8 +89,7 @@ fn executable(path: &Path, args: &[String]) -> Result<Executable, Error> {
         for file in &script.files {
             files.insert(file.place.clone(), read(&file.path)?);
         }
-        // Holders of every release know this id, and each runs its own version.
-        script.runtime.first_id()
+        Builtin::Python(script.runtime).id()
     } else {
         let bytes = read(path)?;
         let module = BlobId::of(&bytes);

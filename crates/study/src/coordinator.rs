@@ -58,8 +58,8 @@ pub struct Plan {
 /// A study that this device coordinates. [`serve`] adds the holders that wait, and [`Study::run`]
 /// takes them into rounds. Each change is on disk before the next step.
 pub struct Study {
+    /// In the form that the rounds have.
     pub terms: Terms,
-    basic: Option<Terms>,
     pub invitation: Invitation,
     plan: Plan,
     folder: PathBuf,
@@ -74,10 +74,6 @@ pub struct Study {
 struct Waiting {
     /// The last round that it has answered.
     answered: u32,
-    /// Whether it knows the extended form of the terms.
-    is_extended: bool,
-    /// Whether it has said that it reads delicate columns exactly.
-    is_exact: bool,
     channel: Channel,
 }
 
@@ -143,8 +139,6 @@ pub async fn serve(
     // By their hashes, so that the time tells nothing.
     let study = find(hello.study)
         .filter(|study| Hash::of(&study.invitation.secret.0) == Hash::of(&hello.secret.0));
-    let is_exact = matches!(hello.purpose, Purpose::AttendExact { .. });
-    let is_extended = is_exact || matches!(hello.purpose, Purpose::AttendExtended { .. });
     let call = match (study, hello.purpose) {
         (None, _) => Call::Over,
         // A study counts as over while its last round is still under way.
@@ -161,24 +155,10 @@ pub async fn serve(
             study.mark_spent(from).await?;
             Call::Over
         }
-        (Some(study), Purpose::Attend { .. }) if study.needs_extended() => {
-            tracing::warn!(study = %study.terms.name, holder = %from, "a holder needs a newer release");
-            Call::Over
-        }
-        (
-            Some(study),
-            Purpose::Attend { answered }
-            | Purpose::AttendExtended { answered }
-            | Purpose::AttendExact { answered },
-        ) => {
+        (Some(study), Purpose::Attend { answered }) => {
             if study.present().len() < 2 * limits::HOLDERS_MAX {
                 study.unmark_spent(from).await?;
-                let waiting = Waiting {
-                    answered,
-                    is_extended,
-                    is_exact,
-                    channel,
-                };
+                let waiting = Waiting { answered, channel };
                 study.waiting.lock().insert(from, waiting);
                 study.arrived.notify_one();
                 study.seats.on_waiting(from);
@@ -208,21 +188,23 @@ impl Study {
     /// for its rounds again.
     pub fn open(folder: PathBuf) -> io::Result<Self> {
         let plan: Plan = serde_json::from_slice(&fs::read(folder.join(PLAN))?)?;
-        let terms = Terms::parse(&plan.terms).map_err(io::Error::other)?;
+        let mut terms = Terms::parse(&plan.terms).map_err(io::Error::other)?;
         let mut learner: Learner = serde_json::from_slice(&fs::read(folder.join(STATE))?)?;
         if !learner.fits(&terms) || terms::id_of(&plan.terms) != plan.invitation.study {
             return Err(io::ErrorKind::InvalidData.into());
         }
         if !terms.is_extended() {
-            // Older releases have stored none.
+            // The state of such a study may have been stored without them.
             learner.report.warnings = report::warnings(&terms, &learner);
+        }
+        if learner.is_basic {
+            terms = terms.basic().ok_or(io::ErrorKind::InvalidData)?;
         }
         let progress = Progress {
             spent: spent::read(&folder),
             ..Progress::default()
         };
         Ok(Self {
-            basic: terms.basic(),
             terms,
             invitation: plan.invitation.clone(),
             plan,
@@ -241,20 +223,6 @@ impl Study {
 
     pub fn report(&self) -> StudyReport {
         self.learner.lock().report.clone()
-    }
-
-    /// The form of the terms that the rounds have.
-    fn form(&self) -> &Terms {
-        let is_basic = self.learner.lock().is_basic;
-        self.basic
-            .as_ref()
-            .filter(|_| is_basic)
-            .unwrap_or(&self.terms)
-    }
-
-    /// Whether the basic form is ruled out, by the terms or by a round that has begun.
-    fn needs_extended(&self) -> bool {
-        self.form().is_extended() && (self.basic.is_none() || self.begun() > 0)
     }
 
     pub fn progress(&self) -> Progress {
@@ -286,13 +254,8 @@ impl Study {
     /// The holders that wait for the next round.
     fn present(&self) -> Vec<PeerId> {
         let begun = self.begun();
-        let needs_extended = self.needs_extended();
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, holder| {
-            holder.answered <= begun
-                && (holder.is_extended || !needs_extended)
-                && holder.channel.is_waiting()
-        });
+        waiting.retain(|_, holder| holder.answered <= begun && holder.channel.is_waiting());
         waiting.keys().copied().collect()
     }
 
@@ -337,16 +300,11 @@ impl Study {
         let mut last = None;
         while let Some(holders) = self.gather(host, last.as_ref()).await {
             self.progress.lock().working = holders.keys().copied().collect();
-            if self.begun() == 0 && self.basic.is_some() {
-                self.learner.lock().is_basic = holders.values().any(|holder| !holder.is_extended);
-            }
-            self.learner.lock().may_be_inexact |= holders.values().any(|holder| !holder.is_exact);
             let holders = holders
                 .into_iter()
                 .map(|(holder, waiting)| (holder, waiting.channel))
                 .collect();
-            let form = self.form();
-            let model = network::to_bytes(&self.learner.lock().request(form));
+            let model = network::to_bytes(&self.learner.lock().request(&self.terms));
             if let Some(round) = Round::open(self, host, holders, self.begun() + 1, model).await {
                 self.change(Learner::begin).await?;
                 let (delivered, sums) = round.collect(host).await;
@@ -375,7 +333,7 @@ impl Study {
         let this = Arc::clone(self);
         let mut learner = self.learner();
         let changed = spawn_blocking(move || {
-            change(&mut learner, this.form());
+            change(&mut learner, &this.terms);
             serde_json::to_vec(&learner).map(|bytes| (learner, Arc::new(bytes)))
         });
         let (learner, bytes) = changed.await??;

@@ -15,7 +15,6 @@ use crate::{
     noise::Csprng,
     program,
     regression::Design,
-    statistics::Statistic,
     terms::{self, Aggregate, Column, Embedding, Epsilon, Kind, Model, Program, Role, Terms, Work},
 };
 use pocketmesh_types::{BlobId, PeerId, UnixTime, limits, rental::DAY, size::Size, span::Span};
@@ -250,10 +249,6 @@ impl StudyFile {
         }
     }
 
-    fn chosen_method(&self) -> Option<Method> {
-        self.model.as_ref()?.method
-    }
-
     /// A file that tunes gradient descent gets it.
     fn method(&self, columns: &[Column], model: &Model) -> Result<Method, FileError> {
         let is_tuned = self.clip.is_some()
@@ -262,7 +257,7 @@ impl StudyFile {
             || self.tunes_epochs();
         let suits_newton =
             is_small_regression(columns, model) && self.aggregate != Some(Aggregate::Robust);
-        match self.chosen_method() {
+        match self.model.as_ref().and_then(|model| model.method) {
             Some(Method::Newton) if is_tuned => Err(FileError::TunedNewton),
             Some(method) => Ok(method),
             None if suits_newton && !is_tuned => Ok(Method::Newton),
@@ -274,21 +269,6 @@ impl StudyFile {
         self.model
             .iter()
             .any(|model| model.epochs.is_some() || model.local_rate.is_some())
-    }
-
-    /// Only a file that names something new shuts out holders of older releases.
-    fn version(&self, work: &Work) -> u8 {
-        let is_new = match work {
-            Work::Statistics(all) => all
-                .iter()
-                .any(|statistic| matches!(statistic, Statistic::Grouped(_))),
-            _ => self.chosen_method() == Some(Method::Newton),
-        };
-        if is_new {
-            terms::VERSION
-        } else {
-            terms::BASIC_VERSION
-        }
     }
 
     fn terms(&self, inputs: &Inputs) -> Result<Terms, FileError> {
@@ -321,7 +301,7 @@ impl StudyFile {
                 Aggregate::Masked
             });
         let terms = Terms {
-            v: self.version(&work),
+            v: terms::VERSION,
             name: self.name.as_ref().unwrap_or(&inputs.default_name).clone(),
             about: self.about.clone(),
             researcher: inputs.researcher,
@@ -410,7 +390,6 @@ fn columns(written: &BTreeMap<Spanned<String>, WrittenKind>) -> Result<Vec<Colum
             name,
             kind: kind.clone(),
             role: (kind != Kind::Text).then_some(Role::Counted),
-            is_delicate: kind.is_delicate(),
         }));
     }
     Ok(columns)
@@ -496,27 +475,26 @@ mod tests {
     }
 
     #[test]
-    fn only_a_file_that_names_something_new_lacks_a_basic_form() {
-        for (keys, is_newton, has_basic) in [
-            ("model.target = 'ill'", true, true),
-            ("model.target = 'ill'\nrate = 0.1", false, true),
-            ("model = { target = 'ill', hidden = [2] }", false, true),
-            ("model = { target = 'ill', method = 'newton' }", true, false),
-            (
-                "statistics = [{ mean = 'x1' }, { cross = ['x1', 'ill'] }]",
-                false,
-                true,
-            ),
-            ("statistics = [{ mean = 'x1', by = 'ill' }]", false, false),
+    fn a_small_regression_gets_newtons_method_unless_it_is_tuned() {
+        for (keys, is_newton) in [
+            ("model.target = 'ill'", true),
+            ("model.target = 'ill'\nrate = 0.1", false),
+            ("model = { target = 'ill', hidden = [2] }", false),
+            ("model = { target = 'ill', method = 'newton' }", true),
         ] {
             let terms = draft(keys).unwrap().terms;
             assert_eq!(terms.regression().is_some(), is_newton, "{keys}");
-            assert_eq!(terms.basic().is_some(), has_basic, "{keys}");
-            if let Some(basic) = terms.basic() {
-                assert!(basic.vector_len() < terms.vector_len());
-                assert_eq!(basic.mechanism().cost, terms.mechanism().cost);
-            }
         }
+    }
+
+    #[test]
+    fn only_stored_terms_of_version_1_have_a_basic_form() {
+        let mut terms = draft("model.target = 'ill'").unwrap().terms;
+        assert!(terms.basic().is_none());
+        terms.v = 1;
+        let basic = terms.basic().unwrap();
+        assert!(basic.vector_len() < terms.vector_len());
+        assert_eq!(basic.mechanism().cost, terms.mechanism().cost);
     }
 
     #[test]

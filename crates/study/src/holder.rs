@@ -313,14 +313,7 @@ impl Participant {
         let terms = &self.terms;
         let activity = self.measure();
         let mut session = Session::new(self, &activity);
-        // The terms show which purposes their coordinator knows.
-        let purpose = if terms.columns.iter().any(|column| column.is_delicate) {
-            Purpose::AttendExact { answered }
-        } else if terms.is_extended() {
-            Purpose::AttendExtended { answered }
-        } else {
-            Purpose::Attend { answered }
-        };
+        let purpose = Purpose::Attend { answered };
         session.begin(greet(&*self.host, &self.invitation, purpose).await?);
         self.enter(Stage::Waiting);
         let call = session.receive(self.model_bytes() + SHORT_BYTES_MAX);

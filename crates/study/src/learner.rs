@@ -72,12 +72,9 @@ pub struct Learner {
     pub model: Vec<f32>,
     moments: Vec<[f32; 2]>,
     pub report: StudyReport,
-    /// Whether a holder of the first round has made the study fall back on [`Terms::basic`].
+    /// Whether the rounds have begun in the form [`Terms::basic`]. No new study does.
     #[serde(default)]
     pub(crate) is_basic: bool,
-    /// Whether a holder of any round has not said that it reads delicate columns exactly.
-    #[serde(default)]
-    pub(crate) may_be_inexact: bool,
     /// Of a regression by Newton's method, from its first sum on.
     pub(crate) fit: Option<Fit>,
     #[serde(default)]
@@ -103,7 +100,6 @@ impl Learner {
             moments: Vec::new(),
             report,
             is_basic: false,
-            may_be_inexact: false,
             fit: None,
             cells: Average::default(),
         }

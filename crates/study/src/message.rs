@@ -91,19 +91,11 @@ pub enum Purpose {
     Attend {
         answered: u32,
     },
-    /// The same, and it knows the extended form, which the terms have.
-    AttendExtended {
-        answered: u32,
-    },
     /// Its budget has no room for another round.
     Spent,
     /// Its stream has broken within a round, of which it has this many bytes.
     Resume {
         received: u64,
-    },
-    /// Like `AttendExtended`, and it reads the delicate columns of the terms exactly.
-    AttendExact {
-        answered: u32,
     },
 }
 

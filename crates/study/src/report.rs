@@ -15,8 +15,10 @@ const NAMED_MAX: usize = 8;
 const DESCENT: &str = "gradient descent has probably not converged: the weights may predict well, \
                        but do not read them as coefficients";
 const CLIPPED: &str = "gradients are clipped, so predictions may be biased against rare outcomes";
-const BASIC: &str = "a holder has an older release, without Newton's method and the counts of empty \
-                     and clamped cells: ask all to update before the next study";
+const BASIC: &str = "the study began with a holder of an older release, so it lacks Newton's \
+                     method and the counts of empty and clamped cells";
+/// How a stored warning begins that is about the sums of earlier rounds, and so stays true.
+const MISREAD: &str = "the result may be wrong, because a holder's older release";
 
 /// Whether a figure of a regression has no range.
 pub(crate) fn is_undetermined(figure: &Figure) -> bool {
@@ -44,7 +46,8 @@ pub(crate) fn warnings(terms: &Terms, learner: &Learner) -> Vec<String> {
         }
     }
     warnings.extend(learner.is_basic.then(|| BASIC.into()));
-    warnings.extend(misread(terms).filter(|_| learner.may_be_inexact));
+    let misread = report.warnings.iter().find(|it| it.starts_with(MISREAD));
+    warnings.extend(misread.cloned());
     warnings.extend(misfits(&report.cells));
     warnings
 }
@@ -68,16 +71,6 @@ fn unconverged(learner: &Learner) -> String {
         Some(names) => format!("the fit has not converged for {names}: {advice}"),
         None => format!("the fit has not converged: {advice}"),
     }
-}
-
-fn misread(terms: &Terms) -> Option<String> {
-    let delicate = terms.columns.iter().filter(|column| column.is_delicate);
-    Some(format!(
-        "the result may be wrong, because a holder's older release can misread {}: it rounds \
-         numbers to seven digits, and takes the code 1.10 for 1.1; ask all to update, and repeat \
-         the study",
-        list(delicate.map(|column| column.name.clone()))?
-    ))
 }
 
 fn misfits(cells: &[Figure]) -> Option<String> {

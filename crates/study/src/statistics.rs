@@ -144,7 +144,7 @@ impl Axis {
                     .collect()
             }
             (_, Bins::Borders(all)) => {
-                // In 32 bits, because all releases must agree on the number of groups.
+                // In 32 bits, or a stored study could get another number of groups.
                 let [min, max] = [0.0, 1.0].map(|share| kind.unscaled(share) as f32);
                 let all = all.iter().copied();
                 all.filter(|&border| min < border as f32 && max > border as f32)

@@ -24,9 +24,9 @@ use std::{
     time::Duration,
 };
 
-/// The version of terms that every holder can answer, at least in their basic form.
-pub const BASIC_VERSION: u8 = 1;
-/// The version of terms that have no basic form. Holders of older releases refuse them.
+/// The version of stored terms that may have a [basic form](Terms::basic).
+const BASIC_VERSION: u8 = 1;
+/// The version of new terms.
 pub const VERSION: u8 = 2;
 /// The size of the terms, including a program and its files.
 pub const BYTES_MAX: usize = 16 << 20;
@@ -357,12 +357,12 @@ impl Terms {
         is_outcome.then(|| Design::new(&self.columns, model.target))
     }
 
-    /// Whether they ask for more than holders of older releases compute.
+    /// Whether any column has a [`Role`].
     pub fn is_extended(&self) -> bool {
         self.columns.iter().any(|column| column.role.is_some())
     }
 
-    /// Extended terms as such a holder reads them, if it accepts them: with the same rounds and cost,
+    /// The form in which a stored study of version 1 may have begun: with the same rounds and cost,
     /// but without counts of cells, and with gradient descent. specs/protocol/studies.md §1.
     pub fn basic(&self) -> Option<Self> {
         (self.v == BASIC_VERSION && self.is_extended()).then(|| {

@@ -80,13 +80,8 @@ async fn the_stream_has_its_golden_bytes() {
     for (name, purpose) in [
         ("hello-terms", Purpose::Terms),
         ("hello-attend", Purpose::Attend { answered: 300 }),
-        (
-            "hello-attend-extended",
-            Purpose::AttendExtended { answered: 300 },
-        ),
         ("hello-spent", Purpose::Spent),
         ("hello-resume", Purpose::Resume { received: 300 }),
-        ("hello-attend-exact", Purpose::AttendExact { answered: 300 }),
     ] {
         vectors
             .add(

@@ -22,7 +22,7 @@ use std::{
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// How much longer the last round waits for a sum that it can do without, since no later round has
-/// those rows. Holders of a release that cannot resume give up after two minutes.
+/// those rows.
 const LAST_CHANCE: Duration = Duration::from_secs(60);
 
 /// A round whose holders have exchanged their keys.
@@ -50,7 +50,7 @@ impl<'a> Round<'a> {
         number: u32,
         model: Vec<u8>,
     ) -> Option<Self> {
-        let terms = study.form();
+        let terms = &study.terms;
         let context = masks::context(study.invitation.study, number, &model);
         let call = Call::Round {
             number,
@@ -173,7 +173,7 @@ impl<'a> Round<'a> {
         mut self,
         host: &dyn Host,
     ) -> (BTreeSet<PeerId>, Result<Sums, RoundError>) {
-        let terms = self.study.form();
+        let terms = &self.study.terms;
         let bytes = 8 * (terms.vector_len() + 1);
         let envelopes = std::mem::take(&mut self.envelopes);
         let silence_max = terms.round_time() + timeout_for(terms.vector_len());

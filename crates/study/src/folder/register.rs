@@ -176,7 +176,7 @@ impl Register {
 struct Stored {
     data: Vec<Entry>,
     studies: BTreeMap<StudyId, Joined>,
-    /// Older releases neither write nor read it.
+    /// `None` in a register that was stored without one.
     checksum: Option<Hash>,
 }
 

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 const REOPEN_AFTER: Duration = Duration::from_millis(500);
-/// Streams in a row that end without an answer. So do all at a release that cannot resume.
+/// A holder gives its round up once so many streams in a row end without an answer.
 const REFUSALS_MAX: u32 = 4;
 
 /// All that decides what a holder says in a round.

@@ -11,8 +11,7 @@ use pocketmesh_types::study::Figure;
 
 /// A smaller mean curvature may come from rounding.
 const CURVATURE_MIN: f64 = 1e-3;
-/// Whitening by more would amplify rounding into a signal: queries have 32 bits, and so have the
-/// cells of older holders.
+/// Whitening by more would amplify rounding into a signal: queries have 32 bits.
 const STRETCH_MAX: f64 = 1e4;
 /// Without noise, the least sum of squared residuals that a total shows, in their squared unit.
 const RESOLUTION: f64 = 1e-5;

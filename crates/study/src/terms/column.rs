@@ -5,21 +5,12 @@ use crate::table::folded;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Up to here, a float of 32 bits holds every whole number.
-const WHOLE_IN_32_BITS: f64 = 16_777_216.0;
-/// So many spans away from zero, such a float has only about 10,000 values within the bounds.
-const SPANS_MAX: f64 = 1000.0;
-
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Column {
     pub name: String,
     pub kind: Kind,
-    /// Holders of older releases ignore it: see [`super::Terms::basic`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
-    /// Whether older releases [may misread](Kind::is_delicate) it. They ignore this too.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_delicate: bool,
 }
 
 /// What the extended form of the terms asks about a column.
@@ -65,18 +56,6 @@ impl Kind {
     /// How far a computed border can be from the cell that means the same, as 3 × 0.1 is from 0.3.
     pub(crate) fn rounding(&self) -> f64 {
         4.0 * f64::EPSILON * self.magnitude()
-    }
-
-    /// Whether it matters that older releases round cells to 32 bits, and read codes as numbers.
-    pub(crate) fn is_delicate(&self) -> bool {
-        match self {
-            Self::Number { .. } => self.magnitude() > WHOLE_IN_32_BITS.min(SPANS_MAX * self.span()),
-            Self::Category(all) => all.iter().any(|code| {
-                let is_plain = code.parse::<i32>().is_ok_and(|it| it.to_string() == *code);
-                !is_plain && code.replace(',', ".").parse().is_ok_and(f64::is_finite)
-            }),
-            Self::Text => false,
-        }
     }
 
     /// The distance between its bounds.

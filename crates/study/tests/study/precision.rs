@@ -122,23 +122,3 @@ fn a_code_is_text() {
         assert_eq!(read.join(" "), expected, "{cells}");
     }
 }
-
-#[test]
-fn the_terms_mark_the_columns_that_older_holders_may_misread() {
-    for (kind, is_delicate) in [
-        (&*bounds(19_000_101, 2_000_000), true),
-        ("{ min = 52.51, max = 52.52 }", true),
-        (&bounds(2020, 5), false),
-        ("[1.1, 1.2]", true),
-        ("['01', '02']", true),
-        ("[-1, 0, 1]", false),
-        ("['no', 'yes']", false),
-    ] {
-        let columns = draft(&model(kind, "ill", "[0, 1]")).terms.columns;
-        assert_eq!(
-            columns.iter().any(|it| it.is_delicate),
-            is_delicate,
-            "{kind}"
-        );
-    }
-}

@@ -18,7 +18,7 @@ use std::{io, sync::Arc};
 /// Of the five of the study.
 const ROUNDS_IN_BUDGET: u32 = 3;
 
-/// Drops the streams that ask to resume, as a release does that cannot decode that.
+/// Drops the streams that ask to resume, so that the holder gives up its round.
 async fn next_greeting(streams: &mut Streams) -> Channel {
     loop {
         let mut channel = Channel::new(Box::new(streams.recv().await.expect("a stream").1));

@@ -29,7 +29,7 @@ pub struct Consent {
 struct Stored {
     #[serde(flatten)]
     consent: Consent,
-    /// Older releases neither write nor read it.
+    /// `None` in a file that was stored without one.
     checksum: Option<Hash>,
 }
 

@@ -25,8 +25,6 @@ pub enum Request {
     /// The answer is `Result<Terms, Refusal>`: for an exposed port, or else for the internet.
     Terms(Option<String>),
     /// The answer is `Result<(), Refusal>`, and then the tunnel follows.
-    Connect { target: Target, price_max: PerGib },
-    /// The same for a tunnel that can resume. An exit of release 2e11c86e hangs up.
     Open {
         id: TunnelId,
         target: Target,

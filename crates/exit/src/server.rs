@@ -84,9 +84,6 @@ impl Exit {
                 let answer = self.policy.borrow().terms(&client, exposed);
                 conclude(stream, answer).await
             }
-            Request::Connect { target, price_max } => {
-                self.connect(client, target, price_max, stream, None).await
-            }
             Request::Open {
                 id,
                 target,
@@ -94,7 +91,7 @@ impl Exit {
             } => {
                 let opened = self.sessions.open(from, id);
                 let mut session = opened.ok_or(io::ErrorKind::AlreadyExists)?;
-                self.connect(client, target, price_max, stream, Some(&mut session))
+                self.connect(client, target, price_max, stream, &mut session)
                     .await
             }
             Request::Resume { id, received } => match self.sessions.reach(from, id).await {
@@ -113,7 +110,7 @@ impl Exit {
         target: Target,
         price_max: PerGib,
         stream: BoxStream,
-        session: Option<&mut Session<'_>>,
+        session: &mut Session<'_>,
     ) -> io::Result<()> {
         let mut admitted = Connection::admit(self, client, target.clone(), price_max);
         // A client that was killed never resumes its tunnels. They must not lock it out.

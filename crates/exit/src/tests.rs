@@ -14,7 +14,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -35,8 +35,6 @@ pub struct Mesh {
     exit: OnceLock<Arc<Exit>>,
     streams: Mutex<JoinSet<io::Result<()>>>,
     is_down: watch::Sender<bool>,
-    /// The exit hangs up on the requests that release 2e11c86e does not know.
-    is_older: AtomicBool,
     confirmed: AtomicU64,
 }
 
@@ -57,13 +55,8 @@ impl Host for Mesh {
         }
         let (near, mut far) = duplex(PIPE_BYTES);
         let mut exit = self.stream_from(CLIENT);
-        let is_older = self.is_older.load(Relaxed);
         self.streams.lock().spawn(async move {
-            let request: Request = request::receive(&mut far).await?;
-            if !is_older || matches!(request, Request::Connect { .. }) {
-                request::send(&mut exit, &request).await?;
-                tokio::io::copy_bidirectional(&mut far, &mut exit).await?;
-            }
+            tokio::io::copy_bidirectional(&mut far, &mut exit).await?;
             Ok(())
         });
         Ok(Box::new(near))
@@ -239,18 +232,6 @@ async fn a_connection_that_was_forbidden_meanwhile_does_not_resume() {
     tokio::join!(scene.outage(Duration::from_secs(60)), forbid);
     assert_reset(&mut program).await;
     assert_eq!(scene.proxy.usage().last_refusal.unwrap().1, Refusal::Gone);
-}
-
-#[tokio::test]
-async fn an_older_exit_carries_a_connection_for_as_long_as_its_stream() {
-    let scene = Scene::new();
-    scene.mesh.is_older.store(true, Relaxed);
-    let (mut program, _server) = scene.connect().await;
-    let streams = scene.mesh.streams.lock().len();
-    let _second = scene.connect().await;
-    assert_eq!(scene.mesh.streams.lock().len(), streams + 1);
-    scene.outage(Duration::from_secs(1)).await;
-    assert_reset(&mut program).await;
 }
 
 #[tokio::test]

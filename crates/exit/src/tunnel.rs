@@ -30,14 +30,6 @@ pub const RESUME_WITHIN: Duration = Duration::from_secs(300);
 /// A tunnel that has no room to read its stream writes to it this often, to learn of its loss.
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 
-/// What the two ends have agreed on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    Resumable,
-    /// Release 2e11c86e knows neither acknowledgements nor resets.
-    SingleStream,
-}
-
 /// What [`Tunnel::next`] reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
@@ -72,7 +64,6 @@ enum Source {
 /// transfers, from and to the socket and the stream, advance in that call and never wait for each
 /// other. A tunnel opens no stream itself, and delivers all that has arrived before it ends.
 pub struct Tunnel {
-    kind: Kind,
     link: Option<Link>,
     source: Source,
     is_paused: bool,
@@ -81,9 +72,8 @@ pub struct Tunnel {
 }
 
 impl Tunnel {
-    pub fn new(stream: BoxStream, kind: Kind, memory: &Memory) -> Self {
+    pub fn new(stream: BoxStream, memory: &Memory) -> Self {
         Self {
-            kind,
             link: Some(Link::new(stream)),
             source: Source::Open,
             is_paused: false,
@@ -173,11 +163,8 @@ impl Tunnel {
         let received = self.poll_receive(cx);
         if let Poll::Ready(Err(error)) = &received {
             tracing::debug!(%error, "a tunnel has lost its stream");
-            if self.kind == Kind::Resumable {
-                self.link = None;
-                return Poll::Ready(Event::Interrupted);
-            }
-            self.abandon();
+            self.link = None;
+            return Poll::Ready(Event::Interrupted);
         }
         let read = self.poll_read(cx, socket);
         let written = self.incoming.poll_write(cx, socket);
@@ -194,12 +181,7 @@ impl Tunnel {
         let Some(link) = &mut self.link else {
             return Poll::Ready(());
         };
-        if self.kind == Kind::Resumable {
-            return link.poll_send(cx, &mut self.outgoing, || self.incoming.take_ack());
-        }
-        let sent = link.poll_send(cx, &mut self.outgoing, || None);
-        self.outgoing.release_sent();
-        sent
+        link.poll_send(cx, &mut self.outgoing, || self.incoming.take_ack())
     }
 
     /// Takes one frame from the stream.
@@ -208,17 +190,10 @@ impl Tunnel {
         let Some(link) = &mut self.link else {
             return Poll::Pending;
         };
-        // An older peer closes its half of the stream after its end.
-        let is_drained = self.kind == Kind::SingleStream && self.incoming.end() != Stage::Absent;
-        if link.is_broken() && (is_full || is_drained) {
+        if link.is_broken() && is_full {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
-        let has_room = match self.kind {
-            Kind::Resumable => self.incoming.has_room(),
-            // It has no window but that of the stream.
-            Kind::SingleStream => !is_drained && self.incoming.is_empty(),
-        };
-        if !has_room {
+        if !self.incoming.has_room() {
             return Poll::Pending;
         }
         match ready!(link.poll_receive(cx, self.incoming.spares()))? {
@@ -253,18 +228,14 @@ impl Tunnel {
             _ => return Poll::Pending,
         }
         self.source = Source::Failed;
-        if self.kind == Kind::Resumable {
-            self.outgoing.push(frame::RESET.into());
-        }
+        self.outgoing.push(frame::RESET.into());
         Poll::Ready(None)
     }
 }
 
 impl Drop for Tunnel {
     fn drop(&mut self) {
-        if let Some(link) = self.link.take()
-            && self.kind == Kind::Resumable
-        {
+        if let Some(link) = self.link.take() {
             link.abort();
         }
     }

@@ -6,7 +6,7 @@ mod frames;
 use crate::{
     Refusal, Terms,
     request::{FRAMING, Request, Target, TunnelId},
-    tunnel::{Event, Kind, Memory, Tunnel},
+    tunnel::{Event, Memory, Tunnel},
 };
 use frames::Vectors;
 use pocketmesh_types::PerGib;
@@ -36,7 +36,9 @@ const REFUSALS: [Refusal; 17] = [
 async fn the_stream_has_its_golden_bytes() {
     let mut vectors = Vectors::new(FRAMING, "");
     let price = PerGib(10_000);
-    let connect = |target| Request::Connect {
+    let id = TunnelId(7);
+    let open = |target| Request::Open {
+        id,
         target,
         price_max: price,
     };
@@ -47,8 +49,8 @@ async fn the_stream_has_its_golden_bytes() {
     for (name, request) in [
         ("ask-terms", Request::Terms(None)),
         ("ask-terms-exposed", Request::Terms(Some("ssh".into()))),
-        ("connect", connect(internet)),
-        ("connect-exposed", connect(Target::Exposed("ssh".into()))),
+        ("open", open(internet)),
+        ("open-exposed", open(Target::Exposed("ssh".into()))),
     ] {
         vectors.add(name, &request).await;
     }
@@ -68,33 +70,21 @@ async fn the_stream_has_its_golden_bytes() {
         vectors.add(&name, &Err::<(), _>(refusal)).await;
     }
 
-    let id = TunnelId(7);
-    let open = Request::Open {
-        id,
-        target: Target::Exposed("ssh".into()),
-        price_max: price,
-    };
-    vectors.add("open", &open).await;
     vectors
         .add("resume", &Request::Resume { id, received: 3 })
         .await;
     vectors.add("resumed", &Ok::<u64, Refusal>(2)).await;
 
-    let frames = frames_for_hello(Kind::SingleStream, b"\0\0\0\x02hi\0\0\0\0").await;
-    vectors.push("tunnel", &frames);
     let reset = b"\0\0\0\x02hi\x02\0\0\0";
     vectors.push("tunnel-reset", reset);
-    vectors.push(
-        "tunnel-acknowledged",
-        &frames_for_hello(Kind::Resumable, reset).await,
-    );
+    vectors.push("tunnel-acknowledged", &frames_for_hello(reset).await);
     vectors.assert_golden("exit.txt");
 }
 
 /// All that a tunnel sends if its socket says "hello", and the peer then answers "hi".
-async fn frames_for_hello(kind: Kind, answer: &[u8]) -> Vec<u8> {
+async fn frames_for_hello(answer: &[u8]) -> Vec<u8> {
     let (stream, mut peer) = tokio::io::duplex(1024);
-    let mut tunnel = Tunnel::new(Box::new(stream), kind, &Memory::default());
+    let mut tunnel = Tunnel::new(Box::new(stream), &Memory::default());
     let mut socket = tokio::io::join(&b"hello"[..], Vec::new());
     while !matches!(
         tunnel.next(&mut socket).await,

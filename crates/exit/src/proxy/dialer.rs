@@ -3,19 +3,16 @@
 use crate::{
     Host, Refusal, Terms,
     request::{self, Request, Target, TunnelId},
-    tunnel::{Kind, Memory, RESUME_WITHIN, Tunnel},
+    tunnel::{Memory, RESUME_WITHIN, Tunnel},
 };
-use parking_lot::Mutex;
 use pocketmesh_io::BoxStream;
 use pocketmesh_types::{PeerId, PerGib};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{io, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-/// One hang-up may be a lost connection. After a second, the exit is taken for an older release.
-const OPEN_ATTEMPTS: usize = 2;
-/// After this time, an older exit may have been upgraded.
-const FALLBACK_LIFETIME: Duration = Duration::from_secs(600);
+/// A hang-up may be a lost connection, so a client asks this often for a tunnel.
+const OPEN_ATTEMPTS: usize = 3;
 /// An exit that hangs up on this many resumptions in a row has denied us.
 const HANG_UPS_MAX: usize = 6;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -40,8 +37,6 @@ pub struct Dialer {
     host: Arc<dyn Host>,
     exit: PeerId,
     memory: Memory,
-    /// Until then, the exit is not asked for a tunnel that can resume.
-    fallback_until: Mutex<Instant>,
 }
 
 impl Dialer {
@@ -50,28 +45,25 @@ impl Dialer {
             host,
             exit,
             memory: Memory::default(),
-            fallback_until: Instant::now().into(),
         }
     }
 
     pub async fn open(&self, target: &Target, price_max: PerGib) -> Result<Opened, Refusal> {
-        let is_older = Instant::now() < *self.fallback_until.lock();
-        let attempts = if is_older { 0 } else { OPEN_ATTEMPTS };
-        for kind in std::iter::repeat_n(Kind::Resumable, attempts).chain([Kind::SingleStream]) {
+        for _ in 0..OPEN_ATTEMPTS {
             let id = TunnelId(getrandom::u64().expect("the system gives random numbers"));
-            let request = opening(kind, id, target.clone(), price_max);
+            let request = Request::Open {
+                id,
+                target: target.clone(),
+                price_max,
+            };
             let answer = match call(&*self.host, self.exit, &request).await {
                 Ok(answer) => answer,
                 Err(Unanswered::HungUp) => continue,
                 Err(Unanswered::Unreachable) => break,
             };
             let ((), stream) = answer?;
-            if kind == Kind::SingleStream && !is_older {
-                tracing::debug!(exit = %self.exit.short(), "the exit cannot resume tunnels");
-                *self.fallback_until.lock() = Instant::now() + FALLBACK_LIFETIME;
-            }
             return Ok(Opened {
-                tunnel: Tunnel::new(stream, kind, &self.memory),
+                tunnel: Tunnel::new(stream, &self.memory),
                 id,
                 target: target.clone(),
             });
@@ -98,17 +90,6 @@ impl Dialer {
         timeout(RESUME_WITHIN, attempts)
             .await
             .unwrap_or(Err(Refusal::Lost))
-    }
-}
-
-fn opening(kind: Kind, id: TunnelId, target: Target, price_max: PerGib) -> Request {
-    match kind {
-        Kind::Resumable => Request::Open {
-            id,
-            target,
-            price_max,
-        },
-        Kind::SingleStream => Request::Connect { target, price_max },
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
     policy::Route,
     quota::Permit,
     request::{self, Target},
-    tunnel::{Event, Kind, RESUME_WITHIN, Tunnel},
+    tunnel::{Event, RESUME_WITHIN, Tunnel},
 };
 use futures::{StreamExt, future::OptionFuture, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -106,19 +106,15 @@ impl<'a> Connection<'a> {
             .map(|route| (connection, route))
     }
 
-    /// Without a `session`, the connection ends with its first stream.
+    /// Carries the connection until it ends, or the policy forbids it.
     pub async fn run(
         self,
         route: Route,
         stream: BoxStream,
-        session: Option<&mut Session<'_>>,
+        session: &mut Session<'_>,
     ) -> io::Result<()> {
-        let kind = match session {
-            Some(_) => Kind::Resumable,
-            None => Kind::SingleStream,
-        };
         let serve = async {
-            let (tunnel, socket) = self.connect(&route, stream, kind).await?;
+            let (tunnel, socket) = self.connect(&route, stream).await?;
             self.carry(tunnel, socket, session).await
         };
         tokio::select! {
@@ -132,7 +128,6 @@ impl<'a> Connection<'a> {
         &self,
         route: &Route,
         mut stream: BoxStream,
-        kind: Kind,
     ) -> io::Result<(Tunnel, Box<dyn Socket>)> {
         const GO: Result<(), Refusal> = Ok(());
         let log = |refusal: &Refusal| self.log_refusal(*refusal);
@@ -146,12 +141,12 @@ impl<'a> Connection<'a> {
                 Err(refusal) => return Err(refuse(stream, refusal).await),
             };
             request::send(&mut stream, &GO).await?;
-            return Ok((Tunnel::new(stream, kind, &self.exit.memory), socket));
+            return Ok((Tunnel::new(stream, &self.exit.memory), socket));
         };
 
         // A client begins TLS only once it takes the connection for made.
         request::send(&mut stream, &GO).await?;
-        let mut tunnel = Tunnel::new(stream, kind, &self.exit.memory);
+        let mut tunnel = Tunnel::new(stream, &self.exit.memory);
         let hello = timeout(STALL_TIMEOUT, hello::read(&mut tunnel, name))
             .await
             .unwrap_or_default()
@@ -169,8 +164,10 @@ impl<'a> Connection<'a> {
         &self,
         mut tunnel: Tunnel,
         socket: Box<dyn Socket>,
-        mut session: Option<&mut Session<'_>>,
+        session: &mut Session<'_>,
     ) -> io::Result<()> {
+        // `None` once the client is given up.
+        let mut session = Some(session);
         let mut server = Server {
             socket,
             is_complete: false,

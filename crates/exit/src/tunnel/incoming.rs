@@ -60,10 +60,6 @@ impl Incoming {
         self.reset == Stage::Absent && self.share.may_receive()
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.segments.is_empty()
-    }
-
     pub fn received(&self) -> u64 {
         self.delivered + self.segments.len() as u64
     }

@@ -94,11 +94,6 @@ impl Outgoing {
         Ok(())
     }
 
-    /// For a peer that sends no acknowledgements.
-    pub fn release_sent(&mut self) {
-        self.release(self.sent);
-    }
-
     fn release(&mut self, count: usize) {
         for frame in self.frames.drain(..count) {
             let bytes = weight(frame.len() - HEADER_BYTES);

@@ -1,7 +1,7 @@
 //! Two ends of a tunnel, joined by pipes in memory, in paused time.
 
 use super::{
-    Event, Kind, Memory, Tunnel,
+    Event, Memory, Tunnel,
     memory::{WINDOW_BYTES_MAX, WINDOW_BYTES_MIN},
 };
 use pocketmesh_io::Stream;
@@ -23,9 +23,9 @@ struct End<S> {
 }
 
 impl<S: Stream> End<S> {
-    fn new(stream: impl Stream + 'static, kind: Kind, socket: S) -> Self {
+    fn new(stream: impl Stream + 'static, socket: S) -> Self {
         Self {
-            tunnel: Tunnel::new(Box::new(stream), kind, &Memory::default()),
+            tunnel: Tunnel::new(Box::new(stream), &Memory::default()),
             socket,
             read: 0,
             written: 0,
@@ -58,9 +58,9 @@ impl<S: Stream> End<S> {
     }
 }
 
-fn pair<A: Stream, B: Stream>(kind: Kind, left: A, right: B) -> (End<A>, End<B>) {
+fn pair<A: Stream, B: Stream>(left: A, right: B) -> (End<A>, End<B>) {
     let (near, far) = duplex(50_000);
-    (End::new(near, kind, left), End::new(far, kind, right))
+    (End::new(near, left), End::new(far, right))
 }
 
 /// Resumes both ends on a stream that loses all behind the first `bytes` of each direction.
@@ -83,11 +83,7 @@ async fn each_byte_arrives_and_counts_once_wherever_streams_break() {
     for (words, step) in [(3, 1), (500_000, 4999)] {
         let up = numbered(words);
         let down = numbered(words / 2);
-        let (mut left, mut right) = pair(
-            Kind::Resumable,
-            join(&up[..], Vec::new()),
-            join(&down[..], Vec::new()),
-        );
+        let (mut left, mut right) = pair(join(&up[..], Vec::new()), join(&down[..], Vec::new()));
         for round in 0..100 {
             reconnect(&mut left, &mut right, round * step);
             tokio::join!(left.run(), right.run());
@@ -106,51 +102,41 @@ async fn each_byte_arrives_and_counts_once_wherever_streams_break() {
 #[tokio::test(start_paused = true)]
 async fn a_paused_download_takes_little_and_lets_the_upload_pass() {
     let upload = 2 * WINDOW_BYTES_MAX as u64;
-    for kind in [Kind::Resumable, Kind::SingleStream] {
-        let (unread, _program) = duplex(1);
-        let program = join(repeat(1).take(upload), unread);
-        let (mut client, mut exit) = pair(kind, program, join(repeat(2), sink()));
-        tokio::join!(client.run(), exit.run());
-        assert_eq!(exit.written, upload);
-        assert!(exit.read < 2 * WINDOW_BYTES_MIN as u64);
-    }
+    let (unread, _program) = duplex(1);
+    let program = join(repeat(1).take(upload), unread);
+    let (mut client, mut exit) = pair(program, join(repeat(2), sink()));
+    tokio::join!(client.run(), exit.run());
+    assert_eq!(exit.written, upload);
+    assert!(exit.read < 2 * WINDOW_BYTES_MIN as u64);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_arrives_although_the_upload_fails() {
-    for kind in [Kind::Resumable, Kind::SingleStream] {
-        let answer = numbered(200_000);
-        let (closed, _) = duplex(1);
-        let program = join(repeat(1), Vec::new());
-        let (client, exit) = pair(kind, program, join(&answer[..], closed));
-        let (program, _) = tokio::join!(client.finish(), exit.finish());
-        assert!(*program.writer() == answer, "{kind:?}");
-    }
+    let answer = numbered(200_000);
+    let (closed, _) = duplex(1);
+    let program = join(repeat(1), Vec::new());
+    let (client, exit) = pair(program, join(&answer[..], closed));
+    let (program, _) = tokio::join!(client.finish(), exit.finish());
+    assert!(*program.writer() == answer);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cut_download_never_looks_whole() {
-    for kind in [Kind::Resumable, Kind::SingleStream] {
-        let (socket, mut server) = duplex(16);
-        server.write_all(b"half").await.unwrap();
-        let (mut client, mut exit) = pair(kind, join(&b""[..], Vec::new()), socket);
-        exit.run().await;
-        drop(exit);
-        client.run().await;
-        assert!(client.has_ended && !client.tunnel.is_complete());
-        assert_eq!(client.socket.writer(), b"half");
-    }
+    let (socket, mut server) = duplex(16);
+    server.write_all(b"half").await.unwrap();
+    let (mut client, mut exit) = pair(join(&b""[..], Vec::new()), socket);
+    exit.run().await;
+    drop(exit);
+    client.run().await;
+    assert!(client.has_ended && !client.tunnel.is_complete());
+    assert_eq!(client.socket.writer(), b"half");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_ignores_the_window_fills_no_memory() {
     let flood = Cursor::new(b"\0\0\0\x01x".repeat(WINDOW_BYTES_MAX / 32));
     let (unread, _program) = duplex(1);
-    let mut end = End::new(
-        join(flood, sink()),
-        Kind::Resumable,
-        join(repeat(1), unread),
-    );
+    let mut end = End::new(join(flood, sink()), join(repeat(1), unread));
     end.run().await;
     assert!(end.tunnel.received() < WINDOW_BYTES_MAX as u64 / 60);
     assert!(end.read < 2 * WINDOW_BYTES_MIN as u64);
@@ -159,7 +145,7 @@ async fn a_peer_that_ignores_the_window_fills_no_memory() {
 #[tokio::test(start_paused = true)]
 async fn a_false_or_stale_count_does_not_disturb_a_tunnel() {
     let (socket, mut server) = duplex(16);
-    let (mut client, mut exit) = pair(Kind::Resumable, join(&b"hi"[..], Vec::new()), socket);
+    let (mut client, mut exit) = pair(join(&b"hi"[..], Vec::new()), socket);
     tokio::join!(client.run(), exit.run());
     for count in [1, 3, u64::MAX] {
         assert!(client.tunnel.resume(Box::new(duplex(1).0), count).is_err());
@@ -176,7 +162,7 @@ async fn a_full_tunnel_notices_the_loss_of_its_stream() {
     let (lost, _) = duplex(1);
     let (mut unread, _program) = duplex(1);
     let stream = Box::new(join(flood, lost));
-    let mut tunnel = Tunnel::new(stream, Kind::Resumable, &Memory::default());
+    let mut tunnel = Tunnel::new(stream, &Memory::default());
     let interruption = async { while tunnel.next(&mut unread).await != Event::Interrupted {} };
     assert!(timeout(super::RESUME_WITHIN, interruption).await.is_ok());
 }

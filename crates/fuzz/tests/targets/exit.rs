@@ -4,7 +4,7 @@ use crate::targets::{streams, vectors};
 use pocketmesh_exit::{
     Refusal, Terms,
     request::{FRAMING, Request},
-    tunnel::{Event, Kind, Memory, Tunnel},
+    tunnel::{Event, Memory, Tunnel},
 };
 use std::io::Cursor;
 use tokio::io::AsyncReadExt;
@@ -20,26 +20,22 @@ pub fn run(bytes: &[u8]) {
         streams::receive::<Result<Terms, Refusal>>(bytes, FRAMING).await;
         streams::receive::<Result<(), Refusal>>(bytes, FRAMING).await;
         streams::receive::<Result<u64, Refusal>>(bytes, FRAMING).await;
-        if let Some(Request::Connect { target, .. } | Request::Open { target, .. }) =
-            streams::receive(bytes, FRAMING).await
-        {
+        if let Some(Request::Open { target, .. }) = streams::receive(bytes, FRAMING).await {
             assert!(
                 target.to_string().chars().count() < 300,
                 "a target cannot flood the log"
             );
         }
-        for kind in [Kind::Resumable, Kind::SingleStream] {
-            assert_eq!(carry(bytes, kind, b"").await, whole_frames(bytes));
-            // Here acknowledgements have something to count.
-            assert!(carry(bytes, kind, b"hello").await.0.len() <= bytes.len());
-        }
+        assert_eq!(carry(bytes, b"").await, whole_frames(bytes));
+        // Here acknowledgements have something to count.
+        assert!(carry(bytes, b"hello").await.0.len() <= bytes.len());
     });
 }
 
 /// What reaches a socket that sends `request` and stays open, and whether it ends in order.
-async fn carry(bytes: &[u8], kind: Kind, request: &[u8]) -> (Vec<u8>, bool) {
+async fn carry(bytes: &[u8], request: &[u8]) -> (Vec<u8>, bool) {
     let stream = tokio::io::join(Cursor::new(bytes.to_vec()), tokio::io::sink());
-    let mut tunnel = Tunnel::new(Box::new(stream), kind, &Memory::default());
+    let mut tunnel = Tunnel::new(Box::new(stream), &Memory::default());
     let (silence, _open) = tokio::io::duplex(1);
     let mut socket = tokio::io::join(request.chain(silence), Vec::new());
     while !tunnel.is_complete() {

@@ -57,8 +57,8 @@ async fn a_tunnel_without_credit_outlasts_an_outage_and_is_paid_from_a_new_addre
         .unwrap();
     let (mut server, _) = listener.accept().await.unwrap();
     let (mut stream, far) = duplex(1024);
-    let tunnel = Tunnel::new(Box::new(far), Kind::Resumable, &exit.memory);
-    let mut session = exit.sessions.open(STRANGER.peer, ID);
+    let tunnel = Tunnel::new(Box::new(far), &exit.memory);
+    let mut session = exit.sessions.open(STRANGER.peer, ID).unwrap();
 
     let client = async {
         server.write_u8(1).await.unwrap();
@@ -89,7 +89,7 @@ async fn a_tunnel_without_credit_outlasts_an_outage_and_is_paid_from_a_new_addre
         assert_eq!(next_byte(&mut stream).await, 2);
     };
     tokio::select! {
-        ended = connection.carry(tunnel, Box::new(socket), session.as_mut()) => panic!("{ended:?}"),
+        ended = connection.carry(tunnel, Box::new(socket), &mut session) => panic!("{ended:?}"),
         () = client => {}
     }
 }

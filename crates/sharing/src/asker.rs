@@ -217,7 +217,7 @@ impl Asker {
     }
 }
 
-/// A holder of release 0.5.0 would take a client's request for a line.
+/// Only a server takes a client's request. The sandbox would take it for a line.
 fn check_route(request: &AskShared, choice: &Choice) -> Answer<()> {
     let Some(route) = request.route else {
         return Ok(());

@@ -39,7 +39,6 @@ pub const FRAMING: Framing = Framing {
 pub enum Request {
     Offers,
     Ask(Question),
-    /// A holder of release 0.5.0 closes the stream instead. It knows none of the requests below.
     Facts,
     /// The bytes of the input follow. Any further byte ends the call.
     Call(Call),

@@ -46,7 +46,7 @@ pub struct Server {
     pub parallel: u16,
     /// The longest answer.
     pub max_tokens: u64,
-    /// `None` if release 0.5.0 has shared it.
+    /// `None` in a stored share that was never inspected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
     /// Only for an embedding model whose server has no digest of it, and repeats its vectors.
@@ -135,7 +135,7 @@ impl Server {
                 passed.or_else(|error| self.rejection(error))?
             }
             (_, None) => {
-                return embed::answer(self, loaded, question, call.is_some(), progress).await;
+                return embed::answer(self, loaded, question, progress).await;
             }
             (_, Some(_)) => json!({"error": "this model only gives embeddings"}),
         };
@@ -196,7 +196,7 @@ impl Server {
         Ok(last)
     }
 
-    /// Answers a line of `generate`, of a batch, or of an asker of release 0.5.0.
+    /// Answers a line of `generate`, or of a batch.
     async fn generate(
         &self,
         loaded: &Loaded,

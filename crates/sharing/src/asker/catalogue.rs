@@ -104,7 +104,7 @@ impl Catalogue {
             let offers = exchange::offers(&mut stream).await?;
             let mut facts = BTreeMap::new();
             if offers.iter().any(|it| it.model.file().is_none()) {
-                facts.extend(exchange::facts(&mut stream).await.unwrap_or_default());
+                facts.extend(exchange::facts(&mut stream).await?);
             }
             std::io::Result::Ok((offers, facts))
         };

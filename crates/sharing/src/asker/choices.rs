@@ -31,7 +31,7 @@ pub struct Terms {
     pub parallel: u16,
     /// The receipt of its wrong answer.
     pub refuted: Option<JobId>,
-    /// Set if it takes calls for a server's model.
+    /// Of a server's model. A stored choice may lack them until the next search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
 }

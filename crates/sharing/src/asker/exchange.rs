@@ -121,7 +121,7 @@ pub async fn offers(stream: &mut Framed) -> io::Result<Vec<Offer>> {
     Ok(offers)
 }
 
-/// What the holder's servers have said. A holder of release 0.5.0 closes the stream.
+/// What the holder's servers have said.
 pub async fn facts(stream: &mut Framed) -> io::Result<Vec<(Hash, Facts)>> {
     stream.send(&Request::Facts).await?;
     match stream.receive_up_to(REPLY_BYTES_MAX).await? {

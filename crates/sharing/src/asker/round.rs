@@ -169,9 +169,10 @@ impl Round<'_> {
     async fn ask(&self, seat: Seat<'_>, wants_output: bool, live: &Live) -> Option<Vote> {
         let peer = seat.peer;
         let terms = &self.choice.holders[&peer];
-        let call = terms.facts.as_ref().map(|facts| Call {
+        let is_of_server = self.choice.model.file().is_none();
+        let call = is_of_server.then(|| Call {
             model: self.question.model,
-            fingerprint: facts.fingerprint,
+            fingerprint: terms.facts.as_ref().and_then(|facts| facts.fingerprint),
             route: self.server_route,
             defaults: self.question.defaults.clone(),
             input_len: self.question.input.len() as u32,

@@ -42,22 +42,17 @@ struct Embedder<'a> {
     options: Options,
 }
 
-/// Writes a line for each text. An asker of release 0.5.0 cannot read one that is `packed`.
+/// Writes a line for each text.
 pub async fn answer(
     server: &Server,
     loaded: &Loaded,
     question: &Question,
-    is_packed: bool,
     progress: &Progress,
 ) -> Result<(), ServerError> {
     let options = serde_json::from_str(question.defaults.as_deref().unwrap_or("{}"));
     let embedder = Embedder::new(server, loaded, options.unwrap_or_default());
     let write = |embedded: Embedded<Vec<f32>>| {
-        let line = if is_packed {
-            serde_json::to_string(&embedded.packed())
-        } else {
-            serde_json::to_string(&embedded)
-        };
+        let line = serde_json::to_string(&embedded.packed());
         progress.add_line(&line.expect("all keys are texts"));
     };
     let texts = question.input.lines().map(serde_json::from_str::<String>);

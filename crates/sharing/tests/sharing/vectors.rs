@@ -1,4 +1,4 @@
-//! The golden bytes of the stream, which released peers speak. A job's are in `messages.txt`.
+//! The golden bytes of the stream. A job's are in `messages.txt`.
 
 #[path = "../../../io/tests/frames/mod.rs"]
 mod frames;

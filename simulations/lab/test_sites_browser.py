@@ -170,7 +170,7 @@ def test_the_builds_of_vite_and_mkdocs_work_unchanged_at_the_printed_link(lab, b
     zoo = Site(owner, [server], {}, label="zoo")
     page = browser()
 
-    # The last is the link that earlier releases have printed.
+    # The last is the sandboxed address, which readers may have saved.
     links = [printed_link(app), printed_link(app) + "users/7", app.at(server) + "users/7"]
     for visits, link in enumerate(links, 1):
         page.goto(link, wait_until="commit")

@@ -20,7 +20,7 @@ pub struct Additions {
     pub stale: BTreeSet<String>,
     /// Files that have changed although their names look hashed.
     pub changing: BTreeSet<String>,
-    /// The rule files. An older publisher names none, and fails an edge that withholds them.
+    /// The rule files. A stored version may name none, and its edges must then serve them.
     pub unserved: BTreeSet<String>,
     /// What the edges of the own fleet are asked to serve the site at. The first is its address.
     pub domains: Vec<Domain>,

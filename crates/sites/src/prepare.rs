@@ -161,7 +161,7 @@ impl Preparation {
         self.note(
             "not sent in place of the plain file, from which it differs",
             &stale,
-            "rebuild such files, because edges of older releases still send them",
+            "rebuild such files, or delete them",
         );
         self.additions.stale.extend(stale);
         Ok(())

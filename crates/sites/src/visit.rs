@@ -277,7 +277,7 @@ impl Challenge<'_> {
         Ok(())
     }
 
-    /// `None` at an edge of an older release.
+    /// `None` if the edge gives no valid answer in time.
     async fn origins(&self) -> Option<Origins> {
         let request = Request::get(format!("{}{}", origin::PATH, self.links.name));
         let answer = self.get(request, StatusCode::OK, ORIGINS_BYTES_MAX);

@@ -16,7 +16,7 @@ pub struct Serving<'a> {
 struct Edge<'a> {
     view: &'a SiteEdge,
     address: &'a Address,
-    /// `None` for an older release.
+    /// `None` unless the last visit has learned them.
     origins: Option<Origins>,
 }
 
@@ -56,11 +56,10 @@ impl<'a> Serving<'a> {
         let best = self
             .edges
             .iter()
-            .min_by_key(|it| (it.is_sandboxed(), it.origins.is_none(), !it.address.has_tls));
+            .min_by_key(|it| (it.is_sandboxed(), !it.address.has_tls));
         Vec::from_iter(best.map(|edge| {
-            // One edge needs no race, and that of an older release might end in a sandbox.
-            let is_direct = self.own.head.body.roster.len() == 1 || edge.origins.is_none();
-            if is_direct && edge.address.host.is_some() {
+            // One edge needs no race.
+            if self.own.head.body.roster.len() == 1 && edge.address.host.is_some() {
                 edge.view.url.clone()
             } else {
                 edge.view.near_url.clone()

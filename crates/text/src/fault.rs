@@ -8,10 +8,9 @@ use crate::Format;
 /// byte of the file. Lines count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    NotUtf8 { line: u64, byte: u8 },
+    NotUtf8 { line: u64 },
     BrokenUtf16 { line: u64 },
     Nul { line: u64 },
-    Utf32,
     Packed(Format),
 }
 
@@ -25,11 +24,10 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotUtf8 { line, byte } => write!(
+            Self::NotUtf8 { line } => write!(
                 f,
-                "line {line} is not UTF-8 (byte 0x{byte:02X}), and its encoding would be a guess: \
-                 save the file as UTF-8, or convert it, for example with \
-                 `iconv -f WINDOWS-1252 -t UTF-8`"
+                "line {line} is not UTF-8, and its encoding would be a guess: save the file as \
+                 UTF-8, or convert it, for example with `iconv -f WINDOWS-1252 -t UTF-8`"
             ),
             Self::BrokenUtf16 { line } => write!(
                 f,
@@ -38,11 +36,8 @@ impl fmt::Display for Fault {
             ),
             Self::Nul { line } => write!(
                 f,
-                "line {line} has a NUL byte, so this is binary data, or UTF-16 or UTF-32 without \
-                 a byte order mark: save the text as UTF-8"
-            ),
-            Self::Utf32 => f.write_str(
-                "it is UTF-32: save it as UTF-8, or convert it with `iconv -f UTF-32 -t UTF-8`",
+                "line {line} has a NUL byte, so this is binary data, UTF-32, or UTF-16 without a \
+                 byte order mark: save the text as UTF-8"
             ),
             Self::Packed(Format { name, remedy }) => write!(f, "it is {name}: {remedy}"),
         }

@@ -3,9 +3,14 @@
 use std::io::{self, BufRead, Read};
 use std::mem;
 
-use crate::{ByteOrder, Fault, Kind};
+use encoding_rs::{Decoder, DecoderResult, UTF_8, UTF_16LE};
+use zeroize::Zeroizing;
+
+use crate::{Fault, Format};
 
 const CHUNK_BYTES: usize = 16 << 10;
+/// Far less than a chunk, because wiping takes time.
+const PIECE_BYTES: usize = 1 << 10;
 const MARK: char = '\u{feff}';
 
 /// Yields the text of its source as UTF-8 whose lines end in LF.
@@ -15,10 +20,8 @@ const MARK: char = '\u{feff}';
 /// and every later read fails with a [`Fault`], which [`Fault::within`] finds.
 pub struct Reader<R> {
     source: R,
-    /// `None` until enough of the source is there to judge it.
-    kind: Option<Kind>,
-    /// Bytes that are not decoded yet: the head, or the start of a character.
-    raw: Vec<u8>,
+    /// The first bytes, until they are enough to show a [`Format`].
+    head: Option<Vec<u8>>,
     lines: Lines,
     /// The bytes of `lines.text` that the caller has taken.
     taken: usize,
@@ -28,9 +31,10 @@ pub struct Reader<R> {
 
 /// Cleans a text that is in memory already. It leaves no copy of an ASCII text, such as a key.
 pub fn clean(bytes: &[u8]) -> Result<String, Fault> {
-    let mut lines = Lines::default();
+    refuse_packed(bytes)?;
+    let mut lines = Lines::new();
     lines.text.reserve(bytes.len());
-    lines.decode(Kind::of(bytes), bytes, true)?;
+    lines.decode(bytes, true)?;
     Ok(lines.text)
 }
 
@@ -39,9 +43,8 @@ impl<R: Read> Reader<R> {
     pub fn new(source: R) -> Self {
         Self {
             source,
-            kind: None,
-            raw: Vec::new(),
-            lines: Lines::default(),
+            head: Some(Vec::new()),
+            lines: Lines::new(),
             taken: 0,
             end: None,
         }
@@ -50,25 +53,33 @@ impl<R: Read> Reader<R> {
     fn decode_next_chunk(&mut self) -> io::Result<()> {
         let mut chunk = [0; CHUNK_BYTES];
         let count = self.source.read(&mut chunk)?;
-        self.raw.extend_from_slice(&chunk[..count]);
-        let is_last = count == 0;
-        if self.kind.is_none() && !is_last && !is_enough_to_judge(&self.raw) {
-            return Ok(());
-        }
-        let kind = *self.kind.get_or_insert_with(|| Kind::of(&self.raw));
-        match self.lines.decode(kind, &self.raw, is_last) {
-            Ok(_) if is_last => self.end = Some(Ok(())),
-            Ok(decoded) => drop(self.raw.drain(..decoded)),
-            Err(fault) => self.end = Some(Err(fault)),
+        let (raw, is_last) = (&chunk[..count], count == 0);
+        let decoded = match self.head.take() {
+            None => self.lines.decode(raw, is_last),
+            Some(mut head) => {
+                head.extend_from_slice(raw);
+                if !is_last && !is_enough_to_judge(&head) {
+                    self.head = Some(head);
+                    return Ok(());
+                }
+                refuse_packed(&head).and_then(|()| self.lines.decode(&head, is_last))
+            }
+        };
+        if is_last || decoded.is_err() {
+            self.end = Some(decoded);
         }
         Ok(())
     }
 }
 
+fn refuse_packed(head: &[u8]) -> Result<(), Fault> {
+    Format::of(head).map_or(Ok(()), |format| Err(Fault::Packed(format)))
+}
+
 /// A whole line of 8-bit text is enough, because its writer may wait for an answer to it.
 fn is_enough_to_judge(head: &[u8]) -> bool {
     let is_line = head.len() > 1 && head.ends_with(b"\n");
-    head.len() >= Kind::HEAD_BYTES || (is_line && !head.contains(&0))
+    head.len() >= Format::HEAD_BYTES || (is_line && !head.contains(&0))
 }
 
 impl<R: Read> BufRead for Reader<R> {
@@ -99,8 +110,9 @@ impl<R: Read> Read for Reader<R> {
 }
 
 /// Clean text, and the place in its source.
-#[derive(Default)]
 struct Lines {
+    /// Reads UTF-8, or the UTF-16 that a byte order mark announces.
+    decoder: Decoder,
     text: String,
     ended_lines: u64,
     is_within_line: bool,
@@ -112,57 +124,51 @@ struct Lines {
 }
 
 impl Lines {
-    /// Appends the whole characters of `raw`, and returns the number of their bytes.
-    fn decode(&mut self, kind: Kind, raw: &[u8], is_last: bool) -> Result<usize, Fault> {
-        let decoded = match kind {
-            Kind::Plain | Kind::MarkedUtf8 => self.decode_utf8(raw, is_last),
-            Kind::Utf16(order) => self.decode_utf16(order, raw, is_last),
-            Kind::Utf32 => Err(Fault::Utf32),
-            Kind::Packed(format) => Err(Fault::Packed(format)),
-        }?;
+    fn new() -> Self {
+        Self {
+            decoder: UTF_8.new_decoder(),
+            text: String::new(),
+            ended_lines: 0,
+            is_within_line: false,
+            last: '\0',
+            is_cr_in_doubt: false,
+        }
+    }
+
+    /// Appends the characters of `raw`. The next call may complete the last one.
+    fn decode(&mut self, mut raw: &[u8], is_last: bool) -> Result<(), Fault> {
+        // The text may be a key. A buffer that never grows leaves no copy of it behind.
+        let mut piece = Zeroizing::new(String::with_capacity(PIECE_BYTES));
+        loop {
+            piece.clear();
+            let (result, read) = self
+                .decoder
+                .decode_to_string_without_replacement(raw, &mut piece, is_last);
+            self.push_str(&piece)?;
+            match result {
+                DecoderResult::InputEmpty => break,
+                DecoderResult::OutputFull => raw = &raw[read..],
+                DecoderResult::Malformed(..) => return Err(self.malformed()),
+            }
+        }
         if is_last && self.is_cr_in_doubt {
             self.end_line();
         }
-        Ok(decoded)
+        Ok(())
     }
 
-    fn decode_utf8(&mut self, raw: &[u8], is_last: bool) -> Result<usize, Fault> {
-        let valid = raw.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        self.push_str(valid)?;
-        let rest = &raw[valid.len()..];
-        match str::from_utf8(rest) {
-            Err(error) if is_last || error.error_len().is_some() => Err(Fault::NotUtf8 {
-                line: self.line(),
-                byte: rest[0],
-            }),
-            _ => Ok(valid.len()),
+    fn malformed(&self) -> Fault {
+        let line = self.line();
+        if self.decoder.encoding() == UTF_8 {
+            Fault::NotUtf8 { line }
+        } else {
+            Fault::BrokenUtf16 { line }
         }
-    }
-
-    fn decode_utf16(
-        &mut self,
-        order: ByteOrder,
-        raw: &[u8],
-        is_last: bool,
-    ) -> Result<usize, Fault> {
-        let mut decoded = 0;
-        for next in char::decode_utf16(order.units(raw)).map_while(Result::ok) {
-            if matches!(order, ByteOrder::Little) && ends_line_of_bytes(self.last, next) {
-                return Err(Fault::BrokenUtf16 { line: self.line() });
-            }
-            self.push(next)?;
-            decoded += 2 * next.len_utf16();
-        }
-        // The next chunk may complete a character, which has at most four bytes.
-        let may_remain = if is_last { 0 } else { 3 };
-        if raw.len() - decoded > may_remain {
-            return Err(Fault::BrokenUtf16 { line: self.line() });
-        }
-        Ok(decoded)
     }
 
     fn push_str(&mut self, text: &str) -> Result<(), Fault> {
-        if self.last == '\r' || ['\0', '\r', MARK].iter().any(|&next| text.contains(next)) {
+        let is_special = ['\0', '\r', MARK].iter().any(|&next| text.contains(next));
+        if is_special || self.last == '\r' || self.is_utf16le() {
             return text.chars().try_for_each(|next| self.push(next));
         }
         // Most text is clean already, and a split reads gigabytes of it.
@@ -181,6 +187,9 @@ impl Lines {
         }
         match next {
             '\0' => return Err(Fault::Nul { line: self.line() }),
+            _ if self.is_utf16le() && ends_line_of_bytes(self.last, next) => {
+                return Err(self.malformed());
+            }
             MARK if !self.is_within_line => {}
             '\n' if self.last == '\r' => {}
             '\r' if self.last == '\r' => self.is_cr_in_doubt = true,
@@ -200,6 +209,10 @@ impl Lines {
         self.is_within_line = false;
     }
 
+    fn is_utf16le(&self) -> bool {
+        self.decoder.encoding() == UTF_16LE
+    }
+
     fn line(&self) -> u64 {
         self.ended_lines + 1
     }
@@ -207,6 +220,7 @@ impl Lines {
 
 /// Whether two characters of UTF-16LE are really the end of a line of ASCII, which `>>` has added to
 /// such a file. CRLF then reads as an unassigned character, and other ends as Gurmukhi after Chinese.
+/// That is valid UTF-16, so the decoder passes it.
 fn ends_line_of_bytes(last: char, next: char) -> bool {
     let bytes_of = |unit: char| u32::from(unit).to_le_bytes();
     matches!(

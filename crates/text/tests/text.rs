@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
-use pocketmesh_text::{Fault, Items, Kind, Limit, Reader, clean, expand_home, read_file};
+use pocketmesh_text::{Fault, Format, Items, Limit, Reader, clean, expand_home, read_file};
 
 const LIMIT: Limit = Limit {
     bytes: 1024,
@@ -40,14 +40,13 @@ fn utf16(text: &str, bytes_of: fn(u16) -> [u8; 2]) -> Vec<u8> {
 fn every_mark_encoding_and_line_end_gives_the_clean_text() {
     let long = "café 🦀 by the river\n\n二 lines\n".repeat(900) + "no end";
     for text in ["", "a", "\nb\n", "a\n\n\n", "one…ਸਤ\n", &long] {
-        for mark in ["", "\u{feff}"] {
-            for end in ["\n", "\r\n", "\r", "\r\r\n"] {
-                let saved = format!("{mark}{}", text.replace('\n', end));
-                let little = utf16(&saved, u16::to_le_bytes);
-                let big = utf16(&saved, u16::to_be_bytes);
-                for bytes in [saved.as_bytes(), &little, &big] {
-                    assert_eq!(text_of(bytes).as_deref(), Ok(text), "{mark:?} {end:?}");
-                }
+        for end in ["\n", "\r\n", "\r", "\r\r\n"] {
+            let saved = text.replace('\n', end);
+            let marked = format!("\u{feff}{saved}");
+            let little = utf16(&marked, u16::to_le_bytes);
+            let big = utf16(&marked, u16::to_be_bytes);
+            for bytes in [saved.as_bytes(), marked.as_bytes(), &little, &big] {
+                assert_eq!(text_of(bytes).as_deref(), Ok(text), "{end:?}");
             }
         }
     }
@@ -62,13 +61,19 @@ fn the_marks_of_joined_files_are_dropped() {
 #[test]
 fn what_needs_a_guess_is_refused_with_its_line() {
     let unmarked = utf16("日本語の文\n", u16::to_le_bytes);
-    let not_utf8 = |line, byte| Fault::NotUtf8 { line, byte };
+    let not_utf8 = |line| Fault::NotUtf8 { line };
     for (bytes, fault) in [
-        (&b"one\r\ntwo\rcaf\xe9 noir\n"[..], not_utf8(3, 0xe9)),
-        (b"cut \xe2\x82", not_utf8(1, 0xe2)),
+        (&b"one\r\ntwo\rcaf\xe9 noir\n"[..], not_utf8(3)),
+        (b"cut \xe2\x82", not_utf8(1)),
+        (b"\xef\xbb", not_utf8(1)),
+        (b"\xff", not_utf8(1)),
+        (b"a\0\n\0", Fault::Nul { line: 1 }),
+        (b"\0a\0\n", Fault::Nul { line: 1 }),
         (b"one\nt\0w\0o\0", Fault::Nul { line: 2 }),
         (b"a\0\0\0b\0\0\0", Fault::Nul { line: 1 }),
-        (b"\xff\xfe\0\0a\0\0\0", Fault::Utf32),
+        (b"\xff\xfe\0\0a\0\0\0", Fault::Nul { line: 1 }),
+        (b"\0\0\xfe\xff\0\0\0a", Fault::Nul { line: 1 }),
+        (b"\xfe\xff\0a\xd8\x3e", Fault::BrokenUtf16 { line: 1 }),
         (b"\xff\xfea\0\n\0b", Fault::BrokenUtf16 { line: 2 }),
         (b"\xff\xfe\x3e\xd8a\0b\0", Fault::BrokenUtf16 { line: 1 }),
         (
@@ -76,7 +81,7 @@ fn what_needs_a_guess_is_refused_with_its_line() {
             Fault::BrokenUtf16 { line: 2 },
         ),
         (b"\xff\xfea\0\n\0two\nsix\n", Fault::BrokenUtf16 { line: 2 }),
-        (&unmarked, not_utf8(1, 0xe5)),
+        (&unmarked, not_utf8(1)),
     ] {
         assert_eq!(text_of(bytes), Err(fault));
         assert!(fault.to_string().contains("as UTF-8"), "{fault}");
@@ -103,7 +108,7 @@ fn packed_files_are_refused_by_name() {
 }
 
 #[test]
-fn ordinary_text_and_binary_data_are_plain() {
+fn ordinary_text_and_binary_data_have_no_format() {
     let numbers: Vec<u8> = (0..200u16).flat_map(u16::to_le_bytes).collect();
     for bytes in [
         &b""[..],
@@ -112,7 +117,7 @@ fn ordinary_text_and_binary_data_are_plain() {
         &[0; 600],
         &numbers,
     ] {
-        assert_eq!(Kind::of(bytes), Kind::Plain);
+        assert_eq!(Format::of(bytes), None);
     }
 }
 

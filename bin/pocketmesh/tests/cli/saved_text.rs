@@ -9,7 +9,7 @@ pub fn forms(text: &str) -> Vec<Vec<u8>> {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     vec![
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         windows.into(),
         text.replace('\n', "\r").into(),
         format!("\n{} \n", text.replace('\n', "\n\n")).into(),
@@ -36,6 +36,7 @@ fn a_job_file_that_cannot_be_read_is_refused_with_the_cause() {
     let place = Place::new();
     for (bytes, cause) in [
         (&b"\nprogram = 'caf\xe9.wasm'"[..], "line 2 is not UTF-8"),
+        (b"\n\0#\0\n\0", "UTF-16 without a byte order mark"),
         (b"\x1f\x8b\x08\0", "gzip"),
         (&vec![b'#'; (4 << 20) + 1], "larger than 4 MiB"),
     ] {

@@ -17,7 +17,7 @@ use pocketmesh_blobs::{
     Durability, Store,
     store::{GetError, PutError, read_up_to},
 };
-use pocketmesh_text::{Fault, Kind};
+use pocketmesh_text::{Fault, Format};
 use pocketmesh_types::parts::{InvalidTable, Sources};
 use pocketmesh_types::{BlobId, Hash, Output, TaskIndex, limits};
 pub use problem::Problem;
@@ -260,9 +260,9 @@ fn add_pieces(store: &Store, blob: Output, size: u64, table: &mut Table) -> Resu
 
 /// Pieces of a packed file suit a checksum, but no program that expects its content.
 fn note_if_packed(store: &Store, source: &Source) -> Result<Option<String>, SplitError> {
-    let mut head = [0; Kind::HEAD_BYTES];
+    let mut head = [0; Format::HEAD_BYTES];
     let len = read_up_to(&mut store.open_file(source.blob)?.0, &mut head)?;
-    let Kind::Packed(format) = Kind::of(&head[..len]) else {
+    let Some(format) = Format::of(&head[..len]) else {
         return Ok(None);
     };
     Ok(Some(format!(

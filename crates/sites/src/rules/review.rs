@@ -85,8 +85,9 @@ impl Review {
             Reading::default()
         };
         self.notes.extend(faults);
-        let text =
-            pocketmesh_text::clean(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into());
+        // A rule that restricts access must stop the publication even if its file is no text.
+        let text = pocketmesh_text::clean(bytes)
+            .unwrap_or_else(|_| String::from_utf8_lossy(bytes).replace('\0', ""));
         let (folder, name) = split(path);
         if name == NETLIFY && lines(&text).any(|(line, _)| begins_netlify_rule(line)) {
             self.notes.push(format!(

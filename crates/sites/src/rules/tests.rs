@@ -15,6 +15,7 @@ fn a_rule_that_restricts_access_stops_the_publication_and_names_the_file() {
         (HEADERS, "/in/*\n  Basic-Auth: ana:sesame"),
         (HEADERS, "\u{feff}/in/pay\r\n\tbasic-auth ana:sesame"),
         (HEADERS, "/in/* Basic-Auth: ana:sesame"),
+        (REDIRECTS, "/\0i\0n\0/\0*\0 \0R\0o\0l\0e\0=\0a\0"),
         (REDIRECTS, "/in/* 200! Role=admin"),
         (REDIRECTS, "/in/* /in/:splat 200! Cookie=key"),
         (REDIRECTS, "/in/* /login 401!"),

@@ -5,7 +5,7 @@ use super::Source;
 use crate::outcome::Error;
 use crate::system::whole_file;
 use pocketmesh_api::{Client, Refusal, Split, status::GET_STATUS};
-use pocketmesh_text::{Fault, Kind, Limit};
+use pocketmesh_text::{Fault, Format, Limit};
 use pocketmesh_types::limits::{BLOB_BYTES_MAX, TASKS_PER_JOB_MAX};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -61,7 +61,7 @@ pub fn check(sources: &[Source], split: Split, is_native: bool) -> Result<(), Er
             Split::Lines(_) | Split::Records(_) | Split::RawLines(_) | Split::Block(_) => {
                 let file = File::open(path).map_err(cannot)?;
                 if !matches!(split, Split::RawLines(_))
-                    && let Kind::Packed(format) = kind_of(&file).map_err(cannot)?
+                    && let Some(format) = format_of(&file).map_err(cannot)?
                 {
                     let fault = Fault::Packed(format);
                     return Err(Error::usage(format!(
@@ -115,10 +115,11 @@ pub fn last_line_end(bytes: &[u8]) -> Option<usize> {
     memchr::memrchr2(b'\n', b'\r', bytes)
 }
 
-fn kind_of(file: &File) -> io::Result<Kind> {
+fn format_of(file: &File) -> io::Result<Option<Format>> {
     let mut head = Vec::new();
-    file.take(Kind::HEAD_BYTES as u64).read_to_end(&mut head)?;
-    Ok(Kind::of(&head))
+    file.take(Format::HEAD_BYTES as u64)
+        .read_to_end(&mut head)?;
+    Ok(Format::of(&head))
 }
 
 /// Jumps `max` bytes ahead from the start of a line, and searches backwards for the start of

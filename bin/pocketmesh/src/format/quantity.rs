@@ -1,5 +1,6 @@
 //! Parses and formats quantities: durations, fuel, ranges, shares, credit, dates.
 
+use jiff::Timestamp;
 use pocketmesh_api::Chance;
 use pocketmesh_api::earnings::Quantity;
 use pocketmesh_node::home::{Span, SpanError};
@@ -236,34 +237,12 @@ pub fn gigafuel(fuel: u128) -> String {
     )
 }
 
-/// Formats a time as spreadsheets read it: `2026-11-25 01:22:33`, in UTC.
+/// Formats a time as spreadsheets read it: `2026-11-25 01:22:33`, in UTC. Times beyond the calendar,
+/// which ends in the year 9999, are shown as its end.
 pub fn utc(time: UnixTime) -> String {
-    let seconds = time.0 / 1000;
-    let (year, month, day) = date(seconds / 86_400);
-    let hour = seconds / 3_600 % 24;
-    let minute = seconds / 60 % 60;
-    let second = seconds % 60;
-    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
-}
-
-/// Converts days since 1970 to year, month and day. Years begin on 1 March, so that the leap day is
-/// their last day. 719,468 days lie between 1 March of year 0 and 1 January 1970. Source: Hinnant,
-/// "chrono-compatible low-level date algorithms".
-fn date(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let march_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * march_month + 2) / 5 + 1;
-    let month = if march_month < 10 {
-        march_month + 3
-    } else {
-        march_month - 9
-    };
-    (era * 400 + year_of_era + u64::from(month <= 2), month, day)
+    let stamp = Timestamp::from_millisecond(time.0.try_into().unwrap_or(i64::MAX));
+    let stamp = stamp.unwrap_or(Timestamp::MAX);
+    stamp.strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
 /// Formats milliseconds with as many decimals as matter.
@@ -456,6 +435,7 @@ mod tests {
         for (seconds, text) in cases {
             assert_eq!(utc(UnixTime(seconds * 1000)), text);
         }
+        assert!(utc(UnixTime(u64::MAX)).starts_with("9999-"));
     }
 
     #[test]

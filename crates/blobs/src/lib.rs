@@ -11,7 +11,6 @@
 mod buffers;
 mod exchange;
 mod offload;
-mod recent;
 pub mod store;
 mod tree;
 mod write_back;
@@ -26,7 +25,6 @@ pub use exchange::{
     serve::{ServeError, Served, serve},
     uplink::{Rates, Strangers, Uplink},
 };
-pub use recent::Recent;
 pub use store::{Durability, Store};
 pub use tree::{GROUP_BYTES, PART_BYTES, groups_of_part};
 pub use write_back::WriteBack;

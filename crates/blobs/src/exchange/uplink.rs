@@ -9,7 +9,7 @@
 //! half of the budget. So nobody can use up a data plan just by asking.
 
 use super::STEP_BYTES;
-use crate::Recent;
+use hashlink::LruCache;
 use pocketmesh_io::Activity;
 use pocketmesh_types::{
     self as types, BlobId, PeerId,
@@ -65,9 +65,9 @@ struct Inner {
     strangers: Option<Budget>,
     recipients: Mutex<BTreeMap<PeerId, Arc<Recipient>>>,
     /// The peer that passes each part on to other fetchers.
-    handed_out: Mutex<Recent<(BlobId, u32), PeerId>>,
+    handed_out: Mutex<LruCache<(BlobId, u32), PeerId>>,
     activity: Activity,
-    watched: Mutex<Recent<BlobId, Activity>>,
+    watched: Mutex<LruCache<BlobId, Activity>>,
 }
 
 /// Upload state of one peer.
@@ -208,9 +208,9 @@ impl Uplink {
             total,
             strangers,
             recipients: Mutex::default(),
-            handed_out: Mutex::new(Recent::new(HANDED_OUT_MAX)),
+            handed_out: Mutex::new(LruCache::new(HANDED_OUT_MAX)),
             activity: Activity::default(),
-            watched: Mutex::new(Recent::new(WATCHED_MAX)),
+            watched: Mutex::new(LruCache::new(WATCHED_MAX)),
         }))
     }
 
@@ -274,7 +274,7 @@ impl Uplink {
     /// Refers no further fetcher to a peer that has left.
     pub fn forget_taker(&self, peer: PeerId) {
         if self.sent_to(&peer) > 0 {
-            lock(&self.0.handed_out).retain(|&taker| taker != peer);
+            lock(&self.0.handed_out).retain(|_, taker| *taker != peer);
         }
     }
 

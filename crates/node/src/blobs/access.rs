@@ -10,7 +10,8 @@
 //! 6. Until the owner has chosen a mesh, the only strangers that are served are the owner's fleet
 //!    and the devices that the owner trusts.
 
-use pocketmesh_blobs::{Recent, Uplink};
+use hashlink::LruCache;
+use pocketmesh_blobs::Uplink;
 use pocketmesh_types::{BlobId, Checkpoint, Hash, Outcome, Output, PeerId, TaskInput};
 use pocketmesh_wire::{Message, message::NativeLease};
 use std::{collections::BTreeSet, sync::Arc};
@@ -27,8 +28,8 @@ const PORTION_BYTES: u64 = 2 << 20;
 /// The rules of this module, with what they have to remember.
 #[derive(Debug)]
 pub struct AccessControl {
-    results: Recent<BlobId, PeerId>,
-    shared: Recent<BlobId, Shared>,
+    results: LruCache<BlobId, PeerId>,
+    shared: LruCache<BlobId, Shared>,
     serves_strangers: bool,
     /// If set, no other peer is served without a promise.
     recipients: Option<BTreeSet<PeerId>>,
@@ -44,8 +45,8 @@ struct Shared {
 impl Default for AccessControl {
     fn default() -> Self {
         Self {
-            results: Recent::new(RESULTS_MAX),
-            shared: Recent::new(SHARED_MAX),
+            results: LruCache::new(RESULTS_MAX),
+            shared: LruCache::new(SHARED_MAX),
             serves_strangers: true,
             recipients: None,
         }
@@ -56,14 +57,14 @@ impl AccessControl {
     /// Restricts an output of a task to its requester. An output that co-fetchers share already is
     /// no secret.
     pub fn restrict(&mut self, output: &Output, requester: PeerId) {
-        if output.len > 0 && self.shared.get(&output.id).is_none() {
+        if output.len > 0 && self.shared.peek(&output.id).is_none() {
             self.results.insert(output.id, requester);
         }
     }
 
     /// Notes the peers that fetch a blob at the same time as we do.
     pub fn share(&mut self, blob: BlobId, len: u64, co_fetchers: &Arc<[PeerId]>) {
-        if !co_fetchers.is_empty() && self.shared.get(&blob).is_none() {
+        if !co_fetchers.is_empty() && self.shared.peek(&blob).is_none() {
             self.shared.insert(
                 blob,
                 Shared {
@@ -92,7 +93,7 @@ impl AccessControl {
         // Rule 1: an output is for its requester alone, unless this peer needs the blob itself.
         if self
             .results
-            .get(&blob)
+            .peek(&blob)
             .is_some_and(|&requester| requester != peer)
             && !is_ours()
         {
@@ -103,7 +104,7 @@ impl AccessControl {
             return uplink.promised_to(&peer) > 0;
         }
         // Rule 3: co-fetchers get their share in portions, before the previous one is used up.
-        if let Some(shared) = self.shared.get_mut(&blob)
+        if let Some(shared) = self.shared.peek_mut(&blob)
             && shared.left > 0
             && uplink.promised_to(&peer) < PORTION_BYTES / 2
             && shared.co_fetchers.contains(&peer)
@@ -234,7 +235,7 @@ mod tests {
         assert!(access.admits(CO_FETCHER, program, || true, &uplink));
         assert!(uplink.promised_to(&CO_FETCHER) == 200_000);
         // The whole share of the co-fetchers is promised to the first one, and nothing is left.
-        assert_eq!(access.shared.get(&program).unwrap().left, 0);
+        assert_eq!(access.shared.peek(&program).unwrap().left, 0);
         access.share(program, 100_000, &[CO_FETCHER, STRANGER].into());
         assert!(
             !access.admits(STRANGER, program, || true, &uplink),

@@ -1,8 +1,9 @@
 //! Counts the data that each of our own jobs sends to its workers, and gets from them.
 
 use super::{builtins, trees};
+use hashlink::LruCache;
 use parking_lot::Mutex;
-use pocketmesh_blobs::{Recent, Store, Uplink};
+use pocketmesh_blobs::{Store, Uplink};
 use pocketmesh_io::{Activity, spawn_blocking};
 use pocketmesh_protocol::compute::jobs::Jobs;
 use pocketmesh_types::{JobId, JobSpec, LeaseId, Output, TaskInput};
@@ -60,7 +61,7 @@ impl Flow {
 pub struct Flows {
     store: Store,
     uplink: Uplink,
-    jobs: Mutex<Recent<JobId, Arc<JobFlows>>>,
+    jobs: Mutex<LruCache<JobId, Arc<JobFlows>>>,
 }
 
 impl Flows {
@@ -68,7 +69,7 @@ impl Flows {
         Self {
             store,
             uplink,
-            jobs: Mutex::new(Recent::new(JOBS_MAX)),
+            jobs: Mutex::new(LruCache::new(JOBS_MAX)),
         }
     }
 

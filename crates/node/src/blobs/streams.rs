@@ -6,8 +6,9 @@ use super::{
 };
 use crate::admission::{Admitted, Gate};
 use futures::io::AsyncWriteExt;
+use hashlink::LruCache;
 use parking_lot::Mutex;
-use pocketmesh_blobs::{Connect, Line, Recent};
+use pocketmesh_blobs::{Connect, Line};
 use pocketmesh_io::{Pool, spawn};
 use pocketmesh_network::Handle;
 use pocketmesh_types::PeerId;
@@ -29,8 +30,8 @@ pub struct Streams {
     network: Handle,
     gate: Gate,
     idle: Arc<Pool<PeerId, Admitted>>,
-    lines: Arc<Mutex<Recent<PeerId, Line>>>,
-    dialled: Arc<Mutex<Recent<PeerId, Instant>>>,
+    lines: Arc<Mutex<LruCache<PeerId, Line>>>,
+    dialled: Arc<Mutex<LruCache<PeerId, Instant>>>,
     announced: Arc<OnceCell<()>>,
 }
 
@@ -41,8 +42,8 @@ impl Streams {
             network,
             gate,
             idle: Arc::new(Pool::new(IDLE_STREAMS_MAX, None)),
-            lines: Arc::new(Mutex::new(Recent::new(PEERS_MAX))),
-            dialled: Arc::new(Mutex::new(Recent::new(PEERS_MAX))),
+            lines: Arc::new(Mutex::new(LruCache::new(PEERS_MAX))),
+            dialled: Arc::new(Mutex::new(LruCache::new(PEERS_MAX))),
             announced: Arc::default(),
         }
     }

@@ -13,6 +13,7 @@ use hyper::{
     header::HOST,
 };
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::{
     ClientConfig, RootCertStore, crypto::aws_lc_rs::default_provider, pki_types::ServerName,
 };
@@ -111,6 +112,16 @@ pub async fn secure(stream: BoxStream, host: String) -> io::Result<BoxStream> {
     Ok(Box::new(connector.connect(name, stream).await?))
 }
 
+/// Escapes a text for a link: all but the unreserved characters of RFC 3986 §2.3.
+pub fn escape(text: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
 /// Returns the first connection that succeeds.
 async fn dial(ips: Vec<IpAddr>, port: u16) -> io::Result<TcpStream> {
     let mut untried = ips.into_iter();
@@ -147,6 +158,11 @@ mod tests {
     async fn get(link: String) -> io::Result<Response<Body>> {
         let request = Request::get(link).body(Bytes::new()).unwrap();
         send(request, |socket| Box::new(socket)).await
+    }
+
+    #[test]
+    fn only_unreserved_characters_stay_in_a_link() {
+        assert_eq!(escape("aZ0-._~ /+%é"), "aZ0-._~%20%2F%2B%25%C3%A9");
     }
 
     #[tokio::test]

@@ -92,7 +92,7 @@ pub fn limit(asked: Option<i32>) -> Result<usize> {
 /// Escapes a key if the client has asked for that, since XML cannot hold every key.
 pub fn encoded(encoding: &Option<dto::EncodingType>, text: &str) -> String {
     match encoding {
-        Some(_) => urlencoding::encode(text).replace("%2F", "/"),
+        Some(_) => pocketmesh_io::http::escape(text).replace("%2F", "/"),
         None => text.into(),
     }
 }

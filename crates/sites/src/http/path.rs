@@ -2,6 +2,7 @@
 
 use super::HttpError;
 use crate::{additions, rules, version::Version};
+use percent_encoding::percent_decode_str;
 use pocketmesh_io::now;
 use pocketmesh_types::{Output, limits, tree};
 
@@ -25,7 +26,7 @@ pub enum Found<'a> {
 }
 
 pub fn encode(path: &str) -> String {
-    let encode = |name: &str| urlencoding::encode(&name.replace(ENCODED_SLASH, "/")).into_owned();
+    let encode = |name: &str| pocketmesh_io::http::escape(&name.replace(ENCODED_SLASH, "/"));
     Vec::from_iter(path.split('/').map(encode)).join("/")
 }
 
@@ -36,7 +37,9 @@ pub fn decode(raw: &str) -> Result<String, HttpError> {
         let (name, slash) = piece
             .strip_suffix('/')
             .map_or((piece, ""), |name| (name, "/"));
-        let mut name = urlencoding::decode(name).map_err(|_| HttpError::Path)?;
+        let mut name = percent_decode_str(name)
+            .decode_utf8()
+            .map_err(|_| HttpError::Path)?;
         if name.len() > limits::NAME_BYTES_MAX || path.len() + name.len() > limits::PATH_BYTES_MAX {
             return Err(HttpError::LongPath);
         }

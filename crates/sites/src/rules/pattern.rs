@@ -1,6 +1,7 @@
 //! The requests that a rule is for. A match takes linear time, whatever a publisher writes.
 
 use crate::http::path;
+use percent_encoding::percent_decode_str;
 use pocketmesh_types::site::Domain;
 use unicode_normalization::UnicodeNormalization;
 
@@ -66,7 +67,9 @@ impl Pattern {
         if path.contains(['?', '#']) || path.contains(char::is_whitespace) {
             return Err("a rule matches a path, without ?, # and spaces");
         }
-        let path = urlencoding::decode(path).map_err(|_| "write the path in UTF-8")?;
+        let path = percent_decode_str(path)
+            .decode_utf8()
+            .map_err(|_| "write the path in UTF-8")?;
         let path = String::from_iter(path.nfc());
         let (names, splat) = match path.split_once('*') {
             Some((_, after)) if after.contains('*') || after.contains("/:") => {

@@ -137,7 +137,7 @@ impl Repository {
     pub fn files(&self) -> Option<Vec<String>> {
         let mut url = format!("{}/api/models/{}", self.hub, self.name);
         if self.revision != "main" {
-            url += &format!("/revision/{}", urlencoding::encode(&self.revision));
+            url += &format!("/revision/{}", pocketmesh_io::http::escape(&self.revision));
         }
         let mut body = self.send(self.agent.get(url)).ok()?.into_body();
         let listing: Listing = serde_json::from_slice(&body.read_to_vec().ok()?).ok()?;
@@ -281,7 +281,7 @@ impl Repository {
 
     fn url(&self, file: &str) -> String {
         let commit = self.commit.get().and_then(Option::as_ref);
-        let revision = urlencoding::encode(commit.unwrap_or(&self.revision));
+        let revision = pocketmesh_io::http::escape(commit.unwrap_or(&self.revision));
         format!("{}/{}/resolve/{revision}/{file}", self.hub, self.name)
     }
 

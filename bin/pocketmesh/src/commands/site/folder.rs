@@ -199,7 +199,7 @@ impl Folder {
         }
         for (top, names) in folders {
             let rows = String::from_iter(names.iter().map(|(name, &len)| {
-                let link = urlencoding::encode(name).replace("%2F", "/");
+                let link = pocketmesh_io::http::escape(name).replace("%2F", "/");
                 format!(
                     "<li><a href=\"{link}\">{}</a> {}\n",
                     as_text(name),

@@ -28,9 +28,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{
-    Acceptance, Bytes, Hash, Instant, JobId, PeerId, Prefix, Service, ServiceSet,
-};
+use pocketmesh_types::{Acceptance, Bytes, Hash, Instant, JobId, PeerId, Prefix, ServiceSet};
 use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
@@ -182,9 +180,7 @@ impl Peer {
     #[must_use]
     pub fn resume(&mut self, now: Instant) -> Vec<Effect> {
         self.context.now = now;
-        let running = self.jobs().iter().filter(|job| job.is_running());
-        let running = running.map(|job| job.id()).collect();
-        self.context.settlement.on_resumed(running);
+        self.context.settlement.on_resumed();
         self.in_closed_mesh(Membership::resume);
         self.compute.resume(&mut self.context);
         self.context.take_effects()
@@ -462,9 +458,6 @@ impl Peer {
         self.context.mesh.on_connected(peer, prefix, services);
         self.in_closed_mesh(|it, context| it.on_connected(context, peer));
         self.context.measures.on_connected(peer);
-        // Releases that announce no service are also older than catching up.
-        let is_strict = !self.context.mesh.knows(&peer, Service::Relay);
-        self.context.settlement.set_strict(peer, is_strict);
         if self.context.settlement.on_connected(peer) {
             self.retransmit_soon();
         }

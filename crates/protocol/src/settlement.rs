@@ -154,22 +154,17 @@ impl State {
         let mut unsettled = self.granted.take_unsettled();
         unsettled.append(&mut self.meters.take_unsettled());
         for worker in unsettled {
-            let mismatch = self
-                .shown
-                .take_mismatch(&self.bookkeeper, &self.outgoing, &worker);
-            if let Some(mismatch) = &mismatch {
+            let lost = self.shown.take_lost(&self.bookkeeper, &worker);
+            if lost.is_some() {
                 // A voucher that we have lost may pay these debts. They go first, or else a crash
                 // could leave them in a journal that agrees with the payee.
                 self.granted.void_inherited(worker);
-                if mismatch.needs_lane {
-                    self.granted.bar_from_resumed_jobs(worker);
-                }
             }
             for (job, void) in self.granted.take_void(worker) {
                 self.bookkeeper.forfeit(worker, job, &void);
             }
-            if let Some(mismatch) = mismatch {
-                mismatch.resolve(&mut self.bookkeeper, &mut self.outgoing);
+            if let Some(lost) = lost {
+                lost.book(&mut self.bookkeeper, &mut self.outgoing);
             }
             // One payment to each payee is on its way at a time.
             if !self.bookkeeper.is_paying(&worker) && !self.outgoing.is_paying(&worker) {
@@ -202,9 +197,9 @@ impl State {
         Ok(())
     }
 
-    /// The journal is replayed, and these jobs continue.
-    pub fn on_resumed(&mut self, jobs: BTreeSet<JobId>) {
-        self.granted.on_resumed(jobs);
+    /// The journal is replayed. The leases that are known by now are from before this start.
+    pub fn on_resumed(&mut self) {
+        self.granted.on_resumed();
     }
 
     /// The records that replace all earlier ones. They describe the accounts, and payments for
@@ -230,7 +225,7 @@ impl State {
     /// a backup. Ours goes first, because it sets the other off. Our gifts and limits follow.
     pub fn on_connected(&mut self, peer: PeerId) -> bool {
         let is_resent = self.outgoing.on_connected(&mut self.bookkeeper, peer);
-        if !is_resent && !self.shown.is_strict(&peer) {
+        if !is_resent {
             self.bookkeeper.show_newest(peer, Debtor::Us);
         }
         self.bookkeeper.show_newest(peer, Debtor::Them);
@@ -245,13 +240,7 @@ impl State {
 
     /// The connection to a peer has ended.
     pub fn on_disconnected(&mut self, peer: PeerId) {
-        self.shown.set_strict(peer, false);
         self.debt_limits.on_disconnected(&peer);
-    }
-
-    /// Says whether a peer is connected and has a release that cannot catch up with a voucher.
-    pub fn set_strict(&mut self, peer: PeerId, is_strict: bool) {
-        self.shown.set_strict(peer, is_strict);
     }
 
     /// Handles the statements in a message from another peer. Their number and length were already

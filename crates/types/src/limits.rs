@@ -148,8 +148,8 @@ pub const COUNTERPARTIES_MAX: usize = 1 << 16;
 /// Open reservations with one peer: one for each lease in either direction, and room for the next
 /// ones.
 pub const RESERVATIONS_PER_PEER_MAX: usize = 4 * LEASES_PER_WORKER_MAX;
-/// Lanes of vouchers with one peer, in each direction: one in use, and those left behind when one
-/// side was restored from a backup and the other had an earlier release.
+/// Lanes of vouchers with one peer, in each direction. A client opens only the first, but stored
+/// journals have up to this many.
 pub const LANES_PER_PEER_MAX: usize = 4;
 /// Jobs shared with one peer whose paid seats are remembered at the same time.
 pub const JOBS_PER_PEER_MAX: usize = 4 * LEASES_PER_WORKER_MAX;

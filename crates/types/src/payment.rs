@@ -11,8 +11,8 @@ use crate::{
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// Numbers the sequences of vouchers between two peers. The first is 0. A client begins a new
-/// lane if the payee cannot catch up after a restore.
+/// Numbers the sequences of vouchers between two peers. A client opens only lane 0, and
+/// continues on the highest that its journal has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Lane(pub u32);

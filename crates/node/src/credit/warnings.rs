@@ -75,17 +75,6 @@ impl Warnings {
                 );
                 (Some(client), text)
             }
-            Event::LaneLeft { payee, next } => {
-                let then = match next {
-                    Some(lane) => format!("payments continue on lane {}", lane.0),
-                    None => "it accepts no further payment until its owner upgrades it".into(),
-                };
-                let text = format!(
-                    "{payee} or this peer was restored from a backup, and its release cannot \
-                     catch up with our vouchers: {then}"
-                );
-                (Some(payee), text)
-            }
         };
         self.warn(wall(), about, text);
     }

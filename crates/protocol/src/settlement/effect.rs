@@ -68,13 +68,6 @@ pub enum Event {
         /// The part of that sum for which we have no receipts.
         missing: Credits,
     },
-    /// A payee of an earlier release cannot follow our lane, because one of us was restored from a
-    /// backup.
-    LaneLeft {
-        payee: PeerId,
-        /// The lane on which we continue. `None` if the payee accepts no further one.
-        next: Option<Lane>,
-    },
 }
 
 /// Why a payment was rejected.

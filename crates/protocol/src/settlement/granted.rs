@@ -26,9 +26,6 @@ pub(super) struct Granted {
     unsettled: BTreeSet<PeerId>,
     /// Our own jobs that have ended and still have payments due.
     closing: BTreeSet<JobId>,
-    /// The jobs that were running before this start, each with the workers that cannot be paid for
-    /// it.
-    resumed: BTreeMap<JobId, BTreeSet<PeerId>>,
 }
 
 /// A lease that we have granted.
@@ -111,10 +108,6 @@ impl Granted {
                 && (paying.void.contains(&row.task) || paying.payer.has(row.task))
         };
         if bookkeeper.is_seat_taken(&worker, job, row.task)
-            || self
-                .resumed
-                .get(&job)
-                .is_some_and(|barred| barred.contains(&worker))
             || self.leases.values().any(is_due_or_void)
         {
             return;
@@ -160,8 +153,7 @@ impl Granted {
         self.unsettled.insert(worker);
     }
 
-    pub(super) fn on_resumed(&mut self, jobs: BTreeSet<JobId>) {
-        self.resumed = jobs.into_iter().map(|job| (job, BTreeSet::new())).collect();
+    pub(super) fn on_resumed(&mut self) {
         for paying in self.leases.values_mut() {
             paying.is_inherited = true;
         }
@@ -177,15 +169,6 @@ impl Granted {
                     cost.0 = cost.0.saturating_sub(paying.tariff.bound(row.work()).0);
                 }
             }
-        }
-    }
-
-    /// Pays a worker nothing more for the jobs that were running before this start. It remembers
-    /// paid seats that we have lost. Its release would refuse a payment that names one of them, and
-    /// with it all later payments.
-    pub(super) fn bar_from_resumed_jobs(&mut self, worker: PeerId) {
-        for barred in self.resumed.values_mut() {
-            barred.insert(worker);
         }
     }
 
@@ -384,7 +367,6 @@ impl Granted {
 
     fn close(&mut self, job: JobId) {
         self.costs.remove(&job);
-        self.resumed.remove(&job);
         self.leases.retain(|_, paying| paying.job != job);
     }
 }

@@ -17,7 +17,7 @@ const RETRANSMIT_INTERVALS_MAX: u32 = 64;
 pub(super) struct Outgoing {
     /// At most one payment to each payee. It is resent until the payee acknowledges it.
     sent: BTreeMap<PeerId, Sent>,
-    /// The current lane with each payee, if it is not the first.
+    /// The current lane with each payee. We open only lane 0, but a journal may have later ones.
     lanes: BTreeMap<PeerId, Lane>,
 }
 
@@ -179,14 +179,8 @@ impl Outgoing {
     /// a later lane.
     pub(super) fn on_caught_up(&mut self, voucher: &Voucher) {
         if voucher.lane >= self.lane(&voucher.payee) {
-            self.move_to(voucher.payee, voucher.lane);
+            self.lanes.insert(voucher.payee, voucher.lane);
+            self.sent.remove(&voucher.payee);
         }
-    }
-
-    /// Continues on this lane. The payment under way is neither resent nor repeated there: its
-    /// voucher stays valid.
-    pub(super) fn move_to(&mut self, payee: PeerId, lane: Lane) {
-        self.lanes.insert(payee, lane);
-        self.sent.remove(&payee);
     }
 }

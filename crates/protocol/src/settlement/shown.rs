@@ -2,15 +2,12 @@
 //! specs/protocol/settlement.md §8.
 
 use super::{Effect, Event, bookkeeper::Bookkeeper, outgoing::Outgoing};
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, vec::Vec};
 use pocketmesh_ledger::{
     Accounts, Entry,
     record::{Content, Opened, Payment},
 };
-use pocketmesh_types::{Bytes, Lane, PeerId, Voucher, limits};
+use pocketmesh_types::{Bytes, PeerId, Voucher};
 
 /// Compares shown vouchers with the accounts.
 #[derive(Debug, Default)]
@@ -18,34 +15,16 @@ pub(super) struct Shown {
     /// The last voucher that each payee has shown, also as it was sealed. It waits while a payment
     /// with that payee is being written to the journal.
     waiting: BTreeMap<PeerId, (Voucher, Bytes)>,
-    /// Connected peers that accept only vouchers which follow from all before them.
-    strict: BTreeSet<PeerId>,
 }
 
-/// A shown voucher with which the accounts disagree.
+/// A shown voucher that our journal lacks.
 #[derive(Debug)]
-pub(super) struct Mismatch {
+pub(super) struct Lost {
     voucher: Voucher,
     sealed: Bytes,
-    /// Whether our journal lacks it.
-    is_lost: bool,
-    /// Whether its payee would accept no further voucher on our lane.
-    pub needs_lane: bool,
 }
 
 impl Shown {
-    pub(super) fn set_strict(&mut self, peer: PeerId, is_strict: bool) {
-        if is_strict {
-            self.strict.insert(peer);
-        } else {
-            self.strict.remove(&peer);
-        }
-    }
-
-    pub(super) fn is_strict(&self, peer: &PeerId) -> bool {
-        self.strict.contains(peer)
-    }
-
     /// Whether a voucher that this payee has shown is not compared yet.
     pub(super) fn is_waiting(&self, payee: &PeerId) -> bool {
         self.waiting.contains_key(payee)
@@ -62,64 +41,45 @@ impl Shown {
         self.waiting.insert(voucher.payee, (voucher, sealed));
     }
 
-    /// Takes the voucher that a payee has shown, and returns it if something has to be done.
-    pub(super) fn take_mismatch(
-        &mut self,
-        bookkeeper: &Bookkeeper,
-        outgoing: &Outgoing,
-        payee: &PeerId,
-    ) -> Option<Mismatch> {
-        let accounts = bookkeeper.accounts();
-        let is_lost = is_lost(accounts, &self.waiting.get(payee)?.0);
+    /// Takes the voucher that a payee has shown, and returns it if our journal lacks it.
+    pub(super) fn take_lost(&mut self, bookkeeper: &Bookkeeper, payee: &PeerId) -> Option<Lost> {
+        let is_lost = self.is_lost(bookkeeper.accounts(), payee);
         // The payee's own voucher may set our lost one off, so it is booked first. Otherwise a
         // chain's driver could sign for a debt that does not exist.
         if bookkeeper.is_paying(payee) || (is_lost && bookkeeper.is_receiving(payee)) {
             return None;
         }
         let (voucher, sealed) = self.waiting.remove(payee)?;
-        let needs_lane = self.is_strict(payee) && !is_in_step(accounts, outgoing, &voucher);
-        (is_lost || needs_lane).then_some(Mismatch {
-            voucher,
-            sealed,
-            is_lost,
-            needs_lane,
-        })
+        is_lost.then_some(Lost { voucher, sealed })
     }
 }
 
-impl Mismatch {
-    /// Books what was lost, and chooses the lane on which payments continue.
-    pub(super) fn resolve(self, bookkeeper: &mut Bookkeeper, outgoing: &mut Outgoing) {
+impl Lost {
+    /// Books the difference, so that payments continue from this voucher.
+    pub(super) fn book(self, bookkeeper: &mut Bookkeeper, outgoing: &mut Outgoing) {
         let voucher = self.voucher;
         let Voucher { payee, lane, .. } = voucher;
-        if self.is_lost && bookkeeper.make_room_for(payee) {
-            let behind = Event::Behind {
-                payee,
-                lane,
-                ours: bookkeeper.accounts().given(&payee, lane).0.cumulative(),
-                theirs: voucher.cumulative,
-            };
-            let entry = Entry::CaughtUp(Opened {
-                receipts: Vec::new(),
-                voucher,
-            });
-            let content = Content::CaughtUp(Payment {
-                receipts: Vec::new(),
-                voucher: self.sealed.clone(),
-            });
-            if bookkeeper.record(&entry, content) {
-                bookkeeper.set_newest(&voucher, self.sealed);
-                outgoing.on_caught_up(&voucher);
-                bookkeeper.emit(Effect::Notify(behind));
-            }
+        if !bookkeeper.make_room_for(payee) {
+            return;
         }
-        if self.needs_lane {
-            let next = outgoing.lane(&payee).0.saturating_add(1);
-            let next = ((next as usize) < limits::LANES_PER_PEER_MAX).then_some(Lane(next));
-            if let Some(next) = next {
-                outgoing.move_to(payee, next);
-            }
-            bookkeeper.emit(Effect::Notify(Event::LaneLeft { payee, next }));
+        let behind = Event::Behind {
+            payee,
+            lane,
+            ours: bookkeeper.accounts().given(&payee, lane).0.cumulative(),
+            theirs: voucher.cumulative,
+        };
+        let entry = Entry::CaughtUp(Opened {
+            receipts: Vec::new(),
+            voucher,
+        });
+        let content = Content::CaughtUp(Payment {
+            receipts: Vec::new(),
+            voucher: self.sealed.clone(),
+        });
+        if bookkeeper.record(&entry, content) {
+            bookkeeper.set_newest(&voucher, self.sealed);
+            outgoing.on_caught_up(&voucher);
+            bookkeeper.emit(Effect::Notify(behind));
         }
     }
 }
@@ -131,15 +91,4 @@ fn is_lost(accounts: &Accounts, voucher: &Voucher) -> bool {
     let ours = lane.cumulative();
     let is_rival = acknowledged < ours && voucher.receipts_root != lane.root();
     voucher.cumulative > ours || (voucher.cumulative == ours && is_rival)
-}
-
-/// Whether our next voucher, or the one under way, follows from what this voucher's payee holds.
-fn is_in_step(accounts: &Accounts, outgoing: &Outgoing, voucher: &Voucher) -> bool {
-    let current = outgoing.lane(&voucher.payee);
-    let (lane, acknowledged) = accounts.given(&voucher.payee, current);
-    if voucher.lane != current {
-        return voucher.lane < current && acknowledged.0 == 0;
-    }
-    let is_newest = voucher.receipts_root == lane.root();
-    is_newest || (outgoing.is_paying(&voucher.payee) && voucher.cumulative == acknowledged)
 }

@@ -4,12 +4,12 @@ use crate::{
     auditing::{audited_by, fast_mesh},
     world::{World, id_of, job, millis, sealing, seconds},
 };
-use pocketmesh_ledger::{self as ledger, Audit, Entry, record::Content};
+use pocketmesh_ledger::{self as ledger, Audit, Entry};
 use pocketmesh_protocol::{
     End, Inputs, Record,
     compute::{self, jobs::plan::Paired},
 };
-use pocketmesh_types::{Auditors, JobId, PeerId, ServiceSet, TaskIndex, limits};
+use pocketmesh_types::{Auditors, JobId, PeerId, TaskIndex, limits};
 use std::collections::BTreeSet;
 
 /// The disk of a peer at one moment.
@@ -150,42 +150,6 @@ fn a_client_that_is_restored_into_a_running_job_pays_each_execution_once_at_most
             );
         }
     }
-}
-
-#[test]
-fn a_payee_of_an_earlier_release_never_has_to_catch_up() {
-    for restores_client in [true, false] {
-        let mut pair = Pair::new();
-        let Pair { client, worker, .. } = pair;
-        pair.world.node_mut(worker).services = ServiceSet::default();
-        pair.world.restart(worker, millis(1));
-        pair.work();
-        let backup = Backup::of(&pair.world, if restores_client { client } else { worker });
-        pair.work();
-        for _ in 1..limits::LANES_PER_PEER_MAX {
-            backup.restore(&mut pair.world);
-            pair.work();
-            let mut records = pair.world.host(worker).credit.iter();
-            assert!(records.all(|record| matches!(record.content, Content::Received(_))));
-        }
-    }
-}
-
-#[test]
-fn such_a_payee_gets_no_second_receipt_for_a_seat_and_is_paid_for_the_next_job() {
-    let mut pair = Pair::new();
-    pair.world.node_mut(pair.worker).services = ServiceSet::default();
-    pair.world.restart(pair.worker, millis(1));
-    let job = pair.submit(20);
-    let end = pair.world.now() + seconds(50);
-    let client = pair.client;
-    assert!(pair.world.run_until(end, |world| world.stored(client) > 0));
-    let backup = Backup::of(&pair.world, client);
-    pair.finish(job);
-    backup.restore(&mut pair.world);
-    pair.finish(job);
-    assert_eq!(paid_seats(&pair.world, pair.worker, job).len(), 20);
-    pair.work();
 }
 
 #[test]

@@ -481,53 +481,33 @@ fn accounts_agree_and_pass_an_audit_after_crashes_on_either_side() {
 }
 
 #[test]
-fn a_client_with_an_old_journal_continues_on_another_lane_with_a_strict_payee() {
+fn payments_continue_on_the_lane_that_the_journals_have() {
     let mut world = World::new(1);
-    let (first, job) = names(0);
-    world.lease(first, job);
-    let work = |world: &mut World, (lease, job), tasks: std::ops::Range<u32>| {
-        tasks.for_each(|task| hand_in(world, &lease, 0, task));
+    let mut receipts = payment_on(Lane(1), CLIENT, Credits(0), 0);
+    let voucher = receipts.pop().unwrap();
+    let payment = Payment { receipts, voucher };
+    for (me, content) in [
+        (CLIENT, Content::Paid(payment.clone())),
+        (WORKER, Content::Received(payment)),
+    ] {
+        world.node(me).disk.push(Record::new(content));
+        world.node(me).crash();
+    }
+    world.settle();
+    let mut paid = cost([0]);
+    for of in 1..3 {
+        let (lease, job) = names(of);
+        world.lease(lease, job);
+        (0..4).for_each(|task| hand_in(&mut world, &lease, 0, task));
         world.client().on_stopped(job);
         world.perform();
         world.settle();
-    };
-    work(&mut world, (first, job), 0..4);
-    let copy = world.nodes[&CLIENT].disk.clone();
-    let (second, job) = names(1);
-    world.lease(second, job);
-    work(&mut world, (second, job), 0..4);
-    let client = world.node(CLIENT);
-    client.disk = copy;
-    client.crash();
-    client.state.set_strict(WORKER, true);
-    let (third, job) = names(2);
-    world.lease(third, job);
-    world.settle();
-    let behind = Event::Behind {
-        payee: WORKER,
-        lane: Lane(0),
-        ours: cost(0..4),
-        theirs: Credits(2 * cost(0..4).0),
-    };
-    let events = &world.nodes[&CLIENT].events;
-    assert!(events.contains(&behind), "{events:?}");
-    work(&mut world, (third, job), 0..4);
-    let one = cost(0..4);
-    let two = Credits(2 * one.0);
-    let received = |world: &World| {
+        paid.0 += cost(0..4).0;
         let accounts = world.nodes[&WORKER].state.accounts();
-        [0, 1].map(|lane| accounts.received(&CLIENT, Lane(lane)).cumulative())
-    };
-    assert_eq!(received(&world), [two, one]);
-    world.node(CLIENT).crash();
-    let (fourth, job) = names(3);
-    world.lease(fourth, job);
-    work(&mut world, (fourth, job), 0..4);
-    assert_eq!(
-        received(&world),
-        [two, two],
-        "a restart does not forget which lane is in use"
-    );
+        let received = [0, 1].map(|lane| accounts.received(&CLIENT, Lane(lane)).cumulative());
+        assert_eq!(received, [Credits(0), paid]);
+        world.node(CLIENT).crash_after_checkpoint();
+    }
 }
 
 #[test]
@@ -921,10 +901,14 @@ fn pay_each_result(seconds: u64) {
 
 /// A payment for one result, by a client whose lane has reached the sum `before`.
 fn payment_of(client: PeerId, before: Credits, task: u32) -> Vec<Bytes> {
+    payment_on(Lane(0), client, before, task)
+}
+
+fn payment_on(lane: Lane, client: PeerId, before: Credits, task: u32) -> Vec<Bytes> {
     let (lease, job) = names(0);
     let row = row(task);
     let results = pocketmesh_types::merkle::results_root([(task, row.digest)]);
-    let (lane, fee, per_gib) = (Lane(0), Credits(0), PerGib(0));
+    let (fee, per_gib) = (Credits(0), PerGib(0));
     let (tasks, price) = (vec![(task, task + 1)], PRICE);
     let receipt = Statement::Receipt(pocketmesh_types::Receipt {
         client,

@@ -48,26 +48,23 @@ fn an_absurd_promise_does_not_reach_the_journal() {
 
 #[test]
 fn a_payee_that_shows_old_vouchers_is_not_paid_again() {
-    for is_strict in [false, true] {
-        let mut world = World::new(1);
-        world.client().set_strict(WORKER, is_strict);
-        for of in 0..2 {
-            let (lease, job) = names(of);
-            world.lease(lease, job);
-            (0..4).for_each(|task| hand_in(&mut world, &lease, 0, task));
-            world.settle();
-        }
-        let paid = world.standings();
-        let disk = world.nodes[&CLIENT].disk.clone();
-        for record in disk.iter().cycle().take(10 * disk.len()) {
-            if let Content::Paid(payment) = &record.content {
-                for from in [WORKER, PeerId([3; 32])] {
-                    send(&mut world, from, CLIENT, vec![payment.voucher.clone()]);
-                }
+    let mut world = World::new(1);
+    for of in 0..2 {
+        let (lease, job) = names(of);
+        world.lease(lease, job);
+        (0..4).for_each(|task| hand_in(&mut world, &lease, 0, task));
+        world.settle();
+    }
+    let paid = world.standings();
+    let disk = world.nodes[&CLIENT].disk.clone();
+    for record in disk.iter().cycle().take(10 * disk.len()) {
+        if let Content::Paid(payment) = &record.content {
+            for from in [WORKER, PeerId([3; 32])] {
+                send(&mut world, from, CLIENT, vec![payment.voucher.clone()]);
             }
         }
-        world.settle();
-        assert_eq!(world.standings(), paid);
-        assert_eq!(world.nodes[&CLIENT].disk, disk);
     }
+    world.settle();
+    assert_eq!(world.standings(), paid);
+    assert_eq!(world.nodes[&CLIENT].disk, disk);
 }

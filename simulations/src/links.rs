@@ -16,7 +16,7 @@ use crate::{
     truth,
     world::{Scheduled, World},
 };
-use pocketmesh_types::{Bytes, Hash, OfferId, PeerId, Prefix, ServiceSet};
+use pocketmesh_types::{Bytes, Hash, OfferId, PeerId, Prefix};
 use pocketmesh_wire::{
     Kind, Message, Verified,
     message::{Bid, Reveal, Verdicts},
@@ -127,13 +127,6 @@ impl Network for World {
             );
             self.core
                 .schedule(REFUSED_FOR, Scheduled::Connect { a: at, b: other });
-        }
-    }
-
-    fn services(&self, at: u32) -> ServiceSet {
-        match self.plant {
-            Some(Plant::ReleaseIgnored) => ServiceSet::all(),
-            _ => self.truth.peers[at as usize].services,
         }
     }
 

@@ -114,8 +114,6 @@ plants! {
         "volunteers give half of the share that their owners have set";
     RefusedConfirmed, "refused-confirmed", found_by: "meters",
         "the clients of relays confirm the bytes of connections that they have refused";
-    ReleaseIgnored, "release-ignored", found_by: "meters",
-        "peers believe that every neighbour knows every service";
     RunsPileUp, "runs-pile-up", found_by: "queues",
         "a cancelled execution is queued again and again";
     ChallengesPass, "challenges-pass", found_by: "meters",

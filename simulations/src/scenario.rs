@@ -179,9 +179,6 @@ pub struct PeerGroup {
     /// other things.
     #[serde(default = "PeerGroup::load_default")]
     pub load: f64,
-    /// Whether their release is older than meters, and knows no service by name.
-    #[serde(default)]
-    pub is_old: bool,
     /// The groups whose results they accept without checks.
     #[serde(default)]
     pub trusts: Vec<String>,

@@ -21,7 +21,7 @@ use crate::{
 };
 use pocketmesh_protocol::{Inputs, JobOptions, Submission, TrustOptions, compute::Command};
 use pocketmesh_types::{
-    BlobId, Credits, Fuel, Output, PerGib, Prefix, Price, ServiceSet, UnixTime,
+    BlobId, Credits, Fuel, Output, PerGib, Prefix, Price, UnixTime,
     job::{JobSpec, TaskLimits},
     parts::{HEAD_BYTES, ROW_BYTES, SOURCE_BYTES},
 };
@@ -144,11 +144,6 @@ impl World {
             prefix,
             is_relayed: plan.is_relayed,
             whitewash: plan.whitewash,
-            services: if plan.is_old {
-                ServiceSet::default()
-            } else {
-                ServiceSet::all()
-            },
         });
     }
 

@@ -8,8 +8,8 @@ use crate::{
 };
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
-    BlobId, Bytes, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, ServiceSet,
-    TaskIndex, TaskInput, Work, limits,
+    BlobId, Bytes, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, TaskIndex,
+    TaskInput, Work, limits,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,8 +33,6 @@ pub struct PeerFacts {
     pub is_relayed: bool,
     /// Whether it returns under a new identity after a refutation.
     pub whitewash: bool,
-    /// The services that its release knows.
-    pub services: ServiceSet,
 }
 
 /// The share that a volunteer is to give.

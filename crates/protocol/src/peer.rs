@@ -512,7 +512,6 @@ impl Peer {
             Message::Gift(notice) => context.settlement.on_gift(from, notice),
             Message::DebtLimits(notice) => context.settlement.on_debt_limits(from, notice),
             Message::Bill(Bill(usage)) => self.services.on_bill(context, from, &usage),
-            Message::RelayBill(bill) => self.services.on_bill(context, from, &bill.into()),
             Message::FleetJoin(join) => self.fleet.on_join(context, from, join),
             Message::FleetList(list) => self.fleet.on_list(context, from, list),
             sent @ (Message::MeshDigest(_)

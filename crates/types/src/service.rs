@@ -142,8 +142,8 @@ impl From<PerGib> for UnitPrice {
 }
 
 impl AgreementId {
-    /// Stands in for the agreement with a peer that knows none, because its release is older than
-    /// meters. Its bills and receipts state how many units they are for, but not which.
+    /// Stands in for the agreement of a stored receipt that states how many bytes a relay has
+    /// carried, but not which. No bill has it.
     pub const UNNAMED: Self = Self(Hash([0; 32]));
 }
 

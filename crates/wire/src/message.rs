@@ -10,7 +10,6 @@ pub mod membership;
 pub mod meter;
 pub mod native;
 pub mod probe;
-pub mod relay;
 pub mod verdict;
 
 pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Pricing, Standing};
@@ -29,7 +28,6 @@ pub use native::{
     NativeReport, NativeStop, NativeTerms, Recall, TaskProgress,
 };
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
-pub use relay::RelayBill;
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
 
 use crate::{
@@ -165,8 +163,6 @@ messages! {
     FleetJoin, "fleet-join", sealed: false, max: limits::BID_BYTES_MAX;
     /// The members of a fleet, with the signature of its owner.
     FleetList, "fleet-list", sealed: false, max: 2 * limits::BID_BYTES_MAX;
-    /// A relay asks a client that is older than meters to pay.
-    RelayBill, "relay-bill", sealed: false, max: limits::BID_BYTES_MAX;
     /// Asks a neighbour whether it is there, and whether it would bid for a job.
     Probe, "probe", sealed: false, max: limits::BID_BYTES_MAX;
     /// The answer to a probe.

@@ -1,5 +1,5 @@
 //! For every service: a client pays each unit at most once, and only if it was served. It leaves no
-//! honest payee. No bill or receipt names a service to a peer that does not know it.
+//! honest payee.
 
 use super::{Checker, Violations};
 use crate::{
@@ -10,7 +10,6 @@ use crate::{
 use pocketmesh_ledger::record::Content;
 use pocketmesh_protocol::settlement::Agreement;
 use pocketmesh_types::{AgreementId, PeerId, Service, Usage};
-use pocketmesh_wire::{Message, message::Bill};
 use std::collections::BTreeMap;
 
 /// What was really served, and what the clients' disks say was paid.
@@ -38,21 +37,11 @@ impl Meters {
         if tab.paid > tab.served {
             found.add(|| format!("{who} for {} units of {} served", tab.paid, tab.served));
         }
-        if usage.names_its_units()
-            && let Some(before) = tab.paid_until.insert(usage.agreement, usage.units.end)
+        if let Some(before) = tab.paid_until.insert(usage.agreement, usage.units.end)
             && usage.units.start < before
         {
             found.add(|| format!("{who} twice for unit {}", usage.units.start));
         }
-    }
-}
-
-fn check_known(truth: &Truth, to: &PeerId, usage: &Usage, violations: &mut Violations) {
-    let to = index_of(to);
-    if usage.names_its_units() && !truth.peers[to as usize].services.contains(usage.service) {
-        let service = usage.service;
-        violations
-            .add(|| format!("peer {to} is told of the service {service}, which is new to it"));
     }
 }
 
@@ -61,12 +50,7 @@ impl Checker for Meters {
         "meters"
     }
 
-    fn observe(
-        &mut self,
-        truth: &Truth,
-        observation: &Observation<'_>,
-        violations: &mut Violations,
-    ) {
+    fn observe(&mut self, _: &Truth, observation: &Observation<'_>, violations: &mut Violations) {
         match *observation {
             Observation::Restored { name, .. } => {
                 for (_, tab) in self.tabs.iter_mut().filter(|(of, _)| of.1 == name) {
@@ -85,18 +69,12 @@ impl Checker for Meters {
                 tab.served += units;
                 tab.is_honest = is_honest;
             }
-            Observation::Sent {
-                to,
-                message: Message::Bill(Bill(usage)),
-                ..
-            } => check_known(truth, to, usage, violations),
             Observation::CreditStored { record, .. } => {
                 let Content::Paid(payment) = &record.content else {
                     return;
                 };
                 for receipt in receipts(payment) {
                     if let Some(usage) = receipt.usage() {
-                        check_known(truth, &receipt.payee, usage, violations);
                         self.on_paid(receipt.client, receipt.payee, usage, violations);
                     }
                 }

@@ -4,7 +4,7 @@ use super::{Core, Event, Model, State, handle_input, host::Host};
 use crate::sealing::seal;
 use pocketmesh_protocol::Input;
 use pocketmesh_types::{
-    Bytes, OfferId, PeerId, Prefix, Service, ServiceSet, Statement, payment::PaymentAck,
+    Bytes, OfferId, PeerId, Prefix, ServiceSet, Statement, payment::PaymentAck,
 };
 use pocketmesh_wire::{Message, Payment, Verified};
 
@@ -26,9 +26,6 @@ pub trait Network: State {
 
     /// The prefix of a peer's address, as another peer sees it.
     fn prefix(&self, at: u32, seen_by: u32) -> Option<Prefix>;
-
-    /// The services that a peer's release knows.
-    fn services(&self, at: u32) -> ServiceSet;
 
     /// Sees a direct message just before its receiver does.
     fn on_message(&mut self, to: u32, from: u32, message: &Verified<Message>);
@@ -131,20 +128,13 @@ pub fn open(model: &mut impl Model, a: u32, b: u32) {
         if link.is_some_and(|link| link.epoch == epoch) {
             let peer = model.core().host(other).id;
             let prefix = model.prefix(other, one);
-            // A peer recognises only those names of services that it knows itself.
-            let knows = |service: &Service| {
-                [one, other]
-                    .iter()
-                    .all(|&at| model.services(at).contains(*service))
-            };
-            let services = Service::ALL.iter().copied().filter(knows).collect();
             handle_input(
                 model,
                 one,
                 Input::PeerConnected {
                     peer,
                     prefix,
-                    services,
+                    services: ServiceSet::all(),
                 },
             );
         }

@@ -18,7 +18,7 @@ fn scenario_for(plant: Plant) -> &'static str {
         "exposure" => "planted-credit",
         "reductions" => "reduction",
         "meters" if plant == Plant::TabsForgotten => "services",
-        "meters" => "relay-mixed",
+        "meters" => "relay",
         "restores" => "restores",
         "kept" => "unfetched",
         "consent" => "fleet-native",
@@ -57,7 +57,6 @@ fn pass_with(seed: u64) {
         "cross-checks-faults",
         "reduction",
         "relay",
-        "relay-mixed",
         "exit",
         "services",
     ] {

@@ -3,8 +3,8 @@
 use crate::rig::{self, Mesh};
 use pocketmesh_api::{Connect, peer::CONNECT, wallet::GET_WALLET};
 use pocketmesh_network::{Config, Event, RelayLimits};
-use pocketmesh_types::PerGib;
-use pocketmesh_wire::{Envelope, Key, message::RelayBill};
+use pocketmesh_types::{AgreementId, Hash, PerGib, Service, Usage};
+use pocketmesh_wire::{Envelope, Key, message::Bill};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -54,10 +54,12 @@ async fn a_relay_that_inflates_its_meter_loses_both_ends() {
     let carried = relay.relayed().take();
     for (&client, reading) in &carried {
         assert!(reading.by_us > 5 << 20, "{reading:?}");
-        let bill = RelayBill {
-            bytes: 5 * reading.by_us,
-            per_gib: PRICE,
-        };
+        let bill = Bill(Usage {
+            service: Service::Relay,
+            agreement: AgreementId(Hash::of(b"session")),
+            units: 0..5 * reading.by_us,
+            price: PRICE.into(),
+        });
         let sealed = Envelope::seal(&bill.into(), Vec::new(), &Key::from_seed(&[9; 32]));
         relay.send(client, sealed.encode()).expect("connected");
     }

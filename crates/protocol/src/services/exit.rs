@@ -169,7 +169,7 @@ impl State {
 
 impl Machine for State {
     fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
-        if bill.names_its_units() && context.mesh.knows(&from, Service::Exit) {
+        if context.mesh.knows(&from, Service::Exit) {
             let purchase = self.purchases.entry(from).or_default();
             purchase.bill = Some(bill.clone());
             purchase.settle(context, from);

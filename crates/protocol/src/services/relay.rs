@@ -11,7 +11,7 @@ use crate::{
 };
 use alloc::collections::BTreeMap;
 use pocketmesh_types::{AgreementId, Hash, PeerId, PerGib, Relayed, Service, Usage, limits};
-use pocketmesh_wire::message::{Bill, RelayBill};
+use pocketmesh_wire::message::Bill;
 
 /// Less is neither billed nor paid. So the few kilobytes that hole punching needs are free.
 const BILL_BYTES_MIN: u64 = 128 << 10;
@@ -111,25 +111,18 @@ impl State {
     fn bill(&mut self, context: &mut Context, client: PeerId, bytes: u64, per_gib: PerGib) {
         let agreement = self.clients.entry(client);
         let agreement = agreement.or_insert_with(|| sell(context, client, per_gib));
-        match context.settlement.meters_mut().served(agreement, bytes) {
-            Some(usage) if usage.names_its_units() => context.send(client, Bill(usage)),
-            Some(usage) => context.send(client, RelayBill::from(&usage)),
-            None => {}
+        if let Some(usage) = context.settlement.meters_mut().served(agreement, bytes) {
+            context.send(client, Bill(usage));
         }
     }
 }
 
 /// Opens the agreement for this session with a client. It keeps its price until the session ends.
 fn sell(context: &mut Context, client: PeerId, per_gib: PerGib) -> Agreement {
-    let id = if context.mesh.knows(&client, Service::Relay) {
-        AgreementId(context.secret())
-    } else {
-        AgreementId::UNNAMED
-    };
     let agreement = Agreement {
         peer: client,
         service: Service::Relay,
-        id,
+        id: AgreementId(context.secret()),
     };
     let terms = SaleTerms {
         price: per_gib.into(),

@@ -347,7 +347,7 @@ impl Bookkeeper {
         };
         let usages = written.into_iter().flat_map(Opened::usages);
         usages
-            .filter(|usage| usage.names_its_units() && Agreement::of(peer, usage) == *agreement)
+            .filter(|usage| Agreement::of(peer, usage) == *agreement)
             .map(|usage| usage.units.end)
             .fold(self.accounts.next_unit(&peer, by, service, id), u64::max)
     }

@@ -267,11 +267,7 @@ impl Meters {
             return;
         }
         purchase.price = bill.price;
-        purchase.billed_until = if bill.names_its_units() {
-            purchase.billed_until.max(bill.units.end)
-        } else {
-            purchase.billed_until.saturating_add(bill.count())
-        };
+        purchase.billed_until = purchase.billed_until.max(bill.units.end);
         self.unsettled.insert(payee);
     }
 
@@ -351,7 +347,7 @@ impl Meters {
         let first = Agreement {
             peer: payee,
             service: Service::ALL[0],
-            id: AgreementId::UNNAMED,
+            id: AgreementId(Hash::default()),
         };
         let purchases = self.purchases.range_mut(first..);
         let mut receipts = Vec::new();
@@ -366,10 +362,8 @@ impl Meters {
                 }
                 *new_payees += 1;
             }
-            let (start, evidence) = match agreement.id {
-                AgreementId::UNNAMED => (0, accounts.given(&payee, lane).0.root()),
-                _ => (purchase.paid_until, purchase.evidence),
-            };
+            let start = purchase.paid_until;
+            let evidence = purchase.evidence;
             purchase.paid_until += units;
             purchase.confirmed -= units;
             let usage = Usage {

@@ -11,7 +11,7 @@ use pocketmesh_protocol::{
     settlement::Turnover,
 };
 use pocketmesh_types::{
-    AgreementId, Credits, Hash, PeerId, PerGib, Price, Relayed, Service, ServiceSet, Usage,
+    AgreementId, Credits, Hash, PeerId, PerGib, Price, Relayed, Service, Usage,
 };
 use pocketmesh_wire::message::Bill;
 use std::ops::Range;
@@ -255,24 +255,6 @@ fn a_payment_that_a_broken_connection_held_up_counts_in_the_next_session() {
     pair.world.lose = |_| false;
     pair.world.connect(pair.client, pair.relay);
     pair.world.run_for(seconds(5));
-    pair.assert_paid(2 * MIB);
-    assert_eq!(pair.world.node(pair.relay).extended, 2 * MIB);
-}
-
-#[test]
-fn a_peer_that_is_older_than_meters_is_billed_and_pays_in_its_own_form() {
-    let mut pair = Pair::new();
-    pair.world.node_mut(pair.client).services = ServiceSet::default();
-    pair.world.restart(pair.client, seconds(1));
-    pair.carry(MIB);
-    pair.carry(MIB);
-    let heard = &pair.world.node(pair.client).heard;
-    assert_eq!(
-        (heard.get("relay-bill"), heard.get("bill")),
-        (Some(&2), None)
-    );
-    let mut agreements = pair.usages().into_iter().map(|paid| paid.agreement);
-    assert!(agreements.all(|id| id == AgreementId::UNNAMED));
     pair.assert_paid(2 * MIB);
     assert_eq!(pair.world.node(pair.relay).extended, 2 * MIB);
 }

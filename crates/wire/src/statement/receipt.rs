@@ -1,10 +1,9 @@
 //! The two bodies in which a [`Receipt`] is signed. specs/protocol/settlement.md §2.
 
-use crate::message::RelayBill;
 use alloc::vec::Vec;
 use pocketmesh_types::{
     AgreementId, Charge, Credits, Fuel, Hash, JobId, Lane, LeaseId, PeerId, PerGib, Price, Receipt,
-    TaskCharge, TaskIndex, Usage, bytes,
+    Service, TaskCharge, TaskIndex, Usage, bytes,
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,8 +16,8 @@ pub enum Body {
 
 /// The body of the kind `receipt`.
 ///
-/// It is the only one that peers older than meters know. They pay a relay with it too: then it has
-/// nothing but `bytes`, `per_gib`, and the root of the lane as `results`.
+/// A stored one may pay a relay under [`AgreementId::UNNAMED`]. Then it has nothing but `bytes`,
+/// `per_gib`, and the root of the lane as `results`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TasksBody {
     job: JobId,
@@ -48,10 +47,10 @@ pub struct UsageBody {
 }
 
 /// What a [`TasksBody`] states when it pays a relay.
-fn relayed(bill: RelayBill, previous: Hash) -> TaskCharge {
+fn relayed(bytes: u64, per_gib: PerGib, previous: Hash) -> TaskCharge {
     TaskCharge {
-        bytes: bill.bytes,
-        per_gib: bill.per_gib,
+        bytes,
+        per_gib,
         results: previous,
         ..TaskCharge::default()
     }
@@ -62,7 +61,7 @@ impl From<Receipt> for Body {
         let charge = match receipt.charge {
             Charge::Tasks(charge) => charge,
             Charge::Usage { usage, evidence } if usage.agreement == AgreementId::UNNAMED => {
-                relayed(RelayBill::from(&usage), evidence)
+                relayed(usage.count(), PerGib(usage.price.nano), evidence)
             }
             Charge::Usage { usage, evidence } => {
                 return Self::Usage(UsageBody {
@@ -93,10 +92,6 @@ impl From<Receipt> for Body {
 
 impl From<TasksBody> for Receipt {
     fn from(body: TasksBody) -> Self {
-        let bill = RelayBill {
-            bytes: body.bytes,
-            per_gib: body.per_gib,
-        };
         let charge = TaskCharge {
             job: body.job,
             lease: body.lease,
@@ -108,9 +103,14 @@ impl From<TasksBody> for Receipt {
             fee: body.fee,
             results: body.results,
         };
-        let charge = if charge == relayed(bill, body.results) {
+        let charge = if charge == relayed(body.bytes, body.per_gib, body.results) {
             Charge::Usage {
-                usage: bill.into(),
+                usage: Usage {
+                    service: Service::Relay,
+                    agreement: AgreementId::UNNAMED,
+                    units: 0..body.bytes,
+                    price: body.per_gib.into(),
+                },
                 evidence: body.results,
             }
         } else {

@@ -15,9 +15,8 @@ use pocketmesh_wire::{
         FleetJoin, FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport,
         MeshDigest, MeshSightings, MeshStatements, NativeAbilities, NativeConsent, NativeLease,
         NativeOffer, NativeProgress, NativeReport, NativeStop, NativeTerms, NoBid, Offer,
-        OfferClosed, Piece, Pricing, Probe, ProbeReply, Quote, Recall, RelayBill, ReturnReason,
-        ReturnTasks, Reveal, Sighting, Standing, TaskProgress, Turn, Verdicts, Void,
-        verdict::commitment,
+        OfferClosed, Piece, Pricing, Probe, ProbeReply, Quote, Recall, ReturnReason, ReturnTasks,
+        Reveal, Sighting, Standing, TaskProgress, Turn, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -262,11 +261,6 @@ fn samples(worker: PeerId) -> Vec<Message> {
         FleetList {
             list: Some(SignedList::sign(&members(2), &key())),
             slots: 0,
-        }
-        .into(),
-        RelayBill {
-            bytes: 1 << 20,
-            per_gib: PerGib(5_000),
         }
         .into(),
         Probe {

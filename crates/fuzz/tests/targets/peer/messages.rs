@@ -17,8 +17,8 @@ use pocketmesh_wire::{
         Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
         Committed, DebtLimits, Decline, DeclineReason, EndReason, FileQuery, FileReply, FleetJoin,
         FleetList, Gift, Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease,
-        Needs, NoBid, Offer, OfferClosed, Piece, Pricing, Probe, ProbeReply, RelayBill,
-        ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        Needs, NoBid, Offer, OfferClosed, Piece, Pricing, Probe, ProbeReply, ReturnReason,
+        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -282,14 +282,7 @@ pub fn any_message(
             *rng.choose(&STRANGERS)?,
             auction_message(rng, known, wall, kind)?,
         ),
-        22 if rng.arbitrary()? => (*rng.choose(&STRANGERS)?, Bill(usage(rng)?).into()),
-        22 => {
-            let bill = RelayBill {
-                bytes: rng.arbitrary()?,
-                per_gib: PerGib(rng.int_in_range(limits::RELAY_PRICES)?),
-            };
-            (*rng.choose(&STRANGERS)?, bill.into())
-        }
+        22 => (*rng.choose(&STRANGERS)?, Bill(usage(rng)?).into()),
         24.. => super::trust::message(rng, known, wall)?,
         23 => (*rng.choose(&STRANGERS)?, probe_message(rng, wall)?),
         20 | 21 => (*rng.choose(&STRANGERS)?, fleet_message(rng, known, wall)?),

@@ -13,7 +13,7 @@ use crate::{
 };
 use alloc::collections::BTreeMap;
 use pocketmesh_types::{
-    Credits, Instant, LockerId, PeerId, PerGib, Prefix, Service, limits,
+    Credits, Instant, LockerId, PeerId, PerGib, Prefix, limits,
     rental::{GRACE_MAX, GRACE_MIN, HOUR, Holding, NOTICE, Quote, Refusal},
 };
 use pocketmesh_wire::message::Bill;
@@ -299,7 +299,7 @@ impl Keeper {
             rental.paid_until = self.age;
             context.store(Record::Rental(locker, Some(rental.clone())));
         }
-        if !context.mesh.knows(&from, Service::Storage) {
+        if !context.mesh.is_connected(&from) {
             return;
         }
         let units = rental.gauge.read(context.wall());

@@ -29,8 +29,8 @@ use pocketmesh_sim::{
 };
 use pocketmesh_types::{
     Acceptance, Arch, BlobId, Bytes, ClaimId, Credits, Fuel, Hash, Instant, JobId, JobSpec, Output,
-    PeerId, PerGib, Policy, Prefix, Price, ProfileId, ServiceSet, Target, TaskIndex, TaskInput,
-    UnixTime, job::TaskLimits, parts::Sources,
+    PeerId, PerGib, Policy, Prefix, Price, ProfileId, Target, TaskIndex, TaskInput, UnixTime,
+    job::TaskLimits, parts::Sources,
 };
 use pocketmesh_wire::{Message, Verified, envelope};
 use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
@@ -162,8 +162,6 @@ pub struct Node {
     /// The peers besides the requester from which it could fetch the files of its jobs.
     pub sources: BTreeSet<PeerId>,
     pub native_runs: Vec<compute::NativeRun>,
-    /// The services that its release knows.
-    pub services: ServiceSet,
     /// The bytes that its clients have paid it to relay further.
     pub extended: u64,
     /// The seed of the key with which its owner signs the list of a fleet.
@@ -263,7 +261,6 @@ impl World {
             ask: Price(100),
             memory_max: 8 << 30,
             unpaid: Unpaid::Idle,
-            services: ServiceSet::all(),
             ..Node::default()
         };
         self.nodes.insert(id, node);

@@ -24,8 +24,8 @@ use pocketmesh_sim::engine::{
     sandbox::{Conduct, Sandbox},
 };
 use pocketmesh_types::{
-    BlobId, Bytes, Exit, Hash, JobId, OfferId, Output, PeerId, Prefix, ServiceSet, TaskIndex,
-    TaskInput, parts::Sources,
+    BlobId, Bytes, Exit, Hash, JobId, OfferId, Output, PeerId, Prefix, TaskIndex, TaskInput,
+    parts::Sources,
 };
 use pocketmesh_wire::{Key, Message, Verified, envelope};
 use rand_chacha::rand_core::Rng;
@@ -200,10 +200,6 @@ impl Network for World {
 
     fn ban(&mut self, at: u32, peer: PeerId, reason: &'static str) {
         self.node_at_mut(at).banned.push((peer, reason));
-    }
-
-    fn services(&self, at: u32) -> ServiceSet {
-        self.node_at(at).services
     }
 
     fn prefix(&self, at: u32, _seen_by: u32) -> Option<Prefix> {

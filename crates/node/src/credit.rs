@@ -21,7 +21,7 @@ pub(crate) mod warnings;
 pub use crate::statements::{open_sealed, open_unchecked};
 use crate::{
     home::{Home, KeyError},
-    journal::{Entry, version_1::translating},
+    journal::{Entry, replay},
 };
 use pocketmesh_types::{Credits, PeerId, Unit, UnixTime, Usage};
 
@@ -90,7 +90,7 @@ fn scan_last(
     segments.drain(..segments.len().saturating_sub(count));
     for found in &mut segments {
         let segment = found.first_sequence;
-        let visit = translating(|sequence, payload| {
+        replay::segment(found, context, |sequence, payload| {
             if !Entry::is_credit(payload) {
                 return Ok(());
             }
@@ -103,8 +103,7 @@ fn scan_last(
                 }),
                 _ => Ok(()),
             }
-        });
-        found.scan(context, visit)?;
+        })?;
     }
     Ok(segments.first().map_or(0, |first| first.first_sequence))
 }

@@ -3,7 +3,8 @@
 
 pub mod checkpoint;
 pub mod condense;
-pub mod version_1;
+pub mod replay;
+mod version_1;
 
 use crate::{
     compute::results::batch,
@@ -21,7 +22,6 @@ use pocketmesh_types::UnixTime;
 use pocketmesh_wire::{Key, Signer, cbor};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
-use version_1::translating;
 
 /// The longest entry that is decoded. The journal itself limits the length of a record.
 const ENTRY_BYTES_MAX: usize = usize::MAX;
@@ -154,7 +154,7 @@ pub enum ReadError {
 pub fn read(home: &Home, mut show: impl FnMut(serde_json::Value)) -> Result<(), ReadError> {
     let lock = FolderLock::acquire(home.dir())?;
     let me = Key::from_seed(home.seed()?.bytes()).peer();
-    let look = translating(|_, payload| {
+    let look = version_1::translating(|_, payload| {
         let entry = match Entry::decode(payload)? {
             Entry::Protocol(record) => serde_json::to_value(&*record)?,
             other => serde_json::to_value(&other)?,

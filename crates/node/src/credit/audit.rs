@@ -4,7 +4,7 @@
 use super::{ReadError, open_sealed, owner};
 use crate::{
     home::Home,
-    journal::{Entry, checkpoint::Content, condense::recompute, version_1::translating},
+    journal::{Entry, checkpoint::Content, condense::recompute, replay},
 };
 use pocketmesh_ledger::{
     Audit, Record,
@@ -104,7 +104,7 @@ fn audit_segment(
     let mut audit = Audit::new(peer);
     let mut signatures = 0;
     let mut checkpoint = (segment.first_sequence > 0).then(Content::default);
-    let look = translating(|sequence, payload| {
+    let scanned = replay::segment(segment, context, |sequence, payload| {
         // Records of other kinds must be readable as well, because they are part of the same chain.
         match Entry::decode(payload).map_err(|error| malformed(sequence, error.to_string()))? {
             Entry::Credit { record, .. } => {
@@ -137,7 +137,7 @@ fn audit_segment(
         }
         Ok(())
     });
-    let scanned = segment.scan(context, look).map_err(bad_record_of)?;
+    let scanned = scanned.map_err(bad_record_of)?;
     if checkpoint.is_some() {
         return Err(malformed(segment.first_sequence, "the checkpoint has no end".into()).into());
     }

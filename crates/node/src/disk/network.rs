@@ -3,13 +3,10 @@
 use super::peers;
 use crate::{
     home::{EditError, Home, change_network, journal_context},
-    journal::{Entry, version_1::translating},
+    journal::{Entry, replay},
 };
 use pocketmesh_ledger::record::Content;
-use pocketmesh_store::{
-    FolderLock, Index,
-    journal::{BoxError, scan},
-};
+use pocketmesh_store::{FolderLock, Index, journal::BoxError};
 
 /// Only the short list of known peers is read from the index.
 const INDEX_CACHE_BYTES: u64 = 1 << 20;
@@ -38,14 +35,12 @@ fn has_accounts(home: &Home) -> Result<bool, BoxError> {
         return Ok(false);
     }
     let mut names_a_peer = false;
-    let look = translating(|_, payload| {
-        if let Entry::Credit { record, .. } = Entry::decode(payload)? {
+    let context = journal_context(home.first_network(), &home.seed()?.peer());
+    replay::entries(home.dir(), context, |entry| {
+        if let Entry::Credit { record, .. } = entry {
             // A job that ran only here leaves these two as well.
             names_a_peer |= !matches!(record.content, Content::Closed(_) | Content::Spent { .. });
         }
-        Ok(())
-    });
-    let context = journal_context(home.first_network(), &home.seed()?.peer());
-    scan(home.dir(), context, look)?;
+    })?;
     Ok(names_a_peer)
 }

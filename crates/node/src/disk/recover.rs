@@ -17,14 +17,14 @@ use crate::{
         Appender, Entry, HighWaterMark,
         checkpoint::Content,
         condense::{Condenser, Forgotten},
-        version_1::translating,
+        replay,
     },
 };
 use pocketmesh_blobs::Store;
 use pocketmesh_ledger::journal::{HeaderError, ReadError};
 use pocketmesh_protocol::{self as protocol, Config, Peer, compute::Record};
 use pocketmesh_store::{
-    FolderLock, Index, Journal, index,
+    FolderLock, Index, index,
     journal::{self, BoxError},
 };
 use pocketmesh_types::{Bytes, JobId, RangeSet};
@@ -221,9 +221,11 @@ impl<'a> Replay<'a> {
             forgotten,
             is_only_copy: self.restorer.is_only_copy(),
         };
-        let look = translating(|sequence, payload| self.take(sequence, payload));
-        let opened =
-            inspected.and_then(|()| Journal::open_with_checkpoints(lock, context, look, condenser));
+        let opened = inspected.and_then(|()| {
+            replay::open(lock, context, condenser, |sequence, payload| {
+                self.take(sequence, payload)
+            })
+        });
         self.restorer.hold_unknown(self.peer.jobs());
         self.restore_blobs();
         opened

@@ -16,8 +16,9 @@
 use super::{
     Entry, WithResults,
     checkpoint::{Checkpoint, Content},
+    version_1::translating,
 };
-use crate::{journal::version_1::translating, statements::open_unchecked};
+use crate::statements::open_unchecked;
 use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{Config, Peer, compute::Record, settlement::SettlementConfig};

@@ -2,8 +2,8 @@
 //! specs/protocol/housekeeping.md §4.
 //!
 //! The journal is never rewritten, so no kill and no full disk can harm it, and its hash chain and
-//! backups stay valid. Every reader translates these entries instead, until a checkpoint has
-//! restated them and their segment has left the archive.
+//! backups stay valid. This module translates these entries at each reading instead, until a
+//! checkpoint has restated them and their segment has left the archive.
 
 use crate::journal::Entry;
 use pocketmesh_protocol::{

@@ -3,10 +3,9 @@
 use crate::{
     credit::ReadError,
     home::{Home, journal_context},
-    journal::{Entry, version_1::translating},
+    journal::{Entry, replay},
 };
 use pocketmesh_protocol::compute::Record;
-use pocketmesh_store::journal;
 use pocketmesh_types::JobId;
 use pocketmesh_wire::envelope;
 use std::collections::BTreeSet;
@@ -19,8 +18,8 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
     }
     let profile = pocketmesh_sandbox::profile_id();
     let context = journal_context(home.first_network(), &home.seed()?.peer());
-    let look = translating(|_, payload| {
-        if let Entry::Protocol(record) = Entry::decode(payload)? {
+    replay::entries(home.dir(), context, |entry| {
+        if let Entry::Protocol(record) = entry {
             match record.as_compute() {
                 Some(Record::Submitted { job, .. }) if !profile.covers(job.profile) => {
                     jobs.insert(JobId(envelope::id(&job.clone().into())));
@@ -29,8 +28,6 @@ pub fn outdated(home: &Home) -> Result<BTreeSet<JobId>, ReadError> {
                 _ => {}
             }
         }
-        Ok(())
-    });
-    journal::scan(home.dir(), context, look)?;
+    })?;
     Ok(jobs)
 }

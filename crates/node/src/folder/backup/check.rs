@@ -4,7 +4,7 @@ use super::{BackupError, at};
 use crate::{
     compute::results::{ResultFilter, Results, stream_blobs},
     home::{Home, layout},
-    journal::{Entry, version_1::translating},
+    journal::{Entry, replay},
 };
 use pocketmesh_blobs::store::Inspection;
 use pocketmesh_protocol::{FinalTask, compute::Record};
@@ -49,15 +49,13 @@ impl Promised {
     /// Reads the journal in `dir`. Fails if it is damaged.
     pub fn by_journal(dir: &Path, context: Hash) -> Result<Self, journal::OpenError> {
         let mut promised = Self::default();
-        let look = translating(|_, payload| {
-            if let Entry::Protocol(record) = Entry::decode(payload)?
+        replay::entries(dir, context, |entry| {
+            if let Entry::Protocol(record) = entry
                 && let Some(record) = record.as_compute()
             {
                 promised.take(record);
             }
-            Ok(())
-        });
-        journal::scan(dir, context, look)?;
+        })?;
         Ok(promised)
     }
 

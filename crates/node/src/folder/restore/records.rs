@@ -2,7 +2,7 @@
 
 use crate::{
     home::layout,
-    journal::{Entry, version_1::translating},
+    journal::{Entry, replay},
 };
 use pocketmesh_protocol::{
     Record, fleet, membership,
@@ -74,7 +74,8 @@ impl Summary {
 
     /// Takes the records of one segment. Returns the number of the next one.
     fn read(&mut self, path: PathBuf, context: Hash) -> Result<u64, journal::OpenError> {
-        let visit = translating(|_, payload| {
+        let mut segment = Segment::open(path, context)?;
+        let scanned = replay::segment(&mut segment, context, |_, payload| {
             match Entry::decode(payload)? {
                 Entry::Protocol(record) => self.take(*record),
                 // A checkpoint drops the record of leaving a fleet.
@@ -84,10 +85,8 @@ impl Summary {
                 Entry::Credit { .. } => {}
             }
             Ok(())
-        });
-        Ok(Segment::open(path, context)?
-            .scan(context, visit)?
-            .next_sequence)
+        })?;
+        Ok(scanned.next_sequence)
     }
 
     fn take(&mut self, record: Record) {

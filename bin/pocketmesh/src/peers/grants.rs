@@ -15,7 +15,7 @@ use pocketmesh_api::{
     rules::CHECK_RULES,
     trust::{GET_TRUST, listed},
 };
-use pocketmesh_node::{Home, grants::Table, home::in_ascii, upgrade};
+use pocketmesh_node::{Home, grants::Table, home::in_ascii};
 use pocketmesh_types::PeerId;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,17 +28,14 @@ const GRANTS_SINCE: u32 = 11;
 /// Devices with their names: `OWNER/DEVICE` in a closed mesh, and else the short id.
 pub type Devices = BTreeMap<PeerId, String>;
 
-/// The table of grants. In the folder of an earlier release, it first takes over what that has given.
+/// The table of grants. Fails until the daemon has moved the consents of an old folder into it.
 pub fn table(context: &Context) -> Result<Table, Error> {
     if context.home()?.layout() < GRANTS_SINCE {
-        if Home::is_in_use(&context.dir) {
-            return Err(Error::failed(format!(
-                "the daemon of an earlier release still runs, and would not see this: restart it \
-                 with `{0} stop` and `{0} daemon --detach`",
-                context.program
-            )));
-        }
-        upgrade::move_consents(&context.dir).map_err(unusable)?;
+        return Err(Error::failed(format!(
+            "the data folder is not upgraded yet: start the daemon with `{0} daemon --detach`, \
+             after `{0} stop` if it runs",
+            context.program
+        )));
     }
     Ok(Table::of(&context.dir))
 }

@@ -6,8 +6,6 @@
 mod grants;
 pub mod jobs;
 
-pub use grants::move_consents;
-
 use crate::{
     compute::results::Results,
     home::{Home, LAYOUT, OLDEST_LAYOUT, Storage},
@@ -79,7 +77,7 @@ static STEPS: [Step; (LAYOUT - OLDEST_LAYOUT) as usize] = [
     Step {
         change: "consents move into the folder `grants`, and the journal may take back final \
                  results, which older releases cannot read",
-        run: |home, _| Ok(move_consents(home.dir())?),
+        run: |home, _| Ok(grants::move_consents(home.dir())?),
     },
     Step {
         change: "the journal may get jobs of the profile `det-4`, which older releases would stop",

@@ -10,7 +10,7 @@ use pocketmesh_sharing::{Audience, Shares};
 use pocketmesh_types::PeerId;
 use std::{fs, io, mem, path::Path};
 
-/// `dir` is the data folder. No daemon of an earlier release may run in it.
+/// `dir` is the data folder.
 pub fn move_consents(dir: &Path) -> io::Result<()> {
     let table = Table::of(dir);
     move_folder(&table, &dir.join("trust"), Kind::Trust, |name| {

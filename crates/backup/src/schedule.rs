@@ -1,5 +1,7 @@
 //! What the owner wants backed up, and how. specs/protocol/backups.md §7.
 
+mod version_1;
+
 use crate::Keep;
 use pocketmesh_types::UnixTime;
 use serde::{Deserialize, Serialize};
@@ -56,29 +58,7 @@ impl Settings {
         flags.extend(self.before.as_ref().map(|it| format!("--before={it}")));
         flags
     }
-
-    /// Releases up to 0.5.0 have saved flags.
-    fn of_flags(flags: Vec<String>) -> Result<Self, UnknownFlag> {
-        let mut settings = Self::default();
-        for flag in flags {
-            match flag.split_once('=').unwrap_or((&flag, "")) {
-                ("--exclude", pattern) => settings.exclude.push(pattern.into()),
-                ("--exclude-from", file) => settings.exclude_from.push(file.into()),
-                ("--delete", "") => settings.delete = true,
-                ("--checksum", "") => settings.checksum = true,
-                ("--ignore-room", "") => settings.ignore_room = true,
-                ("--before", command) => settings.before = Some(command.into()),
-                ("--keep", counts) if let Ok(keep) = counts.parse() => settings.keep = Some(keep),
-                _ => return Err(UnknownFlag(flag)),
-            }
-        }
-        Ok(settings)
-    }
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error("no release has saved the option {0}")]
-struct UnknownFlag(String);
 
 /// One `storage backup` that the daemon repeats. Each stored path has at most one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -88,7 +68,7 @@ pub struct Schedule {
     pub source: String,
     /// Its path in the storage.
     pub path: String,
-    #[serde(alias = "options", deserialize_with = "settings_of_any_release")]
+    #[serde(alias = "options", deserialize_with = "version_1::decode")]
     pub settings: Settings,
     /// From the end of one run to the start of the next.
     pub every: Duration,
@@ -98,8 +78,8 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Which snapshots stay. Release 0.4.0 has saved no choice. With `--delete`, it kept each state
-    /// for the retention. Without, it kept deleted files, which only old snapshots can do now.
+    /// Which snapshots stay. Without a stored choice, `--delete` has promised each state for the
+    /// retention. Any other schedule has promised deleted files, which only old snapshots have.
     pub fn keep(&self) -> Keep {
         match self.settings.keep {
             Some(chosen) => chosen,
@@ -114,53 +94,5 @@ impl Schedule {
             keep: Some(self.keep()),
             ..self.settings.clone()
         }
-    }
-}
-
-fn settings_of_any_release<'de, D: serde::Deserializer<'de>>(
-    from: D,
-) -> Result<Settings, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Saved {
-        Flags(Vec<String>),
-        Typed(Settings),
-    }
-    match Saved::deserialize(from)? {
-        Saved::Flags(flags) => Settings::of_flags(flags).map_err(serde::de::Error::custom),
-        Saved::Typed(settings) => Ok(settings),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    fn read(options: &[&str]) -> serde_json::Result<Schedule> {
-        serde_json::from_value(json!({
-            "source": "/a", "path": "a/", "options": options,
-            "every": { "secs": 1, "nanos": 0 }, "on_alert": null, "created": 0,
-        }))
-    }
-
-    #[test]
-    fn the_flags_of_earlier_releases_keep_their_meaning() {
-        let flags = [
-            "--exclude=a=b",
-            "--exclude-from=/list",
-            "--delete",
-            "--checksum",
-            "--ignore-room",
-            "--keep=last=2",
-            "--before=x=1 dump",
-        ];
-        let schedule = read(&flags).unwrap();
-        assert_eq!(schedule.settings.flags(), flags);
-        let saved = serde_json::to_string(&schedule).unwrap();
-        assert_eq!(serde_json::from_str::<Schedule>(&saved).unwrap(), schedule);
-        assert_eq!(read(&["--delete"]).unwrap().keep(), Keep::Retention);
-        assert_eq!(read(&[]).unwrap().keep(), Keep::default());
-        assert!(read(&["--private"]).is_err());
     }
 }

@@ -64,7 +64,7 @@ impl PeopleFolder<'_> {
         Ok(self.change(|overlaps| {
             let ours = self.extend(data.id, present)?;
             for id in others {
-                // An older release has recorded nobody. The files may be gone.
+                // Stored data may have no record of its people yet. Its files may be gone.
                 let unrecorded = register.data(id).filter(|other| {
                     !self.file(id).exists() || (other.person.is_none() && data.person.is_some())
                 });

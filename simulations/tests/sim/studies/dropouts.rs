@@ -69,6 +69,16 @@ async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) ->
 
 /// The first holders have these faults. Returns the report, and the rounds that each was paid.
 async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (StudyReport, Vec<u128>) {
+    play_stored(terms, |_| {}, faults, rows).await
+}
+
+/// The same, after `edit` has changed the study's stored state.
+async fn play_stored(
+    terms: &Value,
+    edit: fn(&mut Value),
+    faults: &[Fault],
+    rows: fn(u8) -> String,
+) -> (StudyReport, Vec<u128>) {
     let (rig, mut streams) = Rig::new(terms);
     let test = Some(
         rig.participant(10, &rows(10), Rho(0))
@@ -77,7 +87,11 @@ async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (Study
             .path
             .clone(),
     );
-    let study = rig.study(test);
+    let mut state = json!(rig.study(test).learner());
+    edit(&mut state);
+    let folder = rig.folder.path().join("study");
+    std::fs::write(folder.join("state.json"), state.to_string()).expect("room");
+    let study = Arc::new(coordinator::Study::open(folder).expect("a sound study"));
     let mut tasks = JoinSet::from_iter(
         (0..10).map(|who| rig.participant(who, &rows(who), Rho::UNLIMITED).run()),
     );
@@ -205,4 +219,22 @@ async fn two_poison(factors: &[i64]) {
         println!("{clean:.3} without poison, {robust:.3} with {factor} times the update");
         assert!(robust >= clean - 0.03);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_study_keeps_its_basic_form_and_its_doubt() {
+    const DOUBT: &str = "the result may be wrong, because a holder's older release can misread x";
+    let kind = json!({ "number": { "min": 0, "max": 1 } });
+    let column = json!({ "name": "x", "kind": kind, "role": "counted", "is_delicate": true });
+    let edit = |state: &mut Value| {
+        state["is_basic"] = true.into();
+        state["may_be_inexact"] = true.into();
+        state["report"]["warnings"] = json!([DOUBT]);
+    };
+    let (report, paid) = play_stored(&json!({ "columns": [column] }), edit, &[], bits).await;
+    assert_eq!(report.table[0].value, 1023.0);
+    assert_eq!(paid, [1; 10]);
+    assert!(report.cells.is_empty());
+    assert!(report.warnings[0].contains("lacks Newton's method"));
+    assert_eq!(report.warnings[1], DOUBT);
 }

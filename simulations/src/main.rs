@@ -1,6 +1,7 @@
 //! The simulator's command line.
 //!
 //! Only this file reads the machine's clock. The time that a run took is not part of its result.
+#![expect(clippy::print_stdout, reason = "this is a command line")]
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};

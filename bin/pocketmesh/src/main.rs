@@ -18,9 +18,6 @@
 //! | `outcome` | exit codes, and the error that ends a command |
 //! | `format` | values as people read and type them |
 
-// Everything is printed through `output`, which escapes it.
-#![warn(clippy::print_stdout, clippy::print_stderr)]
-
 mod cli;
 mod commands;
 mod context;

@@ -1,5 +1,6 @@
 //! Tests of the binary as a person uses it: its command line, whole meshes of its processes, and
 //! their settlement on a chain. A plain `cargo test` leaves them out: run `just e2e`.
+#![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
 mod cli;
 mod contract;

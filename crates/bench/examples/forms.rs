@@ -1,5 +1,6 @@
 //! `forms PROGRAM MODEL < INPUT` runs a guest in every form of the kernels that this processor has,
 //! on 1, 2 and 4 threads. It prints the hash of each output, the fuel and the time.
+#![expect(clippy::print_stdout, reason = "it prints what it measures")]
 
 use pocketmesh_sandbox::{Config, Contents, Deadline, Engine, Form, Task};
 use pocketmesh_types::tree::{File, Tree};

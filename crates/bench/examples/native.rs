@@ -1,4 +1,5 @@
 //! Does the work of the guests without WebAssembly, for the scripts in `peers`.
+#![expect(clippy::print_stdout, reason = "it prints what it measures")]
 
 use pocketmesh_models::embed::{self, Lines};
 use pocketmesh_models::generate::{self, LanguageModel, Request};

@@ -3,6 +3,7 @@
 //!
 //! `POCKETMESH_FUZZ_TIMES=100` makes the run a hundred times as long. For inputs guided by
 //! coverage, use `crates/fuzz/run`.
+#![expect(clippy::print_stderr, reason = "it shows the input that failed")]
 
 mod targets;
 

@@ -1,5 +1,5 @@
 //! Things that no source file may contain, and that clippy does not find: markers of unfinished
-//! work, modules with empty names, glob re-exports, and prints outside the command line.
+//! work, modules with empty names, and glob re-exports.
 
 use crate::{Finding, Outline};
 
@@ -7,12 +7,10 @@ use crate::{Finding, Outline};
 const EMPTY_NAMES: [&str; 6] = ["utils", "util", "helpers", "common", "misc", "manager"];
 /// Markers of unfinished work in comments.
 const MARKERS: [&str; 2] = ["TODO", "FIXME"];
-/// Macros that write to the terminal.
-const PRINTS: [&str; 4] = ["println", "eprintln", "print", "eprint"];
 
 /// Finds everything that no source file may contain.
 pub fn check(outlines: &[Outline]) -> Vec<Finding> {
-    let rules = [markers, empty_names, glob_exports, prints];
+    let rules = [markers, empty_names, glob_exports];
     outlines
         .iter()
         .flat_map(|outline| rules.iter().flat_map(move |rule| rule(outline)))
@@ -46,14 +44,6 @@ fn markers(outline: &Outline) -> Vec<Finding> {
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric() && c != '_')
-}
-
-/// The lines where a macro is called. A bracket must follow, because `print != 1` is not a call.
-fn macro_lines(outline: &Outline, name: &str) -> Vec<usize> {
-    ["(", "[", "{"]
-        .iter()
-        .flat_map(|bracket| outline.lines_with(&[name, "!", bracket]))
-        .collect()
 }
 
 fn empty_names(outline: &Outline) -> Vec<Finding> {
@@ -102,47 +92,16 @@ fn is_glob_export(tokens: &[&str]) -> bool {
         .any(|&token| token == "*")
 }
 
-fn prints(outline: &Outline) -> Vec<Finding> {
-    if may_print(outline) {
-        return Vec::new();
-    }
-    let printed = PRINTS.iter().flat_map(|name| macro_lines(outline, name));
-    let lines = printed.filter(|&line| !outline.is_test_line(line));
-    let message = "a print outside the command line: return the text, or use `tracing`";
-    at_lines(outline, lines, message)
-}
-
-/// The command line of the simulator. The rest of that crate may not print.
-const SIMULATOR: &str = "simulations/src/main.rs";
-
-/// Whether a file may print: command lines, build scripts, examples, benchmarks, tests, and guests,
-/// whose standard output is their result.
-fn may_print(outline: &Outline) -> bool {
-    let path = outline.path.as_str();
-    let is_of_a_program = ["/examples/", "/benches/", "/build.rs"]
-        .iter()
-        .any(|part| path.contains(part));
-    path.starts_with("bin/")
-        || path == SIMULATOR
-        || path.starts_with("crates/guests/")
-        || is_of_a_program
-        || outline.is_test_file()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn found_in(path: &str, text: &str) -> Vec<usize> {
-        let outline = Outline::of(path, text).unwrap();
+    fn found(text: &str) -> Vec<usize> {
+        let outline = Outline::of("crates/x/src/a.rs", text).unwrap();
         check(&[outline])
             .into_iter()
             .filter_map(|finding| finding.line)
             .collect()
-    }
-
-    fn found(text: &str) -> Vec<usize> {
-        found_in("crates/x/src/a.rs", text)
     }
 
     #[test]
@@ -170,24 +129,5 @@ mod tests {
             [1, 2, 3]
         );
         assert!(found("use super::*;\npub use id::Hash;\npub const N: u32 = 2 * 3;").is_empty());
-    }
-
-    #[test]
-    fn only_command_lines_may_print() {
-        let text = "fn f() {\n println!(\"x\");\n eprintln!(\"y\");\n}\n\
-                    #[cfg(test)]\nmod tests { fn g() { println!(); } }";
-        assert_eq!(found(text), [2, 3]);
-        for path in [
-            "bin/pocketmesh/src/main.rs",
-            "crates/guests/src/bin/a.rs",
-            "crates/x/tests/a.rs",
-        ] {
-            assert!(found_in(path, text).is_empty(), "{path}");
-        }
-        assert!(found_in("simulations/src/main.rs", "fn f() { println!(); }").is_empty());
-        assert_eq!(
-            found_in("simulations/src/report.rs", "fn f() { println!(); }"),
-            [1]
-        );
     }
 }

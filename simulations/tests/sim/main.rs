@@ -1,6 +1,7 @@
 //! Tests of the simulator: runs repeat exactly, checkers find planted bugs, and scenarios pass.
 //! `answers`, `histories`, `members`, `snapshots` and `studies`
 //! drive real parts that the simulator lacks.
+#![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
 mod answers;
 mod cliques;

@@ -5,6 +5,7 @@
 //! the crate has no profile without fuel.
 //!
 //! With `--tiny` in place of the model, it runs one round of the functions that need none.
+#![expect(clippy::print_stdout, reason = "it prints what it measures")]
 
 use pocketmesh_sandbox::processor_time;
 use pocketmesh_types::limits::WASM_PAGE_BYTES;

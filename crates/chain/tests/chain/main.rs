@@ -1,4 +1,5 @@
 //! Tests of the contracts on revm, and of drivers on a devnet.
+#![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
 mod artifacts;
 mod attacks;

@@ -2,6 +2,7 @@
 //! with honest and hostile peers.
 //!
 //! Timeouts only catch a hang. No test depends on the speed of the machine.
+#![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
 mod bare;
 mod discovery;

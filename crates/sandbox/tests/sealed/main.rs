@@ -4,6 +4,7 @@
 //! The tests start this same binary as a child process. It can act as an executor, as a child that
 //! lies, or as a process that seals itself and attempts what it should not be able to do. That is
 //! why it has a `main` of its own. Each file covers one concern; `rig` has what they share.
+#![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
 /// A list of tests, each under the name of its function.
 macro_rules! claims {

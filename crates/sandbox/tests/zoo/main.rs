@@ -14,6 +14,11 @@
 //! - `--compile FILE…` prints how much time and memory it takes to compile other programs.
 //!
 //! This binary also acts as the sealed process, which is why it has a `main` of its own.
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "tests print what they measure"
+)]
 
 mod animal;
 mod arithmetic;

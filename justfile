@@ -83,7 +83,7 @@ guests *args:
 site dir="target/site":
     specs/guides/build "$1"
 
-# Licences and advisories; fetches the advisory database. Needs `cargo install --locked cargo-deny`.
+# Bans, licences and advisories; fetches the advisory database. Needs `cargo install --locked cargo-deny`.
 deny:
     cargo deny check
 

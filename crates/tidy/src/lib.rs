@@ -13,7 +13,6 @@ pub mod budgets;
 pub mod errors;
 pub mod features;
 pub mod finding;
-pub mod floors;
 pub mod layers;
 pub mod layout;
 pub mod machines;

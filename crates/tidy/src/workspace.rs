@@ -12,7 +12,6 @@ use cargo_metadata::{DependencyKind, MetadataCommand};
 
 use crate::arrows::{Dependency, Package, Use};
 use crate::features::{self, Features};
-use crate::floors::Lockfile;
 use crate::manifests::Manifest;
 use crate::outline::{Outline, ParseError};
 use crate::ratchet::{self, Ratchet, RatchetError};
@@ -33,7 +32,6 @@ pub struct Workspace {
     pub bans: Manifest,
     /// The `clippy.toml` files of single crates.
     pub bans_of_crates: Vec<Manifest>,
-    pub lockfile: Lockfile,
     /// All our Rust files.
     pub outlines: Vec<Outline>,
     pub ratchet: Ratchet,
@@ -57,7 +55,6 @@ pub enum ReadError {
     Io { path: PathBuf, source: io::Error },
     #[error("`cargo metadata` failed: {0}")]
     Metadata(#[from] cargo_metadata::Error),
-    /// A manifest or the lockfile is not valid TOML, or lacks a field that Cargo writes.
     #[error("{path}: {source}", path = path.display())]
     Toml {
         path: PathBuf,
@@ -105,7 +102,6 @@ impl Workspace {
             bans: manifest(&root, "clippy.toml")?,
             bans_of_crates,
             root_manifest: manifest(&root, "Cargo.toml")?,
-            lockfile: parse_toml(&root.join("Cargo.lock"))?,
             outlines: outlines(&root)?,
             ratchet: Ratchet::parse(&read(&root.join(ratchet::PATH))?)?,
             top_level: top_level(&root)?,
@@ -167,16 +163,11 @@ fn package_of(root: &Path, package: &cargo_metadata::Package) -> Package {
 }
 
 fn manifest(root: &Path, path: &str) -> Result<Manifest, ReadError> {
+    let file = root.join(path);
+    let table = toml::from_str(&read(&file)?);
     Ok(Manifest {
         path: path.to_owned(),
-        table: parse_toml(&root.join(path))?,
-    })
-}
-
-fn parse_toml<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, ReadError> {
-    toml::from_str(&read(path)?).map_err(|source| ReadError::Toml {
-        path: path.to_owned(),
-        source,
+        table: table.map_err(|source| ReadError::Toml { path: file, source })?,
     })
 }
 

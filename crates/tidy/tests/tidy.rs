@@ -5,8 +5,7 @@ use pocketmesh_tidy::{
     arrows::{self, Dependency, Use},
     bans, binary, budgets, errors, features,
     finding::report,
-    floors, layers, layout, machines, manifests, openings, programs, purity, reasons, services,
-    wording,
+    layers, layout, machines, manifests, openings, programs, purity, reasons, services, wording,
     workspace::cargo,
 };
 use std::io::Write;
@@ -186,11 +185,6 @@ fn bans_have_reasons_and_repeat_all_thresholds() {
 #[test]
 fn build_profiles_have_the_expected_values() {
     assert_tidy(&manifests::check_workspace(&WORKSPACE.root_manifest));
-}
-
-#[test]
-fn no_dependency_is_below_its_minimum_version() {
-    assert_tidy(&floors::check(&WORKSPACE.lockfile));
 }
 
 #[test]

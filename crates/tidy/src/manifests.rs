@@ -25,7 +25,7 @@ const INHERITED: [&str; 6] = [
     "lints.workspace",
 ];
 
-/// These keep their own versions, or the bytes of the guests would change with each release.
+/// These keep their own versions, or each release would change the guests or their lock files.
 const IN_GUESTS: [&str; 4] = ["kernels", "models", "nn", "text"];
 
 /// Folders with programs that are built only on request.

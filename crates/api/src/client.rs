@@ -47,6 +47,12 @@ pub enum ClientError {
     NoDaemon(String),
     #[error("the daemon of {0} belongs to another user: run this command as that user")]
     NotOurs(String),
+    /// The request has had no effect.
+    #[error(
+        "the daemon of {0} is of another release: restart it with `pocketmesh stop --data-dir {0}`, \
+         and then `daemon --detach` or `service install`"
+    )]
+    OtherRelease(String),
     /// The daemon refused the request or failed, and says why.
     #[error(transparent)]
     Failed(#[from] Failure),
@@ -54,8 +60,8 @@ pub enum ClientError {
     Slow(Duration),
     #[error("the daemon closed the connection: {0}; see its log")]
     BrokeOff(String),
-    /// This version does not understand the answer.
-    #[error("the daemon's answer cannot be understood: {0}; is it the same version?")]
+    /// The answer does not have the declared form.
+    #[error("the daemon's answer cannot be understood: {0}; is it the same build?")]
     Foreign(String),
 }
 

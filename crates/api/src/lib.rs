@@ -36,6 +36,7 @@ pub mod peer;
 pub mod quote;
 pub mod reason;
 pub mod records;
+mod release;
 pub mod report;
 pub mod reputation;
 pub mod result;

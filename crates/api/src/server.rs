@@ -24,10 +24,10 @@ pub use loopback::Loopback;
 pub use models::{DROPPED, ModelPort, refuse_as_ollama};
 pub use openapi::{Binary, Operation};
 
-use crate::{blob::CHUNK_BYTES, socket::Listener};
+use crate::{blob::CHUNK_BYTES, release, socket::Listener};
 use axum::http::{Extensions, HeaderMap, HeaderName, Request};
-use axum::{Router, middleware};
-use futures::{FutureExt, future::OptionFuture};
+use axum::{Router, middleware, response::Response};
+use futures::{FutureExt, TryFutureExt, future::OptionFuture};
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -112,7 +112,18 @@ async fn serve_connection(
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().extend(extensions.clone());
-        router.call(request)
+        // Not a layer of the router, because those run after the route is chosen.
+        let plain = release::stripped(request.uri());
+        let names_release = plain.is_some();
+        if let Some(plain) = plain {
+            *request.uri_mut() = plain;
+        }
+        router.call(request).map_ok(move |mut response: Response| {
+            if names_release {
+                release::confirm(&mut response);
+            }
+            response
+        })
     });
     let connection = http1::Builder::new()
         .keep_alive(kept.is_some())

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from conftest import GUESTS, lone_daemon, read
 
-from pocketmesh import ApiError, AsyncClient, Client, DaemonUnavailable, JobFailed
+from pocketmesh import ApiError, AsyncClient, Client, DaemonUnavailable, Error, Executor, JobFailed
 
 PRIMES = GUESTS / "primes.wasm"
 PER_HUNDRED = ["{index}", "0", "100", "--text"]
@@ -102,6 +102,21 @@ def test_wrong_jobs_are_refused(data_dir: Path) -> None:
         client.submit(PRIMES, "{index}")
     with pytest.raises(ValueError, match="step"):
         client.submit(PRIMES, indices=range(0, 10, 2))
+
+
+def test_a_daemon_of_another_release_does_nothing(
+    address: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    client = Client(**address)
+    with pytest.raises(ApiError, match="no such request"):
+        client.get("/v1/unknown")
+    with monkeypatch.context() as patch:
+        patch.setattr("pocketmesh._transport._VERSION", "0.0.1")
+        with pytest.raises(Error, match="restart the daemon"):
+            client.submit(PRIMES, PER_HUNDRED, name="refused")
+        with pytest.raises(Error, match="restart the daemon"):
+            Executor(client)
+    assert "refused" not in [job["name"] for job in client.jobs()]
 
 
 def test_a_stream_that_is_cut_raises_and_its_job_survives(tmp_path: Path) -> None:

@@ -30,6 +30,7 @@ mod keeping;
 mod limits;
 mod merging;
 mod no_daemon;
+mod other_release;
 mod repairs;
 mod restore;
 mod saved_text;

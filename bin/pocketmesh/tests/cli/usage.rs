@@ -209,6 +209,9 @@ fn the_python_package_has_the_version_of_the_binary() {
     let manifest = include_str!("../../../../crates/python/pyproject.toml");
     let line = concat!("version = \"", env!("CARGO_PKG_VERSION"), "\"");
     assert!(manifest.lines().any(|it| it == line), "it needs {line}");
+    let client = include_str!("../../../../crates/python/src/pocketmesh/_transport.py");
+    let line = concat!("_VERSION = \"", env!("CARGO_PKG_VERSION"), "\"");
+    assert!(client.lines().any(|it| it == line), "it needs {line}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! HTTP/1.1 over the Unix socket, with bounds on what a daemon may answer.
 
 use super::{Client, ClientError, Outgoing, Reply};
-use crate::{blob::PASSED_FILE, endpoint::QUICK, failure::Problem};
+use crate::{blob::PASSED_FILE, endpoint::QUICK, failure::Problem, release};
 use axum::body::{Body, BodyDataStream};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -48,7 +48,7 @@ impl Client {
         tokio::spawn(connection);
         let request = request
             .method(outgoing.method)
-            .uri(outgoing.path)
+            .uri(release::prefixed(&outgoing.path))
             .header(header::HOST, "pocketmesh")
             .header(header::CONTENT_TYPE, "application/json")
             .body(outgoing.body)
@@ -59,14 +59,20 @@ impl Client {
         let response = response.map_err(broke_off)?.map(Body::new);
         if response.status().is_success() {
             Ok(response.into_body())
+        } else if release::is_other(&response) {
+            Err(ClientError::OtherRelease(self.quoted_home()))
         } else {
             Err(refusal(response).await)
         }
     }
 
+    /// Quoted, because errors name it in commands that people copy.
+    fn quoted_home(&self) -> String {
+        quoted(&self.home.to_string_lossy())
+    }
+
     fn no_daemon(&self, error: &io::Error) -> ClientError {
-        // Quoted, because the error names it in a command that people copy.
-        let home = quoted(&self.home.to_string_lossy());
+        let home = self.quoted_home();
         match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
                 ClientError::NoDaemon(home)

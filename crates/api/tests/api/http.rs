@@ -32,6 +32,28 @@ async fn the_port_gives_the_same_answers_as_the_socket() {
 }
 
 #[tokio::test]
+async fn a_request_for_another_release_is_refused_and_has_no_effect() {
+    const OURS: &str = env!("CARGO_PKG_VERSION");
+    let running = Running::start();
+    for other in ["0.0.1".to_owned(), format!("{OURS}1")] {
+        let request = format!("POST /{other}/v1/stop | $HOST | $AUTH | $JSON");
+        let refused = running.send(&request).await;
+        assert_eq!(refused.status, 404);
+        assert!(!refused.head.contains("pocketmesh-version"));
+    }
+    assert!(!running.daemon.is_stopped());
+    for (rest, status) in [
+        ("status | $HOST | $AUTH", 200),
+        ("status | $HOST", 401),
+        ("unknown | $HOST | $AUTH", 404),
+    ] {
+        let response = running.send(&format!("GET /{OURS}/v1/{rest}")).await;
+        assert_eq!(response.status, status, "{rest}");
+        assert!(response.head.contains("pocketmesh-version"), "{rest}");
+    }
+}
+
+#[tokio::test]
 async fn a_browser_may_not_run_what_a_job_wrote() {
     let running = Running::with(|api| api.route(GET_STDOUT, async |_| Ok(chunks("<script>"))));
     let Response { head, .. } = running

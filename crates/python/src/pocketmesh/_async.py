@@ -12,7 +12,7 @@ import httpx
 from . import types
 from ._errors import JobFailed
 from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
-from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
+from ._transport import TIMEOUT, Endpoint, JsonLines, prefixed, refusal
 
 
 class AsyncClient:
@@ -176,9 +176,9 @@ class AsyncClient:
     @asynccontextmanager
     async def _open(self, method: str, path: str, **request: Any) -> AsyncIterator[httpx.Response]:
         try:
-            async with self._http.stream(method, path, **request) as response:
+            async with self._http.stream(method, prefixed(path), **request) as response:
                 if not response.is_success:
-                    raise refusal(response.status_code, await response.aread())
+                    raise refusal(response.status_code, response.headers, await response.aread())
                 yield response
         except httpx.TransportError as error:
             raise self._endpoint.unavailable(error) from None

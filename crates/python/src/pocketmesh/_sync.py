@@ -12,7 +12,7 @@ import httpx
 from . import types
 from ._errors import JobFailed
 from ._job import Data, Options, Result, name_of, open_data, refuse_retractions
-from ._transport import TIMEOUT, Endpoint, JsonLines, refusal
+from ._transport import TIMEOUT, Endpoint, JsonLines, prefixed, refusal
 
 
 class Client:
@@ -175,9 +175,9 @@ class Client:
     @contextmanager
     def _open(self, method: str, path: str, **request: Any) -> Iterator[httpx.Response]:
         try:
-            with self._http.stream(method, path, **request) as response:
+            with self._http.stream(method, prefixed(path), **request) as response:
                 if not response.is_success:
-                    raise refusal(response.status_code, response.read())
+                    raise refusal(response.status_code, response.headers, response.read())
                 yield response
         except httpx.TransportError as error:
             raise self._endpoint.unavailable(error) from None

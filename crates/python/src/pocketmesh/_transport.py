@@ -14,6 +14,9 @@ from ._errors import ApiError, DaemonUnavailable, Error
 TIMEOUT = httpx.Timeout(None, connect=20)
 """Only connecting is limited: compiling takes minutes, and a job may wait for days."""
 
+_VERSION = "0.6.0"
+"""Not read from the package's metadata, which a copy of the sources lacks."""
+
 
 @dataclass(frozen=True)
 class Endpoint:
@@ -57,10 +60,20 @@ def _default_folder() -> str:
     return os.environ.get("POCKETMESH_HOME") or f"{base}/pocketmesh"
 
 
-def refusal(status: int, body: bytes) -> Error:
+def prefixed(path: str) -> str:
+    """Returns a path that only a daemon of this release knows. specs/protocol/api.md §1."""
+    return path if path == "/v1/stop" else f"/{_VERSION}/{path.lstrip('/')}"
+
+
+def refusal(status: int, headers: httpx.Headers, body: bytes) -> Error:
     """Returns the exception that an unsuccessful response describes."""
     try:
         failure = json.loads(body)["error"]
+        if status == httpx.codes.NOT_FOUND and "pocketmesh-version" not in headers:
+            return Error(
+                "the daemon is of another release than this package: upgrade the older one, and "
+                "restart the daemon"
+            )
         return ApiError(failure["code"], failure["message"])
     except (ValueError, KeyError, TypeError):
         return Error(f"HTTP status {status}: is this the address of a pocketmesh daemon?")

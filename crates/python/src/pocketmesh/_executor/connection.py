@@ -11,8 +11,9 @@ from contextlib import contextmanager
 from typing import Any
 
 import h11  # The parser of httpx, which installs it.
+import httpx
 
-from .._transport import TIMEOUT, Endpoint, JsonLines, refusal
+from .._transport import TIMEOUT, Endpoint, JsonLines, prefixed, refusal
 
 _READ_BYTES = 64 << 10
 _HEADERS = [
@@ -54,9 +55,10 @@ class Connection:
         """Waits for the first lines of the answer. `read` returns the others."""
         with self._closing_on_error():
             self._send(path, json.dumps(body).encode())
-            status = self._next_event(blocks=True).status_code
-            if status >= 300:
-                raise refusal(status, b"".join(self._body(blocks=True)))
+            head = self._next_event(blocks=True)
+            if head.status_code >= 300:
+                headers = httpx.Headers(list(head.headers))
+                raise refusal(head.status_code, headers, b"".join(self._body(blocks=True)))
             for data in self._body(blocks=True):
                 if lines := self._lines.feed(data):
                     return lines
@@ -71,7 +73,7 @@ class Connection:
         if self._http.their_state is h11.DONE:
             self._http.start_next_cycle()
         headers = [*_HEADERS, ("Content-Length", str(len(data)))]
-        head = h11.Request(method="POST", target=path, headers=headers)
+        head = h11.Request(method="POST", target=prefixed(path), headers=headers)
         events = (head, h11.Data(data), h11.EndOfMessage())
         self._socket.sendall(b"".join(self._http.send(event) or b"" for event in events))
 

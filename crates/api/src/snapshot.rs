@@ -134,7 +134,7 @@ pub struct Baseline {
     pub previous: Option<Snapshot>,
     /// Files that were stored before this time may be another device's.
     pub writer_since: UnixTime,
-    /// This device. Release 0.5.0 does not name it.
+    /// This device.
     pub writer: Option<PeerId>,
 }
 

@@ -30,8 +30,6 @@ pub enum Usage {
     SecondFile(String),
     #[error("{0} is a stored file: name another path")]
     StoredFile(String),
-    #[error("the daemon is of an earlier release: stop it, and start it again")]
-    OldDaemon,
     #[error("the folder is empty: mount its disk, or use `storage rm -r`")]
     EmptySource,
     #[error(transparent)]

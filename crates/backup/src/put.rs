@@ -28,6 +28,7 @@ use crate::{
 use patterns::Patterns;
 use plan::Plan;
 use pocketmesh_api::{
+    ClientError,
     snapshot::{RecordSnapshot, Snapshot, SnapshotSource, SnapshotView},
     storage::RESUMABLE_BYTES,
 };
@@ -374,7 +375,7 @@ async fn predecessors(
     run: &SnapshotSource,
 ) -> Result<(Option<Snapshot>, Option<String>)> {
     let device = store.baseline(run.clone()).await?.writer;
-    let device = device.ok_or(Usage::OldDaemon)?;
+    let device = device.ok_or_else(|| ClientError::Foreign("it names no writer".into()))?;
     let all = store.snapshots().await?;
     let previous = series::continued(&all, device, run).cloned();
     let namesake = all

@@ -16,7 +16,7 @@ import pytest
 from conftest import PROJECT, python
 from daemons import until
 
-from pocketmesh import ApiError, BadResult, Client, Error, Executor, RemoteError
+from pocketmesh import ApiError, BadResult, Client, Executor, RemoteError
 
 
 @pytest.fixture(scope="module")
@@ -164,17 +164,6 @@ def test_sandboxed_results_of_a_trusted_worker_are_checked_on_request(borrower, 
     with Executor(borrower.home, mesh=True, trusted_only=True, check_trusted=checks) as ex:
         assert list(ex.map(abs, range(-8, 0))) == list(range(8, 0, -1))
     assert ("were not checked" in caplog.text) != checks
-
-
-def test_an_older_daemon_gets_no_new_field(own):
-    class Older(Client):
-        def get(self, path):
-            return super().get(path.replace("/v1/trust", "/v1/unknown"))
-
-    ex = Executor(Older(own), trusted_only=True, check_trusted=True)
-    assert ex._options == {"fleet_only": True, "mesh": False}
-    with pytest.raises(Error, match="too old"):
-        Executor(Older(own), native=True, needs={"cores": 2})
 
 
 def test_options_that_cannot_hold_are_refused(own):

@@ -9,7 +9,7 @@ import pytest
 from conftest import lone_daemon
 from daemons import until
 
-from pocketmesh import ApiError, Client, DaemonUnavailable, Executor
+from pocketmesh import Client, DaemonUnavailable, Executor
 from pocketmesh._executor import dispatcher, runs
 from pocketmesh._executor.connection import Connection
 from pocketmesh._executor.display import say_once
@@ -123,19 +123,6 @@ def test_a_forked_process_leaves_the_calls_and_the_connection_to_its_parent(alon
         child.join(600)
         assert (child.exitcode, pending.result()) == (0, 7)
     assert sum(job["tasks"] for job in jobs_named(alone, "forked")) == 10
-
-
-def test_an_older_daemon_is_asked_only_once(alone, monkeypatch):
-    refusals = [ApiError("invalid", "unknown field `fetched`")]
-
-    def refuse(connection, *_):
-        connection.close()
-        raise refusals.pop()
-
-    monkeypatch.setattr(Connection, "post", refuse)
-    with Executor(alone) as ex:
-        assert [ex.submit(abs, -x).result() for x in (1, 2)] == [1, 2]
-    assert not refusals
 
 
 def test_the_daemon_keeps_few_connections_and_only_on_request(alone):

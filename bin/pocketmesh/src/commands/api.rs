@@ -35,9 +35,8 @@ impl ModelAccess {
 /// Prints the base URL and the key, as commands for a shell.
 pub async fn run(context: &Context) -> Outcome {
     let base_url = tell(context, URL, TOLD_PORT, "api.port").await? + "/v1";
-    // A daemon of an earlier release has no lasting token.
-    let lasting = read(context, MODELS_TOKEN, "").map_or(String::new(), |token| token + ".");
-    let api_key = lasting + &read(context, API_TOKEN, "api.port")?;
+    let lasting = read(context, MODELS_TOKEN, "api.port")?;
+    let api_key = lasting + "." + &read(context, API_TOKEN, "api.port")?;
     if context.json {
         output::json(&json!({ "base_url": base_url, "api_key": api_key }))?;
         return Ok(Exit::Complete);

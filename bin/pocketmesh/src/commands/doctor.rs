@@ -209,7 +209,6 @@ async fn fresh_status(context: &Context) -> Result<Status, ClientError> {
 fn problem(problem: &ServiceProblem) -> Finding {
     let services = ServiceKind::ALL.into_iter().map(ServiceKind::name);
     let mut names = services.chain(["computing", "members"]);
-    // A newer daemon may have further services.
     let what = names
         .find(|name| *name == problem.service)
         .unwrap_or("service");

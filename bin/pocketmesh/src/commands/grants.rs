@@ -41,9 +41,8 @@ async fn list(context: &Context) -> Result<(), Error> {
     if grants.is_empty() {
         sections.push("this device grants nothing to anybody\n".into());
     }
-    // A daemon of an earlier release has no table.
-    let rows = context.client().call(GET_GRANT_TABLE, ()).await;
-    sections.extend(other_sections(context, &rows.unwrap_or_default()));
+    let rows = context.client().call(GET_GRANT_TABLE, ()).await?;
+    sections.extend(other_sections(context, &rows));
     // Not as a page: a folded command cannot be copied.
     output::text(sections.join("\n"))
 }

@@ -184,9 +184,8 @@ async fn rm(context: &Context, named: &[String], recursive: bool, patience: Pati
             )));
         }
         if let Some(folder) = &found.folder {
-            // A daemon of an earlier release hides none, and refuses the question.
-            let stored = listing::stored_under(&context.client(), folder).await;
-            all.extend(stored.into_iter().flatten().map(|file| file.path));
+            let stored = listing::stored_under(&context.client(), folder).await?;
+            all.extend(stored.into_iter().map(|file| file.path));
         }
         all.extend(found.files.into_iter().map(|file| file.path));
     }

@@ -90,7 +90,7 @@ impl Program {
         }
     }
 
-    /// Uploads the program, unless it is built into the daemon, which may be of another release.
+    /// Uploads the program, unless the daemon has it built in.
     pub async fn upload(&self, client: &Client) -> Result<Blob, Error> {
         if let Module::Builtin(_) = self.module
             && let Ok(listed) = client.call(LIST_PROGRAMS, ()).await

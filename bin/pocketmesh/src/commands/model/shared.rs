@@ -12,30 +12,21 @@ use pocketmesh_api::sharing::{
     Basis, CHOOSE_SHARED, ChooseShared, FORGET_SHARED, ForgetShared, HolderState, LIST_SHARED,
     ListShared, ModelHolder, SharedModel, Target,
 };
-use pocketmesh_api::{ClientError, Code, Model, ModelKind, model::LIST_MODELS};
+use pocketmesh_api::{ClientError, Model, ModelKind, model::LIST_MODELS};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::Hash;
 
-/// Asks the other devices, unless the `cached` list will do. An older daemon knows of none.
+/// Asks the other devices, unless the `cached` list will do.
 pub async fn models(context: &Context, cached: bool) -> Result<Vec<SharedModel>, Error> {
     let activity = Activity::new(context, &[]);
     if !cached {
         activity.show_unlogged("asking other devices for their models");
     }
-    match context
-        .client()
-        .call(
-            LIST_SHARED,
-            ListShared {
-                cached,
-                renews: false,
-            },
-        )
-        .await
-    {
-        Err(ClientError::Failed(failure)) if failure.code == Code::NotFound => Ok(Vec::new()),
-        models => Ok(models?),
-    }
+    let request = ListShared {
+        cached,
+        renews: false,
+    };
+    Ok(context.client().call(LIST_SHARED, request).await?)
 }
 
 /// The model that a command names. A person who names a shared one is asked whether to use it.

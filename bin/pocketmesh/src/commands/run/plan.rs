@@ -496,7 +496,7 @@ impl Task {
     }
 }
 
-/// Shows how far the daemon has compiled the program. An older daemon does not say.
+/// Shows how far the daemon has compiled the program. The caller's own request reports a failure.
 async fn follow_compiler(activity: &Activity, client: &Client, program: &Program) -> Infallible {
     while let Ok(all) = client.call(LIST_COMPILING, ()).await {
         if let Some(ours) = all.iter().find(|it| it.program == program.id) {

@@ -73,7 +73,7 @@ fn netlify_folder(top: &Path) -> Option<PathBuf> {
 
 /// Warns of an update that looks like the wrong folder, and returns whether it has.
 pub async fn warn_of_update(context: &Context, site: &Site, folder: &Folder) -> bool {
-    // The daemon may be of an older release. The upload reports any other failure.
+    // The upload reports a failure.
     let before = context.client().call(LIST_SITE_FILES, &site.name).await;
     let Some(doubt) = before.ok().and_then(|before| doubt(&before, folder)) else {
         return false;

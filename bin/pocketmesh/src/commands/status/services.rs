@@ -36,7 +36,7 @@ pub async fn lines(context: &Context) -> String {
     lines.into_iter().flatten().collect()
 }
 
-// Each of these is `None` for an older daemon too, and for a failure, which `problems` names.
+// Each of these is `None` for a failure too, which `problems` names.
 
 async fn files(context: &Context) -> Option<String> {
     let own = storage::status::own(context).await.ok()?;

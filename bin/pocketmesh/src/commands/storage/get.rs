@@ -171,8 +171,7 @@ async fn pinned<T>(
     if ids.is_empty() {
         return work.await;
     }
-    // A daemon of an earlier release cannot do that. Any other failure shows in the work.
-    let _ = context.client().call(PIN_SNAPSHOTS, &ids).await;
+    context.client().call(PIN_SNAPSHOTS, &ids).await?;
     let done = work.await?;
     // If the daemon has stopped, it has forgotten them.
     let _ = context.client().call(UNPIN_SNAPSHOTS, &ids).await;

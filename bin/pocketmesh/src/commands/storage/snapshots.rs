@@ -55,16 +55,7 @@ pub async fn all(context: &Context) -> Result<Vec<Snapshot>, Error> {
 
 /// The pruned ones are among them.
 pub async fn readable(context: &Context) -> Result<Vec<Snapshot>, Error> {
-    if let Ok(all) = context.client().call(LIST_READABLE_SNAPSHOTS, ()).await {
-        return Ok(all);
-    }
-    // A daemon of an earlier release prunes at once, and has a series for each source.
-    let mut listed = all(context).await?;
-    for snapshot in listed.iter_mut().filter(|it| it.series.is_empty()) {
-        snapshot.series = json!([snapshot.device, snapshot.source, snapshot.path]).to_string();
-        snapshot.order = snapshot.time.0;
-    }
-    Ok(listed)
+    Ok(context.client().call(LIST_READABLE_SNAPSHOTS, ()).await?)
 }
 
 pub fn title(snapshot: &Snapshot) -> String {

@@ -29,5 +29,5 @@ class Audience(enum.Enum):
         if not (native or trusted_only):
             stays = not mesh and daemon.client.status().get("lacks_mesh")
             return Audience.UNTIL_MESH if stays else Audience.ANYBODY
-        # A user who trusts nobody needs no guards against others, and may have an older daemon.
+        # A user who trusts nobody needs no guards against others.
         return Audience.TRUSTED if daemon.trusted() else Audience.FLEET

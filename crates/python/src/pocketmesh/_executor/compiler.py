@@ -36,7 +36,7 @@ def compile_runtime(daemon: Daemon, program: str, name: str, has_bar: bool) -> N
 def _follow(daemon: Daemon, program: str, done: threading.Event, has_bar: bool) -> None:
     shown = 0
     bar = tqdm(total=100, bar_format=_BAR, smoothing=0, leave=False, disable=not has_bar)
-    # An older daemon lacks the request. The caller's own request reports any other failure.
+    # The caller's own request reports a failure.
     with bar, contextlib.suppress(Error):
         while not done.wait(_PROGRESS_SECONDS):
             rows = daemon.client.get("/v1/programs/compiling")

@@ -39,14 +39,9 @@ class Daemon:
         self._blobs: dict[str, tuple[bytes, dict[str, Any]]] = {}
         self._is_away = False
 
-    def trusted(self) -> list[TrustedDevice] | None:
-        """The devices that the user trusts. `None` if the daemon is too old to know of trust."""
-        try:
-            devices = self.client.get("/v1/trust")["trusted"]
-        except ApiError as error:
-            if error.code != "not_found":
-                raise
-            return None
+    def trusted(self) -> list[TrustedDevice]:
+        """The devices that the user trusts."""
+        devices = self.client.get("/v1/trust")["trusted"]
         return [device for device in devices if not device["suspended"]]
 
     def files(self, files: dict[str, bytes]) -> list[dict[str, Any]]:

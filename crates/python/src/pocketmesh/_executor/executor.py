@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Siz
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
-from .._errors import CannotTravel, Error, WrongResult
+from .._errors import CannotTravel, WrongResult
 from .._job import Data, open_data
 from .._sync import Client
 from .._task import generators, variables
@@ -125,8 +125,6 @@ class Executor(concurrent.futures.Executor):
         self._folders = Folders(reads, writes, contents)
         self._daemon = Daemon(daemon, start_daemon)
         has_bar = is_watched() if progress is None else progress
-        if needs and self._daemon.trusted() is None:
-            raise Error("the daemon is too old for `needs`: start the one of this package")
         self._audience = audience = Audience.choose(
             self._daemon, native=native, fleet_only=fleet_only, trusted_only=trusted_only, mesh=mesh
         )
@@ -143,9 +141,8 @@ class Executor(concurrent.futures.Executor):
         self._env = dict(env or {})
         options = {
             "fleet_only": audience is Audience.FLEET or fleet_only,
-            # An older daemon refuses these two fields. It checks everybody anyway.
-            "trusted_only": audience is Audience.TRUSTED or None,
-            "check_trusted": (check_trusted and self._daemon.trusted() is not None) or None,
+            "trusted_only": audience is Audience.TRUSTED,
+            "check_trusted": check_trusted,
             "mesh": mesh,
             "limits": limits,
             "verification": verification,

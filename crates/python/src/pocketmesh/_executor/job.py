@@ -291,7 +291,7 @@ class Job:
         """A final result can be corrected, or taken back. specs/protocol/executor.md §2."""
         retracted = about.get("retracted")
         wrong = self._digests.keys() & (retracted["handed_out_tasks"] if retracted else ())
-        # The daemon's list is short, and an older daemon has none.
+        # The daemon's list is short.
         if summary["voided"] or about["cost"].get("reopened"):
             job = self._client.job(self.id)
             wrong |= {task for task, it in self._digests.items() if _digest(job.output(task)) != it}

@@ -117,8 +117,8 @@ class Sandbox(Road):
 
     def slots(self) -> Slots:
         cores = int(self._daemon.settings.get("jobs.cores") or os.cpu_count() or 1)
-        trusted = self._daemon.trusted() if self._believes_trusted else None
-        present = [device for device in trusted or () if device["is_connected"]]
+        trusted = self._daemon.trusted() if self._believes_trusted else []
+        present = [device for device in trusted if device["is_connected"]]
         # Guess: a worker that has not named its slots yet has as many as this device.
         unchecked = cores + sum(device["slots"] or cores for device in present)
         others = max(0, self._daemon.client.status()["peers"] - len(present))

@@ -4,7 +4,7 @@ import time
 from contextlib import suppress
 from typing import Any
 
-from .._errors import ApiError, DaemonUnavailable, Error
+from .._errors import DaemonUnavailable, Error
 from .._sync import Client
 from ..types import JobSummary, RunResult
 from .connection import Connection, wait_for_any
@@ -54,7 +54,7 @@ class Runs:
 
     def __init__(self, client: Client) -> None:
         self._client = client
-        self._is_supported = client._endpoint.socket is not None
+        self._has_socket = client._endpoint.socket is not None
         self._active: set[Run] = set()
         self._idle: list[Connection] = []
         self._fetched: list[str] = []
@@ -62,7 +62,7 @@ class Runs:
     def start(self, job: dict[str, Any], line: bytes) -> Run | None:
         """Submits a job of one task. `None` means that it must be submitted in the general way."""
         fits = len(line) <= _ATTACHED_BYTES_MAX and len(self._active) < _RUNS_MAX
-        if not (fits and self._is_supported):
+        if not (fits and self._has_socket):
             return None
         request = {
             "job": job | {"input": {"split": {"sources": [], "split": "file"}}},
@@ -72,14 +72,7 @@ class Runs:
             "fetched": self._fetched,
         }
         connection = self._connection()
-        try:
-            first, *lines = connection.post("/v1/run", request)
-        except ApiError as error:
-            # Daemons up to 0.4.0 do not know this field, and so have submitted nothing.
-            if error.code == "invalid" and "`fetched`" in str(error):
-                self._is_supported = False
-                return None
-            raise
+        first, *lines = connection.post("/v1/run", request)
         if "not_agreed" in first["start"]:
             connection.close()
             raise Error(TOO_EXPENSIVE)

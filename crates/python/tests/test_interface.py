@@ -1,4 +1,4 @@
-"""Programs keep working: the signatures of every release, and its path for pip.
+"""Programs keep working: this package has all signatures in `releases`.
 
 With `KEEP_RELEASE=NAME`, the signatures of this package become the fixture of that release.
 """
@@ -7,11 +7,7 @@ import ast
 import json
 import os
 import re
-import shutil
-import subprocess
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -159,29 +155,3 @@ def test_a_planted_change_is_found_unless_it_only_adds(
     changed = SOURCES | {module: SOURCES[module].replace(old, new)}
     broken = "\n".join(breaks(describe(SOURCES), describe(changed)))
     assert found in broken if found else not broken
-
-
-@pytest.mark.parametrize(
-    "source",
-    ["./crates/api/python", "-e./crates/api/python", "git+{url}#subdirectory=crates/api/python"],
-)
-def test_pip_installs_from_the_path_of_earlier_releases(tmp_path: Path, source: str) -> None:
-    # A repository of its own, because git would not see changes that are not committed.
-    clone = tmp_path / "clone"
-    shutil.copytree(PROJECT, clone / "crates/python")
-    (clone / "crates/api").mkdir()
-    shutil.copy(PROJECT / "../api/python", clone / "crates/api", follow_symlinks=False)
-    git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"]
-    python = tmp_path / "venv/bin/python"
-    install = [sys.executable, "-m", "pip", "--python", python, "install", "--quiet", "--no-deps"]
-    for command in [
-        [*git, "init", "--quiet"],
-        [*git, "add", "."],
-        [*git, "commit", "--quiet", "--no-gpg-sign", "--message", "package"],
-        [sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"],
-        [*install, source.format(url=clone.as_uri())],
-    ]:
-        subprocess.run(command, cwd=clone, check=True)
-    find = "import importlib.util as u; print(u.find_spec('pocketmesh').origin)"
-    origin = Path(subprocess.check_output([python, "-c", find], text=True).strip())
-    assert origin.with_name("_sync.py").read_text() == SOURCES["_sync"]

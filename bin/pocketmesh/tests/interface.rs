@@ -1,5 +1,5 @@
-//! Programs keep working: this build still has every flag, exit code, field and request of every
-//! release. `fixtures/interfaces/README.md` says how to add a release.
+//! Programs keep working: this build still has every flag, exit code, field and request of the
+//! promised release. `fixtures/interfaces/README.md` says how to change its snapshot.
 //!
 //! Each part of the interface is described as a JSON object. A fixture is the description of a
 //! release, and this build's description must contain it.

@@ -50,7 +50,8 @@ pub enum Ask {
     Show(Box<Papers>),
     /// Lists the shards that the keeper lacks. The custodian also gets a bill.
     Lacks { pass: Option<Signed<Pass>> },
-    /// Stores a block, if `spare` bytes of room are left afterwards.
+    /// Like [`Ask::Upload`], but always from the start. Our client never sends it. A keeper answers
+    /// it, because the requests of `storage/1` are fixed.
     Put { block: Hash, len: u64, spare: u64 },
     /// Reads groups of a block. Any peer but the writer and the custodian needs a pass or a loan.
     Read {
@@ -58,11 +59,12 @@ pub enum Ask {
         groups: Range<u32>,
         pass: Option<Signed<Pass>>,
     },
-    /// Like [`Ask::Inspect`], but a keeper without the extensions deletes a damaged block.
+    /// Like [`Ask::Inspect`]. A client sends it right before the replacement.
     Verify { block: Hash },
     /// Makes a member of the fleet the custodian.
     Appoint { papers: Box<Papers>, mask: Secret },
-    /// Like [`Ask::Put`], but it continues a broken upload. A *draft* is for the next head.
+    /// Stores a block, if `spare` bytes of room are left afterwards. It continues a broken upload.
+    /// A *draft* is for the next head.
     Upload {
         block: Hash,
         len: u64,
@@ -124,30 +126,6 @@ pub struct Code {
     pub place: usize,
 }
 
-impl Ask {
-    /// Whether it serves to pass blocks between keepers. Release 0.4.0 lacks only these.
-    pub fn is_for_passing(&self) -> bool {
-        matches!(
-            self,
-            Self::Meet { .. } | Self::Lend { .. } | Self::Gather(_)
-        )
-    }
-
-    /// Whether the first release lacks it. Such a keeper hangs up instead of answering.
-    pub fn is_extension(&self) -> bool {
-        !matches!(
-            self,
-            Self::Look { .. }
-                | Self::Show(_)
-                | Self::Lacks { .. }
-                | Self::Put { .. }
-                | Self::Read { .. }
-                | Self::Verify { .. }
-                | Self::Appoint { .. }
-        )
-    }
-}
-
 /// A keeper's message. Where it has `bulk`, that number of raw bytes follows.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -155,7 +133,7 @@ pub enum Answer {
     /// The keeper then closes the stream.
     Refused(Refusal),
     Done,
-    /// The keeper is ready for the block's raw bytes, and answers again when it has them.
+    /// Answers [`Ask::Put`]. The keeper awaits the raw bytes, and answers again when it has them.
     Send,
     /// The same after [`Ask::Upload`]. The keeper has the bytes before `offset`.
     SendFrom {

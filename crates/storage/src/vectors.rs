@@ -201,7 +201,7 @@ async fn add_history(vectors: &mut Vectors) {
         .await;
 }
 
-/// The extensions that move and find blocks.
+/// The requests that move and find blocks.
 async fn add_transfers(vectors: &mut Vectors) {
     let locker = keys().locker();
     let block = Hash([9; 32]);
@@ -235,7 +235,7 @@ async fn add_transfers(vectors: &mut Vectors) {
     }
 }
 
-/// The extensions that pass blocks between keepers.
+/// The requests that pass blocks between keepers.
 async fn add_passing(vectors: &mut Vectors) {
     let locker = keys().locker();
     let block = Hash([9; 32]);

@@ -54,33 +54,15 @@ pub struct Heard {
     branches: Vec<Head>,
     /// Whether it had a head that this device did not know.
     has_news: bool,
-    /// Whether its release knows only the first requests.
-    is_older: bool,
 }
 
 /// Learns all heads of a keeper, and shows it nothing.
 pub async fn hear(tenancy: &Tenancy, keeper: PeerId) -> Result<Heard, Fault> {
-    let heads = match tenancy
-        .links
-        .call(keeper, Ask::Heads { merges: None })
-        .await
-    {
-        Ok((Answer::Heads(heads), _)) if are_valid(tenancy, &heads) => heads,
-        Ok(_) => return Err(Fault::Wrong),
-        Err(Fault::Unsupported) => {
-            let status = tenancy.links.ask(keeper, Ask::Look { at: None }).await?;
-            Heads {
-                papers: status.papers.map(Box::new),
-                ..Heads::default()
-            }
-        }
-        Err(fault) => return Err(fault),
-    };
+    let heads = ask_heads(tenancy, keeper, Ask::Heads { merges: None }).await?;
     let mut heard = Heard {
         papers: heads.papers.map(|papers| *papers),
         branches: heads.branches.iter().map(|head| head.body).collect(),
         has_news: false,
-        is_older: heads.time.is_none(),
     };
     if let Some(time) = heads.time {
         let mut state = tenancy.state();
@@ -116,12 +98,7 @@ pub async fn hear_earlier(
     then: &Papers,
     until: UnixTime,
 ) -> Result<Vec<Signed<Head>>, Fault> {
-    let mut heads = match tenancy.links.call(keeper, Ask::Displaced { until }).await {
-        Ok((Answer::Heads(heads), _)) if are_valid(tenancy, &heads) => heads,
-        Ok(_) => return Err(Fault::Wrong),
-        Err(Fault::Unsupported) => Heads::default(),
-        Err(fault) => return Err(fault),
-    };
+    let mut heads = ask_heads(tenancy, keeper, Ask::Displaced { until }).await?;
     tenancy
         .acquaintances
         .lock()
@@ -148,6 +125,13 @@ pub async fn learn_branches(
         if let Err(fault) = learn(tenancy, keeper, &branch).await {
             tracing::debug!("failed to fetch a branch from {}", fault.at(keeper));
         }
+    }
+}
+
+async fn ask_heads(tenancy: &Tenancy, keeper: PeerId, ask: Ask) -> Result<Heads, Fault> {
+    match tenancy.links.call(keeper, ask).await? {
+        (Answer::Heads(heads), _) if are_valid(tenancy, &heads) => Ok(heads),
+        _ => Err(Fault::Wrong),
     }
 }
 
@@ -243,11 +227,9 @@ pub async fn synchronise(tenancy: &Tenancy, keeper: PeerId) -> Result<(), Fault>
         return Ok(());
     }
     send_head(tenancy, keeper, &theirs).await?;
-    if !heard.is_older {
-        release_branches(tenancy, keeper, heard.branches).await?;
-        if let Err(fault) = share_contacts(tenancy, keeper).await {
-            tracing::debug!("failed to leave addresses with {}", fault.at(keeper));
-        }
+    release_branches(tenancy, keeper, heard.branches).await?;
+    if let Err(fault) = share_contacts(tenancy, keeper).await {
+        tracing::debug!("failed to leave addresses with {}", fault.at(keeper));
     }
     Ok(())
 }

@@ -50,8 +50,6 @@ pub enum Fault {
     Refused(Refusal),
     #[error("its answer is wrong")]
     Wrong,
-    #[error("its release does not know the request")]
-    Unsupported,
     /// The fault is not the keeper's.
     #[error(transparent)]
     Here(#[from] crate::Error),
@@ -153,8 +151,8 @@ impl Links {
         Framed::new(stream, FRAMING).with_activity(self.link(peer).activity.clone())
     }
 
-    /// Sends a request, and receives the first answer. `None` if the keeper hangs up instead.
-    async fn send(&self, peer: PeerId, ask: Ask) -> Result<Option<(BoxStream, Answer)>, Fault> {
+    /// Sends a request, and receives the first answer.
+    async fn begin(&self, peer: PeerId, ask: Ask) -> Result<(BoxStream, Answer), Fault> {
         let request = Request {
             locker: self.locker,
             ask,
@@ -174,35 +172,16 @@ impl Links {
             let answer = exchange.await;
             match answer {
                 Ok(Answer::Refused(refusal)) => return Err(Fault::Refused(refusal)),
-                Ok(answer) => return Ok(Some((stream, answer))),
+                Ok(answer) => return Ok((stream, answer)),
                 Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(error.into()),
                 Err(error) if is_fresh => {
                     tracing::debug!(keeper = %peer.short(), %error, "a request got no answer");
-                    return Ok(None);
+                    return Err(Fault::Silent(io::ErrorKind::ConnectionReset.into()));
                 }
                 // The keeper may have restarted. Every request can be repeated.
                 Err(_) => {}
             }
         }
-    }
-
-    /// Like [`send`](Self::send), but finds out why the keeper hangs up.
-    async fn begin(&self, peer: PeerId, ask: Ask) -> Result<(BoxStream, Answer), Fault> {
-        let link = self.link(peer);
-        if link.lacks(&ask) {
-            return Err(Fault::Unsupported);
-        }
-        if let Some(begun) = self.send(peer, ask.clone()).await? {
-            return Ok(begun);
-        }
-        // A broken connection looks like an unknown request, but it breaks known ones too.
-        if !ask.is_extension() || self.send(peer, Ask::Look { at: None }).await?.is_none() {
-            return Err(Fault::Silent(io::ErrorKind::ConnectionReset.into()));
-        }
-        self.send(peer, ask.clone()).await?.ok_or_else(|| {
-            link.note_lacking(&ask);
-            Fault::Unsupported
-        })
     }
 
     /// Sends a request that carries no block. Returns the answer, and its bulk.
@@ -284,20 +263,23 @@ impl Links {
         let link = self.link(peer);
         let block = outgoing.block;
         if link.is_damaged(block) {
-            // The keeper may delete its copy at this, so it comes only with the replacement.
+            // The keeper still takes its copy for whole, and would not ask for the bytes.
             self.order(peer, Ask::Verify { block }).await?;
             link.note_replaced(block);
         }
+        let len = outgoing.bytes.len() as u64;
+        let upload = Ask::Upload {
+            block,
+            len,
+            spare,
+            is_draft: outgoing.is_draft,
+        };
         let _permit = link.begin_call().await;
         let mut furthest = None;
         loop {
-            let (mut stream, mut answer) = self.offer(peer, outgoing, spare).await?;
-            let offset = match answer {
-                Answer::Send => Some(0),
-                Answer::SendFrom { offset } => Some(offset),
-                _ => None,
-            };
-            if let Some(offset) = offset {
+            let (mut stream, mut answer) = self.begin(peer, upload.clone()).await?;
+            if let Answer::SendFrom { offset } = answer {
+                let rest = len.checked_sub(offset).ok_or(Fault::Wrong)?;
                 let step = Some(offset / UPLOAD_STEP_BYTES as u64);
                 let framed = self.frame(peer, self.uploads.watch(&mut stream));
                 let began = Instant::now();
@@ -309,8 +291,7 @@ impl Links {
                     }
                     written => written?,
                 };
-                let bytes = (outgoing.bytes.len() as u64).saturating_sub(offset);
-                link.note_upload(bytes, began.elapsed());
+                link.note_upload(rest, began.elapsed());
             }
             return self.end(peer, stream, answer);
         }
@@ -328,27 +309,6 @@ impl Links {
         }
     }
 
-    async fn offer(
-        &self,
-        peer: PeerId,
-        outgoing: Outgoing<'_>,
-        spare: u64,
-    ) -> Result<(BoxStream, Answer), Fault> {
-        let block = outgoing.block;
-        let len = outgoing.bytes.len() as u64;
-        let upload = Ask::Upload {
-            block,
-            len,
-            spare,
-            is_draft: outgoing.is_draft,
-        };
-        match self.begin(peer, upload).await {
-            Err(Fault::Unsupported) => self.begin(peer, Ask::Put { block, len, spare }).await,
-            Ok((_, Answer::SendFrom { offset })) if offset > len => Err(Fault::Wrong),
-            begun => begun,
-        }
-    }
-
     /// Those of these blocks that the keeper does not have.
     pub async fn absent(&self, peer: PeerId, blocks: &[Hash]) -> Result<Vec<Hash>, Fault> {
         let mut absent = Vec::new();
@@ -357,31 +317,12 @@ impl Links {
                 blocks: blocks.to_vec(),
                 pass: self.pass.clone(),
             };
-            match self.call(peer, ask).await {
-                Ok((Answer::Absent(some), _)) => absent.extend(some),
-                Ok(_) => return Err(Fault::Wrong),
-                Err(Fault::Unsupported) => {
-                    for &block in blocks {
-                        absent.extend((!self.has(peer, block).await?).then_some(block));
-                    }
-                }
-                Err(fault) => return Err(fault),
-            }
+            let (Answer::Absent(some), _) = self.call(peer, ask).await? else {
+                return Err(Fault::Wrong);
+            };
+            absent.extend(some);
         }
         Ok(absent)
-    }
-
-    /// Reads no group of a block, which shows whether it is there.
-    async fn has(&self, peer: PeerId, block: Hash) -> Result<bool, Fault> {
-        let ask = Ask::Read {
-            block,
-            groups: 0..0,
-            pass: self.pass.clone(),
-        };
-        match self.call(peer, ask).await {
-            Err(fault) if fault.is_loss() => Ok(false),
-            read => read.map(|_| true),
-        }
     }
 
     /// Reads and verifies groups of a block. A range beyond its end is cut short.

@@ -8,9 +8,8 @@ use super::{
 };
 use crate::{
     format::{pack::PackId, papers::Papers},
-    request::{Ask, CALLS_MAX},
+    request::Ask,
 };
-use futures::{StreamExt, TryStreamExt, stream};
 use pocketmesh_types::{
     Hash, PeerId,
     rental::{self, Head, Quote, Refusal},
@@ -80,7 +79,8 @@ pub async fn all(tenancy: &Tenancy) -> Faults {
     let began = Instant::now();
     let mut calls = Vec::new();
     for keeper in rental::holders(&sets) {
-        calls.push((keeper, of_disk(tenancy, keeper)));
+        let call = async move { one(tenancy, keeper, false).await.map(drop) };
+        calls.push((keeper, call));
     }
     let has_quorums = |faults: &Faults| sets.iter().all(|it| able(it, faults) >= it.quorum());
     let faults = call_all(&tenancy.links, calls, 0, has_quorums).await;
@@ -91,60 +91,11 @@ pub async fn all(tenancy: &Tenancy) -> Faults {
     faults
 }
 
-/// Surveys what a keeper has on its disk. One of the first release answers from its memory, until
-/// a read shows it that a block is gone.
-async fn of_disk(tenancy: &Tenancy, keeper: PeerId) -> Result<(), Fault> {
-    let surveying = async {
-        let survey = ask_about_all(tenancy, keeper, false).await?;
-        let is_basic = tenancy.links.link(keeper).is_basic();
-        if is_basic && has_overstated(tenancy, keeper, &survey).await? {
-            return ask_about_all(tenancy, keeper, false).await;
-        }
-        Ok(survey)
-    };
-    recorded(tenancy, keeper, surveying).await.map(drop)
-}
-
-/// Asks a keeper about each block that it claims.
-async fn has_overstated(tenancy: &Tenancy, keeper: PeerId, survey: &Survey) -> Result<bool, Fault> {
-    let claimed = survey
-        .shards
-        .iter()
-        .filter(|it| !it.is_lacking && !it.is_for_undo);
-    let mut blocks = Vec::from_iter(claimed.map(|it| it.hash));
-    blocks.extend(tenancy.state().commits.iter().map(|&(hash, _)| hash));
-    let probes = stream::iter(blocks).map(|block| is_on_disk(tenancy, keeper, block));
-    let found: Vec<bool> = probes.buffer_unordered(CALLS_MAX).try_collect().await?;
-    Ok(found.contains(&false))
-}
-
-async fn is_on_disk(tenancy: &Tenancy, keeper: PeerId, block: Hash) -> Result<bool, Fault> {
-    // An offer that cannot fit succeeds only if the file is there. A read would cost its list.
-    let offer = Ask::Put {
-        block,
-        len: 1,
-        spare: u64::MAX,
-    };
-    let may_offer = tenancy.state().papers.empowers(tenancy.me());
-    if may_offer && tenancy.links.order(keeper, offer).await.is_ok() {
-        return Ok(true);
-    }
-    Ok(tenancy.links.absent(keeper, &[block]).await?.is_empty())
-}
-
 /// Surveys one keeper. Unless it `is_thorough`, it may trust earlier answers about dropped packs.
 pub async fn one(tenancy: &Tenancy, keeper: PeerId, is_thorough: bool) -> Result<Survey, Fault> {
-    recorded(tenancy, keeper, ask_about_all(tenancy, keeper, is_thorough)).await
-}
-
-/// Enters a survey in the census when it has ended. One that is dropped before confirms nothing.
-async fn recorded(
-    tenancy: &Tenancy,
-    keeper: PeerId,
-    surveying: impl Future<Output = Result<Survey, Fault>>,
-) -> Result<Survey, Fault> {
+    // The census gets it only at its end, so a survey that is dropped before confirms nothing.
     let began = tenancy.census.begin(keeper);
-    let surveyed = surveying.await;
+    let surveyed = ask_about_all(tenancy, keeper, is_thorough).await;
     let inventory = surveyed.as_ref().ok().map(Survey::inventory);
     tenancy.census.record(keeper, began, inventory);
     surveyed

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, collections::BTreeMap, io, ops::Range};
 
 /// The first byte of compressed [`Contents`]. Format 1 is a bare list of changes, which never begins
-/// so. Releases that know only that one therefore refuse the commit, and never read its packs.
+/// so.
 const FORMAT_2: u8 = 2;
 /// Room for the changes of the largest commit of format 1, and for its frames.
 const CONTENTS_BYTES_MAX: usize = 2 * limits::COMMIT_BYTES_MAX as usize;

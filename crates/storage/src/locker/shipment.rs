@@ -180,11 +180,7 @@ impl<'a> Shipment<'a> {
             let ask = Ask::Discard {
                 blocks: blocks.to_vec(),
             };
-            match self.locker.tenancy.links.order(keeper, ask).await {
-                // Its sweep deletes them after a week.
-                Err(Fault::Unsupported) => break,
-                discarded => discarded?,
-            }
+            self.locker.tenancy.links.order(keeper, ask).await?;
         }
         Ok(())
     }

@@ -35,8 +35,8 @@ fn keys() -> Keys {
 }
 
 /// A scene whose keepers have these bytes as `file`.
-async fn storing(needed: usize, mode: Mode, bytes: &[u8]) -> Scene {
-    let scene = Scene::new(needed, mode).await;
+async fn storing(needed: usize, bytes: &[u8]) -> Scene {
+    let scene = Scene::new(needed).await;
     let body = stream::iter([Ok(bytes.to_vec().into())]);
     let all = 0..bytes.len() as u64;
     let put = scene
@@ -76,10 +76,10 @@ fn assert_fetched_once(scene: &Scene) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn text_shrinks_at_keepers_of_any_release() {
+async fn text_shrinks_at_the_keepers() {
     let bytes = text(5 * MIB);
-    for (needed, mode) in [(1, Mode::Basic), (2, Mode::Current)] {
-        let scene = storing(needed, mode, &bytes).await;
+    for needed in [1, 2] {
+        let scene = storing(needed, &bytes).await;
         assert!(stored_bytes(&scene) < 2 * MIB as u64);
         scene.assert_has("file", &bytes).await;
         assert_fetched_once(&scene);
@@ -91,7 +91,7 @@ async fn text_shrinks_at_keepers_of_any_release() {
 #[tokio::test(start_paused = true)]
 async fn any_range_of_raw_and_compressed_frames_comes_back() {
     let bytes = [text(FRAME), noise(FRAME), vec![0; FRAME], noise(9)].concat();
-    let scene = storing(2, Mode::Current, &bytes).await;
+    let scene = storing(2, &bytes).await;
     let edges = [0, FRAME - 1, FRAME, FRAME + 1, 2 * FRAME + 1, bytes.len()];
     for (at, &start) in edges.iter().enumerate() {
         for &end in &edges[at..] {
@@ -103,7 +103,7 @@ async fn any_range_of_raw_and_compressed_frames_comes_back() {
 #[tokio::test(start_paused = true)]
 async fn thousands_of_small_files_with_twins_and_gaps_are_fetched_once() {
     for bytes in [text(5 * MIB), noise(2 * MIB)] {
-        let scene = storing(1, Mode::Current, &bytes).await;
+        let scene = storing(1, &bytes).await;
         let files = (0..bytes.len() / 1000).flat_map(|at| vec![at * 1000..(at + 1) * 1000; at % 3]);
         let pieces = assert_reads(&scene, &bytes, &Vec::from_iter(files)).await;
         assert!(pieces < 12, "{pieces}");
@@ -114,7 +114,7 @@ async fn thousands_of_small_files_with_twins_and_gaps_are_fetched_once() {
 #[tokio::test(start_paused = true)]
 async fn a_chunk_that_returns_between_others_is_fetched_once() {
     let bytes = noise(3 * MIB);
-    let scene = storing(1, Mode::Current, &bytes).await;
+    let scene = storing(1, &bytes).await;
     let repeated = MIB - FRAME..MIB + FRAME;
     let starts = (MIB + FRAME..3 * MIB).step_by(FRAME);
     let ranges = starts.flat_map(|start| [repeated.clone(), start..start + FRAME]);
@@ -125,7 +125,7 @@ async fn a_chunk_that_returns_between_others_is_fetched_once() {
 #[tokio::test(start_paused = true)]
 async fn what_lies_between_distant_files_is_not_fetched() {
     for bytes in [text(MIB), noise(MIB)] {
-        let scene = storing(1, Mode::Current, &bytes).await;
+        let scene = storing(1, &bytes).await;
         assert_reads(&scene, &bytes, &[0..10, MIB - 10..MIB]).await;
         assert!(scene.network.down.take() < FRAME as u64);
     }
@@ -134,7 +134,7 @@ async fn what_lies_between_distant_files_is_not_fetched() {
 #[tokio::test(start_paused = true)]
 async fn a_read_gives_all_bytes_before_those_that_are_lost() {
     let bytes = text(1000);
-    let scene = storing(1, Mode::Current, &bytes).await;
+    let scene = storing(1, &bytes).await;
     let whole @ Extent(pack, ..) = scene.entry("file").extents[0];
     let mut pieces = scene.locker.read(vec![whole, Extent(!pack, 0, 1)]);
     assert_eq!(pieces.try_next().await, Ok(Some(bytes.into())));

@@ -28,7 +28,7 @@ async fn check_all(scene: &Scene) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn silence_thin_copies_and_a_loss_are_told_apart_and_none_is_safe() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let locker = &scene.locker;
     scene.store("other", 1000).await;
     let bytes = scene.store("file", 100_000).await;
@@ -64,7 +64,7 @@ async fn silence_thin_copies_and_a_loss_are_told_apart_and_none_is_safe() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_stays_in_the_spool_until_its_shards_are_confirmed() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let bytes = scene.spool("file", 1000).await;
     while scene.locker.tenancy().outline().head.is_none() {
         sleep(SECOND).await;
@@ -78,43 +78,41 @@ async fn a_batch_stays_in_the_spool_until_its_shards_are_confirmed() {
 
 #[tokio::test(start_paused = true)]
 async fn shards_that_are_all_damaged_in_different_groups_are_repaired() {
-    for (needed, mode) in [(1, Mode::Current), (1, Mode::Basic), (2, Mode::Current)] {
-        let scene = Scene::new(needed, mode).await;
+    for needed in [1, 2] {
+        let scene = Scene::new(needed).await;
         let bytes = scene.store("file", 6 * GROUP_BYTES * needed as u64).await;
         for place in 0..3 * needed {
             flip(&scene.shard_file("file", place), place as u64 * GROUP_BYTES);
         }
-        assert_eq!(check_all(&scene).await, 0, "{needed} {mode:?}");
+        assert_eq!(check_all(&scene).await, 0, "{needed}");
         // A repair may have found its sources in the middle of their own.
         join_all(scene.keepers.iter().map(|it| scene.visit(it, None))).await;
-        assert_eq!(check_all(&scene).await, 3 * needed, "{needed} {mode:?}");
+        assert_eq!(check_all(&scene).await, 3 * needed, "{needed}");
         scene.assert_has("file", &bytes).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn damage_beyond_repair_costs_only_its_group_and_outlasts_a_restart() {
-    for mode in [Mode::Current, Mode::Basic] {
-        let scene = Scene::new(1, mode).await;
-        scene.spool("hit", GROUP_BYTES).await;
-        let spared = scene.store("spared", GROUP_BYTES).await;
-        for place in 0..3 {
-            flip(&scene.shard_file("hit", place), 0);
-        }
-        assert_eq!(check_all(&scene).await, 0);
-        for keeper in &scene.keepers {
-            keeper.start().await;
-        }
-        // The streams to the former daemons end.
-        sleep(HOUR).await;
-        assert!(matches!(scene.locker.confirm().await, Err(Error::Lost(_))));
-        scene.assert_has("spared", &spared).await;
+    let scene = Scene::new(1).await;
+    scene.spool("hit", GROUP_BYTES).await;
+    let spared = scene.store("spared", GROUP_BYTES).await;
+    for place in 0..3 {
+        flip(&scene.shard_file("hit", place), 0);
     }
+    assert_eq!(check_all(&scene).await, 0);
+    for keeper in &scene.keepers {
+        keeper.start().await;
+    }
+    // The streams to the former daemons end.
+    sleep(HOUR).await;
+    assert!(matches!(scene.locker.confirm().await, Err(Error::Lost(_))));
+    scene.assert_has("spared", &spared).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_keeper_mends_a_damaged_list_by_itself() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let bytes = scene.store("file", 2 * GROUP_BYTES).await;
     for place in 0..3 {
         flip(&scene.shard_file("file", place), 2 * GROUP_BYTES);
@@ -125,46 +123,21 @@ async fn a_keeper_mends_a_damaged_list_by_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_successor_is_not_whole_before_it_has_the_removed_files_too() {
-    for mode in [Mode::Current, Mode::Basic] {
-        let scene = Scene::new(1, mode).await;
-        let bytes = scene.store("file", 50_000).await;
-        let removed = scene.entry("file");
-        scene.remove("file").await;
-        scene.settle().await;
-        let before = scene.locker.tenancy().outline().sets;
-        let mut sets = before.clone();
-        sets[0].places[0] = Place {
-            keeper: scene.spare.peer(),
-            before: Some(scene.keepers[0].peer()),
-        };
-        scene.locker.tenancy().enrol(before, sets).await.unwrap();
-        assert!(scene.visit(&scene.spare, None).await.lacking > 0);
-        let report = scene.visit(&scene.spare, None).await;
-        assert_eq!((report.lacking, report.held), (0, 0), "it costs no rent");
-        scene.set_all(Mode::Away);
-        assert!(scene.read(removed).await.unwrap() == bytes);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_keeper_counts_only_after_the_last_question_about_its_blocks() {
-    let scene = Scene::new(1, Mode::Basic).await;
-    scene.store("file", 50_000).await;
-    let tenancy = scene.locker.tenancy();
-    scene.set_all(Mode::Away);
-    tenancy.survey().await;
-    let keeper = &scene.keepers[0];
-    let counts = || tenancy.heard(keeper.peer()).is_whole.is_some();
-    assert!(!counts());
-
-    *keeper.mode.lock() = Mode::Basic;
-    let until_it_counts = async {
-        while !counts() {
-            sleep(SECOND / 1000).await;
-        }
-        scene.network.up.take()
+    let scene = Scene::new(1).await;
+    let bytes = scene.store("file", 50_000).await;
+    let removed = scene.entry("file");
+    scene.remove("file").await;
+    scene.settle().await;
+    let before = scene.locker.tenancy().outline().sets;
+    let mut sets = before.clone();
+    sets[0].places[0] = Place {
+        keeper: scene.spare.peer(),
+        before: Some(scene.keepers[0].peer()),
     };
-    let ((), asked_before) = tokio::join!(tenancy.survey(), until_it_counts);
-    assert!(asked_before > 0);
-    assert_eq!(scene.network.up.take(), 0);
+    scene.locker.tenancy().enrol(before, sets).await.unwrap();
+    assert!(scene.visit(&scene.spare, None).await.lacking > 0);
+    let report = scene.visit(&scene.spare, None).await;
+    assert_eq!((report.lacking, report.held), (0, 0), "it costs no rent");
+    scene.set_all(Mode::Away);
+    assert!(scene.read(removed).await.unwrap() == bytes);
 }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 const MB: u64 = 1_000_000;
 
 async fn among_friends(needed: usize) -> Scene {
-    let scene = Scene::new(needed, Mode::Current).await;
+    let scene = Scene::new(needed).await;
     let friends = scene.keepers.iter().map(|it| it.peer());
     scene.network.known.lock().extend(friends);
     scene
@@ -77,7 +77,7 @@ async fn the_writer_sends_one_copy_with_every_code() {
 #[tokio::test(start_paused = true)]
 async fn a_large_commit_is_sent_once_even_to_strangers() {
     for needed in [1, 6] {
-        let scene = Scene::new(needed, Mode::Current).await;
+        let scene = Scene::new(needed).await;
         let many = scene.locker.change(None, |index| {
             let paths = (0..15_000_u32).map(|it| Hash::of(&it.to_be_bytes()).to_string());
             let changes = paths.map(|path| index.change(path, Some(Entry::default())));
@@ -103,7 +103,7 @@ async fn the_keepers_take_turns_as_the_source() {
 #[tokio::test(start_paused = true)]
 async fn a_writer_on_a_faster_line_soon_stops_waiting_for_its_keepers() {
     let scene = among_friends(1).await;
-    let strangers = Scene::new(1, Mode::Current).await;
+    let strangers = Scene::new(1).await;
     for it in [&scene, &strangers] {
         it.network.up.set_rate(5 * BYTES_PER_S);
     }
@@ -122,20 +122,6 @@ async fn a_stranger_lends_its_shard_but_gets_no_key() {
         }
         scene.store("file", MB).await;
         assert_sent(&scene, copies, MB);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_keeper_gets_an_upload_and_keeps_its_extensions() {
-    for mode in [Mode::WithoutPassing, Mode::Basic] {
-        let scene = among_friends(1).await;
-        let older = &scene.keepers[1];
-        *older.mode.lock() = mode;
-        scene.store("file", MB).await;
-        assert_sent(&scene, 2, MB);
-        let link = scene.locker.tenancy().links.link(older.peer());
-        assert_eq!(link.is_basic(), mode == Mode::Basic);
-        assert_whole(&scene).await;
     }
 }
 
@@ -215,7 +201,7 @@ async fn a_keeper_that_has_slept_catches_up_from_the_others_unless_they_lie() {
 
 #[tokio::test(start_paused = true)]
 async fn a_successor_copies_from_its_predecessor_without_a_key() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     scene.store("file", MB).await;
     let before = scene.locker.tenancy().outline().sets;
     let mut sets = before.clone();

@@ -1,9 +1,6 @@
 //! A writer behind a slow line, and its keepers. Tests decide in the place of the protocol.
 
-use crate::{
-    Entry, Error, Event, Host, Locker, Offer, Result, Storage,
-    request::{Ask, Request},
-};
+use crate::{Entry, Error, Event, Host, Locker, Offer, Result, Storage};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use pocketmesh_io::{BoxStream, Words};
@@ -11,10 +8,10 @@ use pocketmesh_types::{
     Hash, LockerId, PeerId,
     rental::{Challenge, Depth, HOUR, Place, Quote, Refusal, Report, Set, Visit},
 };
-use pocketmesh_wire::{Key, Signer, cbor};
+use pocketmesh_wire::{Key, Signer};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    io,
     path::PathBuf,
     sync::Arc,
     time::Duration,
@@ -33,10 +30,6 @@ pub const SECOND: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     Current,
-    /// It hangs up at extensions, and deletes a block that it is told to verify.
-    Basic,
-    /// It hangs up only at the requests that pass blocks between keepers.
-    WithoutPassing,
     /// Only the writer reaches it.
     Secluded,
     Away,
@@ -148,32 +141,12 @@ impl Device {
             match mode {
                 Mode::Away => return,
                 Mode::Frozen => std::future::pending().await,
-                Mode::Basic if !self.passes_as_basic(&buffer[..len]) => return,
-                Mode::WithoutPassing if is_for_passing(&buffer[..len]) => return,
-                Mode::Basic | Mode::WithoutPassing | Mode::Secluded | Mode::Current => {}
+                Mode::Secluded | Mode::Current => {}
             }
             // The other direction may still have a last answer.
             let _ = to.write_all(&buffer[..len]).await;
         }
     }
-
-    fn passes_as_basic(&self, frame: &[u8]) -> bool {
-        let Some(Request { locker, ask }) = request_in(frame) else {
-            return true;
-        };
-        if let Ask::Verify { block } = ask {
-            fs::remove_file(self.path(locker, block)).unwrap();
-        }
-        !ask.is_extension()
-    }
-}
-
-fn request_in(frame: &[u8]) -> Option<Request> {
-    cbor::decode(frame.get(4..)?, BUFFER_BYTES).ok()
-}
-
-fn is_for_passing(frame: &[u8]) -> bool {
-    request_in(frame).is_some_and(|it| it.ask.is_for_passing())
 }
 
 #[async_trait::async_trait]
@@ -259,7 +232,7 @@ pub struct Scene {
 
 impl Scene {
     /// Any `needed` of its keepers give the data.
-    pub async fn new(needed: usize, mode: Mode) -> Self {
+    pub async fn new(needed: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let network = Arc::new(Network::default());
         let device = |number: usize| {
@@ -269,7 +242,7 @@ impl Scene {
                 network: Arc::clone(&network),
                 is_writer: number == 0,
                 uplink: Lane::default(),
-                mode: Mutex::new(mode),
+                mode: Mutex::new(Mode::Current),
                 space: Mutex::new(1 << 30),
                 used: Mutex::new(0),
             })

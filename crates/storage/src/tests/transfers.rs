@@ -1,9 +1,15 @@
 //! Each byte crosses a slow line once, whatever breaks.
 
 use super::scene::{BYTES_PER_S, Mode, SECOND, Scene};
-use crate::{Error, client::links::SPARE_BYTES, request::Ask};
+use crate::{
+    Error,
+    client::links::SPARE_BYTES,
+    format::block,
+    request::{Answer, Ask, FRAMING, Request},
+};
 use futures::TryStreamExt;
-use pocketmesh_io::STALL_TIMEOUT;
+use pocketmesh_io::{Framed, STALL_TIMEOUT};
+use pocketmesh_types::Hash;
 use tokio::time::{Instant, sleep};
 
 const MB: u64 = 1_000_000;
@@ -18,24 +24,46 @@ fn assert_about(bytes: u64, useful: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn a_put_sends_each_copy_once_and_a_get_fetches_one() {
-    for mode in [Mode::Current, Mode::Basic] {
-        let scene = Scene::new(1, mode).await;
-        let bytes = scene.spool("file", 2 * MB).await;
-        sleep(100 * SECOND).await;
-        let shown = scene.locker.traffic().sent;
-        assert!(shown.abs_diff(100 * BYTES_PER_S) < MB / 2, "{shown}");
-        assert_eq!(scene.obstacle(), None);
-        scene.settle().await;
-        assert_about(scene.network.up.take(), 6 * MB);
-        assert_eq!(scene.locker.confirm().await, Ok(3));
-        scene.assert_has("file", &bytes).await;
-        assert_about(scene.network.down.take(), 2 * MB);
-    }
+    let scene = Scene::new(1).await;
+    let bytes = scene.spool("file", 2 * MB).await;
+    sleep(100 * SECOND).await;
+    let shown = scene.locker.traffic().sent;
+    assert!(shown.abs_diff(100 * BYTES_PER_S) < MB / 2, "{shown}");
+    assert_eq!(scene.obstacle(), None);
+    scene.settle().await;
+    assert_about(scene.network.up.take(), 6 * MB);
+    assert_eq!(scene.locker.confirm().await, Ok(3));
+    scene.assert_has("file", &bytes).await;
+    assert_about(scene.network.down.take(), 2 * MB);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_keeper_takes_a_whole_block_with_put() {
+    let scene = Scene::new(1).await;
+    scene.store("file", 1000).await;
+    let links = &scene.locker.tenancy().links;
+    let keeper = scene.keepers[0].peer();
+    let bytes = [7; 100];
+    let block = Hash::of(&block::list(&bytes));
+    let request = Request {
+        locker: links.locker,
+        ask: Ask::Put {
+            block,
+            len: 100,
+            spare: 0,
+        },
+    };
+    let mut stream = Framed::new(links.host.open(keeper).await.unwrap(), FRAMING);
+    stream.send(&request).await.unwrap();
+    assert!(matches!(stream.receive().await, Ok(Answer::Send)));
+    stream.write(&bytes).await.unwrap();
+    assert!(matches!(stream.receive().await, Ok(Answer::Done)));
+    assert_eq!(links.read(keeper, block, 0..1).await.unwrap(), bytes);
 }
 
 #[tokio::test(start_paused = true)]
 async fn shards_resume_as_soon_as_their_keepers_are_back() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let bytes = scene.spool("file", 2 * MB).await;
     sleep(100 * SECOND).await;
     scene.set_all(Mode::Away);
@@ -53,7 +81,7 @@ async fn shards_resume_as_soon_as_their_keepers_are_back() {
 
 #[tokio::test(start_paused = true)]
 async fn frozen_keepers_delay_a_read_by_less_than_their_timeout() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let bytes = scene.store("file", 100_000).await;
     for awake in &scene.keepers {
         scene.set_all(Mode::Frozen);
@@ -67,7 +95,7 @@ async fn frozen_keepers_delay_a_read_by_less_than_their_timeout() {
 #[tokio::test(start_paused = true)]
 async fn a_get_that_has_asked_several_keepers_during_a_stall_still_fetches_one_copy() {
     for (needed, seconds) in [(1, 7), (1, 20), (2, 7)] {
-        let scene = Scene::new(needed, Mode::Current).await;
+        let scene = Scene::new(needed).await;
         let bytes = scene.store("file", 2 * MB).await;
         scene.network.down.take();
         scene.network.down.stall(seconds * SECOND);
@@ -78,7 +106,7 @@ async fn a_get_that_has_asked_several_keepers_during_a_stall_still_fetches_one_c
 
 #[tokio::test(start_paused = true)]
 async fn a_get_fetches_its_start_first_and_stops_when_the_reader_leaves() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let bytes = scene.store("file", 4 * MB).await;
     scene.network.down.take();
     let mut pieces = scene.locker.read(scene.entry("file").slice(7..u64::MAX));
@@ -91,7 +119,7 @@ async fn a_get_fetches_its_start_first_and_stops_when_the_reader_leaves() {
 
 #[tokio::test(start_paused = true)]
 async fn a_keeper_that_has_missed_a_put_is_repaired_without_a_download() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let late = &scene.keepers[0];
     *late.mode.lock() = Mode::Frozen;
     scene.store("file", MB / 2).await;
@@ -106,7 +134,7 @@ async fn a_keeper_that_has_missed_a_put_is_repaired_without_a_download() {
 
 #[tokio::test(start_paused = true)]
 async fn a_removed_file_that_did_not_fit_frees_its_room() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     scene.store("old", 1000).await;
     // One keeper takes the file, which is too few.
     for keeper in &scene.keepers[1..] {
@@ -132,7 +160,7 @@ async fn a_removed_file_that_did_not_fit_frees_its_room() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_put_stops_at_once_and_leaves_the_safe_version() {
-    let scene = Scene::new(1, Mode::Current).await;
+    let scene = Scene::new(1).await;
     let safe = scene.store("file", 1000).await;
     scene.spool("file", MB).await;
     scene.spool("new", 1000).await;

@@ -1,7 +1,7 @@
 //! The calls in flight to one keeper, and what earlier calls have shown about it.
 
 use super::passing::PASSED_BYTES_MIN;
-use crate::request::{Ask, CALLS_MAX};
+use crate::request::CALLS_MAX;
 use parking_lot::Mutex;
 use pocketmesh_io::Activity;
 use pocketmesh_types::{
@@ -14,8 +14,8 @@ use tokio::{
     time::Instant,
 };
 
-/// A keeper without extensions is asked again after this time: it may have been updated.
-const BASIC_FOR: Duration = Duration::from_secs(600);
+/// A keeper that has refused to pass blocks on is asked again after this time.
+const APART_FOR: Duration = Duration::from_secs(600);
 /// A keeper that has failed a read, or was overtaken, is asked last for this long.
 const SLOW_FOR: Duration = Duration::from_secs(60);
 /// A custodian on another device may replace a damaged block, and this device would not know.
@@ -38,7 +38,6 @@ pub struct Link {
 
 #[derive(Default)]
 struct Notes {
-    basic_since: Option<Instant>,
     /// Since when it is known not to pass blocks on.
     apart_since: Option<Instant>,
     /// The sources from which it has last failed to gather.
@@ -96,27 +95,9 @@ impl Link {
         CALLS_MAX - self.calls.available_permits()
     }
 
-    /// Whether the keeper is known to lack the extensions of the protocol.
-    pub fn is_basic(&self) -> bool {
-        is_within(self.notes.lock().basic_since, BASIC_FOR)
-    }
-
     /// Whether the keeper lends and gathers, for all that we know.
     pub fn passes_on(&self) -> bool {
-        !self.is_basic() && !is_within(self.notes.lock().apart_since, BASIC_FOR)
-    }
-
-    /// Whether the keeper is known not to serve such a request.
-    pub(super) fn lacks(&self, ask: &Ask) -> bool {
-        (ask.is_extension() && self.is_basic()) || (ask.is_for_passing() && !self.passes_on())
-    }
-
-    pub(super) fn note_lacking(&self, ask: &Ask) {
-        if ask.is_for_passing() {
-            self.note_apart();
-        } else {
-            self.notes.lock().basic_since = Some(Instant::now());
-        }
+        !is_within(self.notes.lock().apart_since, APART_FOR)
     }
 
     pub(super) fn note_apart(&self) {

@@ -58,9 +58,12 @@ pub async fn may_unmask(links: &Links, chosen: &[PeerId], keeper: PeerId) -> boo
 
 /// Finds out whether a keeper takes part, and has it connect to the others of its set.
 pub async fn meet(links: &Links, keeper: PeerId, set: &Set) -> Result<(), Fault> {
+    if !links.link(keeper).passes_on() {
+        return Ok(());
+    }
     let keepers = set.keepers().filter(|&it| takes_part(links, it)).collect();
     match links.order(keeper, Ask::Meet { keepers }).await {
-        Ok(()) | Err(Fault::Unsupported) => {}
+        Ok(()) => {}
         Err(Fault::Refused(_)) => links.link(keeper).note_apart(),
         Err(fault) => return Err(fault),
     }

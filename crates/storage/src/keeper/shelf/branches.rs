@@ -13,7 +13,7 @@ const BRANCHES: &str = "branches";
 
 pub struct Branches {
     folder: Folder,
-    /// `None` until a writer has asked for them. Earlier releases would never release one.
+    /// `None` until a writer has asked for them: only a writer that asks ever releases one.
     heads: Option<Vec<Signed<Head>>>,
 }
 

@@ -32,8 +32,8 @@ fn shown(snapshot: Snapshot, is_damaged: bool) -> api::Snapshot {
     let record = snapshot.record;
     api::Snapshot {
         id: snapshot.id,
-        series: record.series(),
-        order: record.order().0,
+        series: record.series.clone(),
+        order: record.order.0,
         time: record.time,
         device: record.source.device,
         source: record.source.place,

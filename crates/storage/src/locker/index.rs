@@ -10,7 +10,7 @@ use super::{
     snapshots::{
         self, Attributes, GONE,
         catalog::{self, Catalog},
-        pages::{self, PageId, Pages, Slot},
+        pages::{self, Pages, Slot},
         staging::{self, STAGED},
     },
     view::View,
@@ -20,6 +20,7 @@ use crate::{
     format::{
         commit::{Change, Entry, Extent},
         pack::PackId,
+        page::PageId,
     },
 };
 use lineage::Lineage;
@@ -386,7 +387,7 @@ impl Index {
         }
         let record = entry.as_ref().and_then(|it| self.catalog.learn(&path, it));
         if let Some(record) = record.filter(|it| it.is_in_view()) {
-            let (prefix, order) = (staging::prefix(&record.source.path), record.order());
+            let (prefix, order) = (staging::prefix(&record.source.path), record.order);
             self.drop_staged(prefix, order);
         }
         let before = self.pages_at(&path);

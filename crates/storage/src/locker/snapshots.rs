@@ -10,17 +10,19 @@ mod contents;
 mod holds;
 mod keep;
 pub(crate) mod layer;
-pub(crate) mod page;
 pub(crate) mod pages;
 mod pins;
 mod pruning;
 mod recording;
 pub mod staging;
 
-pub use changes::{Changes, LOG_SUFFIXES, folders_of};
+pub use crate::format::{
+    keep::Keep,
+    page::{Attributes, Item, Row},
+    record::{Changes, Record, Source},
+};
+pub use changes::{LOG_SUFFIXES, folders_of};
 pub use contents::{Contents, Difference};
-pub use keep::Keep;
-pub use page::{Attributes, Item, Row};
 pub(crate) use pins::Pins;
 pub use pins::{pin, unpin};
 pub(crate) use pruning::spare_protected;
@@ -33,10 +35,7 @@ use crate::{
     format::commit::{Change, Entry, Extent},
 };
 use catalog::Known;
-use pages::PageId;
-use pocketmesh_types::{Bytes, Hash, PeerId, UnixTime};
-use pocketmesh_wire::cbor;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use pocketmesh_types::UnixTime;
 use std::{
     collections::{BTreeMap, HashSet},
     sync::Arc,
@@ -52,141 +51,8 @@ const KEPT: &str = "\0k";
 const PRUNED: &str = "\0d";
 /// An entry with this and a path hides what earlier backups have found there.
 pub(crate) const GONE: &str = "\0g";
-/// Clients of release 0.5.0 send a file for the next snapshot with this in front of its path.
+/// A file that was uploaded `aside` waits for the next snapshot, with this in front of its path.
 pub const ASIDE: &str = "\0x";
-const EXTENSION: &str = ":extension";
-const ID_BYTES: usize = 6;
-
-/// What a run has read.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Source {
-    pub device: PeerId,
-    /// The absolute path on that device.
-    pub place: String,
-    /// How the paths of its files begin.
-    pub path: String,
-}
-
-impl Source {
-    /// The id of a series that begins with a run of this source.
-    fn series(&self) -> String {
-        hex::encode(&Hash::of(&cbor::encode(self)).0[..ID_BYTES])
-    }
-}
-
-/// The unchangeable facts of a snapshot.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Record {
-    pub source: Source,
-    /// The id of its series. Release 0.5.0 had one for each source, and recorded none.
-    #[serde(skip)]
-    pub(crate) series: Option<String>,
-    /// Counts the runs of its series.
-    pub number: u64,
-    pub time: UnixTime,
-    /// The seconds by which the device's zone was ahead of UTC.
-    pub utc_offset: i32,
-    pub keep: Keep,
-    /// Earlier choices, each with the time until which it applies too.
-    pub former: Vec<(Keep, UnixTime)>,
-    pub files: u64,
-    pub bytes: u64,
-    /// The paths that the run could not read.
-    pub unread: u64,
-    /// Since the snapshot before.
-    pub changes: Changes,
-    /// Whether these may be the start of damage that a later run finds.
-    #[serde(skip)]
-    is_suspicious: bool,
-    /// Later than any earlier snapshot, and than the `at` of each earlier change in its folder.
-    /// Release 0.5.0 recorded none.
-    #[serde(skip)]
-    order: Option<UnixTime>,
-    /// The [view](super::view) shows the snapshots of its path from this order on. `None` if the
-    /// run has stored its files too.
-    #[serde(skip)]
-    view_from: Option<UnixTime>,
-}
-
-/// The fields that release 0.5.0 would refuse in a record. It passes over a header.
-#[derive(Serialize, Deserialize)]
-struct Extension {
-    series: Option<String>,
-    is_suspicious: bool,
-    order: Option<UnixTime>,
-    view_from: Option<UnixTime>,
-}
-
-fn from_hex<T: Serialize + DeserializeOwned>(text: &str) -> Option<T> {
-    cbor::decode(&hex::decode(text).ok()?, usize::MAX).ok()
-}
-
-impl Record {
-    /// Retention treats each series by itself.
-    pub fn series(&self) -> String {
-        self.series.clone().unwrap_or_else(|| self.source.series())
-    }
-
-    /// Orders snapshots, whatever a clock does.
-    pub fn order(&self) -> UnixTime {
-        self.order.unwrap_or(self.time)
-    }
-
-    pub(crate) fn is_in_view(&self) -> bool {
-        self.view_from.is_some()
-    }
-
-    /// Whether its run, or one before it, has taken an earlier snapshot out of the view.
-    pub(crate) fn hides(&self, earlier: &Self) -> bool {
-        self.source.path == earlier.source.path && self.view_from > Some(earlier.order())
-    }
-
-    fn decode(entry: &Entry) -> Option<Self> {
-        let record = from_hex(&entry.etag)?;
-        let Some(text) = entry.headers.get(EXTENSION) else {
-            return Some(record);
-        };
-        let Extension {
-            series,
-            is_suspicious,
-            order,
-            view_from,
-        } = from_hex(text)?;
-        Some(Self {
-            series,
-            is_suspicious,
-            order,
-            view_from,
-            ..record
-        })
-    }
-
-    /// An empty folder may be a missing disk.
-    fn is_complete(&self) -> bool {
-        self.unread == 0 && self.files > 0
-    }
-
-    /// The id of a snapshot with these pages, and its entry.
-    fn encode(&self, pages: &[PageId]) -> (String, Entry) {
-        let record = cbor::encode(self);
-        let extension = cbor::encode(&Extension {
-            series: self.series.clone(),
-            is_suspicious: self.is_suspicious,
-            order: self.order,
-            view_from: self.view_from,
-        });
-        let Hash(mut id) = Hash::of(&[&record, &extension, pages.as_flattened()].concat());
-        // An id that begins with a letter passes neither for a number nor for an age such as `3d`.
-        id[0] |= 0xc0;
-        let entry = Entry {
-            etag: hex::encode(record),
-            headers: [(EXTENSION.into(), hex::encode(extension))].into(),
-            inline: Some(Box::new(Bytes(pages.concat()))),
-            ..Entry::default()
-        };
-        (hex::encode(&id[..ID_BYTES]), entry)
-    }
-}
 
 /// A snapshot in the index.
 #[derive(Debug, Clone)]
@@ -223,7 +89,7 @@ impl Snapshot {
         } in catalog::known(index, since, |_| true)
         {
             let marker = |prefix| index.get_stored(&format!("{prefix}{id}"), None);
-            series.entry(record.series()).or_default().push(Self {
+            series.entry(record.series.clone()).or_default().push(Self {
                 id: id.into(),
                 record: record.clone(),
                 hold: marker(HOLDS).map(|file| file.entry.etag),
@@ -234,7 +100,7 @@ impl Snapshot {
         }
         let mut series = Vec::from_iter(series.into_values());
         for one in &mut series {
-            one.sort_by_key(|it| (it.record.order, it.record.number, it.record.time));
+            one.sort_by_key(|it| it.record.rank());
         }
         series.sort_by(|one, other| one[0].record.source.cmp(&other[0].record.source));
         series.concat()
@@ -243,14 +109,14 @@ impl Snapshot {
     /// The series of the last run of exactly this source, or else a new one.
     pub fn series_of(index: &Index, source: &Source) -> String {
         let runs = catalog::known(index, UnixTime(u64::MAX), |it| it.source == *source);
-        let last = runs.max_by_key(|it| it.record.order());
-        last.map_or_else(|| source.series(), |it| it.record.series())
+        let last = runs.max_by_key(|it| it.record.order);
+        last.map_or_else(|| source.series(), |it| it.record.series.clone())
     }
 
     /// Those of one series, also pruned ones, the oldest first.
     fn series(index: &Index, series: &str) -> Vec<Self> {
         let mut all = Self::with_pruned(index);
-        all.retain(|it| it.record.series() == series);
+        all.retain(|it| it.record.series == series);
         all
     }
 

@@ -39,7 +39,7 @@ impl Usage {
             let last = newest
                 .entry(&known.record.source.path)
                 .or_insert(known.record);
-            if last.order() < known.record.order() {
+            if last.order < known.record.order {
                 *last = known.record;
             }
         }

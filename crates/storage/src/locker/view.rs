@@ -11,10 +11,10 @@ use super::{
     snapshots::{
         ASIDE, GONE, Item, LOG_SUFFIXES, Record, catalog,
         layer::{Decoder, Layer},
-        page, staging,
+        staging,
     },
 };
-use crate::{Entry, Extent};
+use crate::{Entry, Extent, format::page};
 use paths::Paths;
 use pocketmesh_types::UnixTime;
 use std::{cell::RefCell, cmp::Reverse, collections::HashMap, iter, ptr};
@@ -50,7 +50,7 @@ impl<'a> View<'a> {
         let is_meant = |it: &Record| it.is_in_view() && overlaps(&it.source.path);
         let known = catalog::known(index, Retention::complete_since(index), is_meant);
         view.layers = known.map(Layer::new).collect();
-        view.layers.sort_by_key(|it| Reverse(it.record.order()));
+        view.layers.sort_by_key(|it| Reverse(it.record.order));
         view.staged = index.staged_folders().filter(|it| overlaps(it)).collect();
         view
     }
@@ -198,7 +198,7 @@ impl<'a> View<'a> {
     /// The latest that a backup has found at a path, if that was after `since`.
     fn backed_up(&self, path: &str, since: UnixTime) -> Option<Candidate> {
         let later = self.layers.iter();
-        let later = later.take_while(|it| it.record.order() > since);
+        let later = later.take_while(|it| it.record.order > since);
         let mut shown = later.filter(|it| !it.is_pruned || self.at.is_some());
         let recorded = shown.find_map(|layer| self.candidate(layer, path));
         let all = self.waiting(path).chain(recorded);
@@ -220,11 +220,8 @@ impl<'a> View<'a> {
             let order = file.stored;
             return (is_new && Some(order) <= self.at).then_some(Candidate { order, file });
         }
-        let order = record.order();
-        let mut later = self
-            .layers
-            .iter()
-            .take_while(|it| it.record.order() > order);
+        let order = record.order;
+        let mut later = self.layers.iter().take_while(|it| it.record.order > order);
         let is_deleted = later.any(|it| {
             self.was_made(it) && it.record.hides(record) && !it.has_missed(&self.decoder, path)
         });
@@ -256,7 +253,7 @@ impl<'a> View<'a> {
         let is_latest = self
             .layers
             .first()
-            .is_none_or(|it| it.record.order() <= *order);
+            .is_none_or(|it| it.record.order <= *order);
         let has_later_backups = !is_latest || !self.staged.is_empty();
         let has_later = |rival: &str| {
             is_stored_later(rival) || (has_later_backups && self.backed_up(rival, *order).is_some())
@@ -295,7 +292,7 @@ impl<'a> View<'a> {
         let mut layers = self
             .layers
             .iter()
-            .filter(|it| it.record.order() == record.order());
+            .filter(|it| it.record.order == record.order);
         layers.any(|it| self.row(it, path).is_some())
     }
 

@@ -3,11 +3,8 @@
 //! Retention does not delete a snapshot at once. It marks it as *pruned*, and the snapshot stays
 //! readable for as long as a replaced file does.
 
-use super::{
-    PRUNED, RECORDS, Record,
-    pages::{self, PageId},
-};
-use crate::{Entry, Index};
+use super::{PRUNED, RECORDS, Record, pages};
+use crate::{Entry, Index, format::page::PageId};
 use pocketmesh_types::UnixTime;
 use std::collections::BTreeMap;
 
@@ -39,7 +36,7 @@ impl Catalog {
     pub fn learn(&mut self, path: &str, entry: &Entry) -> Option<&Record> {
         let id = path.strip_prefix(RECORDS)?;
         let record = Record::decode(entry)?;
-        self.latest = self.latest.max(record.order());
+        self.latest = self.latest.max(record.order);
         Some(self.records.entry(id.into()).or_insert(record))
     }
 

@@ -7,11 +7,10 @@ pub use inventory::folders_of;
 #[cfg(test)]
 mod tests;
 
-use super::{Contents, Difference, Item, Snapshot};
+use super::{Changes, Contents, Difference, Item, Snapshot};
 use crate::{Amount, Extent, locker::compact::union};
 use inventory::{Inventory, is_hidden};
 use pocketmesh_types::{Hash, size::Size, text::count};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 
 // All thresholds are guesses.
@@ -30,18 +29,6 @@ const WHOLE_FOLDER_FILES_MIN: u64 = 100;
 const SUSPICIOUS_SHARE: u64 = 50;
 /// A database removes and rewrites these files by itself.
 pub const LOG_SUFFIXES: [&str; 3] = ["-wal", "-journal", "-shm"];
-
-/// Files and links, compared with the snapshot before. Content that has only moved is not counted
-/// as vanished or replaced.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Changes {
-    pub added: u64,
-    pub replaced: u64,
-    /// The bytes of replaced files that their new versions do not share.
-    pub replaced_bytes: u64,
-    pub vanished: u64,
-    pub vanished_bytes: u64,
-}
 
 impl Changes {
     /// Counts a file whose contents are gone.

@@ -1,11 +1,10 @@
 //! Lists, finds and compares the files of snapshots. It needs neither a keeper nor a lock.
 
-use super::{
-    page::{self, Item},
-    pages::PageId,
-    readable,
+use super::readable;
+use crate::{
+    Entry, Error, Index, Result,
+    format::page::{self, Item, PageId},
 };
-use crate::{Entry, Error, Index, Result};
 use std::{cmp::Ordering, collections::HashSet, iter, sync::Arc};
 
 /// The pages of one snapshot, in the order of their paths.

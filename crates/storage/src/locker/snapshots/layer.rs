@@ -1,12 +1,10 @@
 //! Finds single rows in many snapshots. They share most pages, so each is decoded once.
 
-use super::{
-    Item, Record,
-    catalog::Known,
-    page,
-    pages::{PageId, Pages},
+use super::{Item, Record, catalog::Known, pages::Pages};
+use crate::{
+    Entry,
+    format::page::{self, PageId},
 };
-use crate::Entry;
 use std::{
     cell::{Cell, RefCell},
     collections::HashMap,

@@ -3,7 +3,10 @@
 //! No change removes a page: it is in use while a present snapshot names it. So a history that
 //! deletes one snapshot can be merged with a history that adds another with the same pages.
 
-use crate::format::commit::{Change, Entry, Extent};
+use crate::format::{
+    commit::{Change, Entry, Extent},
+    page::PageId,
+};
 use pocketmesh_types::UnixTime;
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -14,9 +17,6 @@ use std::{
 const PREFIX: &str = "\0t";
 /// A page has no versions. A further change only says where its bytes are now.
 const AT: UnixTime = UnixTime(0);
-
-/// The start of the hash of a page's rows.
-pub type PageId = [u8; 16];
 
 fn path_of(id: PageId) -> String {
     format!("{PREFIX}{}", hex::encode(id))

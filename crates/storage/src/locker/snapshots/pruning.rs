@@ -1,8 +1,8 @@
 //! Removes the snapshots that no rule keeps, and brings them back. specs/protocol/backups.md §4.
 
 use super::{
-    GONE, HOLDS, KEPT, Keep, PRUNED, Pins, RECORDS, Record, Snapshot, catalog, mark, pages,
-    readable, removal,
+    GONE, HOLDS, KEPT, Keep, PRUNED, Pins, RECORDS, Record, Snapshot, catalog, keep::select, mark,
+    pages, readable, removal,
 };
 use crate::{Change, Entry, Error, Index, Locker, Result, Retention};
 use pocketmesh_types::UnixTime;
@@ -20,7 +20,7 @@ pub(super) fn thin_out(
     let listed = Vec::from_iter(series.iter().filter(|it| it.is_listed()));
     let records = Vec::from_iter(listed.iter().map(|it| &it.record).chain([newest]));
     let choices = newest.former.iter().map(|it| it.0).chain([newest.keep]);
-    let mut kept = BTreeSet::from_iter(choices.flat_map(|keep| keep.select(&records, horizon)));
+    let mut kept = BTreeSet::from_iter(choices.flat_map(|keep| select(keep, &records, horizon)));
     kept.extend(last_of_each_device(&records));
     let mut changes = Vec::new();
     for (at, snapshot) in listed.into_iter().enumerate() {
@@ -63,7 +63,7 @@ pub(super) fn sweep(index: &Index, top: &str) -> Vec<Change> {
     let overlaps =
         |it: &Record| it.source.path.starts_with(top) || top.starts_with(&it.source.path);
     let shown = catalog::known(index, horizon, |it| it.is_in_view() && overlaps(it));
-    let oldest = shown.map(|it| it.record.order()).min();
+    let oldest = shown.map(|it| it.record.order).min();
     let gone = format!("{GONE}{top}");
     let mut changes = Vec::new();
     for (prefix, limit) in [

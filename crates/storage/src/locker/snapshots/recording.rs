@@ -3,9 +3,11 @@
 use super::{
     ASIDE, Changes, Contents, Item, Keep, RECORDS, Record, Row, Snapshot, Source,
     holds::{Baselines, Verdict},
-    page, pages, pruning,
+    pages, pruning,
 };
-use crate::{Change, Draft, Entry, Error, Extent, Index, Locker, Result, View, client::State};
+use crate::{
+    Change, Draft, Entry, Error, Extent, Index, Locker, Result, View, client::State, format::page,
+};
 use pocketmesh_io::blocking;
 use pocketmesh_types::{UnixTime, rental::RETENTION};
 use std::{collections::HashSet, sync::Arc};
@@ -69,7 +71,7 @@ impl Recording {
             writer: page::Writer::default(),
             record: Record {
                 source,
-                series: Some(series),
+                series,
                 number: 0,
                 time,
                 utc_offset: run.utc_offset,
@@ -80,7 +82,8 @@ impl Recording {
                 unread: 0,
                 changes: Changes::default(),
                 is_suspicious: false,
-                order: None,
+                order: time,
+                has_order: true,
                 view_from: None,
             },
             showing: run.showing,
@@ -166,13 +169,13 @@ impl Recording {
             ..
         } = self;
         let contents = Contents(writer.finish()?);
-        let baselines = locker.view(|index| Baselines::of(index, &record.series()))?;
+        let baselines = locker.view(|index| Baselines::of(index, &record.series))?;
         let judged = record.clone();
         let judge = move || (baselines.map(|it| it.judge(&judged, &contents)), contents);
         let (verdict, contents) = blocking(judge).await;
         let this = Arc::clone(&locker);
         let decide = move |index: &Index| {
-            let mut series = Snapshot::series(index, &record.series());
+            let mut series = Snapshot::series(index, &record.series);
             follow(&mut record, &series, index, showing);
             let mut changes = Vec::new();
             record.changes.added = record.files;
@@ -212,12 +215,12 @@ fn follow(record: &mut Record, series: &[Snapshot], index: &Index, showing: Show
         .map(|it| it.record.number + 1)
         .max()
         .unwrap_or(0);
-    record.order = Some(index.next_order(&record.source.path));
+    record.order = index.next_order(&record.source.path);
     let before = series.iter().filter_map(|it| it.record.view_from).max();
     record.view_from = match showing {
         Showing::Stored => None,
         Showing::Adding => Some(before.unwrap_or_default()),
-        Showing::Replacing => record.order,
+        Showing::Replacing => Some(record.order),
     };
     let last = series
         .iter()

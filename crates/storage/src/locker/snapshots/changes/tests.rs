@@ -1,7 +1,10 @@
 //! Homes in which one folder suffers. specs/protocol/backups.md §5.
 
 use super::Comparison;
-use crate::snapshots::{Contents, Item, Row, page::Writer};
+use crate::{
+    format::page::Writer,
+    snapshots::{Contents, Item, Row},
+};
 use std::{collections::BTreeMap, ops::Range};
 
 /// For each file, a word for its contents.

@@ -1,7 +1,6 @@
 //! The format of a page: consecutive rows of a snapshot, and their bytes.
 
-use super::pages::PageId;
-use crate::format::commit::{Entry, Extent};
+use super::commit::{Entry, Extent};
 use pocketmesh_types::{Bytes, Hash, UnixTime};
 use pocketmesh_wire::cbor;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -18,14 +17,14 @@ const ROWS_MAX: usize = 1024;
 const SHARED_BYTES_MAX: u64 = 64 << 20;
 /// More than the rows with the longest paths and attributes.
 const LISTING_BYTES_MAX: usize = 32 << 20;
-/// Begins a frame that zstd passes over, and so does release 0.5.0. Source: RFC 8878 §3.1.2.
+/// Begins a frame that zstd passes over. Source: RFC 8878 §3.1.2.
 const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 
-/// The fields of a row that release 0.5.0 would refuse.
-type Extension = (Option<UnixTime>, Option<Box<Attributes>>);
+/// The start of the hash of a page's rows.
+pub type PageId = [u8; 16];
 
 /// A file, a link or a folder. The fields are those of an [`Entry`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Row {
     pub path: String,
     pub len: u64,
@@ -33,14 +32,26 @@ pub struct Row {
     pub mode: Option<u32>,
     pub modified: Option<(i64, u32)>,
     /// Why the run could not read it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// When this version was first stored. Release 0.5.0 has recorded none.
-    #[serde(skip)]
+    /// When this version was first stored, if the page says so.
     pub stored: Option<UnixTime>,
-    #[serde(skip)]
     pub attributes: Option<Box<Attributes>>,
 }
+
+/// The part of a row that is in the first frame of its page.
+#[derive(Serialize, Deserialize)]
+struct Body {
+    path: String,
+    len: u64,
+    etag: String,
+    mode: Option<u32>,
+    modified: Option<(i64, u32)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
+}
+
+/// The part that is in the skippable frame, which a stored page may lack.
+type Extension = (Option<UnixTime>, Option<Box<Attributes>>);
 
 /// What a snapshot knows of a file, and a stored entry does not.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +67,32 @@ pub struct Attributes {
 }
 
 impl Row {
-    pub(super) fn unread(path: String, why: &str) -> Self {
+    fn join(body: Body, (stored, attributes): Extension) -> Self {
+        Self {
+            path: body.path,
+            len: body.len,
+            etag: body.etag,
+            mode: body.mode,
+            modified: body.modified,
+            problem: body.problem,
+            stored,
+            attributes,
+        }
+    }
+
+    fn split(self) -> (Body, Extension) {
+        let body = Body {
+            path: self.path,
+            len: self.len,
+            etag: self.etag,
+            mode: self.mode,
+            modified: self.modified,
+            problem: self.problem,
+        };
+        (body, (self.stored, self.attributes))
+    }
+
+    pub(crate) fn unread(path: String, why: &str) -> Self {
         Self {
             path,
             problem: Some(why.into()),
@@ -65,7 +101,7 @@ impl Row {
     }
 
     /// Whether both show the same state of a path, as far as both know it.
-    pub(super) fn is_like(&self, other: &Self) -> bool {
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
         let facts = |it: &Self| (it.len, it.mode, it.modified);
         let attributes = self.attributes.as_ref().zip(other.attributes.as_ref());
         (&self.etag, &self.problem) == (&other.etag, &other.problem)
@@ -108,14 +144,14 @@ fn rows(page: &Entry) -> Option<Vec<Row>> {
     let frames = &page.inline.as_ref()?.0;
     let first_len = zstd_safe::find_frame_compressed_size(frames).ok()?;
     let (first, rest) = frames.split_at_checked(first_len)?;
-    let mut rows: Vec<Row> = decode(first)?;
-    if let Some(skipped) = rest.strip_prefix(&SKIPPABLE) {
-        let extensions: Vec<Extension> = decode(skipped.get(size_of::<u32>()..)?)?;
-        for (row, extension) in rows.iter_mut().zip(extensions) {
-            (row.stored, row.attributes) = extension;
-        }
-    }
-    Some(rows)
+    let bodies: Vec<Body> = decode(first)?;
+    let extensions: Vec<Extension> = match rest.strip_prefix(&SKIPPABLE) {
+        Some(skipped) => decode(skipped.get(size_of::<u32>()..)?)?,
+        None => Vec::new(),
+    };
+    let mut extensions = extensions.into_iter();
+    let join = |body| Row::join(body, extensions.next().unwrap_or_default());
+    Some(bodies.into_iter().map(join).collect())
 }
 
 fn decode<T: Serialize + DeserializeOwned>(frame: &[u8]) -> Option<T> {
@@ -149,12 +185,11 @@ impl Writer {
     }
 
     fn cut(&mut self) -> io::Result<()> {
-        let rows = mem::take(&mut self.rows);
-        let Some(last) = rows.last() else {
+        let (bodies, extensions): (Vec<_>, Vec<_>) = self.rows.drain(..).map(Row::split).unzip();
+        let Some(last) = bodies.last() else {
             return Ok(());
         };
-        let listing = cbor::encode(&rows);
-        let extensions = Vec::from_iter(rows.iter().map(|it| (it.stored, &it.attributes)));
+        let listing = cbor::encode(&bodies);
         let extensions = cbor::encode(&extensions);
         let compress = |plain| zstd::bulk::compress(plain, zstd::DEFAULT_COMPRESSION_LEVEL);
         let skipped = compress(&extensions)?;

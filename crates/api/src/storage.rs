@@ -136,7 +136,7 @@ pub struct Locker {
     /// The stored files, and those in the last snapshot of each backup.
     pub files: u64,
     pub bytes: u64,
-    /// The files that no pruning frees: those of `put`, of S3, and of backups up to release 0.5.0.
+    /// The files that no pruning frees: those of `put`, of S3, and copies beside snapshots.
     #[serde(default)]
     pub stored_files: u64,
     #[serde(default)]

@@ -160,8 +160,7 @@ impl Lane {
     }
 
     /// The lane before this voucher, for a client without accounts. Its earlier sum is the
-    /// voucher's sum less these receipts, and is not booked. Journals of earlier releases have such
-    /// payments.
+    /// voucher's sum less these receipts, and is not booked. Stored journals have such payments.
     pub fn resumed(voucher: &Voucher, receipts: &[(ReceiptId, Credits)]) -> Self {
         let sum = receipts
             .iter()

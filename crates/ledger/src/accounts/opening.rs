@@ -27,7 +27,7 @@ pub struct Opening {
     pub received: Vec<LaneState>,
     /// The peer's newest voucher, sealed.
     pub newest: Option<Bytes>,
-    /// Our newest voucher to it, sealed. Earlier releases did not keep it.
+    /// Our newest voucher to it, sealed. A stored checkpoint may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_given: Option<Bytes>,
     /// Our last payment, if the peer has not acknowledged it.
@@ -35,13 +35,13 @@ pub struct Opening {
     /// How far the agreements with it are paid, the most recently paid one last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agreements: Vec<PaidUntil>,
-    /// The parts of its debt that are for services. Earlier releases did not keep them.
+    /// The parts of its debt that are for services. A stored checkpoint may lack them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub debts: Vec<(Service, Credits)>,
     /// By the side whose debts they have cancelled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gifts: Vec<(Debtor, Gift)>,
-    /// Releases up to 0.5.0 did not keep them. They then follow from the balance.
+    /// If a stored checkpoint lacks them, they follow from the balance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub favours: Option<Favours>,
 }

@@ -1,10 +1,11 @@
 //! The index: a sled database for data that can be rebuilt, such as lookups over the journal, known
 //! peers and notes on blobs.
 //!
-//! It is never the only copy of anything. sled 0.34 reacts to damage with a panic as often as with
-//! an error. So we open it on a separate thread and guard every later call. A damaged index is
-//! moved aside and replaced by an empty one, which the caller fills again. It never stops the
-//! daemon.
+//! Only small signed claims have no other copy, and their loss costs only proofs of fraud.
+//!
+//! sled 0.34 reacts to damage with a panic as often as with an error. So we open it on a separate
+//! thread and guard every later call. A damaged index is moved aside and replaced by an empty one,
+//! which the caller fills again. It never stops the daemon.
 
 mod flusher;
 mod tree;

@@ -48,7 +48,8 @@ pub struct Config {
     pub lookup: Option<Lookup>,
     /// Whether this peer answers queries of the distributed hash table.
     pub dht: DhtRole,
-    /// Names of the bulk protocols for which inbound streams are accepted.
+    /// Names of the bulk protocols for which inbound streams are accepted. A name with a version, such
+    /// as `storage/1`, is shared with every release. Any other gets this release's protocol number.
     pub streams: Vec<&'static str>,
     /// Name and version of the software, shown to other peers.
     pub agent: String,

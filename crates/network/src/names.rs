@@ -7,6 +7,10 @@ use std::hash::{BuildHasher, RandomState};
 /// The prefix of all names.
 const ROOT: &str = "/pocketmesh/";
 
+/// The version of all that is not part of the base. A release raises it if any such message or
+/// stream has changed, in its bytes or in its meaning. specs/protocol/network.md §9.
+const PROTOCOL_NUMBER: u32 = 3;
+
 /// Builds the protocol names of one network.
 #[derive(Debug, Clone)]
 pub(crate) struct Names {
@@ -39,41 +43,44 @@ impl Names {
         format!("{ROOT}{}/gossip", self.network)
     }
 
-    /// The full name of a protocol. The version is 1 unless `name` contains one, as in `blobs/2`.
+    /// The full name of a protocol. Its version is the protocol number, unless `name` has one of its
+    /// own, as those of the base do.
     pub(crate) fn protocol(&self, name: &str) -> StreamProtocol {
-        let version = if name.contains('/') { "" } else { "/1" };
-        StreamProtocol::try_from_owned(format!("{ROOT}{}/{name}{version}", self.network))
-            .expect("the name starts with a slash")
+        let mut full = format!("{ROOT}{}/{name}", self.network);
+        if !name.contains('/') {
+            full = format!("{full}/{PROTOCOL_NUMBER}");
+        }
+        StreamProtocol::try_from_owned(full).expect("the name starts with a slash")
     }
 
     /// The protocol of direct messages.
     pub(crate) fn direct(&self) -> StreamProtocol {
-        self.protocol("direct")
+        self.protocol("direct/1")
     }
 
     /// The protocol by which peers behind routers find each other.
     pub(crate) fn introductions(&self) -> StreamProtocol {
-        self.protocol("introductions")
+        self.protocol("introductions/1")
     }
 
     /// An empty stream of this protocol tells a caller that its prefix has too many connections.
     pub(crate) fn crowded(&self) -> StreamProtocol {
-        self.protocol("crowded")
+        self.protocol("crowded/1")
     }
 
     /// The protocol by which a relay says that it has reached a limit.
     pub(crate) fn relay_limit(&self) -> StreamProtocol {
-        self.protocol("relay-limit")
+        self.protocol("relay-limit/1")
     }
 
     /// The protocol by which a relay says where the other end of a circuit is.
     pub(crate) fn origin(&self) -> StreamProtocol {
-        self.protocol("origin")
+        self.protocol("origin/1")
     }
 
     /// The protocol by which the members of a closed mesh pass on where they are.
     pub(crate) fn listings(&self) -> StreamProtocol {
-        self.protocol("listings")
+        self.protocol("listings/1")
     }
 
     /// The protocol that only this process announces.
@@ -89,13 +96,13 @@ impl Names {
 
     /// The protocol of the distributed hash table.
     pub(crate) fn kademlia(&self) -> StreamProtocol {
-        self.protocol("kad")
+        self.protocol("kad/1")
     }
 
     /// The topic for offers at `depth` around `position`.
     pub(crate) fn offers(&self, position: &Position, depth: u8) -> IdentTopic {
         IdentTopic::new(format!(
-            "{ROOT}{}/offers/{}/1",
+            "{ROOT}{}/offers/{}/{PROTOCOL_NUMBER}",
             self.network,
             position.prefix(depth)
         ))
@@ -108,7 +115,7 @@ impl Names {
             .and_then(|rest| rest.strip_prefix(&self.network));
         let prefix = rest
             .and_then(|rest| rest.strip_prefix("/offers/"))
-            .and_then(|rest| rest.strip_suffix("/1"));
+            .and_then(|rest| rest.strip_suffix(&format!("/{PROTOCOL_NUMBER}")));
         prefix.is_some_and(position::is_prefix)
     }
 }
@@ -133,14 +140,22 @@ mod tests {
             let topic = names.offers(&position, depth).to_string();
             assert_eq!(
                 topic,
-                format!("/pocketmesh/test/offers/{}/1", position.prefix(depth))
+                format!(
+                    "/pocketmesh/test/offers/{}/{PROTOCOL_NUMBER}",
+                    position.prefix(depth)
+                )
             );
             assert!(names.is_offers(&topic) && !Names::new("other").is_offers(&topic));
         }
-        assert!(!names.is_offers("/pocketmesh/test/offers/2/1"));
+        assert!(!names.is_offers(&format!("/pocketmesh/test/offers/2/{PROTOCOL_NUMBER}")));
+        assert!(!names.is_offers("/pocketmesh/test/offers/all/1"));
         assert_eq!(
-            names.protocol("blobs/2").as_ref(),
-            "/pocketmesh/test/blobs/2"
+            names.protocol("blobs").as_ref(),
+            format!("/pocketmesh/test/blobs/{PROTOCOL_NUMBER}")
+        );
+        assert_eq!(
+            names.protocol("storage/1").as_ref(),
+            "/pocketmesh/test/storage/1"
         );
         assert_eq!(network_of(&names.identity()), Some("test"));
     }

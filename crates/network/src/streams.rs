@@ -39,7 +39,7 @@ const INBOUND_WAITING_MAX: usize = 32;
 pub enum OpenError {
     #[error("the peer is not connected")]
     NotConnected,
-    #[error("the peer does not offer this protocol")]
+    #[error("the peer does not offer this protocol, or has another release")]
     Unsupported,
     #[error("the peer did not answer in time")]
     TimedOut,

@@ -39,7 +39,7 @@ use pocketmesh_network::{Event, Events};
 use pocketmesh_protocol::{self as protocol, Effect, Input, Item, Peer, Record, RecordId, compute};
 use pocketmesh_store::journal;
 use pocketmesh_types::{Bytes, PeerId};
-use pocketmesh_wire::{Message, OpenError};
+use pocketmesh_wire::{Message, envelope};
 use requests::Commands;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -333,6 +333,9 @@ impl Driver {
     }
 
     fn send(&mut self, to: PeerId, message: &Message, attached: Vec<Bytes>) {
+        if self.peer.has_other_release(&to) && !message.kind().is_of_base() {
+            return tracing::debug!(%to, "withheld a message from another release");
+        }
         if matches!(message, Message::Claim(_) | Message::ReturnTasks(_)) {
             self.send_news(to);
         }
@@ -409,11 +412,11 @@ impl Driver {
                 address,
                 round_trip: time,
             } => {
-                let services = services::announced(&protocols);
+                let is_compatible = services::is_compatible(&protocols);
                 self.tell(Input::PeerConnected {
                     peer,
                     prefix,
-                    services,
+                    is_compatible,
                 })
                 .await;
                 self.tell(Input::RoundTrip { peer, time }).await;
@@ -469,6 +472,10 @@ impl Driver {
     }
 
     async fn on_message(&mut self, from: PeerId, bytes: Vec<u8>) {
+        // Its bytes may mean something else to the sender, so no fault in them is held against it.
+        if self.peer.has_other_release(&from) && !envelope::is_of_base(&bytes) {
+            return tracing::debug!(%from, "dropped a message of another release");
+        }
         match gossip::open_direct(from, &bytes) {
             Ok(message) => {
                 let signatures = gossip::further_signatures(&message.content);
@@ -485,7 +492,6 @@ impl Driver {
                 let done = self.peer.done_with(&from);
                 self.mesh.network().record_work(from, signatures, done);
             }
-            Err(OpenError::Kind) => tracing::debug!(%from, "ignored a message of an unknown kind"),
             Err(error) => self.mesh.ban(from, gossip::fault_of(&error)).await,
         }
     }

@@ -52,7 +52,7 @@ use pocketmesh_device::Reason;
 use pocketmesh_native::sent;
 use pocketmesh_network::{Event, Stream};
 use pocketmesh_protocol::{Input, Peer};
-use pocketmesh_types::{PeerId, Service as Metered, ServiceSet};
+use pocketmesh_types::PeerId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -65,11 +65,12 @@ pub fn entries() -> impl Iterator<Item = &'static Entry> {
     ServiceKind::ALL.into_iter().flat_map(ServiceKind::entries)
 }
 
-/// The names that the network accepts and announces. A name without streams only tells others that
-/// this peer knows such a meter.
+/// A name without streams. The network adds our protocol number, and so announces it.
+const NUMBER: &str = "number";
+
+/// The names that the network accepts and announces.
 pub fn protocols(has_chain: bool) -> Vec<&'static str> {
-    let mut names = BTreeSet::from([blobs::PROTOCOL, sent::PROTOCOL]);
-    names.extend(Metered::ALL.iter().map(|metered| metered.name()));
+    let mut names = BTreeSet::from([NUMBER, blobs::PROTOCOL, sent::PROTOCOL]);
     for kind in ServiceKind::ALL {
         if has_chain || kind != ServiceKind::Chain {
             names.insert(kind.declaration().protocol);
@@ -78,12 +79,9 @@ pub fn protocols(has_chain: bool) -> Vec<&'static str> {
     names.into_iter().collect()
 }
 
-/// The services of a peer that accepts these protocols.
-pub fn announced(protocols: &[&str]) -> ServiceSet {
-    let services = Metered::ALL.iter().copied();
-    services
-        .filter(|service| protocols.contains(&service.name()))
-        .collect()
+/// Whether a peer that accepts these protocols has our protocol number.
+pub fn is_compatible(protocols: &[&str]) -> bool {
+    protocols.contains(&NUMBER)
 }
 
 /// Withdraws the consents whose limits were in a journal that is lost. `dir` is the data folder.
@@ -275,17 +273,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_released_protocols_are_announced_and_the_chain_only_with_its_plugin() {
+    fn only_the_base_has_versions_and_the_chain_needs_its_plugin() {
         let mut names = vec![
-            "blobs/2",
+            "blobs",
             "custody",
             "edge",
             "exit",
-            "folders/1",
+            "folders",
             "model",
-            "relay",
-            "site-rent",
-            "storage",
+            "number",
+            "relay/1",
+            "storage/1",
             "study",
         ];
         assert_eq!(protocols(false), names);

@@ -425,6 +425,6 @@ impl State {
 /// Whether an offer is out of date by our clock, although its author is connected.
 pub(crate) fn contradicts_clock(context: &Context, author: &PeerId, content: &Message) -> bool {
     let is_current = |offer: &Offer| context.is_current(offer.expires, limits::OFFER_LIFE_MAX);
-    context.mesh.is_connected(author)
+    context.mesh.is_compatible(author)
         && matches!(content, Message::Offer(offer) if !is_current(offer))
 }

@@ -179,7 +179,7 @@ pub(crate) fn review(context: &mut Context, fleet: &Fleet) {
     let mut told = allowed.clone();
     told.retain(|peer| fleet.has_heard(peer));
     let mut sent = BTreeMap::from_iter(told.iter().map(|&peer| (peer, terms(context, None))));
-    for peer in borrowers.iter().filter(|it| context.mesh.is_connected(it)) {
+    for peer in borrowers.iter().filter(|it| context.mesh.is_compatible(it)) {
         sent.insert(*peer, terms(context, consent.grants.borrowers.get(peer)));
     }
     for peer in BTreeSet::from_iter(sent.keys().chain(consent.sent.keys())) {

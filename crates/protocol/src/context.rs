@@ -246,10 +246,10 @@ impl Context {
         self.reputation.is_served(requester) || self.consent.trusts(requester)
     }
 
-    /// The number of connected peers that are denied.
+    /// The number of compatible peers that are denied.
     pub fn denied_neighbours(&self) -> usize {
         let denied = self.denied.iter();
-        denied.filter(|peer| self.mesh.is_connected(peer)).count()
+        denied.filter(|peer| self.mesh.is_compatible(peer)).count()
     }
 
     /// Whether a peer meets these requirements, by our own measurements.

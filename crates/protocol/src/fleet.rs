@@ -227,7 +227,7 @@ impl Fleet {
         workers.map(|(&peer, &slots)| (peer, slots)).collect()
     }
 
-    /// Whether a connected peer has said that it belongs to our fleet.
+    /// Whether a compatible peer has said that it belongs to our fleet.
     pub fn has_heard(&self, peer: &PeerId) -> bool {
         self.slots.contains_key(peer)
     }
@@ -285,9 +285,10 @@ impl Fleet {
         };
         let owner = signed.owner;
         self.compare(context, from, signed);
-        // A member sends its list to other members only. So it will accept leases from us.
+        // A member sends its list to other members only. So it will accept leases from us, unless it
+        // has another release.
         let is_ours = self.held.as_ref().map(|held| held.signed.owner) == Some(owner);
-        if is_ours && self.is_member(context, &from) {
+        if is_ours && self.is_member(context, &from) && context.mesh.is_compatible(&from) {
             self.slots.insert(from, sent.slots);
             self.has_changed = true;
         }
@@ -395,7 +396,7 @@ impl Fleet {
     }
 
     /// On the owner's device, renews the list when half of its life is over, or if the clock was
-    /// wrong when it was signed. Takes stolen devices off it, so that older releases drop them too.
+    /// wrong when it was signed. Takes stolen devices off it, since they never return.
     pub fn on_wall_clock(&mut self, context: &mut Context) {
         // The list may have expired.
         self.has_changed |= self.held.is_some();
@@ -605,7 +606,12 @@ impl Fleet {
             && self.is_member(context, &peer)
         {
             let list = Some(held.signed.clone());
-            let slots = context.capacity.open_slots();
+            // A member of another release would wait in vain for the tasks that it gives us.
+            let slots = if context.mesh.is_compatible(&peer) {
+                context.capacity.open_slots()
+            } else {
+                0
+            };
             context.send(peer, FleetList { list, slots });
         }
     }

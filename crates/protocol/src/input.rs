@@ -21,7 +21,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::{driver::Backing, record::Payment};
-use pocketmesh_types::{BlobId, Bytes, JobId, NoBidReason, PeerId, Prefix, ServiceSet, UnixTime};
+use pocketmesh_types::{BlobId, Bytes, JobId, NoBidReason, PeerId, Prefix, UnixTime};
 use pocketmesh_wire::{Message, Verified};
 
 /// Identifies a command, so that its reply reaches the person who gave it.
@@ -76,8 +76,9 @@ pub enum Input {
         peer: PeerId,
         /// The prefix of its address, if that is public.
         prefix: Option<Prefix>,
-        /// The services that it has announced.
-        services: ServiceSet,
+        /// Whether it has our protocol number. If not, the driver passes only messages of the base,
+        /// in both directions. specs/protocol/network.md §9.
+        is_compatible: bool,
     },
     /// The network has measured the line to a connected peer.
     RoundTrip {

@@ -4,7 +4,7 @@
 use crate::input::{Transferred, Uploading};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Bytes, Instant, JobId, PeerId, Prefix, Service, ServiceSet, limits};
+use pocketmesh_types::{Bytes, Instant, JobId, PeerId, Prefix, limits};
 
 /// The longest round trip that counts. A peer can delay its answers, and so buy patience, but no
 /// more than this allows. Two full DSL queues and a relay take about 3 s.
@@ -40,7 +40,8 @@ pub struct Mesh {
 struct Neighbour {
     /// That of its address, if that is public.
     prefix: Option<Prefix>,
-    services: ServiceSet,
+    /// Whether it has our protocol number.
+    is_compatible: bool,
     /// Zero until it is measured.
     round_trip: Duration,
     /// Until when bulk data counts as moving.
@@ -51,10 +52,10 @@ struct Neighbour {
 
 impl Mesh {
     /// A peer has connected.
-    pub fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, services: ServiceSet) {
+    pub fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, is_compatible: bool) {
         let neighbour = Neighbour {
             prefix,
-            services,
+            is_compatible,
             round_trip: Duration::ZERO,
             moves_until: Instant::default(),
             fills_line_until: Instant::default(),
@@ -144,7 +145,7 @@ impl Mesh {
             .collect();
     }
 
-    /// Connected peers.
+    /// Connected peers, of any release.
     pub fn connected(&self) -> impl Iterator<Item = &PeerId> {
         self.connected.keys()
     }
@@ -152,6 +153,18 @@ impl Mesh {
     /// Whether a peer is connected.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
         self.connected.contains_key(peer)
+    }
+
+    /// The connected peers with our protocol number. Only these can share jobs with us.
+    pub fn compatible(&self) -> impl Iterator<Item = &PeerId> {
+        let neighbours = self.connected.iter();
+        neighbours.filter_map(|(peer, neighbour)| neighbour.is_compatible.then_some(peer))
+    }
+
+    /// Whether a peer is connected, and has our protocol number.
+    pub fn is_compatible(&self, peer: &PeerId) -> bool {
+        let neighbour = self.connected.get(peer);
+        neighbour.is_some_and(|neighbour| neighbour.is_compatible)
     }
 
     /// The connected members of our fleet that run tasks now, and how many each runs at once.
@@ -189,13 +202,6 @@ impl Mesh {
         self.heirs.get(peer).copied()
     }
 
-    /// Whether a peer is connected, and has announced a service. No message may name a service to
-    /// any other peer: it could not decode the message, and would ban us.
-    pub fn knows(&self, peer: &PeerId, service: Service) -> bool {
-        let neighbour = self.connected.get(peer);
-        neighbour.is_some_and(|neighbour| neighbour.services.contains(service))
-    }
-
     /// The estimated number of peers that this one is not connected to. The network's estimate is
     /// rough, so it counts only if it says that most peers are strangers; otherwise this is 0.
     pub fn strangers(&self) -> usize {
@@ -207,9 +213,9 @@ impl Mesh {
         }
     }
 
-    /// The number of connected peers and [`strangers`](Self::strangers).
+    /// The number of [`compatible`](Self::compatible) peers and [`strangers`](Self::strangers).
     pub fn size(&self) -> usize {
-        self.connected.len() + self.strangers()
+        self.compatible().count() + self.strangers()
     }
 
     /// Addresses at which this peer can be reached.

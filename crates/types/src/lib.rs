@@ -58,6 +58,6 @@ pub use payment::{Charge, Lane, PaymentAck, Receipt, Signed, Statement, TaskChar
 pub use peer::PeerId;
 pub use placeholder::Placeholder;
 pub use range_set::RangeSet;
-pub use service::{Service, ServiceSet, Unit, UnitPrice, Usage};
+pub use service::{Service, Unit, UnitPrice, Usage};
 pub use time::{Instant, UnixTime};
 pub use tree::Tree;

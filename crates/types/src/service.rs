@@ -21,8 +21,7 @@ macro_rules! services {
         impl Service {
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The name in receipts and tables. A peer announces that it knows the service by
-            /// accepting the stream protocol of this name.
+            /// The name in receipts and tables.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)* }
             }
@@ -55,29 +54,6 @@ services! {
 impl fmt::Display for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
-    }
-}
-
-/// The services that a peer knows. One of an older release knows fewer.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ServiceSet(u32);
-
-impl ServiceSet {
-    /// Those of this release.
-    pub fn all() -> Self {
-        Service::ALL.iter().copied().collect()
-    }
-
-    /// Whether `service` is among them.
-    pub fn contains(self, service: Service) -> bool {
-        self.0 & (1 << service as u32) != 0
-    }
-}
-
-impl FromIterator<Service> for ServiceSet {
-    fn from_iter<I: IntoIterator<Item = Service>>(services: I) -> Self {
-        let bits = services.into_iter().map(|service| 1 << service as u32);
-        Self(bits.fold(0, |all, bit| all | bit))
     }
 }
 

@@ -38,17 +38,6 @@ struct Seal {
     sig: Bytes,
 }
 
-/// An envelope whose kind may be unknown, because a later version sent it. It has the same fields
-/// as [`Envelope`].
-#[derive(Serialize, Deserialize)]
-struct AnyKind {
-    v: u8,
-    kind: String,
-    body: Bytes,
-    seal: Option<Seal>,
-    attached: Vec<Bytes>,
-}
-
 /// The content of a sealed envelope whose signature was **not checked**.
 ///
 /// Use it only to decide whether the signature is worth checking.
@@ -72,8 +61,7 @@ pub struct Verified<T> {
     pub attached: Vec<Bytes>,
 }
 
-/// Why an envelope could not be opened. Every reason except [`OpenError::Kind`] is the sender's
-/// fault.
+/// Why an envelope could not be opened. Every reason is the sender's fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The bytes are not an envelope, or the body does not match its kind.
@@ -81,9 +69,6 @@ pub enum OpenError {
     Decode(#[from] DecodeError),
     #[error("version {0} of the wire format is not supported")]
     Version(u8),
-    /// The message is well-formed, but of a kind that only a later version knows.
-    #[error("a message of an unknown kind")]
-    Kind,
     /// A kind that must be sealed is not sealed, or the reverse. Holds whether it must be.
     #[error("a message of this kind must {} a seal", if *.0 { "have" } else { "not have" })]
     Seal(bool),
@@ -145,10 +130,7 @@ impl Envelope {
 
     /// Parses an envelope, without checking its signature.
     pub fn decode(bytes: &[u8]) -> Result<Self, OpenError> {
-        let envelope: Self = match cbor::decode(bytes, limits::MESSAGE_BYTES_MAX) {
-            Err(DecodeError::Type) if is_of_unknown_kind(bytes) => return Err(OpenError::Kind),
-            decoded => decoded?,
-        };
+        let envelope: Self = cbor::decode(bytes, limits::MESSAGE_BYTES_MAX)?;
         if envelope.v != VERSION {
             return Err(OpenError::Version(envelope.v));
         }
@@ -232,9 +214,8 @@ impl Envelope {
     }
 }
 
-/// Whether the bytes are a valid envelope of this version, except that its kind is unknown here.
-fn is_of_unknown_kind(bytes: &[u8]) -> bool {
-    let is_unknown =
-        |any: &AnyKind| any.v == VERSION && Kind::ALL.iter().all(|kind| kind.name() != any.kind);
-    cbor::decode(bytes, limits::MESSAGE_BYTES_MAX).is_ok_and(|any| is_unknown(&any))
+/// Whether the bytes are an envelope of a kind [of the base](Kind::is_of_base). Its body is not read.
+pub fn is_of_base(bytes: &[u8]) -> bool {
+    let envelope = cbor::decode::<Envelope>(bytes, limits::MESSAGE_BYTES_MAX);
+    envelope.is_ok_and(|envelope| envelope.kind.is_of_base())
 }

@@ -38,7 +38,7 @@ use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use pocketmesh_types::{Bytes, JobSpec, limits};
 use serde::{Deserialize, Serialize};
 
-/// Fields of later versions. They are kept and ignored.
+/// Optional fields, by name. Unknown ones are kept and ignored.
 pub type Ext = BTreeMap<String, Bytes>;
 
 /// A list is too long, or a number is out of its range.
@@ -205,6 +205,25 @@ messages! {
     NativeStop, "native-stop", sealed: false, max: limits::BID_BYTES_MAX;
     /// What native tasks have written and used so far.
     NativeProgress, "native-progress", sealed: false, max: 4 * limits::MESSAGE_BYTES_TARGET;
+}
+
+impl Kind {
+    /// Whether it is part of the base, whose bytes are the same in every release. Any other kind
+    /// passes only between peers with an equal protocol number. specs/protocol/network.md §9.
+    pub fn is_of_base(self) -> bool {
+        matches!(
+            self,
+            Self::Payment
+                | Self::Bill
+                | Self::Gift
+                | Self::DebtLimits
+                | Self::FleetJoin
+                | Self::FleetList
+                | Self::MeshDigest
+                | Self::MeshStatements
+                | Self::MeshSightings
+        )
+    }
 }
 
 /// Checks the bounds of one kind of message. Every opened envelope has passed this check.

@@ -3,9 +3,7 @@
 use super::{Core, Event, Model, State, handle_input, host::Host};
 use crate::sealing::seal;
 use pocketmesh_protocol::Input;
-use pocketmesh_types::{
-    Bytes, OfferId, PeerId, Prefix, ServiceSet, Statement, payment::PaymentAck,
-};
+use pocketmesh_types::{Bytes, OfferId, PeerId, Prefix, Statement, payment::PaymentAck};
 use pocketmesh_wire::{Message, Payment, Verified};
 
 /// The epoch of a message that accepts any connection.
@@ -134,7 +132,7 @@ pub fn open(model: &mut impl Model, a: u32, b: u32) {
                 Input::PeerConnected {
                     peer,
                     prefix,
-                    services: ServiceSet::all(),
+                    is_compatible: true,
                 },
             );
         }

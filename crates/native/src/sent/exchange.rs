@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::io::{self, Read, Write};
 
 /// The name and version of the protocol.
-pub const PROTOCOL: &str = "folders/1";
+pub const PROTOCOL: &str = "folders";
 /// The bytes of a file in one frame.
 pub const PIECE_BYTES: usize = 256 << 10;
 /// The wishes in one batch. With the longest paths, they still fit into a message.

@@ -247,10 +247,16 @@ impl Driver {
         if matches!(entry.phase, Phase::Rejected { .. }) {
             return;
         }
-        entry.protocols.clone_from(&self.shared.streams);
-        entry
-            .protocols
-            .retain(|name| info.protocols.contains(&self.names.protocol(name)));
+        let mut protocols = self.shared.streams.clone();
+        protocols.retain(|name| info.protocols.contains(&self.names.protocol(name)));
+        if protocols != entry.protocols
+            && let Phase::Live(live) = &mut entry.phase
+        {
+            // The peer has restarted as another release before we missed it. Only a new session
+            // tells the caller so.
+            live.stop = None;
+        }
+        entry.protocols = protocols;
         let is_new_server = is_server && !entry.roles.is_server && entry.transient.is_none();
         entry.roles = roles;
         entry.agent = peers::printable(&info.agent_version);

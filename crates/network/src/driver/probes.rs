@@ -138,7 +138,7 @@ impl Driver {
         link.probed = Instant::now();
         link.liveness.on_probe(link.probed, patience);
         let (reply, outcome) = oneshot::channel();
-        let protocol = self.names.protocol("probe");
+        let protocol = self.names.protocol("probe/1");
         let streams = &mut self.swarm.behaviour_mut().streams;
         streams.open(identity::libp2p_of(peer), connection, protocol, reply);
         self.tasks

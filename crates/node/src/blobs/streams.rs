@@ -16,7 +16,7 @@ use std::{io, sync::Arc, time::Duration};
 use tokio::{sync::OnceCell, time::Instant};
 
 /// The bulk protocol's name and version.
-pub const PROTOCOL: &str = "blobs/2";
+pub const PROTOCOL: &str = "blobs";
 /// All fetches that miss a peer share one dial in this time.
 const REDIAL_EVERY: Duration = Duration::from_secs(3);
 /// Providers whose line and last dial are remembered.

@@ -36,7 +36,7 @@ impl Insight {
     pub fn of(asker: PeerId, peer: &Peer, config: &Config) -> Self {
         if peer.is_member(&asker) {
             let others = peer
-                .peers()
+                .compatible_peers()
                 .filter(|&it| *it != asker && peer.is_member(it));
             Self::All {
                 members: others.copied().collect(),

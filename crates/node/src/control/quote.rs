@@ -87,7 +87,7 @@ pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<
         return Ok(None);
     }
     let workers = server
-        .with_driver(|driver| driver.peer().peers().count())
+        .with_driver(|driver| driver.peer().compatible_peers().count())
         .await?;
     Ok(measure(server, job.clone())
         .await

@@ -118,7 +118,7 @@ fn audience(driver: &Driver, job: JobView<'_>) -> Vec<PeerId> {
     let may_see = |id: &&PeerId| {
         is_open || peer.is_member(id) || (!job.is_fleet_only() && peer.consent().trusts(id))
     };
-    peer.peers().filter(may_see).copied().collect()
+    peer.compatible_peers().filter(may_see).copied().collect()
 }
 
 async fn ping(server: &ControlServer, Ping { peer }: Ping) -> Answer<Pong> {

@@ -37,7 +37,6 @@ pub fn open_direct(from: PeerId, bytes: &[u8]) -> Result<Verified<Message>, Open
 pub fn fault_of(error: &OpenError) -> &'static str {
     match error {
         OpenError::Decode(_) => "sent bytes that cannot be decoded",
-        OpenError::Kind => "sent a message of an unknown kind",
         OpenError::Version(_) => "speaks another version of the wire format",
         OpenError::Seal(_) => "sent a message without the seal of its kind",
         OpenError::Signature => "sent a wrong signature",
@@ -97,13 +96,13 @@ impl GossipFilter {
             depth,
             bytes,
         } = gossip;
-        let envelope = Envelope::decode(bytes).map_err(|error| acceptance_on(&error))?;
+        let envelope = Envelope::decode(bytes).map_err(|_| Acceptance::Reject)?;
         // No signature covers attachments. With them, anybody could turn one statement into new
         // messages for every neighbour.
         if envelope.has_attachments() {
             return Err(Acceptance::Reject);
         }
-        let preview = envelope.preview().map_err(|error| acceptance_on(&error))?;
+        let preview = envelope.preview().map_err(|_| Acceptance::Reject)?;
         if !is_for(peer.me(), depth, preview.id, &preview.content) {
             return Err(Acceptance::Reject);
         }
@@ -123,7 +122,7 @@ impl GossipFilter {
         }
         envelope
             .open_sealed(&Strict)
-            .map_err(|error| acceptance_on(&error))
+            .map_err(|_| Acceptance::Reject)
     }
 }
 
@@ -135,13 +134,6 @@ fn is_for(me: PeerId, depth: u8, id: Hash, content: &Message) -> bool {
         _ => id,
     };
     pocketmesh_network::max_depth(&offer.0, me) >= depth
-}
-
-fn acceptance_on(error: &OpenError) -> Acceptance {
-    match error {
-        OpenError::Kind => Acceptance::Ignore,
-        _ => Acceptance::Reject,
-    }
 }
 
 /// The gossip that the protocol is judging. The protocol answers within the same step, so there is
@@ -292,14 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_kind_of_message_is_ignored_without_blame() {
-        let mut bytes = closed(1, vec![], &author(1));
-        let at = bytes
-            .windows(12)
-            .position(|window| window == b"offer-closed")
-            .expect("its kind");
-        bytes[at] = b'x';
-        assert_eq!(Rig::new().hear(NEIGHBOUR, &bytes), Err(Acceptance::Ignore));
+    fn a_direct_message_is_rejected_as_gossip() {
         let misplaced = Envelope::seal(
             &crate::compute::pins::tests::job(1).into(),
             vec![],

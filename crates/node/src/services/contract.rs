@@ -59,7 +59,8 @@ pub struct Declaration {
     pub entries: &'static [Entry],
     /// All that it may report to the owner. specs/reasons.md is written from them.
     pub reasons: &'static [Reason],
-    /// The name that tells other peers of the service, and that its streams have.
+    /// The name that tells other peers of the service, and that its streams have. With a version of
+    /// its own, it is part of the base. Without one, it needs an equal protocol number.
     pub protocol: &'static str,
     /// The most incoming streams that are served at once. Further ones are dropped.
     pub streams: StreamLimits,

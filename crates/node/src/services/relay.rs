@@ -23,7 +23,7 @@ use pocketmesh_protocol::{
     Input, Peer,
     services::relay::{self, Effect},
 };
-use pocketmesh_types::{PeerId, Service as Metered, rental::DAY, text::count};
+use pocketmesh_types::{PeerId, rental::DAY, text::count};
 use std::{collections::BTreeSet, time::Instant};
 
 /// What a relay carries for a peer in a day without payment: enough to keep a transfer going while
@@ -174,7 +174,8 @@ impl Service for Relay {
             name: "relay",
             entries: entries::ALL,
             reasons: reason::relay::ALL,
-            protocol: Metered::Relay.name(),
+            // It has no streams, but announcing it is part of the base.
+            protocol: "relay/1",
             streams: StreamLimits::per_peer(0),
         }
     }

@@ -31,7 +31,7 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_storage::{Error, Result};
 use pocketmesh_types::PeerId;
-use pocketmesh_types::{Service as Metered, limits::SHARD_BYTES_MAX, rental::Candidate};
+use pocketmesh_types::{limits::SHARD_BYTES_MAX, rental::Candidate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -84,7 +84,7 @@ impl Service for Storage {
             name: "storage",
             entries: entries::ALL,
             reasons: reason::storage::ALL,
-            protocol: Metered::Storage.name(),
+            protocol: "storage/1",
             streams: StreamLimits::per_peer(STREAMS_PER_PEER_MAX),
         }
     }

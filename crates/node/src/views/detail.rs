@@ -331,7 +331,7 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
 fn lacks_groups(peer: &Peer, view: JobView<'_>) -> bool {
     let plan = view.plan();
     let connected = Census::of(
-        peer.peers()
+        peer.compatible_peers()
             .map(|id| view.trust().group_by(peer.prefix_of(id))),
     );
     plan.answer_risk().is_some()

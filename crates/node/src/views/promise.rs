@@ -82,7 +82,7 @@ pub(super) fn of_tasks(peer: &Peer, view: JobView<'_>) -> Promise {
     // Before any worker has a lease, every connected peer may become one.
     let workers = match (live, view.hired()) {
         (0, 0) => {
-            let peers = peer.peers().count();
+            let peers = peer.compatible_peers().count();
             peers.clamp(1, view.plan().leases_max())
         }
         (0, hired) => hired,
@@ -136,9 +136,12 @@ pub fn beforehand(peer: &Peer, job: &JobSpec, asked: Option<AnswerRisk>, merged:
 
 fn with_all_peers(peer: &Peer, plan: &mut AuditPlan, target: Target) -> Promise {
     let seen = peer.reputation().windows();
-    plan.regroup(seen, Census::of(peer.peers().map(|id| peer.prefix_of(id))));
+    plan.regroup(
+        seen,
+        Census::of(peer.compatible_peers().map(|id| peer.prefix_of(id))),
+    );
     plan.share_out(seen);
-    let workers = peer.peers().count().clamp(1, plan.leases_max());
+    let workers = peer.compatible_peers().count().clamp(1, plan.leases_max());
     plan.outgrow(seen, workers);
     if plan.regime() == Regime::Big {
         of_big(plan, target, seen, workers)

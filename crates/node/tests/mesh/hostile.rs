@@ -83,7 +83,7 @@ async fn visit(
 ) -> (Handle, Events, Vec<PeerId>) {
     let mut config = Config::new(seed, network);
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
-    config.streams = vec!["blobs/2"];
+    config.streams = vec!["blobs", "number"];
     let (handle, events) = pocketmesh_network::start(config).await.expect("started");
     let mut peers = Vec::new();
     for address in addresses {
@@ -290,26 +290,33 @@ async fn messages_about_nothing_are_harmless() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_of_a_later_version_is_not_banned_for_unknown_messages() {
+async fn a_peer_of_another_release_is_banned_only_for_faults_in_the_base() {
     let mesh = Mesh::start(3).await;
-    let (handle, mut events) = stranger(&mesh, SEED).await;
-    let mut later = sealed(&Heartbeat { leases: vec![] }.into(), SEED);
-    let at = later
-        .windows(9)
-        .position(|window| window == b"heartbeat")
-        .expect("its kind");
-    later[at] = b'x';
-    handle.send(mesh.peer(0), later.clone()).expect("sent");
-    handle.publish([0; 32], 0, later).await.expect("published");
-    // The message after it is answered: there is no such lease.
-    let known = heartbeat_about(LeaseId(hash("no such lease")));
-    handle
-        .send(mesh.peer(0), sealed(&known, SEED))
-        .expect("sent");
     let daemon = mesh.peer(0);
-    let is_answer = |event: &Event| matches!(event, Event::Message { from, .. } if *from == daemon);
-    wait_for(&mut events, is_answer).await;
+    // It announces no protocol number.
+    let config = Config::new(SEED, "test");
+    let (handle, mut events) = pocketmesh_network::start(config).await.expect("started");
+    let address = mesh.addresses()[0].parse().expect("an address");
+    handle.dial(address).await.expect("connected");
+    // From this release, each of these would get an answer or a ban.
+    let heartbeat = heartbeat_about(LeaseId(hash("no such lease")));
+    for bytes in [
+        sealed(&heartbeat, SEED),
+        sealed(&offer(in_a_minute()), SEED),
+        b"garbage".to_vec(),
+    ] {
+        handle.send(daemon, bytes).expect("sent");
+    }
     still_works(&mesh).await;
     let peers = handle.peers().await.expect("it runs");
-    assert!(peers.iter().any(|info| info.peer == mesh.peer(0)));
+    assert!(peers.iter().any(|info| info.peer == daemon));
+
+    let statements = vec![vec![0; pocketmesh_types::limits::STATEMENT_BYTES_MAX + 1].into()];
+    let too_long = sealed(&pocketmesh_wire::Payment { statements }.into(), SEED);
+    handle.send(daemon, too_long).expect("sent");
+    wait_for(&mut events, |event| {
+        assert!(!matches!(event, Event::Message { .. }), "{event:?}");
+        matches!(event, Event::Disconnected { peer } if *peer == daemon)
+    })
+    .await;
 }

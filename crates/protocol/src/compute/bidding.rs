@@ -71,7 +71,7 @@ impl Queue {
     fn of(context: &Context, author: &PeerId) -> Self {
         if context.settlement.has_precedence(author) {
             Self::Known
-        } else if context.mesh.is_connected(author) {
+        } else if context.mesh.is_compatible(author) {
             Self::Here
         } else {
             Self::Away
@@ -186,7 +186,7 @@ impl<'a> Room<'a> {
         let limit = self.limit(queue);
         // specs/protocol/bidding.md §2: searches for authors have a limit of their own, so that
         // unreachable names take no room from connected peers.
-        if !context.mesh.is_connected(author) {
+        if !context.mesh.is_compatible(author) {
             return self.board.reaches() < limit && self.board.reaching(author).is_empty();
         }
         let owner = context.settlement.owner(context.applicant(*author));
@@ -488,7 +488,7 @@ impl Bidding {
         if let Some(refusal) = self.refusal(context, programs, &id.1, &Needs::from(offer)) {
             self.no_bids.answer(context, id, refusal);
             self.drop_offer(context, &id);
-        } else if context.mesh.is_connected(&id.1) {
+        } else if context.mesh.is_compatible(&id.1) {
             self.bid(context, programs, id);
         } else {
             let contacts = offer.contacts.clone();

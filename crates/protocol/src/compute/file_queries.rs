@@ -46,7 +46,7 @@ impl FileQueries {
 
 /// Tells the asker that this device has the `file`, or has none to tell of.
 pub fn reply(context: &mut Context, asker: PeerId, job: JobId, file: Option<BlobId>) {
-    if context.mesh.is_connected(&asker) {
+    if context.mesh.is_compatible(&asker) {
         context.send(asker, FileReply::new(context.config.me, job, file));
     }
 }

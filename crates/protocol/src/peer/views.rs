@@ -320,4 +320,14 @@ impl Peer {
     pub fn peers(&self) -> impl Iterator<Item = &PeerId> {
         self.context.mesh.connected()
     }
+
+    /// The connected peers with our protocol number. Only these can share jobs with us.
+    pub fn compatible_peers(&self) -> impl Iterator<Item = &PeerId> {
+        self.context.mesh.compatible()
+    }
+
+    /// Whether a peer is connected, and has another protocol number.
+    pub fn has_other_release(&self, peer: &PeerId) -> bool {
+        self.context.mesh.is_connected(peer) && !self.context.mesh.is_compatible(peer)
+    }
 }

@@ -103,7 +103,7 @@ impl State {
             let Some(usage) = context.settlement.meters().unpaid(agreement) else {
                 return false;
             };
-            if context.mesh.knows(&agreement.peer, agreement.service) {
+            if context.mesh.is_connected(&agreement.peer) {
                 context.send(agreement.peer, Bill(usage));
             }
             true

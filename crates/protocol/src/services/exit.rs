@@ -130,7 +130,7 @@ impl State {
     }
 
     fn bill(&mut self, context: &mut Context, peer: PeerId, bytes: u64, price: PerGib) {
-        if !context.mesh.knows(&peer, Service::Exit) {
+        if !context.mesh.is_connected(&peer) {
             return self.defer(peer, bytes, price);
         }
         if self
@@ -169,7 +169,7 @@ impl State {
 
 impl Machine for State {
     fn on_bill(&mut self, context: &mut Context, from: PeerId, bill: &Usage) {
-        if context.mesh.knows(&from, Service::Exit) {
+        if context.mesh.is_connected(&from) {
             let purchase = self.purchases.entry(from).or_default();
             purchase.bill = Some(bill.clone());
             purchase.settle(context, from);

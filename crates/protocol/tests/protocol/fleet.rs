@@ -1,7 +1,7 @@
 //! Who belongs to a fleet, and who learns of it. specs/protocol/fleet.md.
 
 use crate::world::{World, contact_of, model::Behaviour, seconds};
-use pocketmesh_protocol::{Command, FleetCommand, Input, Reply, fleet::Refusal};
+use pocketmesh_protocol::{Command, Effect, FleetCommand, Input, Reply, fleet::Refusal};
 use pocketmesh_types::{Hash, PeerId, UnixTime, limits};
 use pocketmesh_wire::{
     Key, Message,
@@ -288,4 +288,36 @@ fn a_stranger_learns_nothing() {
         assert!(world.node(to).banned.is_empty());
     }
     assert_eq!(heard(&world, stranger), 0);
+}
+
+#[test]
+fn a_member_of_another_release_gets_the_list_and_neither_side_hires_the_other() {
+    let (mut world, owner, devices) = fleet_of(1, 1);
+    let member = devices[0];
+    world.tell(owner, Input::DeviceChanged { slots: 2 });
+    world.run_for(seconds(1));
+    world.disconnect(owner, member);
+    let now = world.now();
+    let peer = world.host_mut(owner).peer.as_mut().unwrap();
+    let connected = Input::PeerConnected {
+        peer: member,
+        prefix: None,
+        is_compatible: false,
+    };
+    let mut effects = peer.handle(now, connected).into_iter();
+    let told = effects.find_map(|effect| match effect {
+        Effect::Send {
+            message: Message::FleetList(told),
+            ..
+        } => Some(told),
+        _ => None,
+    });
+    let FleetList { list, slots } = told.unwrap();
+    assert_eq!((list.is_some(), slots), (true, 0));
+
+    let answer = FleetList { list, slots: 2 };
+    world.inject(member, owner, answer.into(), Vec::new());
+    let peer = world.peer(owner);
+    assert!(peer.is_member(&member) && peer.has_other_release(&member));
+    assert!(!peer.fleet().has_heard(&member));
 }

@@ -9,7 +9,7 @@ use pocketmesh_protocol::{
     Effect, End, Input, Inputs, Peer,
     compute::{Event, LeaseEnded},
 };
-use pocketmesh_types::{Credits, PeerId, PerGib, Price, ServiceSet, TaskInput};
+use pocketmesh_types::{Credits, PeerId, PerGib, Price, TaskInput};
 use pocketmesh_wire::{
     Message,
     message::{Assign, Assigned, DeclineReason, EndReason, Lease},
@@ -489,7 +489,7 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
     let connected = Input::PeerConnected {
         peer: requester,
         prefix: None,
-        services: ServiceSet::all(),
+        is_compatible: true,
     };
     let effects = peer.handle(now, connected);
     let backlog = effects.into_iter().find_map(|effect| match effect {

@@ -481,30 +481,15 @@ fn position(bytes: &[u8], name: &str) -> usize {
 }
 
 #[test]
-fn a_kind_of_a_later_version_is_distinguished_from_garbage() {
-    let renamed = |message: &Message| {
-        let mut bytes = sealed(message).encode();
-        let at = position(&bytes, message.kind().name());
-        bytes[at] = b'x';
-        bytes
-    };
-    let sealed = renamed(&offered().into());
-    let plain = renamed(&Heartbeat { leases: vec![] }.into());
-    assert_eq!(
-        [&sealed, &plain].map(|bytes| Envelope::decode(bytes)),
-        [Err(OpenError::Kind), Err(OpenError::Kind)]
-    );
-    let longer = [&plain[..], &[0]].concat();
-    assert!(matches!(
-        Envelope::decode(&longer),
-        Err(OpenError::Decode(_))
-    ));
-    let body = position(&plain, "body");
-    let field = [&plain[..body], b"bodx", &plain[body + 4..]].concat();
-    assert!(
-        matches!(Envelope::decode(&field), Err(OpenError::Decode(_))),
-        "any other difference in form is an error"
-    );
+fn only_envelopes_of_the_base_are_read_from_another_release() {
+    let payment = Payment { statements: vec![] };
+    let mut bytes = sealed(&payment.into()).encode();
+    assert!(envelope::is_of_base(&bytes));
+    let at = position(&bytes, "payment");
+    bytes[at] = b'x';
+    for other in [bytes, sealed_bid().encode(), b"garbage".to_vec()] {
+        assert!(!envelope::is_of_base(&other));
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use pocketmesh_protocol::{
     settlement::SettlementConfig,
 };
 use pocketmesh_types::{
-    Arch, Exclusion, Hash, Instant, PeerId, PerGib, Prefix, Price, ProfileId, ServiceSet, UnixTime,
+    Arch, Exclusion, Hash, Instant, PeerId, PerGib, Prefix, Price, ProfileId, UnixTime,
 };
 use pocketmesh_wire::{
     Envelope, Key, Signer, Strict,
@@ -257,7 +257,7 @@ impl World {
             let connected = Input::PeerConnected {
                 peer: id(other),
                 prefix: Some(PREFIX),
-                services: ServiceSet::all(),
+                is_compatible: true,
             };
             self.tell(at, connected);
             let group = self.peer(at).prefix_of(&id(other));

@@ -5,7 +5,7 @@ use pocketmesh_protocol::{
     services::studies::{Delivery, Input},
 };
 use pocketmesh_sim::{World, node::Node, services::Kind};
-use pocketmesh_types::{Credits, PeerId, Service, StudyId, rental::HOUR};
+use pocketmesh_types::{Credits, PeerId, StudyId, rental::HOUR};
 
 struct Pair {
     world: World,
@@ -50,13 +50,12 @@ impl Pair {
         self.world.tell(at, PeerDisconnected { peer });
         steps(self);
         assert_eq!(self.rounds_paid(), 0);
-        let services = Service::ALL.iter().copied().collect();
         self.world.tell(
             at,
             PeerConnected {
                 peer,
                 prefix: None,
-                services,
+                is_compatible: true,
             },
         );
     }

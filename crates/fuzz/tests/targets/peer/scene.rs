@@ -14,7 +14,7 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{
     BlobId, Bytes, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, Output, PeerId, PerGib, Prefix,
-    Price, Relayed, ServiceSet, Statement, TaskIndex, TaskInput, UnixTime, limits,
+    Price, Relayed, Statement, TaskIndex, TaskInput, UnixTime, limits,
 };
 use pocketmesh_wire::{Key, Message, Signer, Verified, envelope, fleet::Invitation, statement};
 use std::time::Duration;
@@ -450,7 +450,7 @@ fn connected(peer: PeerId, prefix: Option<Prefix>) -> Input {
     Input::PeerConnected {
         peer,
         prefix,
-        services: ServiceSet::all(),
+        is_compatible: true,
     }
 }
 

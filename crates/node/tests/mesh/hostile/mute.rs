@@ -252,7 +252,7 @@ impl Connect for Streams {
     type Stream = Stream;
 
     async fn open(&self, peer: PeerId, _: bool) -> io::Result<Stream> {
-        self.0.open(peer, "blobs/2").await.map_err(io::Error::other)
+        self.0.open(peer, "blobs").await.map_err(io::Error::other)
     }
 
     fn keep(&self, _: PeerId, _: Stream) {}

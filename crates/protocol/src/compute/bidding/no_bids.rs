@@ -67,7 +67,7 @@ impl NoBids {
     pub fn answer(&mut self, context: &mut Context, id: OfferKey, refusal: Refusal) {
         self.count(context, id, refusal);
         let (offer, author) = id;
-        if context.mesh.is_connected(&author) && self.answers.take(author, 1, context.now) {
+        if context.mesh.is_compatible(&author) && self.answers.take(author, 1, context.now) {
             let Refusal { reason, limit } = refusal;
             context.send(
                 author,

@@ -149,7 +149,7 @@ impl Execution {
             self.give_up(context, id, DeclineReason::NoCredit);
         }
         for (requester, leases) in self.leases.reports(self.sharing.slots()) {
-            if context.mesh.is_connected(&requester) {
+            if context.mesh.is_compatible(&requester) {
                 self.report_native(context, requester);
                 context.send(requester, Heartbeat { leases });
             } else {
@@ -204,7 +204,7 @@ impl Execution {
             && let Some(lease) = self.leases.get_mut(&given.lease)
         {
             lease.on_checkpoint(given.task, given.ran, files, bytes);
-            if context.mesh.is_connected(&given.requester) {
+            if context.mesh.is_compatible(&given.requester) {
                 self.report_native(context, given.requester);
             }
         }

@@ -83,7 +83,7 @@ impl Debtors {
             (Step::Ask, now)
         };
         for &peer in &peers {
-            if !context.mesh.is_connected(&peer) {
+            if !context.mesh.is_compatible(&peer) {
                 let contacts = Vec::new();
                 context.emit(Effect::Connect { peer, contacts });
                 context.reputation.absent.add(now, peer, now + ABSENT_PAUSE);
@@ -105,7 +105,7 @@ impl Debtors {
         (self.step, self.due) = (Step::Hire, context.now);
         for &peer in &self.chosen {
             let group = Group::of(peer, market.prefix_of(context, &peer));
-            if context.mesh.is_connected(&peer) && groups.insert(group) {
+            if context.mesh.is_compatible(&peer) && groups.insert(group) {
                 context.reputation.absent.remove(&peer);
                 let inquiry = market.inquire(context, spec, demand, peer);
                 let due = answer_due(context, &peer);
@@ -144,7 +144,7 @@ pub fn largest(context: &Context) -> Vec<PeerId> {
     let now = context.now;
     let mut debtors = Vec::from_iter(context.settlement.accounts().favours_owed_to_us());
     debtors.retain(|(peer, _)| {
-        (context.mesh.is_connected(peer) || !context.reputation.absent.contains(now, peer))
+        (context.mesh.is_compatible(peer) || !context.reputation.absent.contains(now, peer))
             && !context.reputation.unwilling.contains(now, peer)
     });
     debtors.sort_by_key(|&(_, favour)| Reverse(favour));

@@ -666,7 +666,7 @@ impl Market {
         context.emit(auction.closed());
         let others = context
             .mesh
-            .connected()
+            .compatible()
             .filter(|peer| !hired.contains(peer));
         for peer in others.copied().collect::<Vec<_>>() {
             auction.answer(context, peer);
@@ -748,7 +748,7 @@ impl Market {
             .on_granted(lease, self.job, worker, job.tariff(price), fee, payment);
         // A standing or quoted lease has no auction of this job, and needs no answer.
         if let Some(auction) = self.past.front().filter(|it| it.offer == offer)
-            && context.mesh.is_connected(&worker)
+            && context.mesh.is_compatible(&worker)
         {
             auction.answer(context, worker);
         }

@@ -105,7 +105,7 @@ impl Sales {
         };
         for (at, agreement) in agreements(name, from).into_iter().enumerate() {
             let price = unit_prices(sale.prices)[at];
-            if price.nano == 0 || !context.mesh.knows(&from, agreement.service) {
+            if price.nano == 0 || !context.mesh.is_connected(&from) {
                 continue;
             }
             context.settlement.sell(

@@ -66,7 +66,7 @@ impl Estimating<'_> {
             |(_, granted): (_, &GrantedLease)| !granted.is_believed() && granted.service().done > 0;
         // Trusted workers of an older release come only through an auction, and need no checks.
         let is_free =
-            |peer| context.mesh.is_connected(peer) && self.roster.lease_of(peer).is_none();
+            |peer| context.mesh.is_compatible(peer) && self.roster.lease_of(peer).is_none();
         if !self.trust.checks && context.consent.trusted().iter().any(is_free) {
             return None;
         }
@@ -105,7 +105,7 @@ impl Estimating<'_> {
                 || (context.consent.trusts(peer) && !self.trust.checks);
             context.may_hire(peer) && !is_believed
         };
-        let known = mesh.connected().filter(is_stranger);
+        let known = mesh.compatible().filter(is_stranger);
         let unknown = core::iter::repeat_n(None, mesh.strangers().min(UNKNOWN_PEERS_MAX));
         let census = Census::of(
             known

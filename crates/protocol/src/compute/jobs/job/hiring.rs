@@ -113,7 +113,7 @@ impl Hiring<'_> {
         let mut trusted = context.consent.trusted().iter();
         let pays = !self.state.fleet_only && !self.spec.is_native();
         unpaid.iter().any(|holder| holder.slots > 0)
-            || (pays && trusted.any(|peer| context.mesh.is_connected(peer)))
+            || (pays && trusted.any(|peer| context.mesh.is_compatible(peer)))
     }
 
     /// Asks for workers soon, if more would help.
@@ -257,7 +257,7 @@ impl Hiring<'_> {
         let are_ready = award.winners.iter().take(seats).all(|winner| {
             winner.price <= self.spec.max_price
                 && self.state.market.prefix_of(context, &winner.worker) == winner.prefix
-                && context.mesh.is_connected(&winner.worker)
+                && context.mesh.is_compatible(&winner.worker)
                 && self.eligibility(context, &winner.worker) == Eligibility::Eligible
         });
         if !are_ready {
@@ -534,7 +534,7 @@ impl Hiring<'_> {
             ask: winner.ask,
             price: winner.price,
         };
-        let is_connected = context.mesh.is_connected(&winner.worker);
+        let is_connected = context.mesh.is_compatible(&winner.worker);
         let granted = GrantedLease::new(context.now, holder, is_connected)
             .with_inputs_of(self.parts.mean_bytes(self.spec.tasks));
         self.roster.add(lease, granted);
@@ -614,7 +614,7 @@ impl Hiring<'_> {
 
     /// The neighbours that the job could hire.
     fn eligible(&self, context: &Context) -> Vec<PeerId> {
-        let neighbours = context.mesh.connected().copied();
+        let neighbours = context.mesh.compatible().copied();
         neighbours
             .filter(|peer| self.eligibility(context, peer) == Eligibility::Eligible)
             .collect()

@@ -137,7 +137,7 @@ impl Waiting<'_> {
             && !self
                 .own_runs
                 .suffice(context.now, self.tasks.left(), iter::empty())
-            && context.mesh.connected().any(is_stranger)
+            && context.mesh.compatible().any(is_stranger)
     }
 
     /// Workers have tasks and answer, but compute nothing, and this device runs none.
@@ -202,7 +202,7 @@ impl Waiting<'_> {
         } else if self.hiring.trust().only && workers == 0 {
             let refused = self.hiring.market().refusals().main();
             WaitReason::NoTrusted { refused }
-        } else if mesh.connected().next().is_none() {
+        } else if mesh.compatible().next().is_none() {
             // The estimate of the mesh's size outlasts the last connection, so it does not count.
             WaitReason::NoPeers
         } else if has_believed || workers >= seats {
@@ -245,7 +245,7 @@ impl Waiting<'_> {
                 && context.may_hire(peer)
                 && self.roster.lease_of(peer).is_none()
         };
-        let others = context.mesh.connected().filter(is_free).count() + context.mesh.strangers();
+        let others = context.mesh.compatible().filter(is_free).count() + context.mesh.strangers();
         let refusals = self.hiring.market().refusals();
         let peers = context.denied_neighbours();
         (peers > 0 && refusals.len() >= others).then(|| WaitReason::Denied {
@@ -259,18 +259,18 @@ impl Waiting<'_> {
         let mesh = &context.mesh;
         let may_bid =
             |peer: &&PeerId| self.roster.accepts(context.now, peer) && context.may_hire(peer);
-        let peers = mesh.connected().filter(may_bid).count() + mesh.strangers();
+        let peers = mesh.compatible().filter(may_bid).count() + mesh.strangers();
         if peers == 0 {
             // A worker that has said why it cannot work is not hired for a while, but is no cheat.
             if let Some(end @ LeaseEnded::Declined(_)) = self.roster.last_end() {
                 return WaitReason::Left(end);
             }
-            let peers = mesh.connected().count();
+            let peers = mesh.compatible().count();
             return WaitReason::Distrusted { peers };
         }
         if mesh.strangers() == 0
             && !mesh
-                .connected()
+                .compatible()
                 .filter(may_bid)
                 .any(|it| context.meets(it, self.hiring.requirements()))
         {

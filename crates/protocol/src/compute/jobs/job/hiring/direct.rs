@@ -272,7 +272,7 @@ impl Hiring<'_> {
         }
         let now = context.now;
         for peer in free {
-            let is_connected = context.mesh.is_connected(&peer);
+            let is_connected = context.mesh.is_compatible(&peer);
             match self.state.inquiries.take_turn(now, peer) {
                 // A lender names its terms without being asked.
                 Some(_) if is_connected && !self.spec.is_native() => {

@@ -453,7 +453,7 @@ impl Job {
         ballot.withdraw_decision();
         for (lease, worker) in seats {
             unseat(&mut self.roster, &mut self.tally, task, &lease);
-            if !context.mesh.is_connected(&worker) {
+            if !context.mesh.is_compatible(&worker) {
                 continue;
             }
             let granted = self.roster.get(&lease);

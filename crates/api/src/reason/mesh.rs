@@ -26,6 +26,10 @@ declare! {
         "the clock of ben/pc is 1 h 00 min ahead of this device's",
         "compare them with a phone's clock, and correct the wrong one: until then they run no \
          sandboxed jobs for each other";
+    OTHER_RELEASE = "other_release":
+        "ben/pc (0.6.0) has another release: backups, relays, payments and removals still work, but \
+         no jobs, models, studies, sites or exits are shared",
+        "upgrade the devices with the older release; `pocketmesh mesh members` shows the versions";
     NONE_REACHABLE = "none_reachable":
         "no member is known to be reachable from the internet, so phones on mobile data cannot \
          connect, and a home with a new address needs `pocketmesh mesh reply`",

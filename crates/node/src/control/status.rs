@@ -155,8 +155,9 @@ fn problems(driver: &Driver) -> Vec<ServiceProblem> {
     all.extend(trust::problems(driver.peer(), driver.grants()));
     let kills = driver.rules().frequent_kills(driver.config());
     let questions = members::questions(driver.peer(), driver.offers());
+    let of_members = questions.chain(health::release_warning(driver.peer()));
     let warnings = kills.map(|it| ("computing", it)).into_iter();
-    let warnings = warnings.chain(questions.map(|it| ("members", it)));
+    let warnings = warnings.chain(of_members.map(|it| ("members", it)));
     all.extend(warnings.map(|(service, finding)| ServiceProblem {
         service: service.into(),
         is_failure: false,

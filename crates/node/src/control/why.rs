@@ -128,6 +128,14 @@ async fn ping(server: &ControlServer, Ping { peer }: Ping) -> Answer<Pong> {
         let failure = Failure::new(Code::NotFound, message);
         return Err(transfer::unreached(&server.network, failure));
     }
+    let has_other_release = move |driver: &Driver| driver.peer().has_other_release(&peer);
+    if server.with_driver(has_other_release).await? {
+        let message = format!(
+            "{name} is connected, but has another release, which answers no ping: `pocketmesh peers \
+             list` shows its round trip"
+        );
+        return Err(Failure::new(Code::Unreachable, message));
+    }
     let sent = Instant::now();
     probe(server, peer, None).await?.ok_or_else(|| {
         let message = format!("{name} does not answer: run `pocketmesh doctor` on that device");

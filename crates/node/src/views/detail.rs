@@ -302,6 +302,11 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
             reason::job::FEW_GROUPS.finding()
         };
     }
+    if *reason == WaitReason::NoPeers && facts.peer.peers().next().is_some() {
+        let text = "every connected peer has another release, and shares no jobs with this one";
+        let remedy = reason::mesh::OTHER_RELEASE.remedy();
+        return Finding::new(reason::job::NO_PEERS, text, remedy);
+    }
     let mut finding = reasons::of_job(reason, &view.needs(wall()));
     if *reason == WaitReason::NoPeers && facts.network.is_offline() {
         finding = transfer::offline(reason::job::NO_PEERS);
@@ -323,6 +328,13 @@ fn explain(facts: JobFacts<'_>, view: JobView<'_>, reason: &WaitReason) -> Findi
         if view.is_fleet_only() {
             finding.remedy += "; lenders need a new job with --trusted-only";
         }
+    }
+    let lacks_devices = matches!(
+        reason,
+        WaitReason::NoMember | WaitReason::NoTrusted { .. } | WaitReason::NoConsent
+    );
+    if lacks_devices && let Some(warning) = super::health::release_warning(facts.peer) {
+        finding.remedy += &format!("; {}", warning.text);
     }
     finding
 }

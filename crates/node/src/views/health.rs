@@ -1,6 +1,6 @@
 //! What keeps the members of a closed mesh apart. specs/protocol/membership.md §6.
 
-use crate::home::Config;
+use crate::{compute::names::device_name, home::Config};
 use pocketmesh_api::{Finding, reason::mesh};
 use pocketmesh_network::{AddressBook, Handle, Listing, direct_ip};
 use pocketmesh_protocol::{
@@ -22,6 +22,7 @@ pub fn warnings(peer: &Peer, config: &Config, network: &Handle) -> Vec<Finding> 
     let all = [
         unreached_warning(peer, network),
         clock_warning(peer),
+        release_warning(peer),
         reach_warning(peer, config, network),
         is_wary.then(|| mesh::MEMBERS_AS_STRANGERS.finding()),
     ];
@@ -87,6 +88,37 @@ pub fn clock_warning(peer: &Peer) -> Option<Finding> {
         );
     }
     Some(mesh::CLOCKS_DIFFER.saying(text))
+}
+
+/// Names the connected devices of another release, unless they are strangers.
+pub fn release_warning(peer: &Peer) -> Option<Finding> {
+    let consent = peer.consent();
+    let is_known = |id: &&PeerId| {
+        peer.membership().is_some()
+            || peer.is_member(id)
+            || consent.trusts(id)
+            || consent.lends_to(id)
+    };
+    let others = peer.peers().filter(|id| peer.has_other_release(id));
+    let others = Vec::from_iter(others.filter(is_known));
+    let verb = match others.len() {
+        0 => return None,
+        1 => "has",
+        _ => "have",
+    };
+    let sightings = peer.sightings();
+    let named = |id: &PeerId| {
+        let name = device_name(peer, id);
+        match sightings.iter().find(|it| it.peer == *id) {
+            Some(sighting) => format!("{name} ({})", sighting.card.version),
+            None => name,
+        }
+    };
+    let names = listed(others.into_iter().map(named).collect());
+    Some(mesh::OTHER_RELEASE.saying(format!(
+        "{names} {verb} another release: backups, relays, payments and removals still work, but no \
+         jobs, models, studies, sites or exits are shared"
+    )))
 }
 
 /// Says that a closed mesh is split, or hangs on one home or none. One within a home needs none.
@@ -169,7 +201,10 @@ fn count_homes<'a>(listings: impl Iterator<Item = &'a Listing>) -> usize {
 
 fn names(membership: &Membership, ids: &[PeerId]) -> String {
     let members = ids.iter().filter_map(|id| membership.members().get(id));
-    let mut names = Vec::from_iter(members.map(|it| it.name.clone()));
+    listed(members.map(|it| it.name.clone()).collect())
+}
+
+fn listed(mut names: Vec<String>) -> String {
     names.sort();
     if names.len() > NAMED_MAX {
         let more = names.split_off(NAMED_MAX - 1).len();

@@ -15,7 +15,8 @@ pub fn page(mesh: &Mesh) -> String {
             table.row([table::peer(&member.peer), version(member), seen(member)]);
         }
         return format!(
-            "{table}\n`{network}` is open, so it has no list of members: these are the neighbours"
+            "{table}\n`{network}` is open, so it has no list of members: these are the neighbours{}",
+            warnings(mesh)
         );
     }
     let mut table = Table::new(&["member", "gives", "version", "seen", ""]);
@@ -48,10 +49,16 @@ pub fn page(mesh: &Mesh) -> String {
     if let Some(exclusion) = mesh.exclusion.filter(|_| is_alone(mesh)) {
         page += &format!("\nthis list is out of date, because {exclusion}");
     }
+    page + &warnings(mesh)
+}
+
+/// Each begins with a newline.
+fn warnings(mesh: &Mesh) -> String {
+    let mut lines = String::new();
     for warning in &mesh.warnings {
-        page += &format!("\nwarning: {}\n  {}", warning.text, warning.remedy);
+        lines += &format!("\nwarning: {}\n  {}", warning.text, warning.remedy);
     }
-    page
+    lines
 }
 
 fn remarks(member: &MeshMember) -> String {

@@ -29,10 +29,6 @@ lab *args:
 long *args:
     @"{{just_executable()}}" --justfile simulations/long.just --working-directory . "$@"
 
-# This tree beside the last release, which is built once unless BINARY names it. Needs root and nftables.
-mixed *binary:
-    simulations/lab/mixed-mesh "$@"
-
 # `just test`, with the time of each test and the processor seconds of each program.
 times *args:
     .ci/time-tests cargo test --locked "$@"

@@ -158,9 +158,13 @@ _smollm2:
         --create-dirs --output-dir target/smollm2 --remote-name-all \
         'https://huggingface.co/HuggingFaceTB/SmolLM2-135M-Instruct/resolve/main/{config.json,generation_config.json,tokenizer.json,tokenizer_config.json,model.safetensors}'
 
-# A village of the last release is upgraded, and then uses every service amid kills and outages.
-upgrade minutes="120" *binary:
-    LAB_MINUTES="$1" simulations/lab/mixed-mesh "${2:-}" upgrade.py --capture no --numprocesses 0
+# A closed mesh with backups is upgraded from the binary OLD to NEW; both are built unless named. Minutes.
+upgrade *binaries:
+    simulations/lab/upgrade-mesh "$@"
+
+# A village uses every service amid kills and outages. Needs root and nftables.
+endurance minutes="120":
+    LAB_MINUTES="$1" .ci/suite lab endurance.py --capture no --numprocesses 0
 
 # Memory, processor time, wake-ups and traffic of idle phones and homes: 35 minutes. Needs the same.
 idle: (lab "bench_idle.py")

@@ -23,9 +23,9 @@ def shared_folder(lab: Lab) -> Path:
 class Account(Peer):
     """Its owner has installed pocketmesh and uv, and has run nothing yet."""
 
-    def __init__(self, lab: Lab, host: Host, binary: str = BINARY, **variables: str) -> None:
+    def __init__(self, lab: Lab, host: Host, **variables: str) -> None:
         programs = shared_folder(lab)
-        for name, source in {"pocketmesh": binary, "uv": shutil.which("uv")}.items():
+        for name, source in {"pocketmesh": BINARY, "uv": shutil.which("uv")}.items():
             (programs / name).touch()
             lab.mount("--bind", source, programs / name)
         super().__init__(lab, host, programs / "pocketmesh")

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import dnslib
 import trustme
-from lab import BINARY, MIB, until, write
+from lab import MIB, until, write
 
 NAMES = ["www.example.org", "other.example.org"]
 ZEROS = bytes(MIB)
@@ -90,7 +90,7 @@ class Names(socketserver.UDPServer):
 class Scene:
     """A relay, a web server, and an exit and its client, each with its own name server."""
 
-    def __init__(self, lab, exit_host, client_host, binaries=(BINARY, BINARY)):
+    def __init__(self, lab, exit_host, client_host):
         self.lab = lab
         write(lab.folder, {"resolv.conf": "nameserver 127.0.0.1\n"})
         lab.mount("--bind", lab.folder / "resolv.conf", "/etc/resolv.conf")
@@ -104,8 +104,8 @@ class Scene:
         self.answers = {name: [self.site.ip] for name in NAMES}
         self.names = [lab.serve(it, lambda: Names(self.answers)) for it in (exit_host, client_host)]
         lab.peer()
-        self.exit = lab.peer(exit_host, binary=binaries[0])
-        self.client = lab.peer(client_host, binary=binaries[1])
+        self.exit = lab.peer(exit_host)
+        self.client = lab.peer(client_host)
         until(lambda: self.exit.json("status")["reach"]["nat"] != "unknown")
 
     def open(self, *flags, allow=None):

@@ -2,20 +2,20 @@
 
 import time
 
-from lab import BINARY, MIB, PLAIN, Link, ports, until, write
+from lab import MIB, PLAIN, Link, ports, until, write
 
 DUAL_STACK = Link(has_ipv6=True)
 
 
-def start_relay(lab, binary=BINARY):
+def start_relay(lab):
     """A public peer that runs no tasks."""
     settings = {"listen": [*ports(4001), "/ip6/::/tcp/4001"], "provide.enabled": False}
-    return lab.install(lab.server(DUAL_STACK), settings, binary).start()
+    return lab.install(lab.server(DUAL_STACK), settings).start()
 
 
-def at_home(lab, link=PLAIN, settings=None, binary=BINARY):
+def at_home(lab, link=PLAIN, settings=None):
     """A peer behind a router, once it has a relay."""
-    peer = lab.install(lab.home(link), settings, binary).start()
+    peer = lab.install(lab.home(link), settings).start()
     peer.address_with("p2p-circuit")
     return peer
 

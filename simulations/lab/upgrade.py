@@ -1,142 +1,138 @@
-"""A village of the last release is upgraded, and lives on amid faults: `just long upgrade`."""
+"""A closed mesh with backups is upgraded, one device at a time: `just long upgrade`.
 
-import itertools
+It shows that the base of the protocol still has its bytes. specs/protocol/network.md §9.
+"""
+
 import os
-import random
-import time
-from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
-from threading import Event
+import re
 
-import uses
-from lab import BINARY, CABLE, MIB, until
-from mixed import RELEASE, mirrors
-from village import Village
+from jobs import primes
+from lab import BINARY, MIB, until, write
+from test_members import Member
+from uses import Files, Snapshots, answer
 
-MINUTES = float(os.environ.get("LAB_MINUTES", "2"))
-FAULT_S_MAX = 60
-PAUSE_S_MAX = 40
-# The second half may take this much more than the first: caches fill, and journals swing.
-GROWTH_BYTES_MAX = 24 * MIB
+OLD = os.environ["POCKETMESH_OLD"]
+# What a daemon logs when it holds something against a peer, or gives up a backup.
+BLAME = re.compile(
+    "cannot be decoded|out of bounds|invalid gossip|useless messages|not on this network"
+    "|deleting a kept locker|has lost data"
+)
 
 
-def books(peer):
-    accounts = peer.json("wallet", "balance")["accounts"]
-    fields = "done_for_us", "done_by_us"
-    return Counter({(it["peer"], field): int(it[field]) for it in accounts for field in fields})
+def upgrade(device):
+    device.cli("stop")
+    device.binary = BINARY
+    device.cli("upgrade", "check")
+    device.cli("daemon", "--detach")
 
 
-def grants(peer):
-    return {it["revoke"] for it in peer.json("grants")}
+def members(device):
+    return {it["peer"] for it in device.json("mesh", "members")["members"]}
 
 
-def upgrade(peer):
-    before, granted = books(peer), grants(peer)
-    peer.binary = BINARY
-    peer.cli("upgrade", "check")
-    peer.stop()
-    peer.start()
-    assert not before - books(peer)
-    assert grants(peer) == granted
+class Mesh:
+    """An owner at home, and three keepers that ask for rent. The first is the founder."""
+
+    def __init__(self, lab):
+        self.lab = lab
+        self.founder = Member(lab, lab.server(), OLD)
+        self.founder.cli("mesh", "create", "lab", "--closed")
+        self.ana = self.admit("ana", lab.server(), OLD)
+        self.ben = self.admit("ben", lab.home(), OLD)
+        self.keepers = [self.founder, self.ana, self.ben]
+        self.owner = self.admit("cleo", lab.home(), OLD)
+        self.devices = [*self.keepers, self.owner]
+        until(lambda: self.owner.neighbours() == {it.id for it in self.keepers})
+        for keeper in self.keepers:
+            keeper.set("keep.price", 50)
+        self.words = Files(self.owner, self.keepers).words
+        self.snapshots = Snapshots(self.owner)
+        self.photo = os.urandom(3 * MIB)
+        write(self.snapshots.folder, {"photo": self.photo})
+        self.owner.cli("trust", self.ana.id)
+
+    def admit(self, name, host, binary):
+        device = Member(self.lab, host, binary)
+        device.cli("join", self.founder.cli("invite", name).stdout.strip(), "--yes")
+        return device
+
+    def check(self, guest_name):
+        until(lambda: self.owner.neighbours() == {it.id for it in self.keepers})
+        until(self.snapshots.attempt)
+        self.check_rent()
+        # The guest has the release that the owner lacks.
+        binary = BINARY if self.owner.binary == OLD else OLD
+        guest = self.admit(guest_name, self.lab.server(), binary)
+        self.check_restore(guest)
+        self.check_removal(guest, guest_name)
+        self.check_warnings()
+        self.check_jobs()
+        self.check_that_nothing_is_lost()
+
+    def check_rent(self):
+        before = {it: self.owner.paid(it) for it in self.keepers}
+
+        def is_paid():
+            # A keeper is paid when it has passed a challenge.
+            answer(self.owner, "storage", "check")
+            return all(self.owner.paid(it) > paid for it, paid in before.items())
+
+        until(is_paid)
+
+    def check_restore(self, guest):
+        until(lambda: guest.neighbours() >= {self.founder.id, self.ana.id})
+        guest.cli("storage", "restore", "--read-only", input=self.words)
+        self.snapshots.check(guest)
+        get = "storage", "get", "letters/photo", "-", "--snapshot=latest"
+        assert guest.cli(*get, text=False, input=b"").stdout == self.photo
+
+    def check_removal(self, guest, name):
+        until(lambda: all(guest.id in members(it) for it in self.devices))
+        self.founder.cli("mesh", "remove", name)
+        staying = {it.id for it in self.devices}
+        until(lambda: all(members(it) == staying for it in self.devices))
+        until(lambda: not any(guest.id in it.neighbours() for it in self.devices))
+        guest.cli("stop")
+
+    def check_warnings(self):
+        """An upgraded device warns exactly while it has a neighbour that is not upgraded."""
+        old = {it.id for it in self.devices if it.binary == OLD}
+
+        def is_right(device):
+            problems = [it["finding"] for it in device.status()["problems"]]
+            lists = problems, device.json("mesh", "members")["warnings"]
+            warns = {any(it["code"] == "other_release" for it in found) for found in lists}
+            return warns == {bool(old & device.neighbours())}
+
+        until(lambda: all(is_right(it) for it in self.devices if it.id not in old))
+
+    def check_jobs(self):
+        """A job does not wait for a trusted device of another release. A probe bans nobody."""
+        self.owner.cli("run", "--yes", *primes(2, span=1_000))
+        is_alike = self.owner.binary == self.ana.binary
+        ping = self.owner.cli("peers", "ping", self.ana.id, code=None)
+        assert (ping.returncode == 0) == is_alike, ping.stderr
+
+    def check_that_nothing_is_lost(self):
+        """Only a keeper that is not whole is ever repaired or replaced."""
+        checked = until(lambda: answer(self.owner, "storage", "check", "--all"))
+        assert checked["failed"] == []
+        states = {it["peer"]: it["state"] for it in checked["own"]["keepers"]}
+        assert states == {it.id: "whole" for it in self.keepers}
+        for keeper in self.keepers:
+            [rental] = keeper.json("keep", "list")["rentals"]
+            assert rental["client"] == self.owner.id and not rental["is_released"]
+        for device in self.devices:
+            log = (device.home / "daemon.log").read_text()
+            assert not BLAME.search(log), log
 
 
-class Faults:
-    """One at a time. The spared peer is never killed, so that its memory has time to grow."""
-
-    def __init__(self, peers, spared):
-        self.mortal = [it for it in peers if it is not spared]
-        self.routers = list({it.host.router for it in peers[1:]})
-        self.counts = Counter()
-
-    def kill(self):
-        peer = random.choice(self.mortal)
-        peer.kill()
-        time.sleep(random.uniform(0, FAULT_S_MAX))
-        peer.launch()
-
-    def outage(self):
-        with random.choice(self.routers).outage():
-            time.sleep(random.uniform(1, FAULT_S_MAX))
-
-    def new_address(self):
-        random.choice(self.routers).renumber()
-
-    def strike(self):
-        fault = random.choice([self.kill, self.outage, self.new_address])
-        self.counts[fault.__name__] += 1
-        fault()
-
-
-def repeat(use, is_calm):
-    """Returns how many attempts have worked. After the faults, one must."""
-    outcomes = []
-    while not is_calm.wait(random.uniform(0, PAUSE_S_MAX)):
-        outcomes.append(use.attempt())
-    until(use.attempt)
-    return f"{sum(outcomes)} of {len(outcomes)}"
-
-
-def endure(peers, spared, services):
-    faults, is_calm, memory = Faults(peers, spared), Event(), []
-    end = time.monotonic() + MINUTES * 60
-    with ThreadPoolExecutor(len(services)) as pool:
-        loops = {name: pool.submit(repeat, use, is_calm) for name, use in services.items()}
-        try:
-            while time.monotonic() < end and not any(it.done() for it in loops.values()):
-                time.sleep(random.uniform(0, PAUSE_S_MAX))
-                faults.strike()
-                memory.append([it.memory() for it in peers])
-        finally:
-            is_calm.set()
-    print(dict(faults.counts), {name: it.result() for name, it in loops.items()})
-    for peer, samples in zip(peers, zip(*memory, strict=True), strict=True):
-        half = (len(samples) + 1) // 2
-        early, late = max(samples[:half]), max(samples[-half:])
-        print(f"{peer.home.name}: at most {early >> 20} MiB, then {late >> 20} MiB")
-        assert late <= early + GROWTH_BYTES_MAX
-
-
-def test_a_village_is_upgraded_one_device_at_a_time_and_endures_faults(lab):
-    village = Village(lab, RELEASE)
-    peers = list(lab.peers)
-    public, (owner, spared, publisher), [phone] = village.public, village.homes, village.phones
-    files = uses.Files(owner, [public, spared, village.room[0]])
-    blog = uses.Blog(publisher, public, phone)
-    snapshots = uses.Snapshots(owner)
-    model = uses.SharedModel(publisher, spared)
-    owner.cli("trust", spared.id)
-    until(files.attempt)
-    until(snapshots.attempt)
-    long_job = uses.integers([public], tasks=3000)
-    job = long_job.submit(publisher)
-
-    until(lambda: publisher.json("job", "list")[0]["running"])
-    for peer in [publisher, *(it for it in peers if it is not publisher)]:
-        upgrade(peer)
-        until(blog.read)
-        until(files.attempt)
-        until(snapshots.attempt)
-    long_job.check(publisher, job)
-
-    requesters = [spared, owner, phone, village.room[1]]
-    services = {
-        "jobs": uses.integers(requesters),
-        "Python": uses.python(requesters),
-        "models": uses.answers(requesters),
-        "shared models": model,
-        "storage": files,
-        "backups": snapshots,
-        "sites": blog,
-        "exits": uses.Tunnel(phone, spared),
-        "studies": uses.Means(publisher, [owner, spared, village.room[0]]),
-    }
-    endure(peers, spared, services)
-
-    for one, other in itertools.permutations(peers, 2):
-        until(lambda pair=(one, other): mirrors(*pair))
-    for peer in peers:
-        peer.cli("ledger", "audit")
-    owner.kill()
-    heir = lab.install(lab.home(CABLE)).start()
-    files.check(heir)
-    snapshots.check(heir)
+def test_a_closed_mesh_keeps_its_backups_while_it_is_upgraded_one_device_at_a_time(lab):
+    mesh = Mesh(lab)
+    until(mesh.snapshots.attempt)
+    # So the owner and the founder each meet the other release, both as the older and as the newer.
+    for number, device in enumerate([mesh.ana, mesh.owner, mesh.founder, mesh.ben]):
+        upgrade(device)
+        mesh.check(guest_name=f"guest{number}")
+    for device in mesh.devices:
+        device.cli("ledger", "audit")

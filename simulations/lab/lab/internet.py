@@ -103,8 +103,8 @@ class Lab(ExitStack):
         self.peers.append(peer)
         return peer
 
-    def peer(self, host=None, settings=None, wrapper=(), binary=BINARY):
+    def peer(self, host=None, settings=None, wrapper=()):
         """A peer that has joined. It keeps its ports, and may share its host with others."""
         fixed = {"listen": ports(FIRST_PORT + len(self.peers)), "mdns": False}
-        peer = self.install(host or self.server(), fixed | (settings or {}), binary)
+        peer = self.install(host or self.server(), fixed | (settings or {}))
         return peer.start(wrapper=wrapper)

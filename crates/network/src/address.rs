@@ -206,7 +206,7 @@ pub(crate) fn circuit(socket: Socket, relay: pocketmesh_types::PeerId) -> Multia
         .with(Protocol::P2pCircuit)
 }
 
-/// An address that names only a peer, which is to be looked up. Release 0.5.0 skips it.
+/// An address that names only a peer, which is to be looked up.
 pub fn lookup_address(peer: pocketmesh_types::PeerId) -> Multiaddr {
     Protocol::P2p(crate::identity::libp2p_of(peer)).into()
 }

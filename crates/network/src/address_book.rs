@@ -31,7 +31,7 @@ pub struct Listing {
     /// Whether a dial from outside has arrived at one of them.
     pub is_tested: bool,
     /// Addresses at which its router lets in those whom it dials too, and then its private ones.
-    /// Release 0.5.0 refuses a listing with a further field.
+    /// One field holds both, because the form of a listing is part of the base.
     #[serde(rename = "outer")]
     pub others: Vec<Multiaddr>,
     /// The name that it has taken since it entered. Opaque here.

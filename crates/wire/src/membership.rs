@@ -57,8 +57,8 @@ pub enum Fact {
 
 /// What an officer adds to an invitation or to the mesh.
 ///
-/// Releases up to 0.5.0 drop a peer that sends a fact which they do not know. So a note is signed as
-/// the removal of a key that nobody has, which they pass on and ignore.
+/// The facts are part of the base, and a peer drops one that sends any other. So a note is signed as
+/// the removal of a key that nobody has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Note {
     /// The device of this invitation replaces the one with that [place](place_id).

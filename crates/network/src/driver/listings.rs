@@ -47,7 +47,7 @@ impl Driver {
         self.steer(Instant::now());
     }
 
-    /// Sends some of our listings to a neighbour. An older release refuses the stream.
+    /// Sends some of our listings to a neighbour.
     pub(super) fn send_listings(&mut self, to: PeerId, which: impl Fn(PeerId) -> bool) {
         let listings = Vec::from_iter(
             self.shared

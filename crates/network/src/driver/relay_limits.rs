@@ -54,7 +54,7 @@ impl Driver {
         }
     }
 
-    /// Sends a notice `to` a peer if we carry no more for `client`. An older release refuses it.
+    /// Sends a notice `to` a peer if we carry no more for `client`.
     pub(super) fn tell_limit(&mut self, to: PeerId, client: PeerId) {
         let prefix = self.peers.get(&client).and_then(Peer::group);
         let left = self.shared.meters.relayed.exhausted_for(client, prefix);

@@ -37,7 +37,7 @@ impl<'a> Replacements<'a> {
 /// The heir of each of the `removed` places' devices. `places` are all, the newest last.
 ///
 /// Without the word of an invitation, the heir is the owner's newest device. That holds only for an
-/// owner who was never removed: releases up to 0.5.0 give a namesake the same id.
+/// owner who was never removed: in a stored roll, a namesake may have the same id.
 pub(super) fn of<'a>(
     roll: &Roll,
     owners: &Owners,

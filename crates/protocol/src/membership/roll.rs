@@ -342,8 +342,8 @@ impl Roll {
         note.is_some_and(|it| it.signer == self.mesh)
     }
 
-    /// Whether the officer that has closed an invitation did not know of this place. An expiry, or
-    /// a release up to 0.5.0, closes without a note, and confirmed places then stay.
+    /// Whether the officer that has closed an invitation did not know of this place. An expiry has
+    /// no note, and a stored closing may have none. Confirmed places then stay.
     fn has_crossed_closing(&self, ticket: PeerId, peer: PeerId, is_confirmed: bool) -> bool {
         let is_unnoted = || {
             let place = place_id(ticket, peer);

@@ -108,7 +108,7 @@ fn reveal(tasks: Vec<u32>, digest_only: bool) -> Message {
     })
 }
 
-/// A bid with a field of a later version.
+/// A bid with an unknown field in `ext`.
 fn extended_bid(later: Vec<u8>) -> Message {
     Message::from(Bid {
         offer: OfferId(hash("o")),

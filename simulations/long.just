@@ -77,7 +77,7 @@ models-check:
     just long models context
     just long models exact
 
-# Convicts workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
+# Catches workers that use a SMALLER quantisation of MODEL, use an OTHER model, or edit a token. All are GGUF files.
 model-fraud model smaller other:
     MODEL="$(realpath "$1")" SMALLER="$(realpath "$2")" OTHER="$(realpath "$3")" \
         cargo test --release --locked --test processes -- --ignored --nocapture cheats_with_real

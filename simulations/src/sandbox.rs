@@ -100,11 +100,9 @@ impl Sandbox for World {
 }
 
 impl World {
-    /// The result of an honest sandbox on this peer's processor.
+    /// The result of an honest sandbox on this peer.
     pub(crate) fn honest_result(&self, at: u32, task: &Task) -> Executed {
         let facts = &self.truth.jobs[task.job as usize];
-        let is_hit = f64::from(task.seed[9]) < 256.0 * self.truth.arch_fault;
-        let faulty = is_hit && self.truth.is_faulty(self.truth.peers[at as usize].arch);
         let own_run = facts.requester == at;
         if own_run
             && self.plant == Some(Plant::BelievesLiars)
@@ -112,10 +110,6 @@ impl World {
         {
             return truth::result(facts, &task.seed, twist);
         }
-        truth::result(
-            facts,
-            &task.seed,
-            if faulty { truth::ARCH_TWIST } else { 0 },
-        )
+        truth::result(facts, &task.seed, 0)
     }
 }

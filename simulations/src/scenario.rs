@@ -188,8 +188,6 @@ pub struct PeerGroup {
     /// How they leave and return.
     #[serde(default)]
     pub churn: Churn,
-    #[serde(default)]
-    pub arch: Arch,
     /// How many of them share one public address prefix; 0 if their addresses are private.
     #[serde(default)]
     pub per_prefix: u32,
@@ -237,26 +235,6 @@ pub struct PeerGroup {
     pub owes: Vec<String>,
     /// The factor by which they inflate their bills for services, if they do.
     pub bill_factor: Option<u64>,
-}
-
-/// A processor architecture.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Arch {
-    /// The engine computes correctly on it.
-    #[default]
-    A,
-    /// The engine has the planted fault on it.
-    B,
-}
-
-impl From<Arch> for pocketmesh_types::Arch {
-    fn from(arch: Arch) -> Self {
-        match arch {
-            Arch::A => Self::X86_64,
-            Arch::B => Self::Aarch64,
-        }
-    }
 }
 
 /// How often peers leave and return. The lengths of sessions and absences are exponentially

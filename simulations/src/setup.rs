@@ -13,7 +13,7 @@ use crate::{
     plant::Plant,
     relays,
     rng::SimRng,
-    scenario::{Arch, Behaviour, Faults, JobGroup, Order, Scenario},
+    scenario::{Behaviour, Faults, JobGroup, Order, Scenario},
     services::Services,
     trace::Trace,
     truth::{self, FUEL_PER_MS, JobFacts, PeerFacts, Truth, id_of},
@@ -114,17 +114,6 @@ impl World {
             .any(|who| who.behaviour == Behaviour::Copier);
         let mut phases = self.plan.phases.iter();
         self.truth.has_restores = phases.any(|phase| phase.faults.restores_per_hour > 0.0);
-        self.truth.arch_fault = self
-            .plan
-            .phases
-            .iter()
-            .map(|phase| phase.faults.arch_fault)
-            .fold(0.0, f64::max);
-        let has_b = self.truth.peers.iter().any(|who| who.arch == Arch::B);
-        debug_assert!(
-            self.truth.arch_fault == 0.0 || has_b,
-            "no peer has the architecture with the planted fault"
-        );
     }
 
     /// Notes the facts about the next peer, which is the `nth` of its group.
@@ -140,7 +129,6 @@ impl World {
         self.truth.peers.push(PeerFacts {
             group,
             behaviour: plan.behaviour,
-            arch: plan.arch,
             prefix,
             is_relayed: plan.is_relayed,
             whitewash: plan.whitewash,

@@ -4,7 +4,7 @@
 
 use crate::{
     rng::SimRng,
-    scenario::{Arch, Behaviour, CheckPolicy},
+    scenario::{Behaviour, CheckPolicy},
 };
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
@@ -18,8 +18,6 @@ use std::{
 
 /// The fuel that a peer of speed 1 burns per millisecond.
 pub const FUEL_PER_MS: u64 = 1_000_000;
-/// The wrong result that the planted engine fault produces.
-pub const ARCH_TWIST: u64 = 0xa6c4;
 
 /// The facts about a peer.
 #[derive(Debug, Clone)]
@@ -27,7 +25,6 @@ pub struct PeerFacts {
     /// The index of its group in the scenario.
     pub group: u16,
     pub behaviour: Behaviour,
-    pub arch: Arch,
     pub prefix: Option<Prefix>,
     /// Whether all its connections go through the relay.
     pub is_relayed: bool,
@@ -109,8 +106,6 @@ pub struct Truth {
     numbers: BTreeMap<JobId, u32>,
     /// The numbers of the jobs that are levels of reductions, by name.
     levels: BTreeMap<String, u32>,
-    /// The share of tasks that the planted engine fault makes wrong; 0 if there is none.
-    pub arch_fault: f64,
     /// What each volunteer's owner has set.
     pub pledges: BTreeMap<u32, Pledge>,
     /// The peers that take new keys at regular times.
@@ -203,16 +198,11 @@ impl Truth {
         &self.peers[index_of(peer) as usize]
     }
 
-    /// Whether a peer follows the protocol, on a processor without the planted fault.
+    /// Whether a peer follows the protocol.
     pub fn is_honest(&self, index: u32) -> bool {
         self.peers
             .get(index as usize)
-            .is_some_and(|who| !who.behaviour.may_lie() && !self.is_faulty(who.arch))
-    }
-
-    /// Whether the engine has the planted fault on this processor.
-    pub fn is_faulty(&self, arch: Arch) -> bool {
-        arch == Arch::B && self.arch_fault > 0.0
+            .is_some_and(|who| !who.behaviour.may_lie())
     }
 
     /// The correct outcome of a task.

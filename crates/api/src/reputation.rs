@@ -13,7 +13,7 @@ pub const LIST_REPUTATIONS: Endpoint<(), Vec<Reputation>> =
 
 /// What this peer has observed of another.
 ///
-/// The counts of accepted executions, refutations, convictions and windows survive a restart. The
+/// The counts of accepted executions, refutations and windows survive a restart. The
 /// others start at zero with the daemon.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reputation {
@@ -24,7 +24,7 @@ pub struct Reputation {
     pub accepted: u64,
     /// Its claims that our own execution refuted.
     pub refuted: u32,
-    /// Jobs in which it was convicted: two executions of ours and a witness refuted its claim.
+    /// The same as `refuted`.
     pub convicted: u32,
     /// Leases that it served to their end.
     pub served: u32,

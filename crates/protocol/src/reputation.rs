@@ -18,10 +18,8 @@ pub struct Seen {
     pub served: u32,
     /// Leases under which it fell silent, or withheld a result that it had committed to.
     pub failed: u32,
-    /// How many of its claims our own runs refuted.
+    /// How many of its claims our own runs refuted, without those of which it was acquitted.
     pub refuted: u32,
-    /// Jobs in which it was convicted of a wrong claim.
-    pub convicted: u32,
     /// Claims of ours that it rejected although our second run confirmed them.
     pub contested: u32,
     /// Executions that it has claimed or committed to.
@@ -70,7 +68,7 @@ struct Known {
 impl Seen {
     /// Whether we have proof that it did something wrong.
     fn is_accused(&self) -> bool {
-        self.refuted > 0 || self.convicted > 0 || self.contested > 0
+        self.refuted > 0 || self.contested > 0
     }
 
     /// The logarithm of the number of observations, to base 2.
@@ -91,7 +89,7 @@ pub struct Remembered {
     pub accepted: u64,
     /// Its claims that were refuted.
     pub refuted: u32,
-    /// Jobs in which it was convicted.
+    /// Unused. Stored records have it.
     pub convicted: u32,
     /// Correct claims of ours that it rejected.
     pub contested: u32,
@@ -104,7 +102,6 @@ impl Remembered {
         let &Seen {
             accepted,
             refuted,
-            convicted,
             contested,
             windows_final,
             windows_voided,
@@ -114,7 +111,7 @@ impl Remembered {
             peer,
             accepted,
             refuted,
-            convicted,
+            convicted: 0,
             contested,
             windows: (windows_final, windows_voided),
         }
@@ -124,7 +121,6 @@ impl Remembered {
         let &Self {
             accepted,
             refuted,
-            convicted,
             contested,
             windows: (windows_final, windows_voided),
             ..
@@ -132,7 +128,6 @@ impl Remembered {
         Seen {
             accepted,
             refuted,
-            convicted,
             contested,
             windows_final,
             windows_voided,
@@ -263,18 +258,6 @@ impl Reputation {
     /// How audit windows have ended so far.
     pub fn windows(&self) -> Windows {
         self.windows
-    }
-
-    /// It was convicted of a wrong claim.
-    pub fn convicted(&mut self, peer: PeerId) {
-        self.change(peer, |seen| {
-            seen.convicted = seen.convicted.saturating_add(1)
-        });
-    }
-
-    /// Whether it was ever convicted.
-    pub fn is_convicted(&self, peer: &PeerId) -> bool {
-        self.of(peer).convicted > 0
     }
 
     /// We refuted one of its claims by mistake: takes that back.

@@ -42,9 +42,8 @@ impl Accepted {
             .filter(|worker| !truth.is_honest(index_of(worker)))
             .count();
         // A wrong result is explained if only liars claimed it, and enough of them for the policy.
-        // A requester on the faulty architecture cannot notice errors either.
         let is_explained = liars == task.workers.len() && liars >= facts.policy.seats();
-        if is_explained || truth.is_faulty(truth.peers[facts.requester as usize].arch) {
+        if is_explained {
             self.wrong.insert((number, task.task));
         } else {
             let workers = &task.workers;

@@ -21,8 +21,6 @@ pub struct Blame {
     ever: BTreeSet<(u32, u32)>,
     liars: BTreeSet<u32>,
     honest: BTreeSet<u32>,
-    convicted: BTreeSet<u32>,
-    honest_convicted: BTreeSet<u32>,
     times: u64,
     /// How often a lease of an honest worker ended because it was silent. Lost messages can cause
     /// that, so it is no violation.
@@ -41,9 +39,7 @@ impl Blame {
             return;
         }
         self.honest.insert(index);
-        if !truth.is_faulty(who.arch) && !truth.is_faulty(truth.peers[by as usize].arch) {
-            violations.add(|| format!("peer {by} refuted peer {index}, which is honest"));
-        }
+        violations.add(|| format!("peer {by} refuted peer {index}, which is honest"));
     }
 
     fn on_lease_ended(
@@ -121,18 +117,6 @@ impl Checker for Blame {
                     });
                 }
             }
-            Observation::Stored {
-                at,
-                record: Record::Convicted { worker, .. },
-            } => {
-                let index = index_of(worker);
-                if truth.peer(worker).behaviour.may_lie() {
-                    self.convicted.insert(index);
-                } else {
-                    self.honest_convicted.insert(index);
-                    violations.add(|| format!("peer {at} convicted peer {index}, which is honest"));
-                }
-            }
             Observation::Started { at, disk, .. } => {
                 // A crash can lose the record of a refutation, because nothing waits for it.
                 let on_disk = disk.iter().filter_map(|record| match record.as_compute()? {
@@ -150,8 +134,6 @@ impl Checker for Blame {
             ("refutations", self.times as f64),
             ("liars_refuted", self.liars.len() as f64),
             ("honest_refuted", self.honest.len() as f64),
-            ("liars_convicted", self.convicted.len() as f64),
-            ("honest_convicted", self.honest_convicted.len() as f64),
             ("honest_silent", self.honest_silent as f64),
         ]
     }

@@ -14,7 +14,7 @@ const PATIENCE: u64 = 60 * SECOND;
 #[derive(Debug, Default)]
 pub struct Stragglers {
     ends: BTreeMap<JobId, u64>,
-    /// Witnesses and accused workers run tasks of these, however late it is.
+    /// Accused workers run tasks of these, however late it is.
     disputed: BTreeSet<JobId>,
 }
 

@@ -46,7 +46,4 @@ pub struct Faults {
     pub pause_s: u64,
     /// Switches churn off.
     pub no_churn: bool,
-    /// The share of tasks that the planted engine fault makes wrong, on the architecture that has
-    /// it.
-    pub arch_fault: f64,
 }

@@ -132,11 +132,6 @@ fn a_requester_that_voids_everything_refutes_nobody() {
 }
 
 #[test]
-fn an_engine_fault_on_one_architecture_convicts_nobody() {
-    assert_eq!(passes("arch-fault", 1).figure("honest_convicted"), 0.0);
-}
-
-#[test]
 fn audits_of_a_big_job_keep_the_error_below_the_target() {
     let report = passes("audited", 1);
     assert!(report.figure("accepted_wrong_share") <= 1e-3);

@@ -97,7 +97,6 @@ fn table(known: &[Reputation]) -> Table {
 
 fn status(reputation: &Reputation) -> &'static str {
     match reputation {
-        Reputation { convicted: 1.., .. } => "convicted: gets no lease",
         Reputation {
             turned_away: true, ..
         } => "refuted: gets no lease",
@@ -112,7 +111,6 @@ fn description(reputation: &Reputation) -> String {
          claimed          {} executions\n\
          accepted         {}, {} of them late\n\
          refuted          {} claims\n\
-         convicted        in {} jobs\n\
          leases           {} served, {} failed\n\
          windows          {} final, {} void\n\
          reliability      {}: the estimated chance that it delivers, which orders bids\n",
@@ -121,7 +119,6 @@ fn description(reputation: &Reputation) -> String {
         reputation.accepted,
         reputation.late,
         reputation.refuted,
-        reputation.convicted,
         reputation.served,
         reputation.failed,
         reputation.windows_final,

@@ -1,4 +1,4 @@
-//! Checking programs on real processes: liars are convicted, and strangers replay both their frauds
+//! Checking programs on real processes: liars are caught, and strangers replay both their frauds
 //! and the right answers. specs/protocol/verification.md §11, specs/protocol/proofs.md.
 
 use crate::program::typed;
@@ -56,8 +56,8 @@ fn export(mesh: &Testnet, job: &Value) -> String {
     path
 }
 
-/// Runs a job until the cheat gets a task of it, and is convicted. Returns the path of the proof.
-fn convict(mesh: &Testnet, cheat: usize, run_job: impl Fn()) -> String {
+/// Runs a job until the cheat gets a task of it, and is caught. Returns the path of the proof.
+fn catch(mesh: &Testnet, cheat: usize, run_job: impl Fn()) -> String {
     let cheat = mesh.json(cheat, &["status"])["peer"].clone();
     // A late claim is refuted after its job has ended, so no single job need show it.
     let seen = || {
@@ -69,10 +69,7 @@ fn convict(mesh: &Testnet, cheat: usize, run_job: impl Fn()) -> String {
         run_job();
         seen()["refuted"].as_u64() >= Some(1)
     });
-    mesh.wait_until("the cheat is convicted, with a proof", || {
-        let seen = seen();
-        seen["convicted"] == 1 && seen["proofs"][0].is_string()
-    });
+    mesh.wait_until("there is a proof", || seen()["proofs"][0].is_string());
     seen()["proofs"][0].as_str().expect("a path").into()
 }
 
@@ -94,7 +91,7 @@ fn frauds_and_answers_are_replayed_with_the_large_files_that_they_name() {
         "--split=lines=1",
     ];
     let right = "7 13\n".repeat(20);
-    let proof = convict(&mesh, 2, || {
+    let proof = catch(&mesh, 2, || {
         assert_eq!(mesh.ok(1, &run).stdout, right.as_bytes())
     });
     let receipt = export(&mesh, &newest_job(&mesh));
@@ -166,7 +163,7 @@ fn generate(mesh: &Testnet, model: &str) -> String {
 }
 
 /// Plants three cheats, one after the other. The arguments are the contents of GGUF files.
-fn convict_cheats(model: &[u8], smaller: &[u8], other: &[u8]) {
+fn catch_cheats(model: &[u8], smaller: &[u8], other: &[u8]) {
     let mesh = Testnet::start(5);
     let model = write(&mesh, "model", model);
     let right = generate(&mesh, &model);
@@ -189,7 +186,7 @@ fn convict_cheats(model: &[u8], smaller: &[u8], other: &[u8]) {
     let edit = format!("edit:{}={another}", tokens[5]);
     for (peer, kind) in [(2, swap(2, smaller)), (3, swap(3, other)), (4, edit)] {
         let _cheat = plant(&mesh, peer, &kind);
-        let proof = convict(&mesh, peer, || assert_eq!(generate(&mesh, &model), right));
+        let proof = catch(&mesh, peer, || assert_eq!(generate(&mesh, &model), right));
         let began = Instant::now();
         let verdict = replay(0, &["verify-fraud", &proof, "--with", &model]);
         let bytes = fs::metadata(proof).expect("a file").len();
@@ -199,14 +196,14 @@ fn convict_cheats(model: &[u8], smaller: &[u8], other: &[u8]) {
 }
 
 #[test]
-fn cheats_with_made_models_are_convicted() {
-    convict_cheats(&made::llama(1), &made::coarse_llama(1), &made::llama(2));
+fn cheats_with_made_models_are_caught() {
+    catch_cheats(&made::llama(1), &made::coarse_llama(1), &made::llama(2));
 }
 
 #[test]
 #[ignore = "needs real models: just long model-fraud"]
-fn cheats_with_real_models_are_convicted() {
+fn cheats_with_real_models_are_caught() {
     let [model, smaller, other] = ["MODEL", "SMALLER", "OTHER"]
         .map(|name| fs::read(std::env::var(name).expect(name)).expect(name));
-    convict_cheats(&model, &smaller, &other);
+    catch_cheats(&model, &smaller, &other);
 }

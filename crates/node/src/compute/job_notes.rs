@@ -159,8 +159,6 @@ pub fn describe(event: &Event, peer: &Peer) -> Option<(JobId, String)> {
         } => (job, format!("{} {}", worker.short(), of_end(*reason))),
         Event::Disputed { .. }
         | Event::Refuted { .. }
-        | Event::Convicted { .. }
-        | Event::NotConvicted { .. }
         | Event::CheckpointLost { .. }
         | Event::Retried { .. }
         | Event::NotDeterministic { .. } => return describe_task(event, peer),
@@ -197,16 +195,6 @@ fn describe_task(event: &Event, peer: &Peer) -> Option<(JobId, String)> {
         Event::Refuted { job, task, worker } => {
             let worker = worker.short();
             let text = format!("the claim of {worker} is refuted and void");
-            (job, task, text)
-        }
-        Event::Convicted { job, task, worker } => {
-            let worker = worker.short();
-            let text = format!("a second execution and a witness agree: {worker} is convicted");
-            (job, task, text)
-        }
-        Event::NotConvicted { job, task, worker } => {
-            let worker = worker.short();
-            let text = format!("a witness disagrees, so {worker} is not convicted");
             (job, task, text)
         }
         Event::NotDeterministic { job, task } => {

@@ -365,6 +365,7 @@ fn keep(record: &mut Record, restorer: &mut Restorer<'_>, store: &Store) -> io::
         | Record::Refuted { .. }
         | Record::BrokeOff { .. }
         | Record::Reopened { .. }
+        | Record::Acquitted { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
         | Record::Steered { .. }

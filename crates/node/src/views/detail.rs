@@ -545,8 +545,7 @@ pub fn row_of(worker: WorkerView) -> WorkerRow {
     WorkerRow {
         peer: worker.worker,
         price: worker.price,
-        // An execution as a witness is not among those delivered, but it is accepted and paid.
-        done: count(worker.done.max(worker.accepted)),
+        done: count(worker.done),
         accepted: count(worker.accepted),
         voided: count(worker.voided),
         running: count(worker.running),

@@ -27,7 +27,7 @@ pub fn list(peer: &Peer, proofs: &[PathBuf]) -> Vec<Reputation> {
             claimed: of.claimed,
             accepted: of.accepted,
             refuted: of.refuted,
-            convicted: of.convicted,
+            convicted: of.refuted,
             served: of.served,
             failed: of.failed,
             late: of.late,
@@ -37,7 +37,7 @@ pub fn list(peer: &Peer, proofs: &[PathBuf]) -> Vec<Reputation> {
             contested: of.contested,
             seconds: (of.claimed > 0).then(|| of.busy.as_secs_f64() / of.claimed as f64),
             delivers: f64::from(seen.delivery_ppm(peer)) / 1e6,
-            turned_away: seen.is_distrusted(peer) || seen.is_convicted(peer),
+            turned_away: seen.is_distrusted(peer),
             proofs: by_peer.get(&peer.to_string()).cloned().unwrap_or_default(),
         }
     };

@@ -55,19 +55,6 @@ pub enum Event {
         worker: PeerId,
         tasks: TaskIndex,
     },
-    /// An unrelated peer confirmed that a refuted claim was wrong.
-    Convicted {
-        job: JobId,
-        task: TaskIndex,
-        worker: PeerId,
-    },
-    /// The peer that we asked to confirm a refuted claim got another outcome than we did. Nobody is
-    /// convicted.
-    NotConvicted {
-        job: JobId,
-        task: TaskIndex,
-        worker: PeerId,
-    },
     /// Two of our own runs of one task had different outcomes.
     NotDeterministic { job: JobId, task: TaskIndex },
     /// Our own job has ended.

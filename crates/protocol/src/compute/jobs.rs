@@ -25,7 +25,7 @@
 //! | [`spot_checks`] | the results that rest on trust |
 //! | [`checkpoints`] | how far native tasks have come |
 //! | [`attempts`] | which native tasks have failed, and on which devices |
-//! | [`trials`] | refuted claims on their way to a conviction |
+//! | [`second_runs`] | the refutations that a second run of ours has yet to confirm |
 //! | [`budget`] | what the job may cost |
 //!
 //! Five more machines serve all jobs:
@@ -77,13 +77,13 @@ pub mod refusals;
 pub mod releases;
 pub mod reliance;
 pub mod roster;
+pub mod second_runs;
 mod speed;
 pub mod spot_checks;
 pub mod submissions;
 pub mod table;
 pub mod tally;
 pub mod tasks;
-pub mod trials;
 pub mod upload;
 
 pub use job::view;

@@ -130,14 +130,20 @@ pub enum Record {
         /// The outcome of our own run.
         outcome: Outcome,
     },
-    /// A worker was convicted: two runs of this peer refuted its claim, and so did an unrelated
-    /// peer with the worker's architecture.
+    /// A second run of this peer had another outcome than the one that refuted the worker's claim.
+    /// That refutation no longer counts against the worker in other jobs.
+    Acquitted {
+        job: JobId,
+        task: TaskIndex,
+        worker: PeerId,
+    },
+    /// Another peer has confirmed a `Refuted` record. Stored journals have this, and it changes
+    /// nothing.
     Convicted {
         job: JobId,
         task: TaskIndex,
         worker: PeerId,
         claim: ClaimId,
-        /// The unrelated peer.
         witness: PeerId,
     },
     /// A requester rejected a claim of ours that a second run confirmed. We no longer serve it.

@@ -62,6 +62,7 @@ pub struct Counts {
     pub windows: u32,
     /// Audit windows that were voided.
     pub voided_windows: u32,
+    /// Unused. Stored records have it.
     pub convicted: u32,
     /// Tasks for which our own host produced two outcomes.
     pub contradictions: u32,

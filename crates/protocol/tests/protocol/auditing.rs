@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use pocketmesh_protocol::compute::{Event, Record, status::Counts};
-use pocketmesh_types::{Arch, Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
+use pocketmesh_types::{Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
 use pocketmesh_wire::message::{Decline, DeclineReason};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -402,16 +402,17 @@ fn a_worker_that_was_wrong_does_not_accuse_its_requester() {
     assert!(erred > 0 && contested == 0, "{erred} {contested}");
 }
 
-fn convicted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
-    let workers = world.records(requester).filter_map(|record| match record {
-        Record::Convicted { worker, .. } => Some(*worker),
-        _ => None,
-    });
-    workers.collect()
+/// The workers that the requester hires no more.
+fn distrusted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
+    let reputation = world.peer(requester).reputation();
+    let peers = reputation.peers().map(|(&peer, _)| peer);
+    peers
+        .filter(|peer| reputation.is_distrusted(peer))
+        .collect()
 }
 
 #[test]
-fn liars_are_convicted_in_jobs_of_any_size() {
+fn liars_stay_refuted_in_jobs_of_any_size() {
     for (tasks, by) in [
         (300, Auditors::Auto),
         (8_000, Auditors::Mesh),
@@ -422,7 +423,7 @@ fn liars_are_convicted_in_jobs_of_any_size() {
         run(&mut world, requester, &job);
         world.run_for(seconds(40));
         assert_eq!(
-            convicted(&world, requester),
+            distrusted(&world, requester),
             [workers[3]].into(),
             "{tasks} {by:?}"
         );
@@ -430,35 +431,19 @@ fn liars_are_convicted_in_jobs_of_any_size() {
 }
 
 #[test]
-fn an_engine_that_is_wrong_on_one_architecture_convicts_nobody() {
-    for tasks in [300, 9_000] {
-        // All three are honest, but their engine produces another outcome.
-        let faulty = [0, 1, 2].map(|at| (at, Behaviour::Colluding));
-        let (mut world, requester, workers) = fast_mesh(12, 6, &faulty);
-        for &worker in &workers[..3] {
-            world.node_mut(worker).arch = Arch::Aarch64;
-            world.restart(worker, millis(1));
-        }
-        let job = audited_by(Auditors::Auto, "any", tasks);
-        run(&mut world, requester, &job);
-        world.run_for(seconds(40));
-        assert!(
-            !refuted(&world, requester).is_empty(),
-            "their results are not accepted"
-        );
-        assert_eq!(convicted(&world, requester), BTreeSet::new());
-    }
-}
-
-#[test]
-fn a_requester_with_a_broken_host_convicts_nobody() {
+fn a_worker_that_our_second_run_acquits_is_not_banned_after_a_restart() {
     let (mut world, requester, _) = fast_mesh(13, 4, &[]);
-    world.node_mut(requester).behaviour = Behaviour::Wrong;
-    let job = audited_by(Auditors::Auto, "any", 100);
-    world.submit_plain(requester, &job);
-    world.run_for(seconds(120));
+    world.node_mut(requester).behaviour = Behaviour::WrongAtFirst;
+    let id = world.submit_plain(requester, &audited_by(Auditors::Own, "any", 20));
+    world.run_for(seconds(60));
     assert!(!refuted(&world, requester).is_empty());
-    assert_eq!(convicted(&world, requester), BTreeSet::new());
+    assert!(world.shown(requester, id).counts().contradictions > 0);
+    assert_eq!(distrusted(&world, requester), BTreeSet::new());
+
+    world.restart(requester, seconds(1));
+    world.run_for(seconds(10));
+    assert!(!refuted(&world, requester).is_empty(), "the journal has it");
+    assert_eq!(distrusted(&world, requester), BTreeSet::new());
 }
 
 #[test]

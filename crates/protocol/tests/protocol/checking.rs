@@ -89,16 +89,15 @@ fn lies_about_output_fuel_and_checks_are_all_refuted() {
         assert_eq!(refuted(&world, requester), [workers[1]].into(), "{liar:?}");
         world.run_for(seconds(10));
         let view = world.shown(requester, id);
-        assert_eq!(view.counts().convicted, 1, "{liar:?}");
+        assert_eq!(view.counts().contradictions, 0, "{liar:?}");
         for row in view.workers().iter().filter(|row| !row.excluded) {
             assert!(row.accepted >= row.done, "{liar:?} left {row:?} unpaid");
         }
     }
 }
 
-/// Its claims arrive when the job is over, and no worker is left to be summoned as a witness.
 #[test]
-fn a_slow_liar_is_convicted_by_the_worker_that_overtook_it() {
+fn a_slow_liar_is_refuted_after_the_end_of_the_job() {
     let (mut world, requester, workers) = fast_mesh(11, 4, &[(3, Behaviour::Wrong)]);
     world.node_mut(workers[3]).speed = seconds(1);
     // With these slots, each worker gets some of the tasks.
@@ -108,7 +107,7 @@ fn a_slow_liar_is_convicted_by_the_worker_that_overtook_it() {
     assert_eq!(at_the_end.refuted, 0);
     world.run_for(seconds(40));
     let view = world.shown(requester, id);
-    assert!(view.counts().refuted > 0 && view.counts().convicted == 1);
+    assert!(view.counts().refuted > 0);
 }
 
 /// Such a task may have another result, and no input here, when its turn to run here comes.

@@ -80,7 +80,8 @@ fn one_liar_costs_at_most_one_own_run_for_each_revealed_claim() {
     let id = world.run_right(requester, &job("count", 2_000, 2), seconds(300));
     let counts = world.shown(requester, id).counts();
     assert!(counts.dropped > 10, "it had claimed a lot: {counts:?}");
-    let second = u64::from(counts.convicted);
+    // Each refutation may cost a second run.
+    let second = counts.refuted;
     assert!(counts.own_runs <= counts.dropped + 4 + second, "{counts:?}");
 }
 

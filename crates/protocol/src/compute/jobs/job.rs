@@ -20,7 +20,6 @@
 //! | [`auditing`] | which tasks run once more, and in [`checking`] which are checked by a program |
 //! | `cross_checking` | when the results of a middle job are drawn, on behalf of [`auditing`] |
 //! | [`spot_checking`] | which results of trusted workers run here again |
-//! | [`hearing`] | who is convicted |
 //! | [`finals`] | which results are final, and who is paid for them |
 //! | `steering` | when the job rests, and when it ends |
 //!
@@ -43,7 +42,6 @@ mod cross_checking;
 mod dismissing;
 mod estimating;
 pub mod finals;
-pub mod hearing;
 pub mod hiring;
 mod late;
 pub mod own_tasks;

@@ -82,7 +82,7 @@ impl Jobs {
                 }
             }
             Record::Refuted { worker, .. } => context.reputation.refuted(*worker),
-            Record::Convicted { worker, .. } => context.reputation.convicted(*worker),
+            Record::Acquitted { worker, .. } => context.reputation.acquitted(*worker),
             Record::Contested { requester, .. } => context.reputation.contested(*requester),
             Record::Reputation { windows, peers } => context.reputation.restore(*windows, peers),
             _ => {}
@@ -337,6 +337,7 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::Submitted { .. }
         | Record::Reduced { .. }
         | Record::Released { .. }
+        | Record::Acquitted { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
         | Record::Reputation { .. } => {}
@@ -355,6 +356,7 @@ fn job_of(record: &Record) -> Option<JobId> {
         | Record::Agreed { job, .. }
         | Record::WindowFinal { job, .. }
         | Record::Refuted { job, .. }
+        | Record::Acquitted { job, .. }
         | Record::Convicted { job, .. }
         | Record::BrokeOff { job, .. }
         | Record::Reopened { job, .. }

@@ -31,9 +31,6 @@ use pocketmesh_wire::message::{Claimed, verdict::commitment};
 pub struct Ballot {
     /// The workers that have the task, by lease.
     seats: BTreeMap<LeaseId, Seat>,
-    /// The lease whose result went into a window, and its outcome. It has no seat any more, but may
-    /// be a witness against a slower worker.
-    delivered: Option<(LeaseId, Outcome)>,
     /// The outcome of our own run, if there was one.
     own: Option<Outcome>,
     /// The outcome of the task, once it is decided.
@@ -187,11 +184,6 @@ impl Ballot {
         self.settled.replace(outcome) != Some(outcome)
     }
 
-    /// The result of this lease has gone into a window.
-    pub fn on_held(&mut self, lease: LeaseId, outcome: Outcome) {
-        self.delivered = Some((lease, outcome));
-    }
-
     /// The held result is wrong. Its audit ends, and another outcome will go to the journal.
     pub fn drop_held(&mut self) {
         self.audit = None;
@@ -307,11 +299,6 @@ impl Ballot {
     /// Whether the task still lacks a result, or the outputs of its result.
     pub fn awaits_result(&self) -> bool {
         self.audit.is_none() && (self.decided.is_none() || !self.is_settled())
-    }
-
-    /// The lease whose result went into a window, and its outcome.
-    pub fn delivered(&self) -> Option<(LeaseId, Outcome)> {
-        self.delivered
     }
 
     /// Whether an earlier result of the task became void.

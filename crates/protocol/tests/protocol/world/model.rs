@@ -26,6 +26,8 @@ pub enum Behaviour {
     Wrong,
     /// Every result is wrong, and equals those of all peers of this kind.
     Colluding,
+    /// Its first run of each task is wrong, and later ones are right.
+    WrongAtFirst,
     /// This share of its results is wrong.
     Sometimes(f64),
     /// Falls silent once it has a lease.
@@ -247,7 +249,9 @@ impl World {
             return Some((check(run, behaviour), span / 10));
         }
         let rng = self.rng.next_u64() as f64 / u64::MAX as f64;
+        let is_first = |task| !self.node(at).ran.contains_key(&(run.name.clone(), task));
         let (mut executed, items) = match behaviour {
+            Behaviour::WrongAtFirst if is_first(index_of(run)) => wrong(run, &at.to_string()),
             Behaviour::Wrong => wrong(run, &at.to_string()),
             Behaviour::Colluding => wrong(run, "the clique"),
             Behaviour::Sometimes(share) if rng < share => wrong(run, &at.to_string()),

@@ -114,9 +114,6 @@ impl Auditing<'_> {
             self.roster.leave(task, [lease]);
             self.tally.leave(task, &lease);
         }
-        if let Some(ballot) = self.tally.get_mut(task) {
-            ballot.on_held(held.lease, outcome);
-        }
         Some(held.window)
     }
 

@@ -14,7 +14,7 @@ use crate::{
             upload::Upload,
         },
         status::Counts,
-        verification::Stage,
+        verification::{Ballot, Stage},
     },
     context::Context,
 };
@@ -58,6 +58,22 @@ impl Dismissing<'_> {
         let seats = granted.seats().iter();
         let seats = seats.filter_map(|&task| self.tally.seat(task, lease));
         fault_of(context, granted, seats, self.spec.wall(), self.upload)
+    }
+
+    /// Whether a job that has ended still needs the worker of a lease for one of its seats.
+    pub fn needs(&self, now: Instant, lease: &LeaseId) -> bool {
+        let Some(granted) = self.roster.get(lease) else {
+            return false;
+        };
+        let seats = granted.seats().iter();
+        let mut ballots = seats.filter_map(|&task| self.tally.get(task));
+        if !self.roster.is_too_late(now) {
+            return ballots.any(Ballot::is_open);
+        }
+        // specs/protocol/jobs.md §5: only the end of its lease stops a worker. One that is idle may
+        // stay until we know who was right.
+        let is_judged = |ballot: &Ballot| ballot.is_checking() && ballot.is_disputed();
+        granted.running().is_empty() && ballots.any(is_judged)
     }
 
     /// The worker of a native lease is gone or silent. Returns whether its tasks wait no longer.

@@ -15,10 +15,10 @@ use crate::{
             parts::Parts,
             reliance::Reliance,
             roster::Roster,
+            second_runs::SecondRuns,
             spot_checks::{Sample, SpotChecks},
             tally::Tally,
             tasks::Tasks,
-            trials::Trials,
         },
         status::{Counts, Phase},
         verification::{
@@ -63,7 +63,7 @@ pub struct Finals<'a> {
     pub(super) roster: &'a mut Roster,
     pub(super) tally: &'a mut Tally,
     pub(super) tasks: &'a mut Tasks,
-    pub(super) trials: &'a Trials,
+    pub(super) second_runs: &'a SecondRuns,
 }
 
 impl Finals<'_> {
@@ -408,20 +408,6 @@ impl Finals<'_> {
         self.accept(context, accepted, is_late);
     }
 
-    /// A witness has confirmed the outcome of a task. Pays it if that outcome is final.
-    pub fn pay_witness(
-        &mut self,
-        context: &mut Context,
-        lease: LeaseId,
-        task: TaskIndex,
-        outcome: &Outcome,
-    ) {
-        if self.tasks.is_final(task) || self.spec.checked_by(task).is_some() {
-            let row = Row::of(task, outcome, self.parts.len(task));
-            self.accept(context, [(lease, Vec::from([row]))].into(), true);
-        }
-    }
-
     /// Tells workers which of their results were accepted now, and how much we owe them so far.
     fn accept(
         &mut self,
@@ -473,13 +459,13 @@ impl Finals<'_> {
         }
     }
 
-    /// Forgets everything about a task except whether it is final. If there is a trial about it,
-    /// its input is kept.
+    /// Forgets everything about a task except whether it is final. If it is to run here a second
+    /// time, its input is kept.
     pub fn forget(&mut self, task: TaskIndex) {
         let seats = self.tally.forget(task);
         self.roster.leave(task, seats);
         self.outputs.forget(task);
-        if !self.trials.contains(task) {
+        if !self.second_runs.contains(task) {
             self.parts.forget(task);
         }
     }

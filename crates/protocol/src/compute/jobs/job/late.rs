@@ -5,7 +5,6 @@
 use crate::{
     compute::jobs::{
         budget::Budget, lease::GrantedLease, parts::Parts, roster::Roster, tally::Tally,
-        trials::Trials,
     },
     settlement,
 };
@@ -20,7 +19,6 @@ pub struct Late<'a> {
     pub(super) parts: &'a Parts,
     pub(super) roster: &'a Roster,
     pub(super) tally: &'a Tally,
-    pub(super) trials: &'a Trials,
 }
 
 impl Late<'_> {
@@ -45,11 +43,7 @@ impl Late<'_> {
             let outcome = ballot.decided().filter(|_| !ballot.is_disputed());
             (!ballot.seats().get(lease)?.paid).then(|| self.most_for(price, task, outcome))
         });
-        let trials = self.trials.without_witness().into_iter();
-        let testimonies = trials
-            .filter(|_| !granted.has_ended())
-            .map(|(task, _)| self.most_for(price, task, self.trials.unconfirmed(task)));
-        let work = seats.chain(testimonies).reduce(u128::saturating_add)?;
+        let work = seats.reduce(u128::saturating_add)?;
         // The fee of a lease is due with its first result.
         let fee = match granted.service().accepted {
             0 => settlement.fee_due(lease).0,

@@ -336,7 +336,7 @@ impl Seating<'_> {
     }
 
     fn next_run(&mut self, runs: usize) -> Option<TaskIndex> {
-        let second = self.trials.take_second_run(|task| self.parts.is_here(task));
+        let second = self.second_runs.start(|task| self.parts.is_here(task));
         if second.is_some() {
             return second;
         }

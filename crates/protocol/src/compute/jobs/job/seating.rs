@@ -19,9 +19,9 @@ use crate::{
             own_runs::OwnRuns,
             parts::Parts,
             roster::Roster,
+            second_runs::SecondRuns,
             tally::{OWN_FAILURES_MAX, Tally},
             tasks::Tasks,
-            trials::Trials,
         },
         standing,
         verification::{Ballot, Seat, Stage},
@@ -62,7 +62,7 @@ pub struct Seating<'a> {
     pub(super) roster: &'a mut Roster,
     pub(super) tally: &'a mut Tally,
     pub(super) tasks: &'a mut Tasks,
-    pub(super) trials: &'a mut Trials,
+    pub(super) second_runs: &'a mut SecondRuns,
 }
 
 impl Seating<'_> {
@@ -415,7 +415,7 @@ impl Seating<'_> {
                     let tasks = by_lease.entry(lease).or_default();
                     tasks.push((task, input.clone()));
                 }
-                let is_under_way = self.tally.contains(task) || self.trials.contains(task);
+                let is_under_way = self.tally.contains(task) || self.second_runs.contains(task);
                 if request.is_own && !is_under_way {
                     // Its run was queued for a result that is void by now. Without its input, it
                     // would never leave the queue.
@@ -439,11 +439,10 @@ impl Seating<'_> {
         is_any_gone.then_some(hopeless)
     }
 
-    /// Whether a worker still waits for a task: in one of its seats, or as a witness.
+    /// Whether a worker still waits for the task of one of its seats.
     fn awaits(&self, task: TaskIndex, lease: &LeaseId) -> bool {
         let seat = self.tally.seat(task, lease);
         seat.is_some_and(|seat| seat.stage == Stage::Running)
-            || self.trials.is_summoned(task, lease)
     }
 
     /// The input of a task is lost. Returns whether the workers that already have it can still
@@ -451,7 +450,7 @@ impl Seating<'_> {
     fn can_do_without(&mut self, task: TaskIndex, is_own: bool) -> bool {
         if is_own {
             self.own_runs.withdraw(task);
-            self.trials.dismiss(task);
+            self.second_runs.withdraw(task);
         }
         let seats = self.tally.seats();
         let Some(ballot) = self.tally.get_mut(task) else {
@@ -468,7 +467,7 @@ impl Seating<'_> {
 
     /// Asks the driver to read the inputs of the tasks that run here next.
     pub fn read_ahead(&mut self, context: &mut Context) {
-        let next = self.trials.second_runs().chain(self.own_runs.next());
+        let next = self.second_runs.waiting().chain(self.own_runs.next());
         let unread = self.parts.request_here(next);
         self.read(context, unread);
     }

@@ -11,7 +11,6 @@ use super::{
     dismissing::Dismissing,
     estimating::Estimating,
     finals::Finals,
-    hearing::Hearing,
     hiring::{self, Hiring},
     pacing::Pacing,
     placing::Placing,
@@ -38,10 +37,10 @@ use crate::{
             plan::AuditPlan,
             reliance::Reliance,
             roster::Roster,
+            second_runs::SecondRuns,
             spot_checks::SpotChecks,
             tally::Tally,
             tasks::Tasks,
-            trials::Trials,
             upload::Upload,
         },
         options::{Inputs, JobOptions, Placement},
@@ -87,7 +86,7 @@ pub struct Job {
     tally: Tally,
     /// The results that wait for their audits.
     audits: Audits,
-    trials: Trials,
+    second_runs: SecondRuns,
     /// Workers whose claims were just refuted. `Jobs` takes them after every call.
     refuted: Vec<PeerId>,
     /// Who works on the job, and who may not.
@@ -123,7 +122,7 @@ impl Job {
             tasks: Tasks::new(spec.tasks),
             tally: Tally::new(plan.rule()),
             audits: Audits::new(plan),
-            trials: Trials::default(),
+            second_runs: SecondRuns::default(),
             refuted: Vec::new(),
             roster: Roster::default(),
             hiring: hiring::State::new(id, &spec, &options),
@@ -173,7 +172,7 @@ impl Job {
             roster: &mut self.roster,
             tally: &mut self.tally,
             tasks: &mut self.tasks,
-            trials: &mut self.trials,
+            second_runs: &mut self.second_runs,
         }
     }
 
@@ -226,18 +225,7 @@ impl Job {
             roster: &mut self.roster,
             tally: &mut self.tally,
             tasks: &mut self.tasks,
-            trials: &self.trials,
-        }
-    }
-
-    fn hearing(&mut self) -> Hearing<'_> {
-        Hearing {
-            job: self.id,
-            audits: &self.audits,
-            counts: &mut self.counts,
-            roster: &self.roster,
-            tally: &self.tally,
-            trials: &mut self.trials,
+            second_runs: &self.second_runs,
         }
     }
 
@@ -466,7 +454,7 @@ impl Job {
     /// Whether the job has ended and expects no more messages. If so, it forgets everything that is
     /// not needed for display.
     pub fn is_finished(&mut self) -> bool {
-        let awaits_runs = self.trials.wait_for_runs()
+        let awaits_runs = !self.second_runs.is_empty()
             || (self.spot_checks.outlast_job() && !self.own_runs.is_idle());
         let is_finished = self.life.is_over() && self.roster.is_empty() && !awaits_runs;
         if is_finished {
@@ -480,7 +468,6 @@ impl Job {
             self.roster.on_finished();
             self.reliance.clear();
             self.tally.clear();
-            self.trials.clear();
         }
         is_finished
     }
@@ -660,9 +647,6 @@ impl Job {
             self.review_native(context);
         }
         self.reconsider_size(context);
-        for (lease, task) in self.hearing().summon() {
-            self.seating().give(context, lease, &[task]);
-        }
         self.seating().draw_auditors(context);
         self.auditing().take_over(context);
         self.pacing().review_speeds(context);
@@ -843,8 +827,8 @@ impl Job {
             return false;
         };
         let mut idle = self.roster.live_ids();
-        let hearing = self.hearing();
-        idle.retain(|lease| reason != EndReason::JobDone || !hearing.needs(context.now, lease));
+        let dismissing = self.dismissing();
+        idle.retain(|lease| reason != EndReason::JobDone || !dismissing.needs(context.now, lease));
         for &lease in &idle {
             self.end_lease(context, lease, reason);
         }

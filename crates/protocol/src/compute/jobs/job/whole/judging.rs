@@ -1,16 +1,17 @@
 //! Acts on the messages of workers, and on the outcomes of our own runs.
-//! specs/protocol/verification.md §2-5.
+//! specs/protocol/verification.md §2-7.
 
 use super::Job;
 use crate::{
     compute::{
-        self, Course, Executed, NoOutcome, Record,
+        self, Course, Event, Executed, NoOutcome, Record,
         jobs::{
             devices::Device,
             heartbeats::MISSED_AFTER,
-            job::{hearing::Refutation, seating::unseat},
+            job::seating::unseat,
             lease::{GrantedLease, Holder, Relation},
             outputs::Awaited,
+            second_runs::SecondRun,
             tally::{OWN_FAILURES_MAX, RETURNED_MAX},
         },
         verification::{AskTerms, ClaimError, ClaimTerms, Committing, Stage, Step},
@@ -24,16 +25,29 @@ use core::time::Duration;
 use pocketmesh_types::{BlobId, Bytes, ClaimId, LeaseId, Outcome, PeerId, TaskIndex, TaskInput};
 use pocketmesh_wire::message::{
     Claim, ClaimAck, Committed, EndReason, NativeReport, NativeStop, ReturnReason, ReturnTasks,
+    Void,
 };
 
 /// When this many of our own runs are waiting, we leave undisputed tasks to others.
 const UNDISPUTED_MAX: usize = 32;
 
-/// Handles the messages of workers, and the data that the driver provides.
 /// How long a job that stops waits for a worker's tasks: their time to end, and to read what they
 /// have written. *Guess*.
 const STOP_WITHIN: Duration = Duration::from_secs(120);
 
+/// A claim that our own run refutes.
+#[derive(Debug, Clone, Copy)]
+struct Refutation {
+    worker: PeerId,
+    /// The last known lease of the worker.
+    lease: LeaseId,
+    claim: ClaimId,
+    claimed: Outcome,
+    /// The outcome of our own run.
+    outcome: Outcome,
+}
+
+/// Handles the messages of workers, and the data that the driver provides.
 impl Job {
     /// A worker commits to results that it does not reveal yet.
     pub fn on_commit(&mut self, context: &mut Context, lease: LeaseId, commits: &[Committed]) {
@@ -43,11 +57,6 @@ impl Job {
         let mut bound = Vec::new();
         let mut is_broken = false;
         for row in commits {
-            if self.trials.is_summoned(row.task, &lease) {
-                // Our own run has produced the outputs, so the witness need not attach them.
-                self.seating().ask(context, lease, true, &[row.task]);
-                continue;
-            }
             let ballot = self.tally.get_mut(row.task);
             match ballot.map(|ballot| ballot.commit(lease, row.commitment)) {
                 Some(Committing::Taken) => bound.push(row.task),
@@ -142,13 +151,6 @@ impl Job {
         for row in &claim.results {
             let task = row.task;
             let outcome = &row.outcome;
-            if self.trials.is_summoned(task, &lease) {
-                // A witness has no seat in the task, and its claim does not decide the result.
-                if self.hearing().hear(context, lease, task, outcome) {
-                    self.finals().pay_witness(context, lease, task, outcome);
-                }
-                continue;
-            }
             // If the input has no name, no worker was given the task.
             let named = self.parts.name(task).zip(self.tally.get_mut(task));
             let Some((input, ballot)) = named else {
@@ -554,8 +556,12 @@ impl Job {
             self.own_runs.add_time(executed.took);
         }
         self.reconsider_size(context);
-        if let Some(second) = self.trials.on_second_run(task, &result) {
-            self.hearing().on_second_run(context, task, second);
+        if let Some(second) = self.second_runs.finish(task) {
+            match result {
+                Ok(run) if run.outcome == second.first => self.second_runs.confirm(second),
+                Ok(_) => self.acquit(context, task, second),
+                Err(_) => {}
+            }
             return;
         }
         let Some(ballot) = self.tally.get_mut(task) else {
@@ -676,7 +682,6 @@ impl Job {
         for &task in tasks {
             self.refute_dissenters(context, task);
         }
-        self.hearing().hear_late(context, tasks);
         self.finals().pay(context, tasks, true);
     }
 
@@ -704,8 +709,8 @@ impl Job {
     /// Our own run refutes a claim. Its worker loses everything that is not final.
     fn refute(&mut self, context: &mut Context, task: TaskIndex, refutation: &Refutation) {
         let &Refutation { worker, lease, .. } = refutation;
-        let input = self.parts.input(task);
-        self.hearing().accuse(context, task, input, refutation);
+        self.accuse(context, task, refutation);
+        self.second_runs.request(task, refutation.outcome, worker);
         self.refuted.push(worker);
         if context.consent.suspend_trust(&worker) {
             let job = self.id;
@@ -715,6 +720,53 @@ impl Job {
             granted.add_voided();
         }
         self.end_as_refuted(context, worker);
+    }
+
+    /// Stores the evidence against a claim, and sends it to its worker.
+    fn accuse(&mut self, context: &mut Context, task: TaskIndex, refutation: &Refutation) {
+        let &Refutation {
+            worker,
+            lease,
+            claim,
+            claimed,
+            outcome,
+        } = refutation;
+        let job = self.id;
+        self.counts.refuted += 1;
+        context.reputation.refuted(worker);
+        // Nothing waits for this record. It is only evidence, and the worker is told the verdict in
+        // any case.
+        context.store(Record::Refuted {
+            job,
+            task,
+            worker,
+            claim,
+            claimed,
+            outcome,
+        });
+        context.notify(Event::Refuted { job, task, worker });
+        let void = Void {
+            job,
+            lease,
+            task,
+            claim,
+            input: self.parts.input(task),
+            outcome,
+        };
+        context.send(worker, void);
+    }
+
+    /// Our two runs of a task differ, so the first proves nothing. Other jobs may hire the workers
+    /// that it has refuted. This one still excludes them, and replaces their results: they may be
+    /// wrong all the same.
+    fn acquit(&mut self, context: &mut Context, task: TaskIndex, second: SecondRun) {
+        let job = self.id;
+        self.counts.contradictions += 1;
+        for worker in second.refuted {
+            context.reputation.acquitted(worker);
+            context.store(Record::Acquitted { job, task, worker });
+        }
+        context.notify(Event::NotDeterministic { job, task });
     }
 
     /// We have run a task whose result is held. Either the result is right, or all results of its

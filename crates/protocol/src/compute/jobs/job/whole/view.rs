@@ -142,7 +142,6 @@ impl<'a> JobView<'a> {
             parts: &self.0.parts,
             roster: &self.0.roster,
             tally: &self.0.tally,
-            trials: &self.0.trials,
         };
         self.is_over().then(|| late.may_follow(settlement))
     }

@@ -109,7 +109,6 @@ impl World {
             ask: Price(group.ask),
             floor_per_gib: PerGib(0),
             slots: group.claims_slots.unwrap_or(group.slots),
-            arch: Default::default(),
             memory_max: MEMORY,
             task_time_max: Duration::from_secs(self.plan.provide.task_s_max),
             leases_per_job_max: group.hires_max,

@@ -25,7 +25,7 @@ use pocketmesh_network::Multiaddr;
 use pocketmesh_protocol::{Config, settlement::SettlementConfig};
 use pocketmesh_sandbox::{Blob, Executor, Loader, OutputStore};
 use pocketmesh_store::{FolderLock, Index, LockError, index, is_disk_full};
-use pocketmesh_types::{Arch, Hash, Output, PeerId, limits};
+use pocketmesh_types::{Hash, Output, PeerId, limits};
 use pocketmesh_wire::{Key, Signer};
 use std::{
     num::NonZeroUsize,
@@ -262,7 +262,6 @@ fn protocol_config(
         ask: terms.ask,
         floor_per_gib: terms.floor_per_gib,
         slots: provide.slots(),
-        arch: Arch::of_name(std::env::consts::ARCH),
         memory_max: terms.memory_max,
         task_time_max: terms.task_time_max,
         leases_per_job_max: limits::LEASES_PER_JOB_MAX,

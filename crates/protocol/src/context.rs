@@ -20,7 +20,7 @@ use pocketmesh_ledger::priority::Applicant;
 use pocketmesh_ledger::priority::Unpaid;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::{
-    Arch, BlobId, Bytes, Hash, Instant, Output, PeerId, PerGib, Price, ProfileId, UnixTime, limits,
+    BlobId, Bytes, Hash, Instant, Output, PeerId, PerGib, Price, ProfileId, UnixTime, limits,
 };
 use pocketmesh_wire::Message;
 use rand_chacha::{
@@ -41,7 +41,6 @@ pub struct Config {
     /// How many tasks it runs at once, until the driver reports a change; 0 if it does not work for
     /// others.
     pub slots: u16,
-    pub arch: Arch,
     /// The memory for all running tasks of others together, and so the most for one, in bytes.
     pub memory_max: u64,
     /// The longest time limit that it accepts in tasks of a requester without history or credit.

@@ -7,7 +7,6 @@
 extern crate alloc;
 
 pub mod answers;
-pub mod arch;
 pub mod bytes;
 pub mod connection;
 pub mod credits;
@@ -39,7 +38,6 @@ pub mod text;
 pub mod time;
 pub mod tree;
 
-pub use arch::Arch;
 pub use bytes::Bytes;
 pub use connection::{Direction, Nat, Prefix, Relayed, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};

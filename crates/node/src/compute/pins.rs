@@ -120,7 +120,7 @@ pub(crate) mod tests {
         settlement::SettlementConfig,
     };
     use pocketmesh_types::{
-        Arch, BlobId, Exit, Fuel, Output, PeerId, PerGib, Policy, Price, ProfileId, UnixTime,
+        BlobId, Exit, Fuel, Output, PeerId, PerGib, Policy, Price, ProfileId, UnixTime,
         job::TaskLimits,
     };
     use pocketmesh_wire::envelope;
@@ -144,7 +144,6 @@ pub(crate) mod tests {
             ask: Price(1),
             floor_per_gib: PerGib(0),
             slots: 0,
-            arch: Arch::Other,
             memory_max: 0,
             task_time_max: std::time::Duration::ZERO,
             leases_per_job_max: 0,

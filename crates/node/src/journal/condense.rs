@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{Config, Peer, compute::Record, settlement::SettlementConfig};
 use pocketmesh_store::journal::{BoxError, Condense, Records, Visitor};
-use pocketmesh_types::{Arch, Hash, JobId, PeerId, PerGib, Price, ProfileId, UnixTime};
+use pocketmesh_types::{Hash, JobId, PeerId, PerGib, Price, ProfileId, UnixTime};
 use pocketmesh_wire::{Key, Signer, cbor, envelope};
 use std::{
     collections::BTreeSet,
@@ -210,7 +210,6 @@ impl Restored {
             suspends: false,
             task_time_max: Duration::ZERO,
             leases_per_job_max: 0,
-            arch: Arch::Other,
             memory_max: 0,
             seed: [0; 32],
             salt_key: [0; 32],

@@ -118,7 +118,6 @@ fn cheapest_bid(offer: OfferId, slots: u16, expires: UnixTime) -> Message {
         offer,
         price: Price(1),
         slots,
-        arch: Default::default(),
         expires,
         ext: Ext::new(),
     }

@@ -277,7 +277,6 @@ impl Bidding {
             inquiry: id.0,
             price: ask(context, programs, &from, &needs),
             slots: context.capacity.slots(),
-            arch: context.config.arch,
             speed: context.capacity.equipment().speed,
         };
         self.quoted
@@ -524,7 +523,6 @@ impl Bidding {
             offer: id.0,
             price,
             slots: context.capacity.slots(),
-            arch: context.config.arch,
             expires: offer.expires,
             ext: Ext::new(),
         };

@@ -166,7 +166,6 @@ fn a_late_bid_is_ignored_and_its_bidder_told_so() {
         offer: world.first_bid(workers[0]),
         price: Price(1),
         slots: 1,
-        arch: Default::default(),
         expires,
         ext: Default::default(),
     };

@@ -108,7 +108,6 @@ pub fn config(slots: u16) -> Config {
         ask: Price(100),
         floor_per_gib: PerGib(0),
         slots,
-        arch: Default::default(),
         memory_max: 1 << 40,
         task_time_max: seconds(600),
         leases_per_job_max: limits::LEASES_PER_JOB_MAX,

@@ -115,7 +115,6 @@ fn forge(kind: u8, rng: &mut TestRng, names: &Names) -> Message {
             offer: rng.one_of(&names.offers),
             price: Price(rng.below(2_000)),
             slots: 1 + rng.below(60_000) as u16,
-            arch: Default::default(),
             expires: names.wall + seconds(rng.below(900)),
             ext: Default::default(),
         }

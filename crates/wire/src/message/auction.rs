@@ -3,7 +3,7 @@
 use super::{BoundError, Check, Ext, bounded};
 use alloc::vec::Vec;
 use pocketmesh_types::{
-    Arch, BlobId, Bytes, Fuel, Hash, JobId, NoBidReason, OfferId, PeerId, PerGib, Price, ProfileId,
+    BlobId, Bytes, Fuel, Hash, JobId, NoBidReason, OfferId, PeerId, PerGib, Price, ProfileId,
     UnixTime, job::TaskLimits, limits,
 };
 use serde::{Deserialize, Serialize};
@@ -116,7 +116,6 @@ pub struct Bid {
     pub price: Price,
     /// The number of tasks that the worker can run at the same time.
     pub slots: u16,
-    pub arch: Arch,
     /// The bid is not binding after this time.
     pub expires: UnixTime,
     pub ext: Ext,

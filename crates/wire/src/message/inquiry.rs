@@ -1,7 +1,7 @@
 //! How a requester hires a worker that it trusts, without an auction. specs/protocol/trust.md §2.
 
 use super::{BoundError, Check, Offer};
-use pocketmesh_types::{Arch, OfferId, Price};
+use pocketmesh_types::{OfferId, Price};
 use serde::{Deserialize, Serialize};
 
 /// An offer for the receiver alone. The answer is a [`Quote`] or a [`NoBid`](super::NoBid).
@@ -27,7 +27,6 @@ pub struct Quote {
     pub inquiry: OfferId,
     pub price: Price,
     pub slots: u16,
-    pub arch: Arch,
     /// The speed of one core, for comparing devices. 0 if it is not known.
     pub speed: u32,
 }

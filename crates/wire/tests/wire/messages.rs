@@ -1,9 +1,9 @@
 //! Which bytes are accepted from another peer, and which are refused. specs/protocol/wire.md.
 
 use pocketmesh_types::{
-    AgreementId, Arch, BlobId, Bytes, Checkpoint, ClaimId, Credits, Exit, Fuel, Hash, JobId,
-    JobSpec, LeaseId, NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Policy, Price,
-    ProfileId, Service, TaskInput, UnixTime, Usage, job::TaskLimits, limits,
+    AgreementId, BlobId, Bytes, Checkpoint, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec,
+    LeaseId, NoBidReason, OfferId, Outcome, Output, PeerId, PerGib, Policy, Price, ProfileId,
+    Service, TaskInput, UnixTime, Usage, job::TaskLimits, limits,
 };
 use pocketmesh_wire::{
     Envelope, Key, Kind, Message, OpenError, Payment, Signer, Strict, cbor, envelope,
@@ -114,7 +114,6 @@ fn extended_bid(later: Vec<u8>) -> Message {
         offer: OfferId(hash("o")),
         price: Price(1),
         slots: 1,
-        arch: Arch::Other,
         expires: UnixTime(0),
         ext: Ext::from([("later".into(), Bytes(later))]),
     })
@@ -139,7 +138,6 @@ fn samples(worker: PeerId) -> Vec<Message> {
             offer,
             price: Price(900),
             slots: 2,
-            arch: Arch::Aarch64,
             expires: UnixTime(1_700_000_060_000),
             ext: Ext::new(),
         }
@@ -346,7 +344,6 @@ fn samples_of_trust(worker: PeerId) -> Vec<Message> {
             inquiry: Inquiry(offered()).id(),
             price: Price(100),
             slots: 2,
-            arch: Arch::Other,
             speed: 1_000,
         }
         .into(),

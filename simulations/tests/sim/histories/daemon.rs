@@ -87,7 +87,6 @@ fn config(me: PeerId) -> Config {
         ask: Price(1),
         floor_per_gib: PerGib(0),
         slots: 0,
-        arch: Default::default(),
         memory_max: 0,
         task_time_max: Duration::ZERO,
         leases_per_job_max: 0,

@@ -9,7 +9,7 @@ use pocketmesh_protocol::{
     settlement::SettlementConfig,
 };
 use pocketmesh_types::{
-    Arch, Exclusion, Hash, Instant, PeerId, PerGib, Prefix, Price, ProfileId, UnixTime,
+    Exclusion, Hash, Instant, PeerId, PerGib, Prefix, Price, ProfileId, UnixTime,
 };
 use pocketmesh_wire::{
     Envelope, Key, Signer, Strict,
@@ -75,7 +75,6 @@ fn config(at: usize, now: Instant) -> Config {
         ask: Price(1),
         floor_per_gib: PerGib(0),
         slots: 0,
-        arch: Arch::of_name("x86_64"),
         memory_max: 0,
         task_time_max: Duration::ZERO,
         leases_per_job_max: 0,

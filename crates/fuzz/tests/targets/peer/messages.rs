@@ -234,7 +234,6 @@ pub fn bid(offer: OfferId, price: Price, wall: UnixTime) -> Message {
         offer,
         price,
         slots: 4,
-        arch: Default::default(),
         expires: wall + MINUTE,
         ext: Default::default(),
     }

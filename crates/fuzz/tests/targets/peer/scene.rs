@@ -56,7 +56,6 @@ impl Scene {
             suspends: true,
             task_time_max: Duration::from_secs(600),
             leases_per_job_max: limits::LEASES_PER_JOB_MAX,
-            arch: Default::default(),
             memory_max: 1 << 40,
             seed: [3; 32],
             salt_key: [4; 32],

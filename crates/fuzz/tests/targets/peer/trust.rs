@@ -3,7 +3,7 @@
 use super::messages::{self, Known, STRANGERS};
 use arbitrary::{Result, Unstructured};
 use pocketmesh_protocol::consent::Grants;
-use pocketmesh_types::{Arch, Checkpoint, Output, PeerId, Price, UnixTime};
+use pocketmesh_types::{Checkpoint, Output, PeerId, Price, UnixTime};
 use pocketmesh_wire::{
     Message,
     message::{
@@ -41,7 +41,6 @@ pub fn message(
             inquiry: *rng.choose(&known.offers)?,
             price: Price(*rng.choose(&[0, 100, u64::MAX])?),
             slots: rng.arbitrary()?,
-            arch: Arch::Other,
             speed: rng.arbitrary()?,
         }
         .into(),

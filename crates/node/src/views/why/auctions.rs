@@ -298,7 +298,7 @@ impl Heard {
 mod tests {
     use super::*;
     use crate::views::{reasons::tests::needs, why::earning::RECENT};
-    use pocketmesh_types::{Arch, Hash};
+    use pocketmesh_types::Hash;
     use pocketmesh_wire::message::{Bid, Closing, Ext};
 
     const ME: PeerId = PeerId([1; 32]);
@@ -318,7 +318,6 @@ mod tests {
             offer,
             price: Price(1),
             slots: 1,
-            arch: Arch::default(),
             expires: START,
             ext: Ext::new(),
         };

@@ -6,7 +6,7 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
-use pocketmesh_types::{Arch, Hash, Instant, OfferId, PeerId, Prefix, Price, limits};
+use pocketmesh_types::{Hash, Instant, OfferId, PeerId, Prefix, Price, limits};
 use pocketmesh_wire::message::{BidEntry, Closing, Offer, Pricing, Standing};
 
 /// What the offer promised.
@@ -35,7 +35,6 @@ impl Terms {
 pub struct Device {
     /// The number of tasks that it runs at once.
     pub slots: u16,
-    pub arch: Arch,
     /// The speed of one core. 0 if it is not known.
     pub speed: u32,
 }

@@ -14,7 +14,7 @@ use crate::compute::{
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 use pocketmesh_types::{
-    Arch, Credits, Fuel, Instant, PeerId, Prefix, Price, RangeSet, TaskIndex, limits,
+    Credits, Fuel, Instant, PeerId, Prefix, Price, RangeSet, TaskIndex, limits,
 };
 use pocketmesh_wire::message::LeaseReport;
 
@@ -88,8 +88,6 @@ pub struct Holder {
     pub(super) prefix: Option<Prefix>,
     /// The number of tasks that its device runs at once, as the worker states it.
     pub(super) slots: u16,
-    /// Its architecture, as the worker states it.
-    pub(super) arch: Arch,
     /// The speed of its cores, as the worker states it. 0 if that is not known.
     pub(super) speed: u32,
     /// The price that it has asked.
@@ -105,7 +103,6 @@ impl Holder {
             relation,
             prefix: None,
             slots,
-            arch: Arch::default(),
             speed: 0,
             ask: Price(0),
             price: Price(0),
@@ -691,7 +688,6 @@ mod tests {
             speed: 0,
             prefix: None,
             slots,
-            arch: Arch::Other,
             ask: Price(1),
             price: Price(1),
         };

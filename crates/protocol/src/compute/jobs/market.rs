@@ -274,7 +274,6 @@ impl Market {
     pub fn quoted(&self, context: &Context, worker: PeerId, quote: &Quote) -> Winner {
         let device = Device {
             slots: quote.slots,
-            arch: quote.arch,
             speed: quote.speed,
         };
         Winner {
@@ -798,7 +797,6 @@ fn seal(
         prefix,
         device: Device {
             slots: bid.slots,
-            arch: bid.arch,
             speed: bid.speed().unwrap_or(0),
         },
         reads_pricing: bid.speed().is_some(),

@@ -558,7 +558,7 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_types::{Arch, Hash};
+    use pocketmesh_types::Hash;
 
     const WORKER: PeerId = PeerId([1; 32]);
 
@@ -575,7 +575,6 @@ mod tests {
             speed: 0,
             prefix: None,
             slots: 1,
-            arch: Arch::Other,
             ask: Price(1),
             price: Price(1),
         };

@@ -349,7 +349,7 @@ impl Tally {
 mod tests {
     use super::*;
     use crate::compute::jobs::lease::Relation;
-    use pocketmesh_types::{Arch, Hash, PeerId, Price};
+    use pocketmesh_types::{Hash, PeerId, Price};
 
     fn holder(name: u8) -> Holder {
         Holder {
@@ -358,7 +358,6 @@ mod tests {
             speed: 0,
             prefix: None,
             slots: 1,
-            arch: Arch::Other,
             ask: Price(1),
             price: Price(1),
         }

@@ -28,7 +28,7 @@ use pocketmesh_sim::{
     journal::Journal,
 };
 use pocketmesh_types::{
-    Acceptance, Arch, BlobId, Bytes, ClaimId, Credits, Fuel, Hash, Instant, JobId, JobSpec, Output,
+    Acceptance, BlobId, Bytes, ClaimId, Credits, Fuel, Hash, Instant, JobId, JobSpec, Output,
     PeerId, PerGib, Policy, Prefix, Price, ProfileId, Target, TaskIndex, TaskInput, UnixTime,
     job::TaskLimits, parts::Sources,
 };
@@ -144,7 +144,6 @@ pub struct Node {
     /// How many times as long it takes by the clock, because the device is busy with other things.
     pub load: u32,
     pub slots: u16,
-    pub arch: Arch,
     pub profile: ProfileId,
     pub ask: Price,
     pub floor_per_gib: PerGib,
@@ -257,7 +256,6 @@ impl World {
             load: 1,
             slots,
             profile: profile(),
-            arch: Arch::X86_64,
             ask: Price(100),
             memory_max: 8 << 30,
             unpaid: Unpaid::Idle,

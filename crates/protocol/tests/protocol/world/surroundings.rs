@@ -67,7 +67,6 @@ impl Model for World {
                 ask: node.ask,
                 floor_per_gib: node.floor_per_gib,
                 slots: node.slots,
-                arch: node.arch,
                 memory_max: node.memory_max,
                 task_time_max: seconds(600),
                 leases_per_job_max: pocketmesh_types::limits::LEASES_PER_JOB_MAX,

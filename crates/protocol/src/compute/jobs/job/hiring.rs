@@ -530,7 +530,6 @@ impl Hiring<'_> {
             speed: winner.device.speed,
             prefix: winner.prefix,
             slots: winner.device.slots,
-            arch: winner.device.arch,
             ask: winner.ask,
             price: winner.price,
         };

@@ -90,7 +90,6 @@ fn auction(criterion: &mut Criterion) {
             delivery_ppm: auction::NEWCOMER_PPM,
             prefix: None,
             device: auction::Device::default(),
-            reads_pricing: true,
         };
         book.on_bid(now, bid).expect("it counts");
     }

@@ -12,7 +12,7 @@ pub mod native;
 pub mod probe;
 pub mod verdict;
 
-pub use auction::{Bid, BidEntry, Closing, NoBid, Offer, OfferClosed, Pricing, Standing};
+pub use auction::{Bid, Closing, NoBid, Offer, OfferClosed, Pricing, Standing};
 pub use credit::{DebtLimits, Gift};
 pub use fleet::{FleetJoin, FleetList};
 pub use holders::{FileQuery, FileReply};

@@ -59,8 +59,7 @@ impl Checker for Auctions {
                     return;
                 };
                 let winners = closing.pricing.iter().flat_map(|it| &it.winners);
-                let listed = closing.bids.iter().map(|it| &it.bidder).chain(winners);
-                for bidder in listed.filter(|bidder| !bids.contains(bidder)) {
+                for bidder in winners.filter(|bidder| !bids.contains(bidder)) {
                     violations.add(|| format!("peer {from} lists {bidder:?}, which made no bid"));
                 }
             }

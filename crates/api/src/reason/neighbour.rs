@@ -59,9 +59,6 @@ declare! {
     LATE = "late":
         "they bid after the auction had closed; the next one waits longer for a slow line",
         NOTHING;
-    SAME_PREFIX = "same_prefix":
-        "they bid after another peer of the same network, and no seat was left at their price",
-        NOTHING;
     SECOND_BID = "second_bid": "they bid twice, and only the first bid counts", NOTHING;
     DISTRUSTED = "distrusted":
         "they have returned a wrong result, or failed to deliver",

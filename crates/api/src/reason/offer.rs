@@ -64,10 +64,6 @@ declare! {
         "this device bid more than the job pays",
         "ask less with `pocketmesh config set provide.price PRICE`";
     LATE = "late": "the bid arrived after the auction had closed", NOTHING;
-    SAME_PREFIX = "same_prefix":
-        "another device of your network or relay bid first, and the requester's older release took \
-         only that one",
-        NOTHING;
     SECOND_BID = "second_bid":
         "the requester already had a bid with this identity",
         "`pocketmesh doctor` says whether another device uses it";

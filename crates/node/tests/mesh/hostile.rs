@@ -118,6 +118,7 @@ fn cheapest_bid(offer: OfferId, slots: u16, expires: UnixTime) -> Message {
         offer,
         price: Price(1),
         slots,
+        speed: 0,
         expires,
         ext: Ext::new(),
     }

@@ -519,15 +519,14 @@ impl Bidding {
         };
         let answered_by = (*closes).max(context.now) + ANSWER_WITHIN + context.mesh.leeway(&id.1);
         let price = ask(context, programs, &id.1, &Needs::from(offer));
-        let mut bid = Bid {
+        let bid = Message::from(Bid {
             offer: id.0,
             price,
             slots: context.capacity.slots(),
+            speed: context.capacity.equipment().speed,
             expires: offer.expires,
             ext: Ext::new(),
-        };
-        bid.set_speed(context.capacity.equipment().speed);
-        let bid = Message::from(bid);
+        });
         let prefix = context.mesh.prefix_of(&id.1);
         self.board.set_stage(
             &id,
@@ -572,7 +571,7 @@ impl Bidding {
         else {
             return;
         };
-        let checked = auction::check(&held.offer, closing, context.config.me, bid, price);
+        let checked = auction::check(&held.offer, closing, bid, price);
         context.notify(Event::BidAnswered {
             offer: closing.offer,
             requester: from,

@@ -8,7 +8,7 @@ use pocketmesh_protocol::compute::auction::{
     co_fetchers, nonce_hash, price_of, score,
 };
 use pocketmesh_types::{Hash, Instant, OfferId, PeerId, Prefix, Price, UnixTime, limits};
-use pocketmesh_wire::message::{BidEntry, Closing, Offer, Pricing, Standing};
+use pocketmesh_wire::message::{Closing, Offer, Pricing, Standing};
 use rand_chacha::{
     ChaCha8Rng,
     rand_core::{Rng, SeedableRng},
@@ -37,7 +37,6 @@ fn bid(number: u64, ask: u64) -> SealedBid {
         delivery_ppm: NEWCOMER_PPM,
         prefix: None,
         device: Device::default(),
-        reads_pricing: true,
     }
 }
 
@@ -317,7 +316,7 @@ fn answer(standing: Standing) -> (SealedBid, Closing) {
 }
 
 fn checked((bid, told): &(SealedBid, Closing)) -> Result<Price, Cheat> {
-    check(&offer(0, 6), told, bid.bidder, bid.bid, bid.ask)
+    check(&offer(0, 6), told, bid.bid, bid.ask)
 }
 
 #[test]
@@ -341,11 +340,14 @@ fn a_bidder_finds_each_lie_about_its_bid() {
         checked(&answer).unwrap_err()
     };
     assert_eq!(with(|it| it.nonce = nonce(1)), Cheat::OtherNonce);
-    assert_eq!(with(|it| it.bids.clear()), Cheat::NotListed);
-    assert_eq!(with(|it| it.bids[0].bid = nonce(1)), Cheat::OtherBid);
+    assert_eq!(with(|it| it.pricing = None), Cheat::NoPricing);
+    assert_eq!(
+        with(|it| it.pricing.as_mut().unwrap().bid = nonce(1)),
+        Cheat::OtherBid
+    );
     let (listed, right) = (113, 112);
     assert_eq!(
-        with(|it| it.bids[0].score += 1),
+        with(|it| it.pricing.as_mut().unwrap().score += 1),
         Cheat::WrongScore { listed, right }
     );
     assert_eq!(
@@ -359,58 +361,28 @@ fn a_bidder_finds_each_lie_about_its_bid() {
 }
 
 #[test]
-fn a_bidder_of_release_0_5_is_told_only_what_it_can_recompute() {
-    let old = |bid| SealedBid {
-        reads_pricing: false,
-        ..bid
-    };
-    let all = Vec::from_iter(bids(&[100, 100, 100, 1_000]).into_iter().map(old));
-    let (book, clearing) = closed(0, 2, &all);
-    for bid in &all {
-        let told = book.closing_for(&bid.bidder).unwrap();
-        let expected = match pay(&clearing, bid.bidder) {
-            // By its own rule, a lone bid wins, and may be paid more than it has asked.
-            Some(_) => (Standing::Won, 1),
-            None => (Standing::Late, 0),
-        };
-        assert_eq!((told.standing, told.bids.len()), expected);
-        assert_eq!(told.pricing, None);
-    }
-}
-
-#[test]
-fn a_requester_of_release_0_5_has_to_pay_what_was_asked() {
-    let mut answer = answer(Standing::Won);
-    answer.1.pricing = None;
-    assert_eq!(checked(&answer), Ok(Price(100)));
-}
-
-#[test]
 fn no_answer_makes_a_bidder_panic() {
     let mut rng = TestRng::new(7);
     for _ in 0..10_000 {
-        let (mut bid, mut told) = (bid(0, 0), answer_of_anything(&mut rng));
-        bid.ask = Price(rng.range(0, u64::MAX - 1) >> rng.range(0, 63));
-        let delivery_ppm = rng.range(0, 2_000_000) as u32;
-        told.bids.push(BidEntry {
-            bidder: bid.bidder,
-            bid: bid.bid,
-            score: score(bid.ask, delivery_ppm),
-            delivery_ppm,
-        });
+        let ask = rng.range(0, u64::MAX - 1) >> rng.range(0, 63);
+        let bid = bid(0, ask);
+        let told = answer_of_anything(&mut rng, &bid);
         let due = checked(&(bid, told));
         assert!(due.is_ok_and(|due| due >= bid.ask), "{due:?}");
     }
 }
 
-fn answer_of_anything(rng: &mut TestRng) -> Closing {
+fn answer_of_anything(rng: &mut TestRng, bid: &SealedBid) -> Closing {
+    let delivery_ppm = rng.range(0, 2_000_000) as u32;
     let others = (0..rng.range(0, 3)).map(|_| rng.range(0, u64::MAX - 1));
     Closing {
         offer: OfferId::default(),
         nonce: nonce(0),
-        bids: Vec::new(),
         standing: Standing::Won,
         pricing: Some(Pricing {
+            bid: bid.bid,
+            score: score(bid.ask, delivery_ppm),
+            delivery_ppm,
             others: others.collect(),
             winners: Vec::new(),
         }),

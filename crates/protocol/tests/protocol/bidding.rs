@@ -166,6 +166,7 @@ fn a_late_bid_is_ignored_and_its_bidder_told_so() {
         offer: world.first_bid(workers[0]),
         price: Price(1),
         slots: 1,
+        speed: 0,
         expires,
         ext: Default::default(),
     };

@@ -444,6 +444,26 @@ fn an_idle_lease_is_given_up() {
 }
 
 #[test]
+fn a_requester_that_leaves_out_the_pricing_gets_no_worker_and_then_no_bid() {
+    let mut world = World::new(47);
+    let requester = world.add(Behaviour::HidesPricing, 0);
+    let workers = world.add_honest(4, 1);
+    world.connect_all(requester, &workers);
+    let bids = |world: &World| world.node(requester).heard.get("bid").copied();
+
+    world.submit_plain(requester, &job("first", 1_000, 2));
+    world.run_for(seconds(1));
+    assert_eq!(bids(&world), Some(4));
+    world.submit_plain(requester, &job("second", 1_000, 2));
+    world.run_for(seconds(3));
+    assert_eq!(bids(&world), Some(4), "its next offer gets no bid");
+    for worker in workers {
+        let taken = world.events(worker, |event| matches!(event, Event::LeaseTaken { .. }));
+        assert_eq!(taken, 0);
+    }
+}
+
+#[test]
 fn a_lease_that_pays_less_than_the_auction_says_is_declined() {
     for (behaviour, taken) in [(Behaviour::Honest, 6), (Behaviour::Underpays, 0)] {
         let mut world = World::new(47);

@@ -17,8 +17,8 @@ use pocketmesh_types::{
 use pocketmesh_wire::{
     Message,
     message::{
-        Assign, Assigned, Bid, BidEntry, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
-        Decline, DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport, NoBid, Offer,
+        Assign, Assigned, Bid, Claim, ClaimAck, Claimed, Closing, Commit, Committed, Decline,
+        DeclineReason, EndReason, Heartbeat, Lease, LeaseEnd, LeaseReport, NoBid, Offer,
         OfferClosed, Pricing, ReturnReason, ReturnTasks, Reveal, Standing, Verdicts, Void,
     },
 };
@@ -115,6 +115,7 @@ fn forge(kind: u8, rng: &mut TestRng, names: &Names) -> Message {
             offer: rng.one_of(&names.offers),
             price: Price(rng.below(2_000)),
             slots: 1 + rng.below(60_000) as u16,
+            speed: 0,
             expires: names.wall + seconds(rng.below(900)),
             ext: Default::default(),
         }
@@ -260,20 +261,15 @@ fn forge_offer(rng: &mut TestRng, names: &Names) -> Message {
 }
 
 fn forge_closing(rng: &mut TestRng, names: &Names) -> Message {
-    let entry = |bidder: &PeerId| BidEntry {
-        bidder: *bidder,
-        bid: Hash::default(),
-        score: 9,
-        delivery_ppm: 900_000,
-    };
     let standing = [Standing::Won, Standing::Late, Standing::SecondBid][rng.below(3) as usize];
-    let bids = names.peers.iter().map(entry).collect();
     Closing {
         offer: rng.one_of(&names.offers),
         nonce: rng.hash(),
-        bids,
         standing,
         pricing: (rng.below(2) == 0).then(|| Pricing {
+            bid: Hash::default(),
+            score: 9,
+            delivery_ppm: 900_000,
             others: vec![9, rng.below(u64::MAX).max(9)],
             winners: names.peers.clone(),
         }),

@@ -116,26 +116,11 @@ pub struct Bid {
     pub price: Price,
     /// The number of tasks that the worker can run at the same time.
     pub slots: u16,
+    /// The speed of one core. 0 if it is not known.
+    pub speed: u32,
     /// The bid is not binding after this time.
     pub expires: UnixTime,
     pub ext: Ext,
-}
-
-/// The entry of a bid's `ext` that states the speed: four bytes, little-endian.
-const SPEED: &str = "speed";
-
-impl Bid {
-    /// States the speed of one core, 0 if it is not known. That also asks for a [`Pricing`].
-    pub fn set_speed(&mut self, speed: u32) {
-        let bytes = Bytes(speed.to_le_bytes().into());
-        self.ext.insert(SPEED.into(), bytes);
-    }
-
-    /// That speed. `None` in the bids of releases up to 0.5.0.
-    pub fn speed(&self) -> Option<u32> {
-        let bytes = self.ext.get(SPEED)?.0.as_slice();
-        bytes.try_into().ok().map(u32::from_le_bytes)
-    }
 }
 
 impl Check for Bid {
@@ -166,19 +151,21 @@ pub struct Closing {
     pub offer: OfferId,
     /// The nonce whose hash was in the offer.
     pub nonce: Hash,
-    /// The receiver's bid, if it counted. Releases up to 0.5.0 list all that did.
-    pub bids: Vec<BidEntry>,
     /// The result for the bidder that receives this message.
     pub standing: Standing,
-    /// Left out unless the receiver's bid has stated a [speed](Bid::speed). An older release could
-    /// not decode it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// `None` if the receiver's bid did not count.
     pub pricing: Option<Pricing>,
 }
 
 /// What the price of one bidder follows from, and who works beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pricing {
+    /// The id of its bid.
+    pub bid: Hash,
+    /// Its ask divided by the probability that it delivers, in nano-credits per gigafuel.
+    pub score: u64,
+    /// That probability as the requester estimates it, in parts per million.
+    pub delivery_ppm: u32,
     /// The scores of all other groups and of the requester, the lowest first.
     pub others: Vec<u64>,
     /// Some other winners, if the receiver is one.
@@ -188,19 +175,6 @@ pub struct Pricing {
 impl Pricing {
     /// A blob is fetched from this many peers at once, besides the requester.
     pub const WINNERS_MAX: usize = 15;
-}
-
-/// One bid, as the auction counted it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BidEntry {
-    pub bidder: PeerId,
-    /// The id of the bid message.
-    pub bid: Hash,
-    /// The price divided by the probability that this worker delivers, in nano-credits per
-    /// gigafuel.
-    pub score: u64,
-    /// That probability as the requester estimates it, in parts per million.
-    pub delivery_ppm: u32,
 }
 
 /// The result of one bid.
@@ -215,8 +189,6 @@ pub enum Standing {
     AboveCeiling,
     /// It arrived after the auction had closed.
     Late,
-    /// An earlier bid came from the same public prefix. Only releases up to 0.5.0 say so.
-    SamePrefix,
     /// The same peer had already made a bid, and the first one counts.
     SecondBid,
     /// The requester has refuted a claim of this bidder before.
@@ -225,14 +197,10 @@ pub enum Standing {
 
 impl Check for Closing {
     fn check(&self) -> Result<(), BoundError> {
-        bounded(
-            "the number of bids",
-            self.bids.len() <= limits::BIDS_PER_OFFER_MAX,
-        )?;
-        let is_sound = |Pricing { others, winners }: &Pricing| {
-            (1..=limits::BIDS_PER_OFFER_MAX + 1).contains(&others.len())
-                && others.is_sorted()
-                && winners.len() <= Pricing::WINNERS_MAX
+        let is_sound = |pricing: &Pricing| {
+            (1..=limits::BIDS_PER_OFFER_MAX + 1).contains(&pricing.others.len())
+                && pricing.others.is_sorted()
+                && pricing.winners.len() <= Pricing::WINNERS_MAX
         };
         bounded("the pricing", self.pricing.as_ref().is_none_or(is_sound))
     }

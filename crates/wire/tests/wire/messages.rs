@@ -10,13 +10,13 @@ use pocketmesh_wire::{
     fleet::{Invitation, Member, MemberList, SignedList},
     membership::{self, Fact},
     message::{
-        Assign, Assigned, Bid, BidEntry, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit,
-        Committed, DebtLimits, Decline, DeclineReason, EndReason, Ext, FileQuery, FileReply,
-        FleetJoin, FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport,
-        MeshDigest, MeshSightings, MeshStatements, NativeAbilities, NativeConsent, NativeLease,
-        NativeOffer, NativeProgress, NativeReport, NativeStop, NativeTerms, NoBid, Offer,
-        OfferClosed, Piece, Pricing, Probe, ProbeReply, Quote, Recall, ReturnReason, ReturnTasks,
-        Reveal, Sighting, Standing, TaskProgress, Turn, Verdicts, Void, verdict::commitment,
+        Assign, Assigned, Bid, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
+        DebtLimits, Decline, DeclineReason, EndReason, Ext, FileQuery, FileReply, FleetJoin,
+        FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport, MeshDigest,
+        MeshSightings, MeshStatements, NativeAbilities, NativeConsent, NativeLease, NativeOffer,
+        NativeProgress, NativeReport, NativeStop, NativeTerms, NoBid, Offer, OfferClosed, Piece,
+        Pricing, Probe, ProbeReply, Quote, Recall, ReturnReason, ReturnTasks, Reveal, Sighting,
+        Standing, TaskProgress, Turn, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -114,6 +114,7 @@ fn extended_bid(later: Vec<u8>) -> Message {
         offer: OfferId(hash("o")),
         price: Price(1),
         slots: 1,
+        speed: 0,
         expires: UnixTime(0),
         ext: Ext::from([("later".into(), Bytes(later))]),
     })
@@ -138,6 +139,7 @@ fn samples(worker: PeerId) -> Vec<Message> {
             offer,
             price: Price(900),
             slots: 2,
+            speed: 0,
             expires: UnixTime(1_700_000_060_000),
             ext: Ext::new(),
         }
@@ -151,14 +153,14 @@ fn samples(worker: PeerId) -> Vec<Message> {
         Closing {
             offer,
             nonce: hash("n"),
-            bids: vec![BidEntry {
-                bidder: worker,
+            standing: Standing::Won,
+            pricing: Some(Pricing {
                 bid: hash("bid"),
                 score: 947,
                 delivery_ppm: 950_000,
-            }],
-            standing: Standing::Won,
-            pricing: None,
+                others: vec![900, 1_000],
+                winners: vec![worker],
+            }),
         }
         .into(),
         Lease {
@@ -634,9 +636,11 @@ fn a_pricing_needs_sorted_scores_and_a_bounded_number_of_them() {
         let closing = Message::from(Closing {
             offer: OfferId::default(),
             nonce: hash("n"),
-            bids: Vec::new(),
             standing: Standing::Won,
             pricing: Some(Pricing {
+                bid: hash("bid"),
+                score: 947,
+                delivery_ppm: 950_000,
                 others,
                 winners: Vec::new(),
             }),

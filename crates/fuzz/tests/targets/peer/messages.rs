@@ -14,11 +14,11 @@ use pocketmesh_wire::{
     Key, Message, Payment, envelope,
     fleet::{Member, MemberList, SignedList},
     message::{
-        Assign, Assigned, Bid, BidEntry, Bill, Claim, ClaimAck, Claimed, Closing, Commit,
-        Committed, DebtLimits, Decline, DeclineReason, EndReason, FileQuery, FileReply, FleetJoin,
-        FleetList, Gift, Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease,
-        Needs, NoBid, Offer, OfferClosed, Piece, Pricing, Probe, ProbeReply, ReturnReason,
-        ReturnTasks, Reveal, Standing, Verdicts, Void, verdict::commitment,
+        Assign, Assigned, Bid, Bill, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
+        DebtLimits, Decline, DeclineReason, EndReason, FileQuery, FileReply, FleetJoin, FleetList,
+        Gift, Heartbeat, Lease, LeaseEnd, LeaseReport, NativeConsent, NativeLease, Needs, NoBid,
+        Offer, OfferClosed, Piece, Pricing, Probe, ProbeReply, ReturnReason, ReturnTasks, Reveal,
+        Standing, Verdicts, Void, verdict::commitment,
     },
     statement,
 };
@@ -234,6 +234,7 @@ pub fn bid(offer: OfferId, price: Price, wall: UnixTime) -> Message {
         offer,
         price,
         slots: 4,
+        speed: 0,
         expires: wall + MINUTE,
         ext: Default::default(),
     }
@@ -343,15 +344,11 @@ fn auction_message(
         .into(),
         2 => lease(usize::from(rng.arbitrary::<u8>()?), offer, price),
         _ => {
-            let entry = |bidder| BidEntry {
-                bidder,
+            let standing = *rng.choose(&[Standing::Won, Standing::Late, Standing::SecondBid])?;
+            let pricing = Pricing {
                 bid: Hash([9; 32]),
                 score: 9,
                 delivery_ppm: 900_000,
-            };
-            let bids = [ME, STRANGERS[1]].into_iter().map(entry).collect();
-            let standing = *rng.choose(&[Standing::Won, Standing::Late, Standing::SecondBid])?;
-            let pricing = Pricing {
                 others: vec![rng.arbitrary()?],
                 winners: STRANGERS.into(),
             };
@@ -359,7 +356,6 @@ fn auction_message(
             Closing {
                 offer,
                 nonce: Hash([8; 32]),
-                bids,
                 standing,
                 pricing,
             }

@@ -17,7 +17,6 @@ pub fn of_fate(fate: Fate, job: &Needs) -> Finding {
         Fate::Ranked(Standing::NotDrawn) => neighbour::LOST_DRAW,
         Fate::Ranked(Standing::AboveCeiling) => neighbour::ABOVE_CEILING,
         Fate::Ranked(Standing::Late) => neighbour::LATE,
-        Fate::Ranked(Standing::SamePrefix) => neighbour::SAME_PREFIX,
         Fate::Ranked(Standing::SecondBid) => neighbour::SECOND_BID,
         Fate::Ranked(Standing::Distrusted) => neighbour::DISTRUSTED,
         Fate::Unanswered | Fate::Rigged => neighbour::UNANSWERED,

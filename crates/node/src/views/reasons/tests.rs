@@ -51,7 +51,6 @@ fn fates() -> impl Iterator<Item = Fate> {
         Standing::NotDrawn,
         Standing::AboveCeiling,
         Standing::Late,
-        Standing::SamePrefix,
         Standing::SecondBid,
         Standing::Distrusted,
     ];

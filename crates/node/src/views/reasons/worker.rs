@@ -15,7 +15,6 @@ pub(crate) fn of_fate(fate: Fate) -> Finding {
         Fate::Ranked(Standing::NotDrawn) => offer::LOST_DRAW,
         Fate::Ranked(Standing::AboveCeiling) => offer::ABOVE_CEILING,
         Fate::Ranked(Standing::Late) => offer::LATE,
-        Fate::Ranked(Standing::SamePrefix) => offer::SAME_PREFIX,
         Fate::Ranked(Standing::SecondBid) => offer::SECOND_BID,
         Fate::Ranked(Standing::Distrusted) => offer::DISTRUSTED,
         Fate::Unanswered => offer::UNANSWERED,

@@ -318,6 +318,7 @@ mod tests {
             offer,
             price: Price(1),
             slots: 1,
+            speed: 0,
             expires: START,
             ext: Ext::new(),
         };
@@ -336,7 +337,6 @@ mod tests {
         let closing = Message::from(Closing {
             offer: hear_and_bid(&mut auctions, 0),
             nonce: Hash([0; 32]),
-            bids: Vec::new(),
             standing: Standing::Late,
             pricing: None,
         });

@@ -7,7 +7,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_types::{Hash, Instant, OfferId, PeerId, Prefix, Price, limits};
-use pocketmesh_wire::message::{BidEntry, Closing, Offer, Pricing, Standing};
+use pocketmesh_wire::message::{Closing, Offer, Pricing, Standing};
 
 /// What the offer promised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +52,6 @@ pub struct SealedBid {
     /// The prefix of the bidder's address at the time of the bid, if that is public.
     pub prefix: Option<Prefix>,
     pub device: Device,
-    /// Whether its release can decode a [`Pricing`].
-    pub reads_pricing: bool,
 }
 
 impl SealedBid {
@@ -232,7 +230,6 @@ impl Book {
         let bare = |standing| Closing {
             offer: self.terms.offer,
             nonce: self.nonce,
-            bids: Vec::new(),
             standing,
             pricing: None,
         };
@@ -241,30 +238,23 @@ impl Book {
         };
         let standing = if winners.contains(bidder) {
             Standing::Won
-        } else if !bid.reads_pricing {
-            // specs/protocol/auction.md §7: it would take any other reason for a lie.
-            return Some(bare(Standing::Late));
         } else if self.meets(bid, prices) {
             Standing::NotDrawn
         } else {
             Standing::TooDear
         };
-        let entry = BidEntry {
-            bidder: bid.bidder,
-            bid: bid.bid,
-            score: bid.score(),
-            delivery_ppm: bid.chance(),
-        };
         let beside = winners
             .iter()
             .filter(|&winner| standing == Standing::Won && winner != bidder);
-        let pricing = bid.reads_pricing.then(|| Pricing {
+        let pricing = Pricing {
+            bid: bid.bid,
+            score: bid.score(),
+            delivery_ppm: bid.chance(),
             others: prices.others(bid.group()),
             winners: beside.copied().take(Pricing::WINNERS_MAX).collect(),
-        });
+        };
         Some(Closing {
-            bids: Vec::from([entry]),
-            pricing,
+            pricing: Some(pricing),
             ..bare(standing)
         })
     }

@@ -7,16 +7,16 @@
 use super::{PRICE_MAX, nonce_hash, price_among, score};
 use alloc::vec::Vec;
 use pocketmesh_types::{Hash, PeerId, Price};
-use pocketmesh_wire::message::{Closing, Offer, Pricing, Standing};
+use pocketmesh_wire::message::{Closing, Offer, Standing};
 
 /// A lie of the requester, as the bidder found it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Cheat {
     #[error("the disclosed nonce is not the one that the offer promised")]
     OtherNonce,
-    #[error("the requester says that our bid counted, but does not list it")]
-    NotListed,
-    #[error("the bid listed under our name is not the one that we sent")]
+    #[error("the requester says that our bid counted, but does not disclose its price")]
+    NoPricing,
+    #[error("the bid that was priced is not the one that we sent")]
     OtherBid,
     #[error("our bid is listed with score {listed}; its price and delivery rate give {right}")]
     WrongScore { listed: u64, right: u64 },
@@ -26,15 +26,9 @@ pub enum Cheat {
     NotAboveCeiling,
 }
 
-/// Checks the answer to the bid `my_bid` of `me`, which asked this price. Returns the least that a
+/// Checks the answer to the bid `my_bid`, which asked this price. Returns the least that a
 /// lease has to pay. The caller has found the offer by `closing.offer`.
-pub fn check(
-    offer: &Offer,
-    closing: &Closing,
-    me: PeerId,
-    my_bid: Hash,
-    ask: Price,
-) -> Result<Price, Cheat> {
+pub fn check(offer: &Offer, closing: &Closing, my_bid: Hash, ask: Price) -> Result<Price, Cheat> {
     if nonce_hash(&closing.nonce) != offer.nonce_hash {
         return Err(Cheat::OtherNonce);
     }
@@ -43,25 +37,20 @@ pub fn check(
             return Err(Cheat::NotAboveCeiling);
         }
         // Only the requester can know whether the other reasons apply.
-        Standing::AboveCeiling | Standing::Late | Standing::SamePrefix | Standing::Distrusted => {
+        Standing::AboveCeiling | Standing::Late | Standing::Distrusted => {
             return Ok(ask);
         }
         Standing::Won | Standing::TooDear | Standing::NotDrawn | Standing::SecondBid => {}
     }
-    let mine = closing.bids.iter().find(|entry| entry.bidder == me);
-    let entry = mine.ok_or(Cheat::NotListed)?;
-    let (listed, right) = (entry.score, score(ask, entry.delivery_ppm));
-    if entry.bid != my_bid {
+    let pricing = closing.pricing.as_ref().ok_or(Cheat::NoPricing)?;
+    let (listed, right) = (pricing.score, score(ask, pricing.delivery_ppm));
+    if pricing.bid != my_bid {
         return Err(Cheat::OtherBid);
     }
     if listed != right {
         return Err(Cheat::WrongScore { listed, right });
     }
-    // specs/protocol/auction.md §7: earlier releases set prices by another rule.
-    let Some(pricing) = &closing.pricing else {
-        return Ok(ask);
-    };
-    let price = price_among(&pricing.others, entry.delivery_ppm, offer.ceiling);
+    let price = price_among(&pricing.others, pricing.delivery_ppm, offer.ceiling);
     if closing.standing == Standing::TooDear && ask <= price {
         return Err(Cheat::NotTooDear(price));
     }
@@ -69,13 +58,8 @@ pub fn check(
 }
 
 /// Other winners than `me`. They need the job's program too, and share what they already have of
-/// it. An earlier release names only the bidders, of whom most have won.
+/// it.
 pub fn co_fetchers(closing: &Closing, me: &PeerId) -> Vec<PeerId> {
-    let mut peers = match &closing.pricing {
-        Some(pricing) => pricing.winners.clone(),
-        None => closing.bids.iter().map(|entry| entry.bidder).collect(),
-    };
-    peers.retain(|peer| peer != me);
-    peers.truncate(Pricing::WINNERS_MAX);
-    peers
+    let winners = closing.pricing.iter().flat_map(|pricing| &pricing.winners);
+    winners.filter(|&peer| peer != me).copied().collect()
 }

@@ -797,9 +797,8 @@ fn seal(
         prefix,
         device: Device {
             slots: bid.slots,
-            speed: bid.speed().unwrap_or(0),
+            speed: bid.speed,
         },
-        reads_pricing: bid.speed().is_some(),
     }
 }
 

@@ -63,6 +63,8 @@ pub enum Behaviour {
     BrokenHost,
     /// A requester that pays less than its auction has set.
     Underpays,
+    /// A requester that tells no bidder what its price follows from.
+    HidesPricing,
     /// A requester that never answers bids.
     NeverAnswers,
     /// Half of its tasks take a hundred times as long.
@@ -304,6 +306,7 @@ impl World {
             (Behaviour::Withholds, Message::Claim(_))
             | (Behaviour::NeverAnswers, Message::Closing(_) | Message::Lease(_))
             | (Behaviour::HandsBack, Message::Heartbeat(_)) => return None,
+            (Behaviour::HidesPricing, Message::Closing(closing)) => closing.pricing = None,
             (Behaviour::Underpays, Message::Lease(lease)) => lease.price.0 -= 1,
             (Behaviour::Reneges, Message::Claim(claim)) => {
                 for row in &mut claim.results {

@@ -167,7 +167,7 @@ impl<'a> Checkpoints<'a> {
         let outline = self.outline(&listing);
         // A task must not continue from a part of its state.
         outline.require_whole()?;
-        if outline.bytes() > bytes_max(self.task) {
+        if outline.bytes() > self.task.folder_bytes_max {
             let why =
                 "the checkpoint is larger than its limit: raise `--output-limit`, or save less";
             return Err(Fault::Task(Exit::OutputLimit, why.into()));
@@ -187,7 +187,7 @@ impl<'a> Checkpoints<'a> {
         Ok((listing, outline, copy))
     }
 
-    /// Without modes and empty folders, most checkpoints are trees, which every release restores.
+    /// A checkpoint keeps neither modes nor empty folders.
     fn outline(&self, listing: &Listing) -> Outline {
         let mut outline = Outline::default();
         for (path, found) in listing.iter().filter(|(_, found)| !found.kind.is_dir()) {
@@ -197,9 +197,6 @@ impl<'a> Checkpoints<'a> {
             if let Entry::File(file) = entry {
                 file.mode = None;
             }
-        }
-        if self.task.folder_bytes_max.is_none() {
-            outline.keep_to_tree();
         }
         outline
     }
@@ -217,7 +214,7 @@ impl<'a> Checkpoints<'a> {
                 file.content = self.blobs.save(&mut (&copy).take(len), len)?;
             }
         }
-        let saved = outputs::checked(outline, self.task.folder_bytes_max.is_none())?;
+        let saved = outputs::checked(outline)?;
         report(outputs::save_list(&saved, self.blobs)?, saved.bytes());
         self.last = Some(saved);
         Ok(())
@@ -226,10 +223,6 @@ impl<'a> Checkpoints<'a> {
 
 fn warning_of(error: impl Display) -> String {
     format!("warning: cannot save {FOLDER}/: {error}")
-}
-
-fn bytes_max(task: &Task) -> u64 {
-    task.folder_bytes_max.unwrap_or(task.limits.output)
 }
 
 /// Fills the folder with all files of the task's checkpoint, or with none.
@@ -251,7 +244,7 @@ pub fn restore(task: &Task, blobs: &dyn Blobs, place: &TaskFolder) -> io::Result
 fn fill(task: &Task, blobs: &dyn Blobs, place: &TaskFolder) -> io::Result<()> {
     let saved = blobs.folder(task.checkpoint)?;
     // Another device has written the list.
-    if saved.bytes() > bytes_max(task) {
+    if saved.bytes() > task.folder_bytes_max {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
     saved.entries().iter().try_for_each(|(path, entry)| {

@@ -192,7 +192,7 @@ fn start_bubblewrap(plan: &Plan) -> Result<(Child, UnixStream), Fault> {
     }
     let child = command
         .args(plan.view.arguments())
-        .args([view::INIT, init::INIT_COMMAND, channel::REPORT_MADE])
+        .args([view::INIT, init::INIT_COMMAND])
         .env_clear()
         .process_group(0)
         .stdin(OwnedFd::from(theirs))

@@ -29,8 +29,6 @@ pub struct Wanted<'a> {
     /// The checkpoint that comes with a failure. Its files are stored already.
     pub checkpoint: Option<&'a Folder>,
     pub bytes_max: u64,
-    /// Whether its requester reads only trees.
-    pub is_tree: bool,
 }
 
 /// Entries whose files have their lengths, but not their hashes yet.
@@ -73,21 +71,6 @@ impl Outline {
             }
             _ => self.left_out.push(source.into()),
         }
-    }
-
-    /// Leaves only the files, without their modes.
-    pub fn keep_to_tree(&mut self) {
-        self.entries.retain(|path, entry| match entry {
-            Entry::File(file) => {
-                file.mode = None;
-                true
-            }
-            Entry::Link(_) => {
-                self.left_out.push(path.into());
-                false
-            }
-            Entry::Folder => false,
-        });
     }
 
     pub fn bytes(&self) -> u64 {
@@ -137,9 +120,6 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
         outline.add(root, source, path, found);
         sources.insert(path, source);
     }
-    if wanted.is_tree {
-        outline.keep_to_tree();
-    }
     if outline.bytes() > wanted.bytes_max {
         return Err(Fault::output_limit(wanted.bytes_max));
     }
@@ -164,7 +144,7 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
     Ok(Taken {
         missing: wanted.returns.iter().find(is_missing).cloned(),
         whole: outline.require_whole().map_err(refused),
-        files: checked(outline, wanted.is_tree).map_err(refused)?,
+        files: checked(outline).map_err(refused)?,
     })
 }
 
@@ -208,7 +188,7 @@ fn list(root: &Path, wanted: &Wanted<'_>) -> io::Result<Listing> {
 
 fn add_checkpoint(outline: &mut Outline, wanted: &Wanted<'_>) {
     let is_taken = |path: &String| is_within(path, checkpoints::FOLDER);
-    if let Some(saved) = wanted.checkpoint.filter(|_| !wanted.is_tree)
+    if let Some(saved) = wanted.checkpoint
         && !outline.entries.keys().any(is_taken)
         && outline.bytes().saturating_add(saved.bytes()) <= wanted.bytes_max
     {
@@ -222,11 +202,9 @@ fn add_checkpoint(outline: &mut Outline, wanted: &Wanted<'_>) {
 }
 
 /// Fails if the requester would refuse the list.
-pub fn checked(outline: Outline, is_tree: bool) -> io::Result<Folder> {
+pub fn checked(outline: Outline) -> io::Result<Folder> {
     let folder = Folder::new(outline.entries).map_err(io::Error::other)?;
-    if is_tree {
-        folder.to_tree().map_err(io::Error::other)?;
-    } else if folder.to_text().len() as u64 > limits::FOLDER_LIST_BYTES_MAX {
+    if folder.to_text().len() as u64 > limits::FOLDER_LIST_BYTES_MAX {
         return Err(io::Error::other(
             "there are too many files; pack them with tar",
         ));

@@ -67,9 +67,9 @@ pub struct Task {
     /// The list of the files with which `checkpoint/` begins. Empty for a first run.
     pub checkpoint: Output,
     pub on_checkpoint: Option<OnCheckpoint>,
-    /// The most bytes in its returned files, and in a checkpoint. `None` if its requester reads
-    /// only trees, whose files count towards the limit on output.
-    pub folder_bytes_max: Option<u64>,
+    /// The most bytes in its returned files, and in a checkpoint. Unless it is `u64::MAX`, returned
+    /// files count towards the limit on output.
+    pub folder_bytes_max: u64,
 }
 
 /// What tasks must have in common to run in the same folder, one after the other.

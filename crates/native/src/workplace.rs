@@ -191,17 +191,15 @@ impl Site {
         attempt: &mut Attempt<'_>,
         has_succeeded: bool,
     ) -> Result<(), Fault> {
-        let bytes_max = attempt.task.folder_bytes_max;
         let wanted = Wanted {
             native: &place.setup.native,
             returns: &attempt.returns,
             sent: place.sent.placed(),
             checkpoint: attempt.checkpoint.as_ref().filter(|_| !has_succeeded),
-            bytes_max: match bytes_max {
-                Some(u64::MAX) => u64::MAX,
-                Some(_) | None => attempt.streams.room(),
+            bytes_max: match attempt.task.folder_bytes_max {
+                u64::MAX => u64::MAX,
+                _ => attempt.streams.room(),
             },
-            is_tree: bytes_max.is_none(),
         };
         let taken = outputs::take(&place.folder, &wanted, &*self.blobs)?;
         attempt.files = taken.files;
@@ -224,8 +222,8 @@ impl Site {
         let line = format!("pocketmesh on {}: {text}\n", self.me.short());
         // A requester takes an outcome beyond the limit for a lie.
         let files = match attempt.task.folder_bytes_max {
-            Some(u64::MAX) => 0,
-            Some(_) | None => attempt.files.bytes(),
+            u64::MAX => 0,
+            _ => attempt.files.bytes(),
         };
         if line.len() as u64 + files <= attempt.streams.room() {
             attempt.run.live.add_stderr(line.as_bytes());

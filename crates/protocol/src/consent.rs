@@ -7,7 +7,7 @@ use alloc::{
     string::String,
 };
 use pocketmesh_types::{JobSpec, PeerId, Resources};
-use pocketmesh_wire::message::{Ext, NativeAbilities, NativeConsent, NativeOffer, NativeTerms};
+use pocketmesh_wire::message::{NativeConsent, NativeOffer, NativeTerms};
 
 /// What the owner has granted to devices outside the fleet. Neither list implies the other.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,9 +50,8 @@ pub struct Consent {
     trusted: BTreeSet<PeerId>,
     borrowers: BTreeSet<PeerId>,
     /// What we have offered to connected peers, and they to us.
-    sent: BTreeMap<PeerId, (NativeTerms, NativeAbilities)>,
+    sent: BTreeMap<PeerId, NativeTerms>,
     offers: BTreeMap<PeerId, NativeTerms>,
-    abilities: BTreeMap<PeerId, NativeAbilities>,
 }
 
 impl Consent {
@@ -93,11 +92,6 @@ impl Consent {
     /// What connected peers offer for our native tasks, whether we trust them or not.
     pub fn offers(&self) -> &BTreeMap<PeerId, NativeTerms> {
         &self.offers
-    }
-
-    /// What else a connected peer can do for them. `None` for an older release.
-    pub fn abilities_of(&self, peer: &PeerId) -> Option<&NativeAbilities> {
-        self.abilities.get(peer)
     }
 
     /// The connected lenders that we trust.
@@ -141,12 +135,7 @@ impl Consent {
         };
     }
 
-    pub(crate) fn on_abilities(&mut self, from: PeerId, abilities: NativeAbilities) {
-        self.abilities.insert(from, abilities);
-    }
-
     pub(crate) fn on_disconnected(&mut self, peer: &PeerId) {
-        self.abilities.remove(peer);
         self.told.remove(peer);
         self.willing.remove(peer);
         self.sent.remove(peer);
@@ -183,15 +172,10 @@ pub(crate) fn review(context: &mut Context, fleet: &Fleet) {
         sent.insert(*peer, terms(context, consent.grants.borrowers.get(peer)));
     }
     for peer in BTreeSet::from_iter(sent.keys().chain(consent.sent.keys())) {
-        let (now, before) = (sent.get(peer), consent.sent.get(peer));
-        if now == before {
-            continue;
+        if sent.get(peer) != consent.sent.get(peer) {
+            let terms = sent.get(peer).cloned();
+            context.send(*peer, NativeOffer { terms });
         }
-        let (terms, abilities) = now.cloned().unzip();
-        if let Some(abilities) = abilities.filter(|it| before.is_none_or(|(_, told)| told != it)) {
-            context.send(*peer, abilities);
-        }
-        context.send(*peer, NativeOffer { terms });
     }
     for &peer in told.symmetric_difference(&consent.told) {
         let is_given = told.contains(&peer);
@@ -232,22 +216,18 @@ fn cards_for(context: &Context, borrower: Option<&Borrower>) -> u16 {
 }
 
 /// What this device offers to a borrower, or else to a member of its fleet.
-fn terms(context: &Context, borrower: Option<&Borrower>) -> (NativeTerms, NativeAbilities) {
+fn terms(context: &Context, borrower: Option<&Borrower>) -> NativeTerms {
     let equipment = context.capacity.equipment();
-    let terms = NativeTerms {
+    NativeTerms {
         is_loan: borrower.is_some(),
         cores: context.capacity.open_slots(),
         memory: context.config.memory_max,
         speed: equipment.speed,
         labels: borrower.map_or(&equipment.labels, |it| &it.labels).clone(),
         lent_seconds: borrower.map_or(0, |it| it.lent_seconds),
-    };
-    let abilities = NativeAbilities {
         gpus: cards_for(context, borrower),
         platform: equipment.platform.clone(),
         can_mount: borrower.is_some() || equipment.can_mount,
         disk: borrower.and_then(|it| it.disk),
-        ext: Ext::new(),
-    };
-    (terms, abilities)
+    }
 }

@@ -527,12 +527,6 @@ impl Peer {
                     self.on_fleet_changed();
                 }
             }
-            // An offer follows.
-            Message::NativeAbilities(abilities) => {
-                if context.mesh.is_connected(&from) {
-                    context.consent.on_abilities(from, abilities);
-                }
-            }
             Message::NativeOffer(offer) => {
                 if context.mesh.is_connected(&from) {
                     context.consent.on_offer(from, offer);

@@ -145,7 +145,7 @@ impl Folder {
     }
 
     /// The files alone, without their modes and times. Fails if a tree cannot hold them.
-    pub fn to_tree(&self) -> Result<Tree, TreeError> {
+    fn to_tree(&self) -> Result<Tree, TreeError> {
         if self.files().count() > limits::TREE_FILES_MAX {
             return Err(TreeError::TooMany);
         }

@@ -331,16 +331,9 @@ impl Native {
         .check()
     }
 
-    /// Whether release df2e8502 can run it too.
-    pub fn is_plain(&self) -> bool {
-        self.needs.is_empty() && !self.checkpoints && !self.needs_abilities()
-    }
-
-    /// Whether it has fields that release 0.5.0 does not know. A device that does know them says
-    /// what it is able to do.
-    pub fn needs_abilities(&self) -> bool {
+    /// Whether it has rows, or names paths of its owner's device.
+    pub fn has_rows_or_paths(&self) -> bool {
         self.rows
-            || self.needs.gpus.is_some()
             || !(self.working_folder.is_empty() && self.sent.is_empty() && self.returns.is_empty())
     }
 

@@ -24,8 +24,8 @@ pub use lease::{
 pub use membership::{Card, MeshDigest, MeshSightings, MeshStatements, Sighting, Turn};
 pub use meter::Bill;
 pub use native::{
-    HeldTask, NativeAbilities, NativeConsent, NativeLease, NativeOffer, NativeProgress,
-    NativeReport, NativeStop, NativeTerms, Recall, TaskProgress,
+    HeldTask, NativeConsent, NativeLease, NativeOffer, NativeProgress, NativeReport, NativeStop,
+    NativeTerms, Recall, TaskProgress,
 };
 pub use probe::{Needs, Probe, ProbeReply, Refusal};
 pub use verdict::{Claim, ClaimAck, Claimed, Commit, Committed, Reveal, Verdicts, Void};
@@ -199,8 +199,6 @@ messages! {
     FileQuery, "file-query", sealed: false, max: limits::BID_BYTES_MAX;
     /// The answer to that.
     FileReply, "file-reply", sealed: false, max: limits::BID_BYTES_MAX;
-    /// What else a member or a lender can do for the receiver's native tasks.
-    NativeAbilities, "native-abilities", sealed: false, max: limits::BID_BYTES_MAX;
     /// The requester asks the native tasks of a lease to end, and wants what they have.
     NativeStop, "native-stop", sealed: false, max: limits::BID_BYTES_MAX;
     /// What native tasks have written and used so far.

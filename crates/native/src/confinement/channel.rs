@@ -19,9 +19,6 @@ use std::{
     },
 };
 
-/// The argument with which the daemon asks `init` for [`Report::Made`]. Release 0.5.0 does not.
-pub const REPORT_MADE: &str = "report-made";
-
 pub const STOP: u8 = b's';
 pub const CONTINUE: u8 = b'c';
 pub const TERMINATE: u8 = b't';

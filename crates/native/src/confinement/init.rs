@@ -37,20 +37,18 @@ pub fn init_main() -> io::Result<ExitCode> {
         mounts::make_private(io::stdin().as_fd())?;
         return Ok(ExitCode::SUCCESS);
     }
-    run_cell(argument == channel::REPORT_MADE)
+    run_cell()
 }
 
 /// Returns the command's exit code.
-fn run_cell(reports_made: bool) -> io::Result<ExitCode> {
+fn run_cell() -> io::Result<ExitCode> {
     // Anywhere else, its signals would reach all processes of the user.
     if !getpid().is_init() {
         return Err(io::Error::other("only the daemon starts this command"));
     }
     let channel = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    if reports_made {
-        let namespace = File::open("/proc/self/ns/mnt")?;
-        Report::Made.send(&channel, vec![namespace.into()])?;
-    }
+    let namespace = File::open("/proc/self/ns/mnt")?;
+    Report::Made.send(&channel, vec![namespace.into()])?;
     let mut order = Order::receive(&channel)?;
     let mut descriptors = vec![OwnedFd::from(File::open("/proc")?)];
     let mut proxy = None;

@@ -13,7 +13,7 @@ pub fn a_task_that_ends_early_gets_sigterm_and_returns_what_it_has() {
         let mut task = device.task(line, is_confined.then(|| device.loan()));
         task.setup.native.checkpoints = true;
         task.on_checkpoint = Some(Box::new(|_, _| ()));
-        task.folder_bytes_max = Some(u64::MAX);
+        task.folder_bytes_max = u64::MAX;
         task.limits.wall_ms = if is_stopped { 99_000 } else { 3_000 };
         device.runner.submit(1, Lane::Members, task);
         if is_stopped {

@@ -54,6 +54,6 @@ pub fn an_open_file_gets_a_warning_and_a_large_one_fails() {
         Output::default(),
         device.confined("seq 999 >checkpoint/a; sleep 600"),
     );
-    large.limits.output = 1000;
+    large.folder_bytes_max = 1000;
     device.assert_fails(large, "checkpoint is larger");
 }

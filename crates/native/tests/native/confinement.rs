@@ -258,7 +258,7 @@ pub fn the_daemon_survives_hostile_folders() {
         device.assert_fails(device.confined(line), reason);
     }
     device.assert_fails(
-        device.confined("ln -s $ROOT/private out/odd"),
+        device.confined(r"ln -s $(printf '\377') out/odd"),
         "cannot travel",
     );
     assert_eq!(device.run(device.confined("mkfifo out/odd")).unwrap(), "");

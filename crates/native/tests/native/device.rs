@@ -175,7 +175,7 @@ impl Device {
             memory_share: 1 << 30,
             checkpoint: Output::default(),
             on_checkpoint: None,
-            folder_bytes_max: None,
+            folder_bytes_max: Native::default_limits().output,
         }
     }
 

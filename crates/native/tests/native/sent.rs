@@ -51,7 +51,7 @@ impl Lab {
         task.job = JobId(pocketmesh_types::Hash::of(line.as_bytes()));
         task.setup.requester = owner.id;
         task.setup.native = native;
-        task.folder_bytes_max = Some(u64::MAX);
+        task.folder_bytes_max = u64::MAX;
         task
     }
 

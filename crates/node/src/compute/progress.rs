@@ -27,7 +27,7 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Takes the news of a run for another peer, if that reads such news. Of the news for one that
+    /// Takes the news of a run for another peer. Of the news for one that
     /// is away, only each task's latest figures wait.
     pub fn add(&mut self, peer: &Peer, run: RunId, mut progress: TaskProgress) {
         let Some((requester, lease, task)) = peer.follower_of(run) else {

@@ -9,7 +9,7 @@ use pocketmesh_api::{Answer, Code, Failure, Input, InputFile, Refusal};
 use pocketmesh_types::placeholder::{fill_names, has_names};
 
 /// Adds the paths of the input files to a job, if its arguments ask for them. Other jobs keep them
-/// secret, and stay open to workers of earlier releases.
+/// secret.
 pub(super) async fn name_inputs(
     server: &ControlServer,
     input: &Input,

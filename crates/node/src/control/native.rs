@@ -124,7 +124,7 @@ fn device_called(driver: &Driver, name: &str) -> Answer<PeerId> {
 
 /// Reads what a job sends as it is now, and puts the lists into the job.
 pub(super) async fn list_sent(server: &ControlServer, job: &mut JobSpec) -> Answer<()> {
-    let Some(mut native) = job.native.clone().filter(|it| it.needs_abilities()) else {
+    let Some(mut native) = job.native.clone().filter(|it| it.has_rows_or_paths()) else {
         return Ok(());
     };
     job.check().map_err(Refusal::Bounds)?;

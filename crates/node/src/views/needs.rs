@@ -51,9 +51,9 @@ pub fn add_details(
     }
 }
 
-/// Names the devices that would suit a new job, but for what it sends or for their release.
+/// Names the devices that would suit a new job, but for what it sends.
 pub fn notes(peer: &Peer, job: JobView<'_>) -> Vec<String> {
-    let Some(native) = job.spec().native.as_ref().filter(|it| it.needs_abilities()) else {
+    let Some(native) = &job.spec().native else {
         return Vec::new();
     };
     let mut devices = peer.native_devices();
@@ -96,7 +96,6 @@ fn known_obstacle(facts: JobFacts<'_>, job: JobView<'_>, device: PeerId) -> Opti
 
 fn describe(obstacle: &Obstacle, native: &Native) -> String {
     match obstacle {
-        Obstacle::OldRelease => "has a release that is too old for this job".into(),
         Obstacle::NoMounts => {
             "cannot mount sent folders; `pocketmesh doctor` there says why".into()
         }
@@ -114,10 +113,8 @@ fn describe(obstacle: &Obstacle, native: &Native) -> String {
 
 fn obstacle_of_lender(peer: &Peer, lender: &Lender, job: &JobSpec, native: &Native) -> String {
     let needs = &native.needs;
-    let cards = peer
-        .consent()
-        .abilities_of(&lender.peer)
-        .map_or(0, |it| it.gpus);
+    let terms = peer.consent().offers().get(&lender.peer);
+    let cards = terms.map_or(0, |terms| terms.gpus);
     if !lender.is_connected {
         "is not connected".into()
     } else if !lender.is_trusted {
@@ -133,7 +130,7 @@ fn obstacle_of_lender(peer: &Peer, lender: &Lender, job: &JobSpec, native: &Nati
     } else if needs.gpus > Some(cards) {
         format!("lends {}", count(cards.into(), "GPU"))
     } else {
-        // An older release does not say which of these it is.
+        // No note of the lender has said which of these it is.
         let own = job.args.first().filter(|_| native.python.is_none());
         let commands = needs.commands.iter().chain(own);
         let mut missing = Vec::from_iter(commands.map(|it| format!("the command {it:?}")));

@@ -113,7 +113,7 @@ impl Effect {
                 || needs_mounts,
             has_lenders_files: checkpoint.lender.is_some(),
             checkpoint: checkpoint.files,
-            folder_bytes_max: start.takes_folders.then(|| job.files_bytes_max()),
+            folder_bytes_max: job.files_bytes_max(),
         }))
     }
 }
@@ -123,8 +123,6 @@ impl Effect {
 pub(super) struct Start {
     pub task: TaskIndex,
     pub checkpoint: Option<Checkpoint>,
-    /// Whether the requester reads more than trees.
-    pub takes_folders: bool,
 }
 
 /// One run of a native task, from its start to its outcome.
@@ -156,9 +154,8 @@ pub struct NativeRun {
     pub memory: Option<u64>,
     /// The list of the files in its folder `checkpoint/`. They are already in our store.
     pub checkpoint: Output,
-    /// The most bytes in the folder that it returns. `None` if its requester reads only a tree,
-    /// whose files count towards the limit on output.
-    pub folder_bytes_max: Option<u64>,
+    /// The most bytes in the folder that it returns.
+    pub folder_bytes_max: u64,
 }
 
 /// What a check is about. specs/protocol/verification.md §11.

@@ -233,10 +233,8 @@ impl Peer {
 
     /// The requester that wants the news of a native run, with its lease and its task.
     pub fn follower_of(&self, run: RunId) -> Option<(PeerId, LeaseId, TaskIndex)> {
-        let execution = self.compute.execution();
-        let run = execution.run(run)?;
-        let wants_news = execution.leases().get(&run.lease)?.terms().takes_folders();
-        wants_news.then_some((run.requester, run.lease, run.task))
+        let run = self.compute.execution().run(run)?;
+        Some((run.requester, run.lease, run.task))
     }
 
     /// The connected members and lenders that run our native tasks.

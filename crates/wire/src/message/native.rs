@@ -1,12 +1,9 @@
 //! The only messages that concern native jobs. specs/protocol/native.md.
 
-use super::{BoundError, Check, Ext, Lease, bounded};
+use super::{BoundError, Check, Lease, bounded};
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use pocketmesh_types::{Bytes, Checkpoint, JobId, LeaseId, TaskIndex, limits, native::check_names};
 use serde::{Deserialize, Serialize};
-
-/// The key in a lease's `ext` with which a requester says that it reads folders and progress.
-const FOLDERS: &str = "folders";
 
 /// A member says whether it runs the native tasks of the receiver. That holds until they
 /// disconnect.
@@ -29,40 +26,6 @@ impl Check for NativeLease {
     fn check(&self) -> Result<(), BoundError> {
         bounded("the kind of job", self.0.job.is_native())?;
         self.0.check_terms()
-    }
-}
-
-impl Lease {
-    /// Tells the worker that tasks may return a [`Folder`](pocketmesh_types::Folder).
-    pub fn set_takes_folders(&mut self) {
-        self.ext.insert(FOLDERS.into(), Bytes::default());
-    }
-
-    /// Whether the requester has said so. Release 0.5.0 reads only trees.
-    pub fn takes_folders(&self) -> bool {
-        self.ext.contains_key(FOLDERS)
-    }
-}
-
-/// What a member or a lender can do beyond its [`NativeOffer`], which this precedes. Release 0.5.0
-/// sends none.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NativeAbilities {
-    /// The number of cards that the receiver's tasks may use.
-    pub gpus: u16,
-    /// Its system and processor, such as `linux-x86_64`.
-    pub platform: String,
-    /// Whether it can show sent folders at the receiver's paths.
-    pub can_mount: bool,
-    /// The room for them in bytes, if it is limited.
-    pub disk: Option<u64>,
-    pub ext: Ext,
-}
-
-impl Check for NativeAbilities {
-    fn check(&self) -> Result<(), BoundError> {
-        let is_name = self.platform.is_empty() || check_names([&self.platform]).is_ok();
-        bounded("the platform", is_name)
     }
 }
 
@@ -129,12 +92,24 @@ pub struct NativeTerms {
     pub labels: BTreeSet<String>,
     /// The time that it has lent to the receiver so far, all cores together.
     pub lent_seconds: u64,
+    /// The number of cards that the receiver's tasks may use.
+    pub gpus: u16,
+    /// Its system and processor, such as `linux-x86_64`.
+    pub platform: String,
+    /// Whether it can show sent folders at the receiver's paths.
+    pub can_mount: bool,
+    /// The room for them in bytes, if it is limited.
+    pub disk: Option<u64>,
 }
 
 impl Check for NativeOffer {
     fn check(&self) -> Result<(), BoundError> {
-        let labels = self.terms.iter().flat_map(|terms| &terms.labels);
-        bounded("a label", check_names(labels).is_ok())
+        let Some(terms) = &self.terms else {
+            return Ok(());
+        };
+        bounded("a label", check_names(&terms.labels).is_ok())?;
+        let is_name = terms.platform.is_empty() || check_names([&terms.platform]).is_ok();
+        bounded("the platform", is_name)
     }
 }
 

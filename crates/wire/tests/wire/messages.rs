@@ -13,10 +13,10 @@ use pocketmesh_wire::{
         Assign, Assigned, Bid, Bill, Card, Claim, ClaimAck, Claimed, Closing, Commit, Committed,
         DebtLimits, Decline, DeclineReason, EndReason, Ext, FileQuery, FileReply, FleetJoin,
         FleetList, Gift, Heartbeat, HeldTask, Inquiry, Lease, LeaseEnd, LeaseReport, MeshDigest,
-        MeshSightings, MeshStatements, NativeAbilities, NativeConsent, NativeLease, NativeOffer,
-        NativeProgress, NativeReport, NativeStop, NativeTerms, NoBid, Offer, OfferClosed, Piece,
-        Pricing, Probe, ProbeReply, Quote, Recall, ReturnReason, ReturnTasks, Reveal, Sighting,
-        Standing, TaskProgress, Turn, Verdicts, Void, verdict::commitment,
+        MeshSightings, MeshStatements, NativeConsent, NativeLease, NativeOffer, NativeProgress,
+        NativeReport, NativeStop, NativeTerms, NoBid, Offer, OfferClosed, Piece, Pricing, Probe,
+        ProbeReply, Quote, Recall, ReturnReason, ReturnTasks, Reveal, Sighting, Standing,
+        TaskProgress, Turn, Verdicts, Void, verdict::commitment,
     },
 };
 use proptest::prelude::*;
@@ -339,6 +339,10 @@ fn samples_of_trust(worker: PeerId) -> Vec<Message> {
         speed: 1_000,
         labels: ["gpu".into()].into(),
         lent_seconds: 3_600,
+        gpus: 2,
+        platform: "linux-x86_64".into(),
+        can_mount: true,
+        disk: Some(20 << 30),
     };
     vec![
         Inquiry(offered()).into(),
@@ -372,14 +376,6 @@ fn samples_of_trust(worker: PeerId) -> Vec<Message> {
             JobId(hash("job")),
             Some(BlobId::of(b"model")),
         )
-        .into(),
-        NativeAbilities {
-            gpus: 2,
-            platform: "linux-x86_64".into(),
-            can_mount: true,
-            disk: Some(20 << 30),
-            ext: Ext::default(),
-        }
         .into(),
         NativeStop { lease }.into(),
         NativeProgress {

@@ -7,8 +7,7 @@ use pocketmesh_types::{Checkpoint, Output, PeerId, Price, UnixTime};
 use pocketmesh_wire::{
     Message,
     message::{
-        HeldTask, Inquiry, NativeAbilities, NativeOffer, NativeReport, NativeStop, NativeTerms,
-        Quote, Recall,
+        HeldTask, Inquiry, NativeOffer, NativeReport, NativeStop, NativeTerms, Quote, Recall,
     },
 };
 
@@ -35,7 +34,7 @@ pub fn message(
     known: &Known,
     wall: UnixTime,
 ) -> Result<(PeerId, Message)> {
-    let message = match (rng.choose_index(7)?, messages::offer(0, 0, wall)) {
+    let message = match (rng.choose_index(6)?, messages::offer(0, 0, wall)) {
         (0, Message::Offer(offer)) => Inquiry(offer).into(),
         (1, _) => Quote {
             inquiry: *rng.choose(&known.offers)?,
@@ -52,17 +51,14 @@ pub fn message(
                 speed: rng.arbitrary()?,
                 labels: [].into(),
                 lent_seconds: rng.arbitrary()?,
+                gpus: rng.arbitrary()?,
+                platform: String::new(),
+                can_mount: rng.arbitrary()?,
+                disk: rng.arbitrary()?,
             };
             let terms = rng.ratio(7, 8)?.then_some(terms);
             NativeOffer { terms }.into()
         }
-        (3, _) => NativeAbilities {
-            gpus: rng.arbitrary()?,
-            can_mount: rng.arbitrary()?,
-            disk: rng.arbitrary()?,
-            ..NativeAbilities::default()
-        }
-        .into(),
         _ => return about_lease(rng, known),
     };
     Ok((*rng.choose(&STRANGERS)?, message))

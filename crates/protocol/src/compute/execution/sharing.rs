@@ -228,7 +228,6 @@ impl Sharing {
             Start {
                 task,
                 checkpoint: lease.backlog().checkpoint_of(task),
-                takes_folders: terms.takes_folders(),
             },
         ));
     }

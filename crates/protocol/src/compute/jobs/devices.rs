@@ -3,9 +3,9 @@
 
 use super::lease::{Holder, Relation};
 use crate::context::Context;
-use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use alloc::{string::String, vec::Vec};
 use pocketmesh_types::{Native, PeerId, Resources};
-use pocketmesh_wire::message::{NativeAbilities, NativeTerms};
+use pocketmesh_wire::message::NativeTerms;
 
 /// A connected member or lender, as it has described itself.
 #[derive(Debug, Clone)]
@@ -14,17 +14,12 @@ pub struct Device {
     pub relation: Relation,
     pub resources: Resources,
     pub speed: u32,
-    /// `None` for release 0.4.0, which makes no offer.
-    labels: Option<BTreeSet<String>>,
-    /// `None` for that release, and for 0.5.0.
-    pub abilities: Option<NativeAbilities>,
+    terms: NativeTerms,
 }
 
 /// Why a device gets no task of a job, whatever its needs are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Its release could not decode the job, and would ban us.
-    OldRelease,
     /// It cannot show sent folders.
     NoMounts,
     /// The sent programs are not for this platform, which it has.
@@ -37,69 +32,46 @@ impl Device {
     /// The members that allow our native tasks, and the lenders that we trust.
     pub fn others(context: &Context) -> Vec<Self> {
         let consent = &context.consent;
-        let by_terms = |peer: PeerId, relation, terms: &NativeTerms| {
-            let abilities = consent.abilities_of(&peer).cloned();
-            Self {
-                peer,
-                relation,
-                resources: Resources {
-                    cores: terms.cores,
-                    memory: terms.memory,
-                    gpus: abilities.as_ref().map_or(0, |it| it.gpus),
-                },
-                speed: terms.speed,
-                labels: Some(terms.labels.clone()),
-                abilities,
-            }
-        };
-        let members = context.mesh.members().iter();
-        let members = members.filter(|(peer, _)| consent.is_given_by(peer));
-        let members = members.map(|(&peer, &cores)| match consent.offers().get(&peer) {
-            Some(terms) => by_terms(peer, Relation::Member, terms),
-            None => Self::without_offer(peer, cores),
-        });
+        let members = context.mesh.members().keys();
+        let members = members.filter(|peer| consent.is_given_by(peer));
+        let members = members.filter_map(|peer| consent.offers().get_key_value(peer));
+        let members = members.map(|(&peer, terms)| Self::new(peer, Relation::Member, terms));
         let lenders = consent.lenders().filter(|(_, terms)| terms.cores > 0);
-        let lenders = lenders.map(|(&peer, terms)| by_terms(peer, Relation::Lender, terms));
+        let lenders = lenders.map(|(&peer, terms)| Self::new(peer, Relation::Lender, terms));
         members.chain(lenders).collect()
     }
 
-    fn without_offer(peer: PeerId, cores: u16) -> Self {
+    fn new(peer: PeerId, relation: Relation, terms: &NativeTerms) -> Self {
         Self {
             peer,
-            relation: Relation::Member,
+            relation,
             resources: Resources {
-                cores,
-                ..Resources::default()
+                cores: terms.cores,
+                memory: terms.memory,
+                gpus: terms.gpus,
             },
-            speed: 0,
-            labels: None,
-            abilities: None,
+            speed: terms.speed,
+            terms: terms.clone(),
         }
     }
 
     pub fn obstacle(&self, native: &Native) -> Option<Obstacle> {
-        let Some(abilities) = &self.abilities else {
-            let is_known =
-                native.is_plain() || (self.labels.is_some() && !native.needs_abilities());
-            return (!is_known).then_some(Obstacle::OldRelease);
-        };
+        let terms = &self.terms;
         let mut platforms = native.sent.iter().filter_map(|sent| sent.platform.as_ref());
-        if !native.sent.is_empty() && !abilities.can_mount {
+        if !native.sent.is_empty() && !terms.can_mount {
             Some(Obstacle::NoMounts)
-        } else if platforms.any(|platform| *platform != abilities.platform) {
-            Some(Obstacle::Platform(abilities.platform.clone()))
+        } else if platforms.any(|platform| *platform != terms.platform) {
+            Some(Obstacle::Platform(terms.platform.clone()))
         } else {
-            let too_small = abilities.disk.filter(|&disk| disk < native.sent_bytes());
+            let too_small = terms.disk.filter(|&disk| disk < native.sent_bytes());
             too_small.map(Obstacle::Disk)
         }
     }
 
     /// How many tasks of a job it runs at once, if it has no others.
     pub fn slots_for(&self, native: &Native) -> u16 {
-        let no_labels = BTreeSet::new();
-        let labels = self.labels.as_ref().unwrap_or(&no_labels);
         match self.obstacle(native) {
-            None => native.needs.slots_in(self.resources, labels),
+            None => native.needs.slots_in(self.resources, &self.terms.labels),
             Some(_) => 0,
         }
     }

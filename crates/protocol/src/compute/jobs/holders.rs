@@ -11,7 +11,7 @@ use core::time::Duration;
 use pocketmesh_types::{BlobId, Instant, JobId, JobSpec, PeerId};
 use pocketmesh_wire::message::{FileQuery, FileReply};
 
-/// How long a job waits for an answer, besides the round trip. Older releases send none. *Guess*.
+/// How long a job waits for an answer, besides the round trip. *Guess*.
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// A slower neighbour would be a poor source, and must not hold the job up.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);

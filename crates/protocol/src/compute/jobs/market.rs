@@ -824,7 +824,6 @@ pub fn lease_for(
     };
     lease.set_holders(&terms.holders);
     if job.is_native() {
-        lease.set_takes_folders();
         NativeLease(lease).into()
     } else {
         lease.into()

@@ -16,7 +16,6 @@ pub struct LeaseTerms {
     job_id: JobId,
     heartbeat: Duration,
     commit_first: bool,
-    takes_folders: bool,
     is_for_member: bool,
     is_gift: bool,
 }
@@ -28,7 +27,6 @@ impl LeaseTerms {
             requester,
             owner,
             contacts,
-            takes_folders: lease.takes_folders(),
             job_id: JobId(envelope::id(&lease.job.clone().into())),
             job: lease.job,
             heartbeat: Duration::from_millis(u64::from(lease.heartbeat_ms)),
@@ -97,11 +95,6 @@ impl LeaseTerms {
     /// The hash of that job.
     pub fn job_id(&self) -> JobId {
         self.job_id
-    }
-
-    /// Whether the requester reads the folders and the progress of native tasks.
-    pub fn takes_folders(&self) -> bool {
-        self.takes_folders
     }
 
     /// The interval between heartbeats.

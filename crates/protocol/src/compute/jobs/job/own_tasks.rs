@@ -327,7 +327,6 @@ impl Seating<'_> {
         let start = Start {
             task,
             checkpoint: self.checkpoints.of(task),
-            takes_folders: true,
         };
         context.emit(Effect::of_task(
             context, execution, self.spec, job, me, start,

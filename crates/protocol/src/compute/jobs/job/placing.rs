@@ -74,19 +74,10 @@ impl Placing<'_> {
             return (can_confine || self.checkpoints.lender_of(task).is_none())
                 && ballot.is_none_or(|it| it.own_failures() == 0);
         }
-        // Release 0.5.0 returns a task whose checkpoint is more than a tree.
-        let is_new = |peer: &PeerId| *peer == me || context.consent.abilities_of(peer).is_some();
-        let may_be_folder =
-            self.checkpoints.of(task).is_some() && ballot.is_some_and(|it| it.returned() > 0);
         let is_other_choice = |other: &PeerId| {
-            ![me, device].contains(other)
-                && is_new(other)
-                && self.attempts.suits(task, other, usable)
+            ![me, device].contains(other) && self.attempts.suits(task, other, usable)
         };
-        if self.attempts.has_returned(task, &device) && usable.iter().any(is_other_choice) {
-            return false;
-        }
-        !may_be_folder || is_new(&device) || !usable.iter().any(is_new)
+        !(self.attempts.has_returned(task, &device) && usable.iter().any(is_other_choice))
     }
 
     /// This device takes at most so many tasks. Returns their number.

@@ -860,11 +860,10 @@ impl Job {
             return;
         };
         let worker = granted.worker();
-        if context.consent.abilities_of(&worker).is_some() {
+        if context.mesh.is_compatible(&worker) {
             context.send(worker, NativeStop { lease });
-        } else if context.consent.offers().contains_key(&worker) || !self.life.is_restored() {
-            // An older release can only kill them. After our restart, a report may come before
-            // the worker has said what it is.
+        } else {
+            // The job does not wait for a worker that cannot hear of the stop.
             self.end_lease(context, lease, EndReason::JobStopped);
         }
     }

@@ -42,7 +42,7 @@ impl Inquiries {
     /// A worker was asked, and should answer by this time.
     pub fn on_sent(&mut self, worker: PeerId, inquiry: OfferId, by: Instant) {
         let asked = self.asked.entry(worker).or_default();
-        // An older release never answers, and must not hold the others up each time.
+        // A worker that never answers must not hold the others up each time.
         if asked.open.replace(inquiry).is_none() {
             self.deadline = self.deadline.max(by);
         }

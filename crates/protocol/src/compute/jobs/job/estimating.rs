@@ -64,12 +64,6 @@ impl Estimating<'_> {
     pub fn bottleneck(&self, context: &Context) -> Option<Bottleneck> {
         let has_begun =
             |(_, granted): (_, &GrantedLease)| !granted.is_believed() && granted.service().done > 0;
-        // Trusted workers of an older release come only through an auction, and need no checks.
-        let is_free =
-            |peer| context.mesh.is_compatible(peer) && self.roster.lease_of(peer).is_none();
-        if !self.trust.checks && context.consent.trusted().iter().any(is_free) {
-            return None;
-        }
         if !self.own_runs.could_do_all()
             || !self.audits.is_empty()
             || self.roster.live().any(has_begun)

@@ -2,6 +2,8 @@
 //!
 //! Nothing is decided here. The protocol says how many audits a window gets.
 
+mod pairs;
+
 use super::{answer, trust, wallet::levels_of, warnings};
 use crate::compute::Compute;
 use pocketmesh_api::{CheckedBy, Cost, Promise, RefutedClaim};
@@ -10,7 +12,8 @@ use pocketmesh_protocol::{
     compute::{
         jobs::{
             groups::Census,
-            plan::{AuditPlan, BIG_TASKS_PER_WORKER, Paired, aim},
+            pairs::Paired,
+            plan::{AuditPlan, BIG_TASKS_PER_WORKER, aim},
             view::JobView,
         },
         status::Summary,
@@ -25,8 +28,6 @@ use pocketmesh_types::{Auditors, JobSpec, Policy, Regime, Target};
 
 /// The most refuted claims that are listed.
 const CLAIMS_LISTED_MAX: usize = 100;
-/// The audits of a window whose results are [`Paired`].
-const AUDITS_OF_PAIRS: u32 = 10;
 
 /// The method by which a job's results are checked.
 pub fn regime_of(view: JobView<'_>) -> CheckedBy {
@@ -98,7 +99,7 @@ pub(super) fn of_tasks(peer: &Peer, view: JobView<'_>) -> Promise {
         Policy::Replicas(seats) => of_replicas(seats, fastest),
         Policy::Audited(target) if view.plan().paired() != Paired::None => Promise {
             regime: regime_of(view),
-            ..of_pairs(view.plan(), target, seen, workers, fastest)
+            ..pairs::promise(view.plan(), target, seen, workers, fastest)
         },
         Policy::Audited(target) => match view.plan().regime() {
             Regime::Small => of_small(target),
@@ -250,49 +251,6 @@ fn of_final_results(view: JobView<'_>, error: f64) -> f64 {
         return error;
     }
     (error * (f64::from(view.spec().tasks) / f64::from(finals))).min(1.0)
-}
-
-/// An earlier release has run each task on two peers. Faults that are independent of each other
-/// are practically always caught, and the bound is for a clique. `fastest` is the share of the
-/// seats that a clique of the fastest workers would get.
-fn of_pairs(
-    plan: &AuditPlan,
-    target: Target,
-    seen: Windows,
-    workers: usize,
-    fastest: f64,
-) -> Promise {
-    // Every task has two seats, so the same number of claims covers half as many results.
-    let (window, ..) = expected(plan, target, seen, workers);
-    let audits = AUDITS_OF_PAIRS.min(window);
-    let saboteurs = aim(seen, target).saboteurs;
-    let fastest = Ppm((fastest * 1e6) as u32).max(saboteurs);
-    let (by, auditors) = if plan.has_delegated() {
-        (AuditedBy::Workers, Auditors::Mesh)
-    } else {
-        (AuditedBy::Requester, Auditors::Own)
-    };
-    let clique = sizing::replicas_bound(2, window, audits, fastest, by);
-    // Results with one seat were audited for the target instead.
-    let of_single_seats = if plan.paired() == Paired::Some {
-        error_of(target)
-    } else {
-        0.0
-    };
-    Promise {
-        regime: CheckedBy::Audits(Regime::Middle),
-        error: None,
-        by_check: false,
-        on_trust: false,
-        merged: false,
-        answer_risk: None,
-        clique_error: Some(clique.max(of_single_seats)),
-        saboteurs: share(saboteurs),
-        auditors: Some(auditors),
-        window,
-        audits,
-        executions: 2.0 + f64::from(audits) / f64::from(window.max(1)),
-    }
 }
 
 /// One peer runs each task, and some results are drawn after their delivery and run again.

@@ -68,6 +68,7 @@ pub mod order;
 pub mod outputs;
 pub mod own_runs;
 pub mod pace;
+pub mod pairs;
 pub mod parts;
 pub mod plan;
 pub mod queue;

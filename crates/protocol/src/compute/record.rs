@@ -178,7 +178,7 @@ pub enum Record {
         end: End,
         /// The wall-clock time of the end.
         at: UnixTime,
-        /// Its figures at that time. Earlier releases wrote none.
+        /// Its figures at that time. A stored record may lack them.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         figures: Option<(Counts, Summary)>,
     },
@@ -204,7 +204,7 @@ pub enum Record {
         /// The tasks whose results are final, as half-open ranges.
         finals: Vec<(TaskIndex, TaskIndex)>,
         counts: Counts,
-        /// Unlike that of `Closed`, it includes late results. Earlier releases wrote none.
+        /// Unlike that of `Closed`, it includes late results. A stored record may lack it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         summary: Option<Summary>,
         /// The mean fuel of a task, if any has an outcome.

@@ -88,8 +88,8 @@ pub struct Summary {
     /// The groups of its last workers, if any had several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crowd: Option<Census>,
-    /// Whether workers checked each other. In a middle job of release df2e8502 or before, each task
-    /// had two seats instead.
+    /// Whether workers checked each other. In a stored middle job without it, each task had
+    /// [two seats](super::jobs::pairs) instead.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_cross_checked: bool,
     /// Whether some tasks of such a job had only one seat, for lack of independent workers.
@@ -113,8 +113,8 @@ pub struct Summary {
     /// The estimated time on this device alone, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alone_ms: Option<u64>,
-    /// The final results that only one device outside the fleet has computed. Releases up to 0.5.0
-    /// did not count them.
+    /// The final results that only one device outside the fleet has computed. A stored summary
+    /// may lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ran_once: Option<u64>,
     /// The highest price that was paid only because nobody else took the job.

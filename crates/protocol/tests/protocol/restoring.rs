@@ -7,7 +7,7 @@ use crate::{
 use pocketmesh_ledger::{self as ledger, Audit, Entry};
 use pocketmesh_protocol::{
     End, Inputs, Record,
-    compute::{self, jobs::plan::Paired},
+    compute::{self, jobs::pairs::Paired},
 };
 use pocketmesh_types::{Auditors, JobId, PeerId, TaskIndex, limits};
 use std::collections::BTreeSet;

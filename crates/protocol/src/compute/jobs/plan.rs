@@ -4,7 +4,7 @@
 use crate::{
     compute::{
         AnswerRisk,
-        jobs::{estimate::Checks, groups::Census},
+        jobs::{estimate::Checks, groups::Census, pairs::Paired},
         status::{Sample, Summary, WindowSize},
         verification::{
             Rule,
@@ -41,15 +41,6 @@ const HELD_MAX: u32 = 1 << 20;
 /// Of the wrong results that a job may accept, one in this many is reserved for windows that are
 /// too short for audits by others.
 const SHORT_PART: u32 = 10;
-
-/// Which results of a job were accepted because two seats agreed. Releases up to df2e8502 check
-/// middle jobs so, with a weaker bound that their reports must keep.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Paired {
-    None,
-    Some,
-    All,
-}
 
 /// The worker of a window, as far as its audits depend on it.
 #[derive(Debug, Clone, Copy)]
@@ -256,13 +247,7 @@ impl AuditPlan {
         self.regime = summary.regime;
         self.has_delegated = summary.has_delegated;
         self.census = summary.crowd.unwrap_or_default();
-        self.paired = match summary.regime {
-            _ if summary.has_some_pairs => Paired::Some,
-            Regime::Middle if summary.is_cross_checked => Paired::None,
-            Regime::Middle if summary.was_unpaired => Paired::Some,
-            Regime::Middle => Paired::All,
-            Regime::Unknown | Regime::Small | Regime::Big => Paired::None,
-        };
+        self.paired = Paired::of(summary);
     }
 
     /// Chooses another regime for a job that looked small, because this device does not run all of

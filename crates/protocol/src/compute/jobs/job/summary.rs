@@ -3,17 +3,9 @@
 use crate::{
     compute::{
         jobs::{
-            audits::Audits,
-            lease::GrantedLease,
-            life::Life,
-            market::Market,
-            own_runs::OwnRuns,
-            parts::Parts,
-            plan::{Paired, aim},
-            reliance::Reliance,
-            roster::Roster,
-            tally::Tally,
-            tasks::Tasks,
+            audits::Audits, lease::GrantedLease, life::Life, market::Market, own_runs::OwnRuns,
+            pairs::Paired, parts::Parts, plan::aim, reliance::Reliance, roster::Roster,
+            tally::Tally, tasks::Tasks,
         },
         status::{Counts, Summary, WorkerView},
     },

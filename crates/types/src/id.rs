@@ -170,7 +170,7 @@ impl ProfileId {
     const DET_4: &[u8; 8] = b"+det-4.1";
 
     /// The profile that also replaces `{input.name}` and `{input.path}`. That changes outcomes, so
-    /// a release that would leave them as they are must see another id. specs/protocol/jobs.md §8.
+    /// jobs that leave them as they are have another id. specs/protocol/jobs.md §8.
     #[must_use]
     pub fn with_input_names(self) -> Self {
         let mut bytes = *self.as_bytes();

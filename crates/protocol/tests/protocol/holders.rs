@@ -128,7 +128,7 @@ fn a_job_that_relies_on_the_draw_keeps_it_and_names_the_holder() {
 #[test]
 fn neither_silence_nor_a_wrong_proof_keeps_a_job_from_its_auction() {
     let (mut world, requester, workers) = World::mesh(5, 3);
-    // Older releases ignore the query.
+    // The query gets no answer.
     world.lose = |message| matches!(message, Message::FileQuery(_));
     let id = world.submit_plain(requester, &chat(0));
     world.run_for(millis(200));

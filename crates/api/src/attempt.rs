@@ -34,7 +34,7 @@ pub struct Attempts {
     pub ended: Vec<Attempt>,
     /// Whether more have ended than fit into this answer. Then `running` is empty.
     pub has_more: bool,
-    /// Those on devices with release 0.5.0 or older appear only when they have ended.
+    /// Those that have not ended yet.
     pub running: Vec<Attempt>,
     pub after: u64,
     pub since: u64,

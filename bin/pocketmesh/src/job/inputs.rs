@@ -79,8 +79,7 @@ impl InputArgs {
         !self.streams.is_empty()
     }
 
-    /// Takes out the files and folders that only a native job can carry, with their places. What
-    /// stays reaches older devices too.
+    /// Takes out the files and folders that only a native job can carry, with their places.
     pub fn take_large(&mut self) -> Vec<(PathBuf, String)> {
         let memory = Native::default_limits().memory;
         let (mut count, mut bytes) = (0, 0);

@@ -29,7 +29,7 @@ fn a_backup_is_a_private_data_folder_with_the_results_of_a_running_daemon() {
 
     drop(daemon);
     assert_contains(&backup["restore"][1].to_string(), " restore ");
-    // Earlier releases have printed these steps, and scripts may have them.
+    // A plain copy in the place of the folder works too. specs/protocol/housekeeping.md §5.
     let status = std::process::Command::new("sh")
         .args(["-c", "mv home home.1 && cp -a copy/. home"])
         .current_dir(place.path(""))

@@ -57,7 +57,7 @@ fn a_task_learns_the_name_of_its_file_also_when_it_is_repeated() {
         long
     );
 
-    // Only jobs that use the names are closed to workers of earlier releases.
+    // Only jobs that use the names get a profile of their own.
     let others = "-- {name}{{input.name}}";
     assert_eq!(run(others).succeeds(), "{name}{input.name}".repeat(3));
     let plain = run(&format!("--json {others}")).json();

@@ -48,7 +48,7 @@ declare! {
         "`pocketmesh job attempts` shows all such warnings";
     NO_TRUSTED = "no_trusted":
         "the job is kept to devices that you trust, and none takes it",
-        "`pocketmesh trust` shows which are connected; one with an older release needs an upgrade";
+        "`pocketmesh trust` shows which are connected; one of another release takes no jobs";
     TURN = "turn":
         "other jobs of this device were offered first, and peers accept a limited number of offers \
          a minute: this one is offered in 42 s",

@@ -26,7 +26,7 @@ const DEPUTY: usize = 1;
 const GIVER: usize = 2;
 const NAMES: [&str; 2] = ["ben", "cleo"];
 
-/// A rule of release 0.5.0 in place of today's.
+/// A planted bug: a weaker rule in place of the real one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OldRule {
     /// A removal leaves the consent for native commands.

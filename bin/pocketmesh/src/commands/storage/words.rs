@@ -124,9 +124,6 @@ pub async fn restore(
     for warning in findings.iter().filter_map(|it| warning_of(it, at)) {
         output::note(format!("warning: {warning}"));
     }
-    if at.is_some() {
-        context.note("\nKeepers of an earlier release go back to the start of that hour.");
-    }
     let program = &context.program;
     let next = if super::snapshots::all(context)
         .await

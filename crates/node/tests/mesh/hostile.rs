@@ -298,6 +298,10 @@ async fn a_peer_of_another_release_is_banned_only_for_faults_in_the_base() {
     let (handle, mut events) = pocketmesh_network::start(config).await.expect("started");
     let address = mesh.addresses()[0].parse().expect("an address");
     handle.dial(address).await.expect("connected");
+    wait_for(&mut events, |event| {
+        matches!(event, Event::Connected { .. })
+    })
+    .await;
     // From this release, each of these would get an answer or a ban.
     let heartbeat = heartbeat_about(LeaseId(hash("no such lease")));
     for bytes in [

@@ -402,7 +402,7 @@ fn a_worker_that_was_wrong_does_not_accuse_its_requester() {
     assert!(erred > 0 && contested == 0, "{erred} {contested}");
 }
 
-/// The workers that the requester hires no more.
+/// The workers that the requester has banned for a refuted claim.
 fn distrusted(world: &World, requester: PeerId) -> BTreeSet<PeerId> {
     let reputation = world.peer(requester).reputation();
     let peers = reputation.peers().map(|(&peer, _)| peer);

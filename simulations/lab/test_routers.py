@@ -4,6 +4,9 @@ The months of these events run in virtual time, in `crates/network/src/connectiv
 """
 
 import os
+import signal
+import threading
+import time
 
 import pytest
 from lab import CABLE, DSL, MOBILE, REPOSITORY, STRICT, run, until, write
@@ -97,6 +100,31 @@ def test_a_friend_with_ipv6_alone_comes_in_through_a_pinhole(lab):
     assert founder.host.ipv6 in ana.connection(founder)["address"]
     founder.cli("stop")
     until(lambda: not router.pinholes())
+
+
+def test_a_pinhole_that_a_slow_router_opens_too_late_ends_with_stop(lab):
+    router = lab.router(DUAL)
+    router.map_ports("natpmp")
+    until(lambda: "]:5351" in router.sh("ss --udp --listening --numeric"))
+    router.mapper.send_signal(signal.SIGSTOP)
+    founder = found(lab, router.plug())
+    # Longer than the daemon waits for an answer.
+    time.sleep(2)
+    router.mapper.send_signal(signal.SIGCONT)
+    until(router.pinholes)
+    founder.cli("stop")
+    until(lambda: not router.pinholes())
+
+
+def test_stop_waits_for_a_slow_router_to_end_its_mappings(lab):
+    router = lab.router(CABLE)
+    router.map_ports("upnp")
+    founder = found(lab, router.plug())
+    until(lambda: router.mappings().count(founder.host.ip) == 2)
+    router.mapper.send_signal(signal.SIGSTOP)
+    threading.Timer(2, router.mapper.send_signal, [signal.SIGCONT]).start()
+    founder.cli("stop")
+    assert founder.host.ip not in router.mappings()
 
 
 def test_a_phone_without_netlink_finds_its_pc_after_both_have_new_addresses(lab):

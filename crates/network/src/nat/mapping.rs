@@ -20,8 +20,8 @@ const LIFE: Duration = Duration::from_secs(7200);
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// A router with both protocols may refuse one the port that it has given to the other.
 const HEAD_START_OF_PCP: Duration = Duration::from_millis(500);
-/// How long the end of the daemon waits for the router.
-const RELEASE_WITHIN: Duration = Duration::from_millis(1500);
+/// How long the end of the daemon waits for the router. A busy one needs a second for each port.
+const RELEASE_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Request {

@@ -172,6 +172,8 @@ impl Pinholes {
         let mut life = LIFE;
         for &own in sockets {
             let path = (own.ip, ipv6_router(own.ip)?);
+            // A slow router opens the hole although its answer comes too late.
+            self.held.insert(own, path);
             let response = exchange(path, &self.request(own, LIFE)).await?;
             let [VERSION, _, _, 0, ..] = response[..] else {
                 tracing::debug!(result = response[3], "the router opens no pinhole");
@@ -179,7 +181,6 @@ impl Pinholes {
             };
             life = life.min(Duration::from_secs(number_at(&response, 4)?.into()));
             self.epoch = Some(Epoch::new(path, number_at(&response, 8)?));
-            self.held.insert(own, path);
             forwarding.sockets.insert(own);
         }
         self.epoch.map(|_| Grant { forwarding, life })

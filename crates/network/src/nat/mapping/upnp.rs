@@ -43,9 +43,8 @@ impl Upnp {
             ..Forwarding::default()
         };
         for &own in sockets {
-            match add(&gateway, own, self.held.get(&own).copied()).await {
+            match self.add(&gateway, own).await {
                 Ok(port) => {
-                    self.held.insert(own, port);
                     forwarding.sockets.insert(Socket { ip, port, ..own });
                 }
                 Err(error) => {
@@ -63,15 +62,38 @@ impl Upnp {
 
     /// The router, and its outer address. After a restart, it may answer at another port.
     async fn find(&mut self, own: &Socket) -> Option<(Gateway<Tokio>, IpAddr)> {
-        if let Some(gateway) = self.gateway.take()
+        if let Some(gateway) = &self.gateway
             && pocketmesh_io::source_ip::towards(gateway.addr.ip()) == Some(own.ip)
-            && let Some(ip) = outer_ip(&gateway).await
+            && let Some(ip) = outer_ip(gateway).await
         {
-            return Some((self.gateway.insert(gateway).clone(), ip));
+            return Some((gateway.clone(), ip));
         }
+        self.gateway = None;
         let gateway = search_gateway(SearchOptions::default()).await.ok()?;
         let ip = outer_ip(&gateway).await?;
         Some((self.gateway.insert(gateway).clone(), ip))
+    }
+
+    /// Returns the outer port: the one that we hold, or our own, or a spare one.
+    async fn add(&mut self, gateway: &Gateway<Tokio>, own: Socket) -> Result<u16, AddPortError> {
+        let held = self.held.get(&own).copied();
+        // The same after a restart, so that the members find us where they knew us.
+        let spare = (0..SPARE_PORTS).map(|nth| SPARE_FROM + own.port % 16_384 + nth);
+        for port in held.into_iter().chain([own.port]).chain(spare) {
+            // The daemon may stop between the router's mapping and its answer.
+            self.held.insert(own, port);
+            let inner = (own.ip, own.port).into();
+            let add = |life| gateway.add_port(protocol(own), port, inner, life, "pocketmesh");
+            let added = match add(LIFE.as_secs() as u32).await {
+                Err(AddPortError::OnlyPermanentLeasesSupported) => add(0).await,
+                added => added,
+            };
+            match added {
+                Err(AddPortError::PortInUse) => tracing::debug!(port, "the router's port is taken"),
+                added => return added.map(|()| port),
+            }
+        }
+        Err(AddPortError::PortInUse)
     }
 
     pub(super) fn stop_checking(&mut self) {
@@ -106,29 +128,6 @@ async fn outer_ip(gateway: &Gateway<Tokio>) -> Option<IpAddr> {
         }
         told => told.ok(),
     }
-}
-
-/// Returns the outer port: the one that we hold, or our own, or a spare one.
-async fn add(
-    gateway: &Gateway<Tokio>,
-    own: Socket,
-    held: Option<u16>,
-) -> Result<u16, AddPortError> {
-    // The same after a restart, so that the members find us where they knew us.
-    let spare = (0..SPARE_PORTS).map(|nth| SPARE_FROM + own.port % 16_384 + nth);
-    for port in held.into_iter().chain([own.port]).chain(spare) {
-        let inner = (own.ip, own.port).into();
-        let add = |life| gateway.add_port(protocol(own), port, inner, life, "pocketmesh");
-        let added = match add(LIFE.as_secs() as u32).await {
-            Err(AddPortError::OnlyPermanentLeasesSupported) => add(0).await,
-            added => added,
-        };
-        match added {
-            Err(AddPortError::PortInUse) => tracing::debug!(port, "the router's port is taken"),
-            added => return added.map(|()| port),
-        }
-    }
-    Err(AddPortError::PortInUse)
 }
 
 /// Leaves the mapping alone if it is another device's by now, or this is another router.

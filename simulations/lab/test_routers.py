@@ -6,7 +6,6 @@ The months of these events run in virtual time, in `crates/network/src/connectiv
 import os
 import signal
 import threading
-import time
 
 import pytest
 from lab import CABLE, DSL, MOBILE, REPOSITORY, STRICT, run, until, write
@@ -102,16 +101,19 @@ def test_a_friend_with_ipv6_alone_comes_in_through_a_pinhole(lab):
     until(lambda: not router.pinholes())
 
 
-def test_a_pinhole_that_a_slow_router_opens_too_late_ends_with_stop(lab):
+def stall(router):
+    """Keeps a router from answering for two seconds."""
+    router.mapper.send_signal(signal.SIGSTOP)
+    threading.Timer(2, router.mapper.send_signal, [signal.SIGCONT]).start()
+
+
+def test_the_pinholes_of_a_slow_router_end_with_stop(lab):
     router = lab.router(DUAL)
     router.map_ports("natpmp")
-    until(lambda: "]:5351" in router.sh("ss --udp --listening --numeric"))
-    router.mapper.send_signal(signal.SIGSTOP)
+    until(lambda: router.sh("ss -6 --udp --listening --no-header sport = 5351"))
+    stall(router)
     founder = found(lab, router.plug())
-    # Longer than the daemon waits for an answer.
-    time.sleep(2)
-    router.mapper.send_signal(signal.SIGCONT)
-    until(router.pinholes)
+    until(lambda: router.pinholes() == 2)
     founder.cli("stop")
     until(lambda: not router.pinholes())
 
@@ -121,8 +123,7 @@ def test_stop_waits_for_a_slow_router_to_end_its_mappings(lab):
     router.map_ports("upnp")
     founder = found(lab, router.plug())
     until(lambda: router.mappings().count(founder.host.ip) == 2)
-    router.mapper.send_signal(signal.SIGSTOP)
-    threading.Timer(2, router.mapper.send_signal, [signal.SIGCONT]).start()
+    stall(router)
     founder.cli("stop")
     assert founder.host.ip not in router.mappings()
 

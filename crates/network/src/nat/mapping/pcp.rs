@@ -25,6 +25,9 @@ const MAP: u8 = 1;
 const RESPONSE: u8 = 0x80;
 /// How long each attempt waits. The router is next door.
 const ATTEMPTS: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(750)];
+/// The same for opening a pinhole. Source: RFC 6887 §8.1.1. miniupnpd loses the nonce of a pinhole
+/// that is asked for twice, and then refuses to close it.
+const PATIENT_ATTEMPTS: [Duration; 2] = [Duration::from_secs(3), Duration::from_millis(500)];
 /// Both sides count whole seconds.
 const ROUNDING_SECONDS: u64 = 2;
 
@@ -174,7 +177,7 @@ impl Pinholes {
             let path = (own.ip, ipv6_router(own.ip)?);
             // A slow router opens the hole although its answer comes too late.
             self.held.insert(own, path);
-            let response = exchange(path, &self.request(own, LIFE)).await?;
+            let response = exchange(path, &self.request(own, LIFE), PATIENT_ATTEMPTS).await?;
             let [VERSION, _, _, 0, ..] = response[..] else {
                 tracing::debug!(result = response[3], "the router opens no pinhole");
                 continue;
@@ -190,7 +193,8 @@ impl Pinholes {
     async fn close(&self) {
         let mut closing = Vec::new();
         for (&own, &path) in &self.held {
-            closing.push(async move { exchange(path, &self.request(own, Duration::ZERO)).await });
+            let request = self.request(own, Duration::ZERO);
+            closing.push(async move { exchange(path, &request, ATTEMPTS).await });
         }
         join_all(closing).await;
     }
@@ -239,7 +243,8 @@ impl Epoch {
     /// A router with NAT-PMP alone names its epoch in its refusal.
     async fn goes_on(&self) -> bool {
         let least = least_epoch(self.seconds, self.read.elapsed());
-        let response = exchange(self.path, &header(ANNOUNCE, Duration::ZERO, self.path.0)).await;
+        let request = header(ANNOUNCE, Duration::ZERO, self.path.0);
+        let response = exchange(self.path, &request, ATTEMPTS).await;
         let now = response.and_then(|it| number_at(&it, if it[0] == VERSION { 8 } else { 4 }));
         now.is_some_and(|now| u64::from(now) >= least)
     }
@@ -262,11 +267,11 @@ fn header(opcode: u8, life: Duration, own: IpAddr) -> Vec<u8> {
 }
 
 /// Returns a response of at least eight bytes.
-async fn exchange((own, router): Path, request: &[u8]) -> Option<Vec<u8>> {
+async fn exchange((own, router): Path, request: &[u8], attempts: [Duration; 2]) -> Option<Vec<u8>> {
     let socket = UdpSocket::bind((own, 0)).await.ok()?;
     socket.connect(router).await.ok()?;
     let mut buffer = [0; 64];
-    for patience in ATTEMPTS {
+    for patience in attempts {
         socket.send(request).await.ok()?;
         if let Ok(received) = timeout(patience, socket.recv(&mut buffer)).await {
             let response = &buffer[..received.ok()?];

@@ -5,6 +5,7 @@ import os
 
 import numpy as np
 import pytest
+from differential import SANDBOX_VERSIONS
 from scipy.linalg import get_blas_funcs
 from test_numeric import matrix
 
@@ -40,7 +41,7 @@ def calls_of_blas(kind):
 
 @pytest.mark.parametrize("kind", "fdFD")
 def test_every_option_of_blas_gives_the_native_result(alone, kind):
-    with Executor(alone) as ex:
+    with Executor(alone, modules=SANDBOX_VERSIONS) as ex:
         results = ex.submit(calls_of_blas, kind).result()
     for got, wanted in zip(results, calls_of_blas(kind), strict=True):
         np.testing.assert_allclose(got, wanted, rtol=0, atol=500 * np.finfo(kind).eps)

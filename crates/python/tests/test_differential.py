@@ -1,4 +1,4 @@
-"""Ordinary workloads give what they give with joblib's own processes, or their user is told.
+"""Ordinary workloads give what they give with joblib's own processes, or they raise.
 
 With `POCKETMESH_SCIENCE=1` all of them run. Otherwise every fourth does, and in the sandbox none
 that needs the largest runtime.
@@ -11,9 +11,10 @@ import os
 import joblib
 import pytest
 from differences import assert_alike
+from differential import SANDBOX_VERSIONS
 
 import pocketmesh.joblib  # noqa: F401
-from pocketmesh._executor.display import say_once
+from pocketmesh import CannotTravel
 
 IS_LONG = bool(os.getenv("POCKETMESH_SCIENCE"))
 LIBRARIES = ("joblib", "numpy", "pandas", "scipy", "sklearn")
@@ -45,12 +46,12 @@ def with_pocketmesh(workload, **options):
 
 
 @pytest.mark.parametrize("workload", list(workloads(LIBRARIES if IS_LONG else SMALL_RUNTIMES)))
-def test_in_the_sandbox(alone, workload, caplog):
-    say_once.cache_clear()
-    got = with_pocketmesh(workload, daemon=alone)
-    if warning := OF_OTHER_VERSION.get(workload.__name__):
-        assert warning in caplog.text
+def test_in_the_sandbox(alone, workload):
+    if refusal := OF_OTHER_VERSION.get(workload.__name__):
+        with pytest.raises(CannotTravel, match=refusal):
+            with_pocketmesh(workload, daemon=alone)
     else:
+        got = with_pocketmesh(workload, daemon=alone, modules=SANDBOX_VERSIONS)
         assert_alike(got, with_loky(workload))
 
 

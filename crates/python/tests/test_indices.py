@@ -6,6 +6,7 @@ import pickle
 
 import numpy as np
 import pytest
+from differential import SANDBOX_VERSIONS
 from differential.survey import survey
 
 from pocketmesh import Executor
@@ -45,7 +46,7 @@ def are_alike(got, wanted):
 @pytest.fixture(scope="module")
 def ex(alone):
     libraries = sorted({name.partition(":")[0] for name in SURVEYED})
-    with Executor(alone, modules=libraries) as ex:
+    with Executor(alone, modules=libraries + SANDBOX_VERSIONS) as ex:
         yield ex
 
 

@@ -11,6 +11,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from differences import assert_alike
+from differential import SANDBOX_VERSIONS
 from scipy import fft, integrate, linalg, optimize, signal, sparse, spatial, special, stats
 from sklearn import (
     cluster,
@@ -34,7 +35,7 @@ pytestmark = pytest.mark.skipif(not os.getenv("POCKETMESH_SCIENCE"), reason="is 
 
 @pytest.fixture(scope="module")
 def ex(alone):
-    with pocketmesh.Executor(alone) as ex:
+    with pocketmesh.Executor(alone, modules=SANDBOX_VERSIONS) as ex:
         yield ex
 
 
@@ -176,5 +177,5 @@ def test_a_grid_search_gives_the_local_result(alone):
         return list(found.fit(*datasets.load_iris(return_X_y=True)).cv_results_["mean_test_score"])
 
     local = search()
-    with joblib.parallel_config(backend="pocketmesh", daemon=alone):
+    with joblib.parallel_config(backend="pocketmesh", daemon=alone, modules=SANDBOX_VERSIONS):
         assert search() == local

@@ -182,15 +182,13 @@ def test_dateutil_knows_the_century_after_a_warm_up(monkeypatch):
     assert parser.parse("1/2/25").year == 2025
 
 
-def test_a_call_reads_a_memmap_but_cannot_write_to_it(data_dir, project, caplog, monkeypatch):
-    monkeypatch.setattr("importlib.metadata.version", lambda _: "1.0")
+def test_a_call_reads_a_memmap_but_cannot_write_to_it(data_dir, project):
     table = np.memmap("table", "u1", "w+", shape=4)
     with Executor(data_dir) as ex:
         assert ex.submit(lambda: int(table.sum())).result() == 0
         for view in (table, np.asarray(table)[1:]):
             assert "`memmap`" in ex.submit(view.fill, 1).exception().__notes__[0]
         ex.submit(table.copy().fill, 1).result()
-    assert "has numpy" in caplog.text and "you have 1.0" in caplog.text
 
 
 def test_a_call_fails_for_a_file_that_it_misses_or_loses(road, project, monkeypatch):

@@ -27,12 +27,13 @@ from .display import Progress, disclose, is_watched
 from .effects import Effects
 from .extras import requirements
 from .folders import Folders
-from .modules import Import, Needs, follow, top
+from .modules import Import, Needs, follow
 from .origins import Origins
 from .pickling import Uses
 from .pieces import Packer
 from .roads import SITE, Native, Road, Sandbox, task_files
-from .zone import refuse_local_time_in_numpy, zone_file
+from .versions import pins_among
+from .zone import zone_file
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -65,7 +66,8 @@ class Executor(concurrent.futures.Executor):
         writes: The folder from which the files that calls write come back. It is created.
         initializer: Runs with `initargs` before the first call of each process.
         env: Environment variables of the calls.
-        modules: Modules that calls need, but import only by a computed name.
+        modules: Modules that calls need, but import only by a computed name. An entry such as
+            `"scipy==1.18"` accepts the sandbox's version of that library in place of yours.
         extras: Whether native calls get the optional dependencies that you have installed.
         limits: The `memory`, `fuel`, `output` and `wall_ms` of each task.
         verification: How the results of strangers are checked.
@@ -121,6 +123,10 @@ class Executor(concurrent.futures.Executor):
             check_trusted = True
         if not native and (needs or unpickle_lenders):
             raise ValueError("`needs` and `unpickle_lenders` need `native=True`")
+        pins = pins_among(modules)
+        if native and pins:
+            raise ValueError(f"native calls get your own versions: leave out `{min(pins)}`")
+        modules = [name for name in modules if name not in pins]
         contents = {path: _read(data) for path, data in (files or {}).items()}
         self._folders = Folders(reads, writes, contents)
         self._daemon = Daemon(daemon, start_daemon)
@@ -131,7 +137,7 @@ class Executor(concurrent.futures.Executor):
         self._road: Road = (
             Native(self._daemon, extras, audience, needs, unpickle_lenders)
             if native
-            else Sandbox(self._daemon, has_bar, audience, check_trusted)
+            else Sandbox(self._daemon, has_bar, audience, check_trusted, pins)
         )
         self._effects = Effects(self._folders, env or {})
         self._dispatcher = Dispatcher(self._daemon, self._road, self._effects, Progress(has_bar))
@@ -321,9 +327,7 @@ class Executor(concurrent.futures.Executor):
             self._setup = Setup(fields | self._options, code, requirements(needs))
             self._imports |= uses.imports
             self._needs = needs
-        # Only the sandbox lists its libraries.
-        if ZONE in self._surroundings and "numpy" in map(top, self._needs.libraries):
-            refuse_local_time_in_numpy(uses)
+        self._road.check(self._needs, uses)
         self._road.classes.sent.update(uses.classes)
         leaving: dict[str, Iterable[str]] = {
             "data": ["all arguments and results", "your time zone"],

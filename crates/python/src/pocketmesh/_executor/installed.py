@@ -36,9 +36,13 @@ class Package:
         self._origin = json.loads(self._distribution.read_text("direct_url.json") or "{}")
 
     @functools.cached_property
+    def version(self) -> str:
+        return self._distribution.version
+
+    @functools.cached_property
     def requirement(self) -> str:
         # No index has a local version, such as `+cpu`.
-        return f"{self.name}=={self._distribution.version.partition('+')[0]}"
+        return f"{self.name}=={self.version.partition('+')[0]}"
 
     @property
     def is_published(self) -> bool:
@@ -83,7 +87,7 @@ class Package:
         return path.is_dir() or path.with_suffix(".py").is_file()
 
     def meets(self, wanted: Requirement) -> bool:
-        return wanted.specifier.contains(self._distribution.version, prereleases=True)
+        return wanted.specifier.contains(self.version, prereleases=True)
 
     def holds(self, path: Path) -> bool:
         """False for an editable installation, whose files are the user's."""
@@ -103,7 +107,7 @@ def packages_for(module: str, leaves: Collection[str] = ()) -> list[Package]:
     """The packages that provide a top-level module, and what they depend on, except `leaves` do."""
     if module not in _providers():
         raise CannotTravel(f"the module `{module}` is not installed here: install it with pip")
-    return _with_dependencies(_providers()[module], leaves)
+    return with_dependencies(_providers()[module], leaves)
 
 
 def optional_for(module: str) -> list[Package]:
@@ -121,7 +125,7 @@ def optional_for(module: str) -> list[Package]:
     for name in sorted(names):
         # One package that workers cannot install would cost the calls all the others.
         with suppress(metadata.PackageNotFoundError, InvalidRequirement, InvalidVersion):
-            group = _with_dependencies([name])
+            group = with_dependencies([name])
             if all(map(_is_installable, group)):
                 found += group
     return found
@@ -145,7 +149,7 @@ def _applies(wanted: Requirement, extra: str) -> bool:
     return wanted.marker is None or wanted.marker.evaluate({"extra": extra})
 
 
-def _with_dependencies(names: Iterable[str], leaves: Collection[str] = ()) -> list[Package]:
+def with_dependencies(names: Iterable[str], leaves: Collection[str] = ()) -> list[Package]:
     found: dict[str, Package] = {}
     queue = [(name, "") for name in names]
     for name, extra in queue:

@@ -71,8 +71,8 @@ class Uses:
             # Other values are pickled with their class, which passes here.
             home = getattr(value, "__module__", None) or type(value).__module__
             self.imports.add(modules.Import(home))
-            if isinstance(value, type | types.BuiltinFunctionType):
-                self.words.add(value.__name__)
+            if isinstance(value, type) or inspect.isroutine(value):
+                self.words.add(getattr(value, "__name__", ""))
 
     def label(self, kind: type) -> str:
         """Lets results name a class that goes by value. A notebook may have several of one name."""

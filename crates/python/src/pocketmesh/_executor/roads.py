@@ -1,12 +1,11 @@
 """The two ways to run a call: in the sandbox of any device, or natively on a trusted one."""
 
 import abc
-import contextlib
 import io
 import os
 import pickle
 import sys
-from importlib import metadata
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
@@ -19,10 +18,10 @@ from .audience import Audience
 from .calls import Slots
 from .compiler import compile_runtime
 from .daemon import Daemon
-from .display import say_once
 from .modules import Needs, top
 from .pickling import NativePickler, SourcePickler, Uses
-from .zone import is_utc
+from .versions import Versions
+from .zone import is_utc, refuse_local_time_in_numpy
 
 SITE = "_pocketmesh"
 """The folder, among a job's files, from which its tasks import."""
@@ -82,6 +81,9 @@ class Road(abc.ABC):
     def prepare(self, needs: Needs) -> dict[str, Any]:
         """Returns the fields of a job that say what runs. It may add to `needs.files`."""
 
+    def check(self, needs: Needs, uses: Uses) -> None:  # noqa: B027
+        """Raises `CannotTravel` if the code of some calls would mean something else there."""
+
     @abc.abstractmethod
     def decode(self, data: bytes, is_lent: bool) -> Any:
         """Reads the result of one call, or raises `BadResult`."""
@@ -100,6 +102,7 @@ class Sandbox(Road):
         has_bar: bool = False,
         audience: Audience = Audience.ANYBODY,
         check_trusted: bool = False,
+        pins: Collection[str] = (),
     ) -> None:
         super().__init__(daemon, audience)
         self._believes_trusted = audience is not Audience.FLEET and not check_trusted
@@ -113,6 +116,7 @@ class Sandbox(Road):
         self._modules = set(largest["modules"]) - _TRAVELLING
         named = {name: _MODULE_OF_PACKAGE.get(name, name) for name in largest["packages"]}
         self._packages = {name: module for name, module in named.items() if module in self._modules}
+        self._versions = Versions(largest["packages"], pins)
         self._compiled: set[str] = set()
 
     def slots(self) -> Slots:
@@ -148,6 +152,7 @@ class Sandbox(Road):
         self.classes.own_modules |= set(needs.own)
         self.classes.libraries |= set(map(top, needs.libraries))
         built_in = set(map(top, needs.libraries)) & self._modules
+        self._versions.compare(built_in)
         runtime = next(row for row in self._runtimes if built_in <= set(row["python"]["modules"]))
         if "scipy" in runtime["python"]["packages"]:
             # Its warm-up takes up to 14 gigafuel.
@@ -155,7 +160,6 @@ class Sandbox(Road):
         if runtime["id"] not in self._compiled:
             compile_runtime(self._daemon, runtime["id"], runtime["name"], self._has_bar)
             self._compiled.add(runtime["id"])
-        self._compare_versions(runtime["python"]["packages"], built_in)
         # Other modules may take the date or random numbers at import, so they are only compiled.
         warm = built_in & sys.modules.keys() | {"pocketmesh._task.warm"}
         loaded = sorted(path for path in needs.files if _module_at(path) in sys.modules)
@@ -175,14 +179,10 @@ class Sandbox(Road):
             },
         }
 
-    def _compare_versions(self, versions: dict[str, str], imported: set[str]) -> None:
-        for name, module in self._packages.items():
-            with contextlib.suppress(metadata.PackageNotFoundError):
-                if module in imported and (own := metadata.version(name)) != versions[name]:
-                    say_once(
-                        f"the sandbox has {name} {versions[name]}, and you have {own}: results "
-                        "may differ. Install that version, or use `Executor(native=True)`"
-                    )
+    def check(self, needs: Needs, uses: Uses) -> None:
+        self._versions.refuse_changed_functions(uses.words)
+        if ZONE in needs.files and "numpy" in map(top, needs.libraries):
+            refuse_local_time_in_numpy(uses)
 
     def decode(self, data: bytes, is_lent: bool) -> Any:
         return plain.decode(data, self.classes)

@@ -337,6 +337,32 @@ def test_jobs_that_would_differ_elsewhere_stay_here_and_say_why(project):
     assert project.read("named") == "outside" and project.read("secret") == "word\n"
 
 
+def test_a_hidden_file_leaves_only_if_it_is_named(project):
+    snakefile = """
+        rule all:
+            input: "unnamed", "named", "harmless"
+        rule unnamed:
+            input: "data"
+            output: "unnamed"
+            shell: "(WHERE; find {input} -type f | sort | xargs cat) > {output}"
+        use rule unnamed as named with:
+            input: "data", "data/sub/.env"
+            output: "named"
+        use rule unnamed as harmless with:
+            input: "store"
+            output: "harmless"
+        """
+    files = {"data/sub/.env": "secret ", "data/text": "text", "store/.zarray": "shape"}
+    said = project.write({"Snakefile": snakefile, "store/.gitkeep": ""} | files).run()
+    assert staying(said) == {"unnamed"} and f"hidden {project.work}/data/sub/.env" in said
+    assert sorted(it["name"] for it in project.jobs()) == ["harmless", "named"]
+    texts = ["0\nsecret text", "1\nsecret secret text", "1\nshape"]
+    assert list(map(project.read, ["unnamed", "named", "harmless"])) == texts
+
+    assert not staying(project.run("--force", "unnamed", "--pocketmesh-send", "data/."))
+    assert project.read("unnamed") == "1\nsecret text"
+
+
 def test_linked_inputs_are_not_copied(project):
     snakefile = """
         rule kinds:

@@ -17,6 +17,9 @@ SYSTEM = [Path("/", it) for it in "bin dev etc lib lib64 opt proc sbin sys usr".
 SCRIPTS = {".R", ".jl", ".pl", ".py", ".r", ".sh"}
 # These take the place of a file's extension. Other indexes are appended to it.
 INDEXES = (".bai", ".crai", ".dict")
+# As in crates/inputs/src/walk.rs: these hidden files are a part of their folder.
+PARTS = {".zarray", ".zattrs", ".zgroup", ".zmetadata", ".libs", ".dylibs"}
+PACKAGE_FOLDERS = {"site-packages", "dist-packages", "node_modules"}
 
 
 class MustStay(Exception):
@@ -33,6 +36,8 @@ class Luggage:
         """The relative paths that the command finds, each with its source."""
         self.links: dict[Path, Path] = {}
         """The same for environments, which work only at their own paths."""
+        self._whole: set[Path] = set()
+        """The folders that were written `FOLDER/.`, which names their hidden files too."""
         self._here = Path.cwd()
         self._roots = {self._here, *map(absolute, roots)}
         self._is_unsettled = is_unsettled
@@ -42,6 +47,8 @@ class Luggage:
         if not (os.path.isfile(path) or os.path.isdir(path)):
             raise MustStay(f"its input {path} is neither a file nor a folder")
         self._add(path)
+        if path.endswith("/."):
+            self._whole.add(Path(path).resolve())
         indexes = [os.path.splitext(path)[0] + it for it in INDEXES]
         for index in self._settled(glob.glob(f"{glob.escape(path)}.*") + indexes):
             if os.path.isfile(index):
@@ -69,7 +76,7 @@ class Luggage:
             if not is_system(absolute(path)):
                 self._send(absolute(path))
         elif is_conda_base(environment):
-            parts = (it for it in environment.iterdir() if it.name not in ("envs", "pkgs"))
+            parts = (it for it in environment.glob("[!.]*") if it.name not in ("envs", "pkgs"))
             self.sent |= dict.fromkeys(sorted(filter(Path.exists, parts)))
         else:
             self.sent[environment] = None
@@ -96,6 +103,19 @@ class Luggage:
         is_new = not found and os.path.isabs(word) and os.path.isdir(folder)
         if is_new and folder not in (Path("/"), Path("/tmp")) and not is_system(folder):
             raise MustStay(f"it may write to {word}")
+
+    def to_send(self) -> list[str]:
+        """The values for `--send`. Raises `MustStay` for a hidden file that nobody has named."""
+        values = []
+        for place in outermost(self.sent):
+            is_whole = place.resolve() in self._whole
+            # The daemon knows which hidden files an environment needs.
+            if not place.is_dir() or (self.environment_of(place) and not is_whole):
+                values.append(str(place))
+            else:
+                self._refuse_hidden(place)
+                values.append(f"{place}/.")
+        return values
 
     def environment_of(self, path: str | Path) -> Path | None:
         """The conda environment, virtual environment or installation of Python around `path`."""
@@ -133,6 +153,21 @@ class Luggage:
             self._add(path)
         elif not is_system(place):
             raise MustStay(f"it names {path}: make that an input, or use --pocketmesh-send")
+
+    def _refuse_hidden(self, place: Path) -> None:
+        """A hidden file may be a secret, and without it the job may give another result."""
+        for folder, folders, files in os.walk(place):
+            if Path(folder).resolve() in self._whole or PACKAGE_FOLDERS & set(Path(folder).parts):
+                folders.clear()
+                continue
+            for path in (Path(folder, it) for it in folders + files if it.startswith(".")):
+                # An empty file reveals nothing. Snakemake puts one into each `directory()`.
+                is_empty = path.is_file() and not path.stat().st_size
+                if not (is_empty or path in self.sent or path.name in PARTS):
+                    raise MustStay(
+                        f"its files include the hidden {path}: if other devices may read that, "
+                        f"make it an input, or use --pocketmesh-send {folder}/."
+                    )
 
     def _settled(self, paths: Iterable[str]) -> list[str]:
         return [it for it in paths if os.path.exists(it) and not self._is_unsettled(it)]

@@ -16,7 +16,7 @@ from snakemake_interface_common.exceptions import WorkflowError
 from pocketmesh import Client, DaemonUnavailable, Error
 from pocketmesh._binary import find_binary
 
-from .luggage import MustStay, outermost
+from .luggage import MustStay
 from .processes import Finished
 from .task import Task
 
@@ -114,12 +114,11 @@ class Mesh:
         print(errors, end="", file=sys.stderr, flush=True)
 
     def _submit(self, task: Task, scratch: Path, failed_on: set[str]) -> str:
-        sent = outermost(task.luggage.sent)
+        sent = task.luggage.to_send()
         if len(sent) > PATHS_MAX:
             raise MustStay(f"it has more than {PATHS_MAX} inputs")
         args = ["--json", "run", "--native", "--detach", "--yes", f"--name={task.name}"]
-        # A rule may need all that an earlier one has written, and `/.` includes hidden files.
-        args += [f"--send={path}/." if path.is_dir() else f"--send={path}" for path in sent]
+        args += [f"--send={path}" for path in sent]
         args += [f"--needs=cores={task.cores}"]
         if task.memory:
             args += [f"--needs=memory={task.memory}"]

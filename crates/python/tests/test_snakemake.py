@@ -191,7 +191,7 @@ def test_a_pipeline_gives_the_files_of_a_local_run(project):
     assert project.read("results/all") == "9\n8\nhello 18\nhello 17\n"
     assert staying(said) == {"gather"}, said
     assert len(project.jobs()) == 10
-    assert "come back" not in said and not list(project.work.glob("sorted/*"))
+    assert not list(project.work.glob("sorted/*"))
     assert (project.work / "results").is_symlink()
     assert "Nothing to be done" in project.run()
 
@@ -205,7 +205,7 @@ def test_threads_memory_logs_and_benchmarks(project):
             threads: 64
             resources: mem_mb=300
             shell: '''echo {threads} $POCKETMESH_CORES $OMP_NUM_THREADS > {output}
-                echo noted > {log}; echo printed >&2; touch stray {resources.tmpdir}/$$
+                echo noted > {log}; echo printed >&2; touch {resources.tmpdir}/$$
                 rm {resources.tmpdir}/$$; python -c "import time; x = b'x' * (50 << 20); time.sleep(1.5)"'''
         rule greedy:
             output: "greedy"
@@ -219,7 +219,7 @@ def test_threads_memory_logs_and_benchmarks(project):
         """  # noqa: E501
     said = project.write({"Snakefile": snakefile}).run("-k", "wide", "greedy", "gpu", code=1)
     assert project.read("wide") == "2 2 2\n" and project.read("logs/wide") == "noted\n"
-    assert "\nprinted\n" in said and "rule wide wrote 'stray'" in said
+    assert "\nprinted\n" in said
     figures = dict(zip(*map(str.split, project.read("wide.tsv").splitlines()), strict=True))
     assert float(figures["s"]) >= 1.5 and float(figures["max_rss"]) >= 50
     assert project.read("logs/greedy") == "began\n" and "with the resource `mem_mb`" in said
@@ -278,7 +278,10 @@ def test_jobs_that_would_differ_elsewhere_stay_here_and_say_why(project):
         OUTSIDE = os.path.abspath("../outside")
         rule all:
             input: os.path.abspath("absolute"), "named", "secret", "shadowed", "piped", "home",
-                "second", "marked", "lacking", "resolved"
+                "second", "marked", "lacking", "resolved", "littering"
+        rule littering:
+            output: "littering"
+            shell: "WHERE | tee litter > {output}"
         rule resolved:
             output: "resolved"
             params: path=lambda wildcards, output: os.path.abspath(output[0])
@@ -325,16 +328,24 @@ def test_jobs_that_would_differ_elsewhere_stay_here_and_say_why(project):
             shell: "(cat {input}; echo {params.size}; WHERE) > {output}"
         """
     said = project.write({"Snakefile": snakefile, "../outside": "outside"}).run()
-    rules = "absolute resolved named secret home shadowed source sink lacking"
+    rules = "absolute resolved named secret home shadowed source sink lacking littering"
     assert staying(said) == set(rules.split())
     assert [it["name"] for it in project.jobs()].count("lacking") == 2
     names = "marked", "absolute", "named", "secret", "piped", "second"
     texts = ["0\n", "0\n", "outside", "word\n", "through\n", "1\n2\n1\n"]
     assert list(map(project.read, names)) == texts and not (project.work / "stray").exists()
 
+    assert project.read("litter") == "0\n" and "it also writes 'litter'" in said
+
     advice = "--envvars", "SECRET", "--pocketmesh-send", project.folder / "outside"
     assert not staying(project.run("--force", "named", "secret", *advice))
     assert project.read("named") == "outside" and project.read("secret") == "word\n"
+
+
+def test_a_job_stays_here_if_no_device_has_its_locale(project):
+    project.write({"Snakefile": 'rule one:\n  output: "one"\n  shell: "WHERE > one"'})
+    said = run("env", "LC_ALL=xx_YY.UTF-8", *project.command()).stderr
+    assert "your locale is missing" in said and project.read("one") == "0\n"
 
 
 def test_a_hidden_file_leaves_only_if_it_is_named(project):

@@ -21,7 +21,7 @@ from .processes import Finished
 from .task import Task
 
 ENDED = ("complete", "partial", "failed", "stopped")
-# The exit code of a shell that lacks a command.
+# The exit code of a shell that lacks a command, and of a task that lacks the locale.
 NOT_FOUND = 127
 POLL_S = 0.2
 # The list grows with the jobs, and should take at most this share of the time.
@@ -90,18 +90,17 @@ class Mesh:
         if has_failed and last:
             failed_on.add(last["device"])
         if outcome.get("exit") == {"Code": NOT_FOUND}:
-            # Programs in /usr do not travel, and not all devices have the same.
+            # Programs and locales in /usr do not travel, and not all devices have the same.
             if self._has_other_device(task, failed_on):
                 return self.run(task, scratch, failed_on)
-            raise MustStay(f"a program is missing elsewhere: {_hint(job)}")
+            raise MustStay(f"{task.what_is_missing(self._fetch(job, scratch))}: {_hint(job)}")
         out = self._fetch(job, scratch)
+        task.refuse_strays(out)
         task.take_logs(out)
         self._print_output(job, scratch)
         if has_failed:
             raise WorkflowError(f"{_end_of(last) or summary['message']}: {_hint(job)}")
         task.take_outputs(out)
-        for message, key in task.warnings(out):
-            self._say_once(message, key)
         if outcome.get("files_bytes", 0) > KEPT_BYTES_MAX:
             self._client.job(job).remove()
         return Finished(*task.seconds(out), last.get("peak_memory"))

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from snakemake_interface_common.exceptions import WorkflowError
 
-from .luggage import Luggage, outermost
+from .luggage import Luggage, MustStay, outermost
 
 START = r"""set -e
 task=$PWD
@@ -42,7 +42,10 @@ give_beside() {
 }
 taken=()"""
 
-RUN = r"""[ -z "$(locale 2>&1 >/dev/null)" ] || : >"$task/out/no-locale"
+RUN = r"""if [ -n "$(locale 2>&1 >/dev/null)" ]; then
+  : >"$task/out/no-locale"
+  exit 127
+fi
 : >"$task/began"
 # File times advance in ticks of up to 10 ms.
 sleep 0.02
@@ -96,14 +99,19 @@ class Task:
                 if beside.is_file() and not self.is_declared(path):
                     _move(beside, Path(path))
 
-    def warnings(self, out: Path) -> Iterator[tuple[str, str]]:
-        """Each with a key that is the same for all jobs that have this cause."""
+    @staticmethod
+    def refuse_strays(out: Path) -> None:
+        """Only outputs and logs come back, since a lender must not choose which files change."""
         if left := _read(out / "left").splitlines():
             names = ", ".join(repr(it.removeprefix("./")) for it in left)
-            message = f"rule {self.name} wrote {names}, but only outputs and logs come back"
-            yield message, f"left {self.name}"
+            raise MustStay(f"it also writes {names}, which would be lost: declare or remove that")
+
+    @staticmethod
+    def what_is_missing(out: Path) -> str:
+        """For a task that has ended with exit code 127."""
         if (out / "no-locale").exists():
-            yield "a device lacks your locale, so `sort` may differ: set LC_ALL=C.UTF-8", "locale"
+            return "your locale is missing elsewhere, so `sort` could differ (set LC_ALL=C.UTF-8)"
+        return "a program is missing elsewhere"
 
     @staticmethod
     def seconds(out: Path) -> tuple[float, float]:

@@ -256,5 +256,7 @@ def rows(rng: Random) -> Job:
     if flaw == "empty":
         cells.append(["", "was lost"])
     table = [["sample", "note"], *cells]
-    files["a.csv"] = inputs.sheet(rng, table, rng.choice(",;\t"), title=flaw == "title")
-    return Rows(cells, files=files, may_fail=flaw, native=True)
+    sheet = inputs.sheet(rng, table, rng.choice(",;\t"), title=flaw == "title")
+    files["a.csv"] = sheet.content
+    causes = ["empty"] * (flaw == "empty") + ["title"] * sheet.seems_titled
+    return Rows(cells, files=files, may_fail="|".join(causes) or None, native=True)

@@ -165,18 +165,34 @@ def record(cells: Sequence[str], separator: str) -> bytes:
     return line.getvalue().encode()
 
 
-def sheet(rng: Random, rows: Sequence[Sequence[str]], separator: str, *, title: bool) -> bytes:
+@dataclass
+class Sheet:
+    content: bytes
+    seems_titled: bool
+    """Whether a reader may take its first row for a title, and so refuse it."""
+
+
+def is_number(cell: str) -> bool:
+    return cell.replace(".", "", 1).isdigit()
+
+
+def sheet(rng: Random, rows: Sequence[Sequence[str]], separator: str, *, title: bool) -> Sheet:
     """A spreadsheet's file, with the empty rows that it leaves between and below these."""
     columns = len(rows[0])
     empty = record([""] * columns, separator)
     records = []
     if title:
         records.append(record(["Sales 2026", *[""] * rng.choice([0, columns - 1])], separator))
+    gaps = []
     for row in rows:
         records.append(record(row, separator))
-        if rng.random() < 0.15:
+        gaps.append(rng.random() < 0.15)
+        if gaps[-1]:
             records.append(rng.choice([empty, empty, b"\n"]))
-    return saved(rng, b"".join(records))
+    # An empty row, a row of text and then a number look like the table below a title.
+    has_numbers = [any(map(is_number, row)) for row in rows[1:3]]
+    stands_apart = gaps[:2] == [True, False] and has_numbers == [False, True]
+    return Sheet(saved(rng, b"".join(records)), title or stands_apart)
 
 
 def table(rng: Random) -> Input:
@@ -189,11 +205,12 @@ def table(rng: Random) -> Input:
     has_title = has_header and rng.random() < 0.15
     size = count // rng.randint(1, 12) + 1
 
+    drawn = sheet(rng, rows, separator, title=has_title)
     records = [record(row, separator) for row in rows]
     header = records.pop(0) if has_header else b""
     return Input(
         {"input": ["a.csv"], "split": f"records={size}", "header": has_header},
         [header + b"".join(group) for group in groups(records, size)],
-        {"a.csv": sheet(rng, rows, separator, title=has_title)},
-        may_fail="title" if has_title else None,
+        {"a.csv": drawn.content},
+        may_fail="title" if drawn.seems_titled else None,
     )

@@ -55,6 +55,11 @@ class Package:
         return self.name in _OPTIONAL_SPEED_UPS or not any(path.suffix == ".so" for path in paths)
 
     @functools.cached_property
+    def compiled_files(self) -> list[Path]:
+        paths = self._distribution.files or ()
+        return [Path(path.locate()) for path in paths if ".so" in path.suffixes]
+
+    @functools.cached_property
     def files(self) -> dict[str, bytes]:
         """What a task needs to import it."""
         files = {}

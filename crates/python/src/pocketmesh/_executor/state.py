@@ -18,7 +18,7 @@ from .._async import AsyncClient
 from .._errors import CannotTravel
 from .._sync import Client
 from .._task import misses, state
-from . import classes, modules, origins, pickling
+from . import classes, libraries, modules, origins, pickling
 from .modules import top
 from .origins import Origins, home_of
 from .pickling import Uses, is_importable
@@ -68,10 +68,19 @@ class Snapshot:
         for name, sent in sorted(self._sent.items()):
             withheld = sorted(_names_of(sys.modules[name]) - sent)
             self._write(state.limit_module, sys.modules[name], (*sorted(sent),), (*withheld,))
+        for library in libraries.unknown_among(self._libraries):
+            if not self._origins.obstacle(library):
+                self._expect_settings(library)
         # The two refer to each other, and would keep the memo alive until the collector runs.
         del self.pickler.reducer_override
         self.pickler.dump(None)
         return self._sent
+
+    def _expect_settings(self, library: str) -> None:
+        changed = libraries.changed_places(library)
+        read = libraries.compiled_variables(library)
+        if changed or read:
+            self._write(state.expect, library, changed, read)
 
     def _follow(self) -> None:
         for key, value in list(self._uses.met.items()):

@@ -1,6 +1,7 @@
 """Notes the paths that native calls give to other programs and to compiled libraries.
 
-These open files without Python's functions, so nothing leads them to the task's copies.
+These open files without Python's functions, so nothing leads them to the task's copies. It also
+notes the variables that a line of the shell reads.
 """
 
 import functools
@@ -10,10 +11,12 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from . import misses, variables
 from .paths import Watch
 
 # A path in a line of the shell, in an option such as `--input=/x`, or in a `file:` URI.
 _ABSOLUTE = re.compile(r"""(?<=["'])/[^"']+|(?:(?<![^\s=<>])|(?<=file:))/[^\s"';|&<>()?]+""")
+_VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)")
 
 _COMMAND_POSITIONS = {"os.system": 0, "os.posix_spawn": 1, "subprocess.Popen": 1}
 """Where the arguments of each audit event have the command."""
@@ -32,6 +35,8 @@ def install(watch: Watch) -> None:
             folder = args[2] if event == "subprocess.Popen" else None
             for word in (*words, folder):
                 _note(watch, word, is_path=False)
+            for name in filter(variables.is_personal, _VARIABLE.findall(str(command))):
+                misses.note("variable", name)
 
     sys.addaudithook(on_event)
     os.path.expanduser = _watched(watch, os.path.expanduser)

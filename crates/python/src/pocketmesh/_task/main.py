@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from . import imports, misses, plain, rebuild, variables
+from . import imports, misses, plain, rebuild, state, variables
 from .folders import Workspace
 from .pieces import Loader
 from .site import INITIALIZER, IS_GUARDED, SITE, ZONE, load_from_site
@@ -163,6 +163,7 @@ class _Process:
                     finally:
                         seconds += time.perf_counter() - began
                         drawn += self._loader.drawn_from()
+                        state.note_unset()
             except BaseException as error:
                 answers.append(_raised(error, self._encode))
         report = self._workspace.leave() | {

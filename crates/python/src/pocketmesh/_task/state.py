@@ -6,11 +6,13 @@ written. specs/protocol/executor.md §5.
 
 import contextlib
 import functools
+import os
 import sys
 import types
 from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
 
+from . import misses, places, variables
 from .misses import Refused
 
 Step = tuple[Any, ...]
@@ -31,6 +33,7 @@ _kept: dict[tuple[int, str], object] = {}
 _kept_modules: set[str] = set()
 _originals: dict[int, object] = {}
 """By `id`: the objects of the initializer that take the place of those in the present state."""
+_expected: list[tuple[str, dict[places.Place, object], Sequence[str]]] = []
 
 
 class Withheld:
@@ -164,6 +167,26 @@ def forget_module(name: str) -> None:
             _set(sys.modules[parent], last, _ABSENT)
 
 
+def expect(library: str, defaults: dict[places.Place, object], names: Sequence[str]) -> None:
+    """The script has changed these places and variables of a library. Calls must set them too."""
+    _expected.append((library, defaults, names))
+
+
+def note_unset() -> None:
+    """Is due after each call, since the call may set what is expected."""
+    for library, defaults, names in _expected:
+        for place, default in defaults.items():
+            if places.holds(place, default):
+                reason = (
+                    f"the script has changed `{'.'.join(place)}`, but the state of installed "
+                    "packages is not sent: change it in the function too, or in `initializer=`"
+                )
+                misses.note("refusal", reason)
+        for name in names if library in sys.modules else ():
+            if os.fsencode(name) not in variables.present():
+                misses.note("variable", name)
+
+
 def _replace(owner: object, name: str, value: object) -> None:
     is_function = type(owner) is types.FunctionType
     before = getattr(owner, name, _ABSENT) if is_function else vars(owner).get(name, _ABSENT)
@@ -189,6 +212,7 @@ def undo() -> None:
     while _replaced:
         _set(*_replaced.pop())
     _originals.clear()
+    _expected.clear()
 
 
 def restore(steps: Sequence[Step]) -> None:

@@ -1,0 +1,104 @@
+"""A call raises if it lacks what the script has set for an installed package."""
+
+import importlib
+import subprocess
+import sys
+
+import pytest
+from conftest import python
+from test_advice import write
+from test_state import on_both_roads, road  # noqa: F401
+
+from pocketmesh import CannotTravel, Executor
+
+PACKAGE = """
+RATE = 1
+OPTIONS = {"unit": "kg", "round": round}
+_digits = 1
+_seen = {}
+
+class Scale:
+    factor = 1
+
+config = Scale()
+config.offset = 0
+
+def set_digits(digits):
+    global _digits
+    _digits = digits
+
+def weigh():
+    _seen[len(_seen)] = True
+    return RATE, OPTIONS["unit"], _digits, Scale.factor, config.offset
+"""
+
+CHANGES = {
+    "scales.RATE": lambda scales: setattr(scales, "RATE", 2),
+    "scales.OPTIONS.unit": lambda scales: scales.OPTIONS.update(unit="secret"),
+    "scales._digits": lambda scales: scales.set_digits(2),
+    "scales.Scale.factor": lambda scales: setattr(scales.Scale, "factor", 2),
+    "scales.config.offset": lambda scales: setattr(scales.config, "offset", 2),
+}
+
+
+@pytest.fixture
+def scales(tmp_path, monkeypatch):
+    # A package that falls back to Python without its compiled part can travel as files.
+    files = {
+        "scales/__init__.py": PACKAGE,
+        "scales/_fast.so": "\0SCALES_MODE\0",
+        "msgpack-1.dist-info/METADATA": "Name: msgpack\nVersion: 1\n",
+        "msgpack-1.dist-info/direct_url.json": '{"url": "file:///scales"}',
+    }
+    files["msgpack-1.dist-info/RECORD"] = "".join(f"{name},,\n" for name in files)
+    write(tmp_path / "site-packages", files)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    yield importlib.import_module("scales")
+    del sys.modules["scales"]
+
+
+@on_both_roads
+def test_a_changed_setting_fails_calls_until_the_initializer_changes_it_too(road, scales):  # noqa: F811
+    with Executor(**road) as ex:
+        for place, change in CHANGES.items():
+            assert scales.weigh() == ex.submit(scales.weigh).result()
+            change(scales)
+            with pytest.raises(CannotTravel, match=f"has changed `{place}`.*`initializer=`"):
+                ex.submit(scales.weigh).result()
+            assert ex.submit(abs, -1).result() == 1
+            importlib.reload(scales)
+
+    def change_all():
+        for change in CHANGES.values():
+            change(scales)
+
+    change_all()
+    with Executor(**road, initializer=change_all) as ex:
+        assert ex.submit(scales.weigh).result() == (2, "secret", 2, 2, 2)
+
+
+def test_a_variable_that_compiled_code_or_a_shell_reads_fails_the_call(own, scales, monkeypatch):
+    def echo():
+        return subprocess.getoutput("echo $SCALES_MODE")
+
+    monkeypatch.setenv("SCALES_OTHER", "unread")
+    with Executor(own, native=True) as ex:
+        assert ex.submit(scales.weigh).result() == scales.weigh()
+        monkeypatch.setenv("SCALES_MODE", "fine")
+        for function in (scales.weigh, echo):
+            with pytest.raises(CannotTravel, match='pass `env={"SCALES_MODE"'):
+                ex.submit(function).result()
+    with Executor(own, native=True, env={"SCALES_MODE": "fine"}) as ex:
+        assert ex.submit(scales.weigh).result() == scales.weigh()
+        assert ex.submit(echo).result() == "fine"
+
+
+def test_ordinary_use_of_packages_changes_no_setting():
+    script = """if True:
+        import dask, httpx, jinja2, tqdm, yaml
+        from pocketmesh._executor import libraries
+        dask.delayed(sum)([1, 2]).compute(), httpx.Client(), jinja2.Template("{{ 1 }}").render()
+        list(tqdm.tqdm(range(3))), yaml.safe_load(yaml.dump({"a": 1}))
+        for name in "dask", "httpx", "jinja2", "tqdm", "yaml":
+            assert not (changed := libraries.changed_places(name)), changed"""
+    python("-c", script)

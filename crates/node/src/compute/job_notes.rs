@@ -198,7 +198,7 @@ fn describe_task(event: &Event, peer: &Peer) -> Option<(JobId, String)> {
             (job, task, text)
         }
         Event::NotDeterministic { job, task } => {
-            let text = "two executions here had different outcomes: nobody is to blame".to_owned();
+            let text = "two executions here had different outcomes, so neither counts".to_owned();
             (job, task, text)
         }
         Event::CheckpointLost {

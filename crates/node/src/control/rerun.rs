@@ -68,8 +68,7 @@ async fn prepare(
     request: RerunJob,
 ) -> Answer<(PreparedJob, Option<Successes>)> {
     if request.failed {
-        // A damaged output must not be taken over.
-        damage::check(server, id).await?;
+        check_results(server, id).await?;
     }
     let mut earlier = server
         .with_driver(move |driver| Earlier::of(driver, &id))
@@ -139,6 +138,19 @@ async fn prepare(
         inherited: earlier.bequest.steps.map(Inherited::from),
     };
     Ok((prepared, successes))
+}
+
+/// Keeps a new job from taking over results that are damaged or may be wrong.
+async fn check_results(server: &ControlServer, id: JobId) -> Answer<()> {
+    let counts = move |driver: &Driver| Some(driver.peer().jobs().shown(&id)?.counts());
+    let counts = server.with_driver(counts).await?;
+    if counts.is_some_and(|counts| counts.contradictions > 0) {
+        let message = "two runs of a task on this device had different outcomes, so no result of \
+                       that job is certain: leave out --failed to run all tasks again";
+        return Err(Failure::new(Code::Invalid, message));
+    }
+    damage::check(server, id).await?;
+    Ok(())
 }
 
 fn with_variables(

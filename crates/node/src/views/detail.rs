@@ -79,6 +79,8 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
     let doubt =
         || trust::doubt(facts.peer, facts.grants, view).filter(|_| state == JobState::Complete);
     let loss = facts.compute.results().losses().finding(id).or_else(doubt);
+    let loss = loss.map(|loss| reasons::line(&loss));
+    let loss = loss.or_else(|| contradiction(facts.peer, view, state));
     let state = match state {
         JobState::Complete if loss.is_some() => JobState::Partial,
         state => state,
@@ -106,7 +108,7 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         created: view.submitted_at(),
         finished: view.closed_at().filter(|_| state.is_final()),
         message: match (loss, &refusal) {
-            (Some(loss), _) => reasons::line(&loss),
+            (Some(loss), _) => loss,
             (None, Some(why)) => format!("{}; {}", standing(facts.peer, view), reasons::line(why)),
             (None, None) => message_of(facts, view, reduction, state, wait.as_ref()),
         },
@@ -125,6 +127,16 @@ pub fn summary(facts: JobFacts<'_>, id: &JobId) -> Option<JobSummary> {
         paused: current.is_running() && current.is_paused(),
         ending: !current.is_over() && (current.is_ending() || !current.is_running()),
     })
+}
+
+/// Says so if two runs of a task on this device have differed. That may come out after the job has
+/// ended, when no task can fail any more.
+fn contradiction(peer: &Peer, view: JobView<'_>, state: JobState) -> Option<String> {
+    let has_any = |view: JobView<'_>| view.counts().contradictions > 0;
+    let is_contradicted = has_any(view) || wallet::levels_of(peer, view).any(has_any);
+    let why = "two runs of a task on this device had different outcomes, so no result of this job \
+               is certain: test the device's hardware, and run the job again";
+    (is_contradicted && matches!(state, JobState::Complete | JobState::Partial)).then(|| why.into())
 }
 
 fn state_of(view: JobView<'_>, reduction: Option<&Reduction>) -> JobState {

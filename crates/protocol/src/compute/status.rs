@@ -64,7 +64,7 @@ pub struct Counts {
     pub voided_windows: u32,
     /// Unused. Stored records have it.
     pub convicted: u32,
-    /// Tasks for which our own host produced two outcomes.
+    /// Refutations whose second run had another outcome than the first.
     pub contradictions: u32,
     /// Final tasks whose program failed.
     pub unsuccessful: u32,

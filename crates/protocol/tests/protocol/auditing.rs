@@ -10,7 +10,7 @@ use crate::{
         seconds,
     },
 };
-use pocketmesh_protocol::compute::{Event, Record, status::Counts};
+use pocketmesh_protocol::compute::{End, Event, Record, status::Counts};
 use pocketmesh_types::{Auditors, JobId, JobSpec, PeerId, Regime, Target, TaskIndex};
 use pocketmesh_wire::message::{Decline, DeclineReason};
 use std::collections::{BTreeMap, BTreeSet};
@@ -444,6 +444,49 @@ fn a_worker_that_our_second_run_acquits_is_not_banned_after_a_restart() {
     world.run_for(seconds(10));
     assert!(!refuted(&world, requester).is_empty(), "the journal has it");
     assert_eq!(distrusted(&world, requester), BTreeSet::new());
+}
+
+/// A requester whose first run of each task is wrong, and that takes longer for it than for a sync.
+fn erring_mesh() -> (World, PeerId, Vec<PeerId>) {
+    let (mut world, requester, workers) = fast_mesh(13, 4, &[]);
+    world.node_mut(requester).behaviour = Behaviour::WrongAtFirst;
+    world.node_mut(requester).speed = millis(500);
+    (world, requester, workers)
+}
+
+#[test]
+fn a_task_whose_two_runs_here_differ_has_no_outcome() {
+    let (mut world, requester, _) = erring_mesh();
+    let id = world.submit_plain(requester, &audited_by(Auditors::Own, "any", 1));
+    assert_eq!(world.finish(requester, id, seconds(60)), End::Partial);
+    let result = &world.finals(requester, id)[&0];
+    assert_eq!(result.outcome, None);
+    let why = result.stderr.as_ref().expect("a reason");
+    assert!(why.starts_with(b"two runs on this device"));
+}
+
+#[test]
+fn no_crash_hides_that_two_runs_here_differ() {
+    let job = audited_by(Auditors::Own, "any", 1);
+    let (mut world, requester, _) = erring_mesh();
+    world.run_to_end(requester, &job, seconds(60));
+    let mut after_refutation = 0;
+    for crash in crashes(1..world.host(requester).disk.len()) {
+        let (mut world, requester, workers) = erring_mesh();
+        world.node_mut(requester).crash = Some(crash);
+        let id = world.submit_plain(requester, &job);
+        if !world.run_to_crash(requester, seconds(60)) || refuted(&world, requester).is_empty() {
+            continue;
+        }
+        after_refutation += 1;
+        world.restart(requester, seconds(1));
+        world.connect_all(requester, &workers);
+        world.finish(requester, id, seconds(60));
+        let counts = world.shown(requester, id).counts();
+        assert_eq!(counts.contradictions, 1, "{crash:?}");
+        assert_eq!(distrusted(&world, requester), BTreeSet::new(), "{crash:?}");
+    }
+    assert!(after_refutation >= 4, "{after_refutation}");
 }
 
 #[test]

@@ -307,7 +307,17 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
             task, checkpoint, ..
         } => job.finals().restore_checkpoint(task, checkpoint),
         Record::WindowFinal { window, .. } => job.finals().restore_window(context, window),
-        Record::Refuted { worker, .. } => job.restore_refuted(context, worker),
+        Record::Refuted {
+            task,
+            worker,
+            outcome,
+            ..
+        } => {
+            job.restore_refuted(context, worker);
+            job.finals()
+                .restore_first_run(context, task, outcome, worker);
+        }
+        Record::Acquitted { task, .. } => job.finals().restore_contradiction(task),
         Record::BrokeOff { worker, .. } => job.exclude(context, worker),
         Record::Reopened { worker, tasks, .. } => {
             job.finals().reopen(&worker, &RangeSet::from_ranges(&tasks));
@@ -337,7 +347,6 @@ fn restore_of(job: &mut Job, context: &mut Context, record: Record) {
         Record::Submitted { .. }
         | Record::Reduced { .. }
         | Record::Released { .. }
-        | Record::Acquitted { .. }
         | Record::Convicted { .. }
         | Record::Contested { .. }
         | Record::Reputation { .. } => {}

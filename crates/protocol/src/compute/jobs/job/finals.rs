@@ -15,7 +15,7 @@ use crate::{
             parts::Parts,
             reliance::Reliance,
             roster::Roster,
-            second_runs::SecondRuns,
+            second_runs::{SecondRun, SecondRuns},
             spot_checks::{Sample, SpotChecks},
             tally::Tally,
             tasks::Tasks,
@@ -63,7 +63,7 @@ pub struct Finals<'a> {
     pub(super) roster: &'a mut Roster,
     pub(super) tally: &'a mut Tally,
     pub(super) tasks: &'a mut Tasks,
-    pub(super) second_runs: &'a SecondRuns,
+    pub(super) second_runs: &'a mut SecondRuns,
 }
 
 impl Finals<'_> {
@@ -202,6 +202,27 @@ impl Finals<'_> {
                 trusted: None,
             }));
         }
+    }
+
+    /// Our two runs of a task differ, so the first proves nothing, and the task has no outcome.
+    /// specs/protocol/verification.md §7.
+    ///
+    /// Other jobs may hire the workers that the first run has refuted. This one still excludes
+    /// them, and replaces their results: they may be wrong all the same.
+    pub fn on_contradiction(&mut self, context: &mut Context, task: TaskIndex, second: SecondRun) {
+        let job = self.job;
+        for worker in second.refuted {
+            self.counts.contradictions += 1;
+            context.reputation.acquitted(worker);
+            context.store(Record::Acquitted { job, task, worker });
+        }
+        context.notify(Event::NotDeterministic { job, task });
+        // The first run of a check may have confirmed a result.
+        let task = self.spec.checked_by(task).unwrap_or(task);
+        // With its ballot, the task would keep the outcome that is settled.
+        self.forget(task);
+        let why = b"two runs on this device had different outcomes: test its hardware\n";
+        self.give_up(task, Some(Bytes(why.into())));
     }
 
     /// Takes over results of an earlier job, whose owner trusts them already. No worker is named in
@@ -370,13 +391,11 @@ impl Finals<'_> {
     /// journal leads to the same figures.
     fn count(&mut self, task: TaskIndex, outcome: Option<&Outcome>) {
         match outcome {
-            Some(outcome) => {
-                self.tasks.add_fuel(outcome.fuel);
-                let has_failed = !self.spec.is_success(outcome.exit);
-                self.counts.unsuccessful = self.tasks.set_failed(task, has_failed);
-            }
+            Some(outcome) => self.tasks.add_fuel(outcome.fuel),
             None => self.counts.unresolved += 1,
         }
+        let has_failed = outcome.is_some_and(|outcome| !self.spec.is_success(outcome.exit));
+        self.counts.unsuccessful = self.tasks.set_failed(task, has_failed);
     }
 
     /// Whether a task is final, or a check has ended. A check has no result that is stored.
@@ -500,6 +519,29 @@ impl Finals<'_> {
         self.forget(task.task);
         self.count_decided(task);
         self.tasks.make_final(task.task);
+    }
+
+    /// Our run had refuted a worker before the restart. The journal does not say whether a second
+    /// run has confirmed that, so the task runs again.
+    pub fn restore_first_run(
+        &mut self,
+        context: &Context,
+        task: TaskIndex,
+        first: Outcome,
+        worker: PeerId,
+    ) {
+        // A check has lost its input, and another profile would give another outcome.
+        let can_repeat = self.spec.checked_by(task).is_none()
+            && context.config.profile.covers(self.spec.profile);
+        if self.phase == Phase::Running && can_repeat {
+            self.second_runs.request(task, first, worker);
+        }
+    }
+
+    /// Our two runs of a task had differed before the restart.
+    pub fn restore_contradiction(&mut self, task: TaskIndex) {
+        self.counts.contradictions += 1;
+        self.second_runs.withdraw(task);
     }
 
     /// A task had saved a checkpoint.

@@ -225,7 +225,7 @@ impl Job {
             roster: &mut self.roster,
             tally: &mut self.tally,
             tasks: &mut self.tasks,
-            second_runs: &self.second_runs,
+            second_runs: &mut self.second_runs,
         }
     }
 
@@ -392,8 +392,8 @@ impl Job {
     /// Decides whether the job ends now, and how. The caller stores the end.
     pub fn take_end(&mut self, context: &mut Context) -> Option<End> {
         // The journal keeps the order of records, so the end can share a sync with the last
-        // results.
-        if self.reliance.doubted().is_empty() {
+        // results. A second run may still take one back.
+        if self.reliance.doubted().is_empty() && self.second_runs.is_empty() {
             self.steering().end_if_done();
         }
         let end = self.life.take_end(context.reputation.windows())?;
@@ -448,6 +448,7 @@ impl Job {
 
     /// The job had ended before the restart.
     pub fn restore_end(&mut self, end: End, at: UnixTime) {
+        self.second_runs = SecondRuns::default();
         self.life.close(end, at);
     }
 

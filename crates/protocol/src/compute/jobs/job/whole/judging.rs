@@ -11,7 +11,6 @@ use crate::{
             job::seating::unseat,
             lease::{GrantedLease, Holder, Relation},
             outputs::Awaited,
-            second_runs::SecondRun,
             tally::{OWN_FAILURES_MAX, RETURNED_MAX},
         },
         verification::{AskTerms, ClaimError, ClaimTerms, Committing, Stage, Step},
@@ -559,7 +558,7 @@ impl Job {
         if let Some(second) = self.second_runs.finish(task) {
             match result {
                 Ok(run) if run.outcome == second.first => self.second_runs.confirm(second),
-                Ok(_) => self.acquit(context, task, second),
+                Ok(_) => self.finals().on_contradiction(context, task, second),
                 Err(_) => {}
             }
             return;
@@ -754,19 +753,6 @@ impl Job {
             outcome,
         };
         context.send(worker, void);
-    }
-
-    /// Our two runs of a task differ, so the first proves nothing. Other jobs may hire the workers
-    /// that it has refuted. This one still excludes them, and replaces their results: they may be
-    /// wrong all the same.
-    fn acquit(&mut self, context: &mut Context, task: TaskIndex, second: SecondRun) {
-        let job = self.id;
-        self.counts.contradictions += 1;
-        for worker in second.refuted {
-            context.reputation.acquitted(worker);
-            context.store(Record::Acquitted { job, task, worker });
-        }
-        context.notify(Event::NotDeterministic { job, task });
     }
 
     /// We have run a task whose result is held. Either the result is right, or all results of its

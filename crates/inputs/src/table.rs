@@ -1,14 +1,15 @@
 //! Reads tables as people and spreadsheets save them.
 //!
 //! The [`Scanner`] has the rules. It skips empty rows and a line `sep=;`, finds the end of each
-//! row, and refuses a title above the header. The daemon uses it alone to split a table without
-//! changing a cell. The [`Reader`] builds on it, and yields cells.
+//! row, and refuses a title above the header and a row of totals. The daemon uses it alone to split
+//! a table without changing a cell. The [`Reader`] builds on it, and yields cells.
 
 mod cells;
 mod quotes;
 mod reader;
 mod scanner;
 mod title;
+mod totals;
 
 pub use csv::StringRecord;
 pub use reader::{Error, Reader};
@@ -27,6 +28,14 @@ pub enum Ambiguity {
          the header, name every column in it, and quote the cells that contain a separator"
     )]
     Title { line: u64, header: u64 },
+    #[error(
+        "lines {first} and {second} both seem to be a title or a header, because numbers begin \
+         only below them: keep the one that names the columns, or if line {second} is data, move \
+         it down"
+    )]
+    TwoHeaders { first: u64, second: u64 },
+    #[error("line {line} seems to be a row of totals: remove it, or if it is data, move it up")]
+    Totals { line: u64 },
     #[error("the quote that opens a cell in line {line} is not closed: close it")]
     OpenQuote { line: u64 },
     #[error(

@@ -43,3 +43,25 @@ pub fn is_number(cell: &[u8]) -> bool {
     let first = cell.iter().find(|byte| !b" \"+-.$".contains(byte));
     first.is_some_and(u8::is_ascii_digit)
 }
+
+/// Whether all of a cell is a number, a date or a time, unlike the name `1.png`.
+pub fn is_only_number(cell: &[u8]) -> bool {
+    let is_allowed = |byte: &u8| byte.is_ascii_digit() || b" \n\"+-.,:/$%eE".contains(byte);
+    is_number(cell) && cell.iter().all(is_allowed)
+}
+
+/// A cell without the spaces, quotes and punctuation around it.
+pub fn bare(cell: &[u8]) -> &[u8] {
+    let is_kept = |byte: &u8| !byte.is_ascii_punctuation() && !byte.is_ascii_whitespace();
+    let start = cell.iter().position(is_kept).unwrap_or(0);
+    let end = cell.iter().rposition(is_kept).map_or(0, |last| last + 1);
+    &cell[start..end]
+}
+
+/// Whether a cell is one of these words, in any case of their ASCII letters.
+pub fn is_among(cell: &[u8], words: &[&str]) -> bool {
+    let cell = bare(cell);
+    words
+        .iter()
+        .any(|word| cell.eq_ignore_ascii_case(word.as_bytes()))
+}

@@ -5,6 +5,7 @@ use super::{
     cells::{self, SEPARATORS},
     quotes::Quotes,
     title::Sample,
+    totals::Totals,
 };
 
 /// Follows a table in UTF-8 whose lines all end in LF. A long line may come in pieces.
@@ -21,6 +22,7 @@ pub struct Scanner {
     quotes: Option<Quotes>,
     /// `None` once the header is certain, or if the table has none.
     sample: Option<Sample>,
+    totals: Totals,
     is_within_row: bool,
 }
 
@@ -33,6 +35,7 @@ impl Scanner {
             separators: SEPARATORS.into(),
             quotes: None,
             sample: has_header.then(Sample::default),
+            totals: Totals::default(),
             is_within_row: false,
         }
     }
@@ -64,6 +67,9 @@ impl Scanner {
 
     /// Reads the line with this number, or a piece of it. Returns whether it ends a row.
     pub fn read(&mut self, piece: &[u8], line: u64) -> Result<bool, Ambiguity> {
+        if self.quotes.is_some() && !self.is_within_row {
+            self.totals.read(piece, line, self.separator());
+        }
         let quotes = match &mut self.quotes {
             Some(quotes) => quotes,
             None => {
@@ -80,11 +86,12 @@ impl Scanner {
         Ok(ends_row)
     }
 
-    /// Fails if the table ends within a cell, or if it is short and has a title.
+    /// Fails if the table ends within a cell or with totals, or if it is short and has a title.
     pub fn finish(&mut self) -> Result<(), Ambiguity> {
         self.quotes.as_ref().map_or(Ok(()), Quotes::finish)?;
         let sample = self.sample.take();
-        sample.map_or(Ok(()), |sample| sample.check(self.declared))
+        sample.map_or(Ok(()), |sample| sample.check(self.declared))?;
+        self.totals.finish()
     }
 
     /// Whether the first row may still turn out to be a title.

@@ -10,6 +10,13 @@ use super::{Ambiguity, cells};
 const ROWS_MAX: usize = 20;
 /// Fewer rows are enough if they are this long together.
 const BYTES_MAX: usize = 4 * super::HEADER_BYTES_MAX;
+/// Fewer numbers below a word may be a column of mixed cells. *Guess*.
+const NUMBERS_MIN: usize = 3;
+/// What stands for a number that a row lacks.
+const MISSING: &[&str] = &[
+    "", "na", "n/a", "n.a", "nan", "null", "none", "nil", "inf", "nd", "n.d", "k.a", "missing",
+    "unknown",
+];
 
 /// The first rows of a table, without empty ones.
 #[derive(Default)]
@@ -60,7 +67,34 @@ impl Sample {
                 });
             }
         }
-        Ok(())
+        let separator = declared.or(own).unwrap_or(b'\t');
+        match self.rows.get(1) {
+            Some(second) if self.names_numbers(separator) => Err(Ambiguity::TwoHeaders {
+                first: first.first_line,
+                second: second.first_line,
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the second row has only text, and has words above columns of numbers.
+    fn names_numbers(&self, separator: u8) -> bool {
+        let second = &self.rows[1];
+        if second.numbers(separator) > 0 {
+            return false;
+        }
+        let later = self.rows[2..].iter();
+        let mut later = Vec::from_iter(later.map(|row| cells::of(&row.text, separator)));
+        let mut numbers = 0;
+        for name in cells::of(&second.text, separator) {
+            let mut column = Vec::from_iter(later.iter_mut().filter_map(Iterator::next));
+            column.retain(|cell| !cells::is_among(cell, MISSING));
+            let are_numbers = column.iter().all(|cell| cells::is_only_number(cell));
+            if are_numbers && !cells::is_among(name, MISSING) {
+                numbers += column.len();
+            }
+        }
+        numbers >= NUMBERS_MIN
     }
 
     /// Whether the table has more columns from this row on than the first row names.

@@ -68,9 +68,69 @@ fn a_title_is_never_the_header() {
         for rows in [1, 100] {
             let table = head.to_owned() + &"1,2\n".repeat(rows);
             let title = Ambiguity::Title { line: 1, header };
-            assert_eq!(scan(&table), Err(title), "{head}");
-            assert!(matches!(read(&table), Err(Error::Ambiguous(found)) if found == title));
+            assert_refused(&table, title);
         }
+    }
+}
+
+#[track_caller]
+fn assert_refused(table: &str, why: Ambiguity) {
+    assert_eq!(scan(table), Err(why), "{table}");
+    assert!(matches!(read(table), Err(Error::Ambiguous(found)) if found == why));
+}
+
+#[test]
+fn a_second_row_of_names_above_numbers_is_no_data() {
+    for (head, row) in [
+        ("Sales\namount\n", "12\n"),
+        ("Sales 2026\namount\n", "1,5\n"),
+        ("Sales,north\ntown,sum\n", "Graz,2\nLyon,NA\n"),
+        ("Sales;2026\nday;note\n", "2026-01-05;fine\n"),
+        ("town\tweight\n\tkg\n", "Graz\t-1.5e3\n"),
+    ] {
+        for rows in [3, 100] {
+            let why = Ambiguity::TwoHeaders {
+                first: 1,
+                second: 2,
+            };
+            assert_refused(&(head.to_owned() + &row.repeat(rows)), why);
+        }
+    }
+}
+
+#[test]
+fn a_row_of_totals_is_no_data() {
+    for end in [
+        "Total,,123\n",
+        "\n,\"TOTAL:\",\"€1,230.50\"\n,,\n",
+        "Summe,-,123\nSource: our books,,\n",
+    ] {
+        for rows in [1, 100] {
+            let table = "id,town,sum\n".to_owned() + &"1,Graz,2\n".repeat(rows) + end;
+            let line = 2 + rows as u64 + u64::from(end.starts_with('\n'));
+            assert_refused(&table, Ambiguity::Totals { line });
+        }
+    }
+}
+
+#[test]
+fn data_may_resemble_a_header_or_totals() {
+    for table in [
+        "town,sum\nGraz,N/A\nLyon,1\nBern,2\nRiga,3\n",
+        "town,sum\nGraz,\nLyon,1\nBern,2\nRiga,3\n",
+        "id,dose\n1,control\n2,10\n3,20\n4,30\n",
+        "file\ncover.png\n1.png\n2.png\n3.png\n",
+        "sample,note\nliver,fine\nlung,17\nskin,0.5\n",
+        "Total,2026\nGraz,1\n",
+        "sex,count\nTotal,3\nf,1\nm,2\n",
+        "film,year\nAlien,1979\nTotal Recall,1990\n",
+        "firm,country,staff\nShell,UK,9\nTotal,France,10\n",
+        "operation,size\nmean,10\nsum,10\n",
+        "word\npart\ntotal\n",
+    ] {
+        let rows = table.lines().count();
+        assert_eq!(read(table).expect(table).len(), rows);
+        assert_eq!(scan(table), Ok(rows), "{table}");
     }
 }
 

@@ -108,15 +108,30 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
     let listing = list(root, wanted).map_err(refused)?;
     let mut outline = Outline::default();
     let mut sources = BTreeMap::new();
+    let mut clash = None;
     for (source, found) in &listing {
         let is_returned = wanted.returns.iter().any(|path| source.starts_with(path));
-        let path = match source.strip_prefix(OUT) {
+        let below_out = source.strip_prefix(OUT).ok();
+        let (path, rival) = match below_out.filter(|path| *path != Path::new("")) {
             _ if wanted.sent.contains(source) || place.is_given(source, found) => continue,
-            _ if is_returned => source,
-            Ok(path) if path != Path::new("") && !wanted.collides(path, found) => path,
-            Err(_) if wanted.takes_stray(source, found, &listing) => source,
-            Ok(_) | Err(_) => continue,
+            _ if is_returned => (source.as_path(), None),
+            Some(path) => (path, wanted.rival_in_returns(path, found)),
+            None if wanted.takes_stray(source, found) => {
+                (source.as_path(), rival_in_out(source, &listing))
+            }
+            None => continue,
         };
+        if let Some(rival) = rival {
+            if !found.kind.is_dir() && !is_copied(root, &listing, path).map_err(refused)? {
+                clash.get_or_insert_with(|| {
+                    io::Error::other(format!(
+                        "{source:?} and {rival:?} differ, and would come back under one name; let \
+                         the command rename or remove one"
+                    ))
+                });
+            }
+            continue;
+        }
         outline.add(root, source, path, found);
         sources.insert(path, source);
     }
@@ -143,7 +158,9 @@ pub fn take(place: &TaskFolder, wanted: &Wanted<'_>, blobs: &dyn Blobs) -> Resul
     let is_missing = |path: &&String| !listing.contains_key(Path::new(path));
     Ok(Taken {
         missing: wanted.returns.iter().find(is_missing).cloned(),
-        whole: outline.require_whole().map_err(refused),
+        whole: clash
+            .map_or_else(|| outline.require_whole(), Err)
+            .map_err(refused),
         files: checked(outline).map_err(refused)?,
     })
 }
@@ -155,24 +172,49 @@ impl Wanted<'_> {
         self.returns.is_empty() && !self.native.resident
     }
 
-    /// Whether something outside `out/` is a result. If both have a name, that in `out/` counts.
-    fn takes_stray(&self, path: &Path, found: &files::Entry, listing: &Listing) -> bool {
+    /// Whether something outside `out/` is a result.
+    fn takes_stray(&self, path: &Path, found: &files::Entry) -> bool {
         let is_scratch = path.starts_with(TEMPORARY)
             || (self.native.checkpoints && path.starts_with(checkpoints::FOLDER))
             || path.iter().any(|name| name == "__pycache__");
-        let in_out = Path::new(OUT).join(path);
-        let is_taken = in_out.ancestors().any(|above| {
-            let other = listing.get(above);
-            other.is_some_and(|other| above == in_out || !other.kind.is_dir())
-        });
-        self.takes_strays() && found.kind.is_file() && !is_scratch && !is_taken
+        self.takes_strays() && found.kind.is_file() && !is_scratch
     }
 
-    /// Whether something in `out/` would get the path of a returned file, or of one of its folders.
-    fn collides(&self, path: &Path, found: &files::Entry) -> bool {
+    /// The returned path that takes the place of something at `path` in `out/`.
+    fn rival_in_returns(&self, path: &Path, found: &files::Entry) -> Option<PathBuf> {
         let mut returns = self.returns.iter().map(Path::new);
-        returns.any(|it| path.starts_with(it) || (it.starts_with(path) && !found.kind.is_dir()))
+        if returns.clone().any(|returned| path.starts_with(returned)) {
+            return Some(path.into());
+        }
+        let below = returns.find(|returned| returned.starts_with(path) && !found.kind.is_dir());
+        below.map(PathBuf::from)
     }
+}
+
+/// What `out/` has in the place of a file at `path`, or of one of its folders.
+fn rival_in_out(path: &Path, listing: &Listing) -> Option<PathBuf> {
+    let places = path.ancestors().filter(|above| *above != Path::new(""));
+    places
+        .map(|above| Path::new(OUT).join(above))
+        .find(|place| {
+            let other = listing.get(place);
+            other.is_some_and(|other| !other.kind.is_dir() || *place == Path::new(OUT).join(path))
+        })
+}
+
+/// Whether `path` is a file with the same bytes in and outside `out/`, as after `cp result out/`.
+fn is_copied(root: &Path, listing: &Listing, path: &Path) -> io::Result<bool> {
+    let len = |path: &Path| {
+        let file = listing.get(path).filter(|found| found.kind.is_file());
+        file.map(|file| file.len)
+    };
+    let hash = |path: &Path| {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update_reader(files::open(root, path)?)?;
+        io::Result::Ok(hasher.finalize())
+    };
+    let copy = Path::new(OUT).join(path);
+    Ok(len(path).is_some() && len(path) == len(&copy) && hash(path)? == hash(&copy)?)
 }
 
 /// All that may be returned, by its path in the task's folder.

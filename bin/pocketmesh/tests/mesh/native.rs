@@ -117,13 +117,13 @@ fn what_a_task_writes_in_its_folder_comes_back_or_the_job_fails() {
     device.place.file("in", "old\n");
     device.place.file("kept", "kept\n");
     let script = "mkdir plots __pycache__; echo new | tee result.csv plots/a both __pycache__/a \
-                  $TMPDIR/a; echo out >out/both";
+                  $TMPDIR/a; cp both out/";
     device.ok("run --native -i in -i kept: -o got -- sh -c {}", &[script]);
     let names = |path| crate::program::names(&device.place.path(path));
     assert_eq!(names("got/tasks/0"), ["both", "plots", "result.csv"]);
     let read = |name| fs::read_to_string(device.place.path(name)).expect(name);
     let texts = ["got/tasks/0/both", "got/tasks/0/plots/a"].map(read);
-    assert_eq!(texts, ["out\n", "new\n"]);
+    assert_eq!(texts, ["new\n"; 2]);
 
     let line = "run --native -i in -o edited -- sh -c {} {input}";
     device.ok(line, &["echo more >>$0"]);
@@ -131,6 +131,21 @@ fn what_a_task_writes_in_its_folder_comes_back_or_the_job_fails() {
 
     for (line, script, reason) in [
         ("run --native -- sh -c {}", "echo >'a\tb'", "cannot travel"),
+        (
+            "run --native -- sh -c {}",
+            "echo 1 >a; echo 2 >out/a",
+            "under one name",
+        ),
+        (
+            "run --native -- sh -c {}",
+            "mkdir a; touch a/b out/a",
+            "under one name",
+        ),
+        (
+            "run --native --return a -- sh -c {}",
+            "echo 1 >a; echo 2 >out/a",
+            "under one name",
+        ),
         (
             "run --native -o links -- sh -c {}",
             "ln -s /etc out/a",

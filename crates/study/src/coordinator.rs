@@ -116,6 +116,8 @@ enum RunError {
     #[error("it cannot be saved ({0}): free some space")]
     Save(io::Error),
     #[error(transparent)]
+    Outdated(#[from] report::Outdated),
+    #[error(transparent)]
     TestData(#[from] WorkError),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
@@ -193,7 +195,7 @@ impl Study {
         if !learner.fits(&terms) || terms::id_of(&plan.terms) != plan.invitation.study {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        if !terms.is_extended() {
+        if !terms.is_extended() && report::require_current(&learner).is_ok() {
             // The state of such a study may have been stored without them.
             learner.report.warnings = report::warnings(&terms, &learner);
         }
@@ -290,6 +292,10 @@ impl Study {
     }
 
     async fn rounds(self: &Arc<Self>, host: &dyn Host) -> Result<(), RunError> {
+        if !self.is_over() {
+            // A further round would spend the holders' budgets in vain.
+            report::require_current(&self.learner.lock())?;
+        }
         let this = Arc::clone(self);
         let sandbox = host.sandbox();
         let started = spawn_blocking(move || {

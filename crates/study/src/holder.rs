@@ -299,11 +299,9 @@ impl Participant {
         if let Some(mut session) = Session::restore(self, &self.measure()).await
             && let Ok(Call::Round { number, model }) =
                 session.receive(self.model_bytes() + SHORT_BYTES_MAX).await
-            && let Some(form) = self.terms.form(model.len())
+            && model.len() == self.model_bytes()
         {
-            Round::new(self, session, form, number, model)
-                .run(cache)
-                .await;
+            Round::new(self, session, number, model).run(cache).await;
         }
         self.show(None);
     }
@@ -328,13 +326,11 @@ impl Participant {
         // Rows may have been deleted while this holder has waited.
         session.during(self.read(cache)).await??;
         self.host.may_spend(self.spending(number).await?).await?;
-        let form = terms.form(model.len()).ok_or(AnswerError::Unexpected)?;
-        if number > terms.rounds || terms.has_ended() || self.host.is_paused() {
+        let fits = model.len() == self.model_bytes() && number <= terms.rounds;
+        if !fits || terms.has_ended() || self.host.is_paused() {
             return Err(AnswerError::Unexpected);
         }
-        Round::new(self, session, form, number, model)
-            .run(cache)
-            .await;
+        Round::new(self, session, number, model).run(cache).await;
         Ok(true)
     }
 }

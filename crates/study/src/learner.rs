@@ -111,7 +111,7 @@ impl Learner {
         self.model.len() == terms.model_len() && self.fit.iter().all(|fit| fit.query().len() == len)
     }
 
-    /// The numbers that holders get for the next round. Their count tells the form of the terms.
+    /// The numbers that holders get for the next round.
     pub fn request(&self, terms: &Terms) -> Vec<f32> {
         let mut request = match (&self.fit, terms.regression()) {
             (Some(fit), _) => fit.query().to_vec(),

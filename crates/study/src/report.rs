@@ -15,17 +15,31 @@ const NAMED_MAX: usize = 8;
 const DESCENT: &str = "gradient descent has probably not converged: the weights may predict well, \
                        but do not read them as coefficients";
 const CLIPPED: &str = "gradients are clipped, so predictions may be biased against rare outcomes";
-const BASIC: &str = "the study began with a holder of an older release, so it lacks Newton's \
-                     method and the counts of empty and clamped cells";
-/// How a stored warning begins that is about the sums of earlier rounds, and so stays true.
+/// How a stored warning begins that is about the sums of earlier rounds.
 const MISREAD: &str = "the result may be wrong, because a holder's older release";
+
+/// Why a stored study cannot give the result that its terms describe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a holder with an older release has taken part, so the result may be wrong: begin the study \
+     anew with `pocketmesh study new`"
+)]
+pub struct Outdated;
+
+/// Fails if the rounds of a study have had the basic form, or a holder may have misread its rows.
+pub fn require_current(learner: &Learner) -> Result<(), Outdated> {
+    let mut warnings = learner.report.warnings.iter();
+    if learner.is_basic || warnings.any(|warning| warning.starts_with(MISREAD)) {
+        return Err(Outdated);
+    }
+    Ok(())
+}
 
 /// Whether a figure of a regression has no range.
 pub(crate) fn is_undetermined(figure: &Figure) -> bool {
     figure.low <= -UNBOUNDED
 }
 
-/// `terms` are the form that the rounds have.
 pub(crate) fn warnings(terms: &Terms, learner: &Learner) -> Vec<String> {
     let report = &learner.report;
     let mut warnings = Vec::new();
@@ -45,9 +59,6 @@ pub(crate) fn warnings(terms: &Terms, learner: &Learner) -> Vec<String> {
             warnings.push(CLIPPED.into());
         }
     }
-    warnings.extend(learner.is_basic.then(|| BASIC.into()));
-    let misread = report.warnings.iter().find(|it| it.starts_with(MISREAD));
-    warnings.extend(misread.cloned());
     warnings.extend(misfits(&report.cells));
     warnings
 }

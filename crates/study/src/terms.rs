@@ -20,7 +20,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     str::FromStr,
-    sync::Arc,
     time::Duration,
 };
 
@@ -372,16 +371,6 @@ impl Terms {
             }
             basic
         })
-    }
-
-    /// The form that a round with a model of so many bytes asks for. The basic one is shorter.
-    pub fn form(self: &Arc<Self>, model_bytes: usize) -> Option<Arc<Self>> {
-        if model_bytes == 4 * self.vector_len() {
-            return Some(Arc::clone(self));
-        }
-        self.basic()
-            .filter(|basic| model_bytes == 4 * basic.vector_len())
-            .map(Arc::new)
     }
 
     /// The weights of the model, or the sums of a study that has none.

@@ -23,8 +23,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 pub struct Round<'a> {
     participant: &'a Participant,
     session: Session<'a>,
-    /// The form of the terms that the coordinator has asked for.
-    form: Arc<Terms>,
     number: u32,
     model: Bytes,
     is_billed: bool,
@@ -34,14 +32,12 @@ impl<'a> Round<'a> {
     pub fn new(
         participant: &'a Participant,
         session: Session<'a>,
-        form: Arc<Terms>,
         number: u32,
         model: Bytes,
     ) -> Self {
         Self {
             participant,
             session,
-            form,
             number,
             model,
             is_billed: false,
@@ -85,7 +81,7 @@ impl<'a> Round<'a> {
             None => {
                 let work = answer(
                     participant,
-                    &self.form,
+                    &participant.terms,
                     cache,
                     self.number,
                     &self.model,
@@ -93,7 +89,7 @@ impl<'a> Round<'a> {
                 );
                 let mut work = pin!(work);
                 let done = self.session.during(&mut work).await;
-                if done.is_err() && matches!(self.form.work, Work::Program(_)) {
+                if done.is_err() && matches!(participant.terms.work, Work::Program(_)) {
                     // A researcher must not end the seclusion while its program may still run.
                     work.await?;
                 }
@@ -124,7 +120,7 @@ impl<'a> Round<'a> {
             terms,
             ..
         } = self.participant;
-        let mut mask = self.form.mechanism().zeros();
+        let mut mask = terms.mechanism().zeros();
         let mut rng = self.session.rng();
         let context = masks::context(invitation.study, self.number, &self.model);
         let advertised = Advertised::new(host.key(), context, &mut rng);

@@ -1,7 +1,7 @@
 //! An honest coordinator, and holders that vanish or poison.
 
 use super::hosts::{RESEARCHER, Rig, key, model};
-use pocketmesh_study::{coordinator, noise::Csprng, sum::Sum};
+use pocketmesh_study::{coordinator, noise::Csprng, report::Outdated, sum::Sum};
 use pocketmesh_types::{
     Bytes, Credits,
     study::{Rho, StudyReport},
@@ -69,16 +69,6 @@ async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) ->
 
 /// The first holders have these faults. Returns the report, and the rounds that each was paid.
 async fn play(terms: &Value, faults: &[Fault], rows: fn(u8) -> String) -> (StudyReport, Vec<u128>) {
-    play_stored(terms, |_| {}, faults, rows).await
-}
-
-/// The same, after `edit` has changed the study's stored state.
-async fn play_stored(
-    terms: &Value,
-    edit: fn(&mut Value),
-    faults: &[Fault],
-    rows: fn(u8) -> String,
-) -> (StudyReport, Vec<u128>) {
     let (rig, mut streams) = Rig::new(terms);
     let test = Some(
         rig.participant(10, &rows(10), Rho(0))
@@ -87,11 +77,7 @@ async fn play_stored(
             .path
             .clone(),
     );
-    let mut state = json!(rig.study(test).learner());
-    edit(&mut state);
-    let folder = rig.folder.path().join("study");
-    std::fs::write(folder.join("state.json"), state.to_string()).expect("room");
-    let study = Arc::new(coordinator::Study::open(folder).expect("a sound study"));
+    let study = rig.study(test);
     let mut tasks = JoinSet::from_iter(
         (0..10).map(|who| rig.participant(who, &rows(who), Rho::UNLIMITED).run()),
     );
@@ -222,19 +208,24 @@ async fn two_poison(factors: &[i64]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stored_study_keeps_its_basic_form_and_its_doubt() {
+async fn a_stored_study_whose_result_may_be_wrong_opens_and_gets_no_further_round() {
     const DOUBT: &str = "the result may be wrong, because a holder's older release can misread x";
     let kind = json!({ "number": { "min": 0, "max": 1 } });
     let column = json!({ "name": "x", "kind": kind, "role": "counted", "is_delicate": true });
-    let edit = |state: &mut Value| {
-        state["is_basic"] = true.into();
-        state["may_be_inexact"] = true.into();
-        state["report"]["warnings"] = json!([DOUBT]);
-    };
-    let (report, paid) = play_stored(&json!({ "columns": [column] }), edit, &[], bits).await;
-    assert_eq!(report.table[0].value, 1023.0);
-    assert_eq!(paid, [1; 10]);
-    assert!(report.cells.is_empty());
-    assert!(report.warnings[0].contains("lacks Newton's method"));
-    assert_eq!(report.warnings[1], DOUBT);
+    let edits: [fn(&mut Value); 2] = [
+        |state| state["is_basic"] = true.into(),
+        |state| state["report"]["warnings"] = json!([DOUBT]),
+    ];
+    for edit in edits {
+        let (rig, _streams) = Rig::new(&json!({ "columns": [column] }));
+        let mut state = json!(rig.study(None).learner());
+        edit(&mut state);
+        let folder = rig.folder.path().join("study");
+        std::fs::write(folder.join("state.json"), state.to_string()).expect("room");
+        let study = Arc::new(coordinator::Study::open(folder).expect("a sound study"));
+        let run = Arc::clone(&study).run(rig.host(RESEARCHER));
+        let ended = tokio::time::timeout(Duration::from_secs(60), run.expect("its first run"));
+        ended.await.expect("it waits for no holder");
+        assert_eq!(study.progress().trouble, Some(Outdated.to_string()));
+    }
 }

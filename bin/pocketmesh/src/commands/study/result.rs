@@ -9,7 +9,12 @@ use crate::{
     output,
     system::fresh_folder::FreshFolder,
 };
-use pocketmesh_node::study::{learner::Learner, report::UNBOUNDED, results, terms::Terms};
+use pocketmesh_node::study::{
+    learner::Learner,
+    report::{UNBOUNDED, require_current},
+    results,
+    terms::Terms,
+};
 use pocketmesh_types::study::{Figure, StudyReport, StudyRound};
 use std::path::Path;
 
@@ -152,6 +157,11 @@ pub fn deliver(context: &Context, terms: &Terms, learner: &Learner, dir: Option<
     }
     if dir.is_none() && terms.learns() {
         context.note("the same command with `-o DIR` writes the model");
+    }
+    if let Err(outdated) = require_current(learner) {
+        // Also with --quiet: it explains the exit code.
+        output::note(format!("partial: {outdated}"));
+        return Ok(Exit::Partial);
     }
     if report.sums() < terms.rounds as usize {
         context.note(format!(

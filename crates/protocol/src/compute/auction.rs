@@ -12,7 +12,7 @@
 //! use pocketmesh_protocol::compute::auction::{NEWCOMER_PPM, price_among, score};
 //! use pocketmesh_types::Price;
 //!
-//! let others = [99, 100, 100, 1_000].map(|ask| score(Price(ask), NEWCOMER_PPM));
+//! let others = [1, 100, 1_000].map(|ask| score(Price(ask), NEWCOMER_PPM));
 //! assert_eq!(price_among(&others, NEWCOMER_PPM, Price(1_000)), Price(125));
 //! ```
 
@@ -87,11 +87,17 @@ impl PriceList {
         Self { entries, own }
     }
 
-    /// The scores that set the price of a group, the lowest first. None of them is its own.
+    /// The scores that set the price of a group, the lowest first. None of them is its own, and
+    /// their number is odd.
     pub fn others(&self, group: Group) -> Vec<u64> {
         let others = self.entries.iter().filter(|(other, _)| **other != group);
         let mut scores: Vec<u64> = others.map(|(_, &score)| score).collect();
         scores.push(self.own);
+        // An even number has two medians. With the upper one, a single high bid could multiply the
+        // price. With the lower one, a single low bid could make an honest worker too dear.
+        if scores.len().is_multiple_of(2) {
+            scores.push(self.own);
+        }
         scores.sort_unstable();
         scores
     }
@@ -102,7 +108,7 @@ impl PriceList {
     }
 }
 
-/// The price of a bidder with this chance of delivery: a quarter more than the upper median of the
+/// The price of a bidder with this chance of delivery: a quarter more than the median of the
 /// `others`, which are sorted scores. specs/protocol/auction.md §3.
 pub fn price_among(others: &[u64], delivery_ppm: u32, ceiling: Price) -> Price {
     let median = others.get(others.len() / 2).copied().unwrap_or_default();

@@ -171,10 +171,33 @@ fn a_price_is_a_quarter_above_the_median_of_the_others_and_the_requester() {
     assert_eq!(prices(&bids(&[100; 3])), [Some(125); 3]);
     assert_eq!(prices(&bids(&[1])), [Some(125)]);
     assert_eq!(
-        prices(&bids(&[99, 100, 100, 125, 126, 1_000])),
-        [Some(156), Some(156), Some(156), Some(125), None, None]
+        prices(&bids(&[99, 110, 120, 137, 1_000])),
+        [Some(150), Some(150), Some(137), Some(137), None]
     );
     assert_eq!(prices(&bids(&[900; 3])), [Some(1_000); 3], "the ceiling");
+}
+
+#[test]
+fn of_two_medians_the_one_nearer_to_the_requesters_price_counts() {
+    assert_eq!(prices(&bids(&[1, 120, 160, 200]))[0], Some(150));
+    assert_eq!(prices(&bids(&[1, 20, 40, 80]))[0], Some(100));
+}
+
+#[test]
+fn one_bid_neither_raises_the_price_nor_makes_an_honest_worker_too_dear() {
+    for honest in 1..=8 {
+        for ask in [0, 1, 99, 126, 800, CEILING.0] {
+            let all = bids(&[[100].repeat(honest), vec![ask]].concat());
+            let (book, clearing) = closed(0, 9, &all);
+            for bid in &all[..honest] {
+                assert_eq!(pay(&clearing, bid.bidder), Some(125), "{all:?}");
+                let told = book.closing_for(&bid.bidder).unwrap();
+                assert_eq!(check(&offer(0, 9), &told, bid.bid, bid.ask), Ok(Price(125)));
+            }
+            let of_other = pay(&clearing, all[honest].bidder);
+            assert_eq!(of_other, (ask <= 125).then_some(125), "{all:?}");
+        }
+    }
 }
 
 #[test]

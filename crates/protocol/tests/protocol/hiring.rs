@@ -40,6 +40,15 @@ fn a_worker_that_is_too_dear_is_not_hired_by_a_later_auction() {
 }
 
 #[test]
+fn a_second_bidder_does_not_move_the_price_of_the_first() {
+    for (ask, hired) in [(800, 1), (1, 2)] {
+        let (mut world, requester, _) = mesh(&[100, ask]);
+        world.run_right(requester, &job("two", 20, 1), seconds(600));
+        assert_eq!(prices(&world, requester), [125].repeat(hired));
+    }
+}
+
+#[test]
 fn a_dear_worker_is_hired_if_nobody_else_can_take_the_job_and_the_owner_is_told() {
     let (mut world, requester, _) = mesh(&[700]);
     let id = world.run_right(requester, &job("alone", 4, 1), seconds(60));
@@ -72,12 +81,15 @@ fn a_dear_first_bidder_does_not_set_the_price_of_later_ones() {
 
 #[test]
 fn prices_are_set_anew_when_nobody_works_for_them_any_more() {
-    let (mut world, requester, workers) = mesh(&[100, 100, 100, 400, 400]);
+    let (mut world, requester, workers) = mesh(&[100, 100, 100, 100, 400, 400, 400]);
     let id = world.submit_plain(requester, &job("left", 60, 1));
     world.run_for(seconds(3));
-    workers[..3].iter().for_each(|&it| world.kill(it));
+    workers[..4].iter().for_each(|&it| world.kill(it));
     world.complete(requester, id, seconds(600));
-    assert_eq!(prices(&world, requester), [125, 125, 125, 500, 500]);
+    assert_eq!(
+        prices(&world, requester),
+        [125, 125, 125, 125, 500, 500, 500]
+    );
     assert_eq!(dear_price(&world, requester, id), Some(Price(500)));
 }
 

@@ -82,7 +82,7 @@ pub struct SubmitJob {
     pub verification: Policy,
     /// Checks the job as a whole: every result of a stranger runs at least twice, and colluders
     /// change any with at most this chance, from 0 to 1. It needs audits. With `reduce`, the default
-    /// is a third. Otherwise only the share of wrong results is bounded.
+    /// is 0.01. Otherwise only the share of wrong results is bounded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<f64>", range(min = 0, max = 1))]
     pub answer_risk: Option<Chance>,

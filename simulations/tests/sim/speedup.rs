@@ -84,11 +84,25 @@ fn as_many_phones_cost_a_small_job_little_and_help_a_larger_one() {
     assert_row(Variation { phones, merged }, (1_000, 1), [2.3, 6.0, 17.0]);
 }
 
+/// What a merged job gains at the default risk, with so many seeds for 100 and for 1,000 tasks.
+fn assert_merged_rows([of_small, of_large]: [u64; 2]) {
+    let merged = Variation {
+        merged: true,
+        ..Variation::default()
+    };
+    assert_row(merged, (100, of_small), [1.35, 2.43, 4.32]);
+    assert_row(merged, (1_000, of_large), [1.44, 2.97, 9.54]);
+}
+
 #[test]
 fn a_job_whose_every_result_is_checked_still_gains() {
-    let (phones, merged) = (false, true);
-    assert_row(Variation { phones, merged }, (100, 5), [1.5, 2.8, 4.8]);
-    assert_row(Variation { phones, merged }, (1_000, 1), [1.9, 4.9, 17.0]);
+    assert_merged_rows([3, 1]);
+}
+
+#[test]
+#[ignore = "a long form: `just long simulations`"]
+fn a_job_whose_every_result_is_checked_gains_with_many_seeds() {
+    assert_merged_rows([20, 20]);
 }
 
 #[test]

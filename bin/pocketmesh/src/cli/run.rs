@@ -238,7 +238,7 @@ pub struct Trust {
     #[arg(long)]
     pub assume_independent: bool,
     /// Check the job as a whole, and accept at most this chance that colluders change any result,
-    /// e.g. 0.01 or 1% [default with --reduce: 33%]
+    /// e.g. 0.05 or 5% [default with --reduce: 1%]
     ///
     /// Every result of another person's device then runs at least twice, so one cheat changes
     /// nothing. A lower chance takes more checks; with 0, this device repeats every task. The flag

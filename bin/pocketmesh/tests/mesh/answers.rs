@@ -37,14 +37,14 @@ fn a_job_that_is_checked_as_a_whole_states_its_risk_and_a_rerun_keeps_it() {
     );
     assert_contains(
         &said,
-        "the merged answer: at most 30 %; --answer-risk lowers it",
+        "the merged answer: at most 0.9 %; --answer-risk lowers it",
     );
 
-    let line = "run {} --range 0..400 --audit mesh --answer-risk 1%";
+    let line = "run {} --range 0..400 --audit mesh --answer-risk 10%";
     let report = mesh.json(REQUESTER, &typed(line, &[&program]));
     let again = mesh.json(REQUESTER, &["job", "rerun", &text_of(&report["job"])]);
     for report in [report, again] {
-        assert!((risk_of(&report) - 0.009).abs() < 1e-9);
+        assert!((risk_of(&report) - 0.09).abs() < 1e-9);
         assert_eq!(report["cost"]["ran_once"], 0);
     }
     for wrong in ["1.5", "-1", "1% --replicas 2"] {
@@ -108,7 +108,7 @@ fn the_steps_of_a_job_file_are_checked_as_a_whole_and_share_one_risk() {
 #[test]
 fn a_merged_job_that_fits_the_limit_without_its_added_checks_needs_no_consent() {
     let mesh = mesh_of(6);
-    // Each run costs up to 1,000 nano-credits, and each task needs two.
+    // Each run costs up to 1,000 nano-credits, and each task needs about four.
     mesh.ok(REQUESTER, &["config", "set", "jobs.ask_above", "8000000"]);
     let line = "run {} --fuel 1G --per-gib 0 --range 0..6000 --reduce builtin:wordmerge";
     let report = mesh.json(REQUESTER, &typed(line, &[&empty_program(&mesh)]));

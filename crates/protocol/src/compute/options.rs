@@ -51,8 +51,8 @@ impl Placement {
 pub struct AnswerRisk(pub u32);
 
 impl AnswerRisk {
-    /// With this risk, hardly more than one check for each result is needed.
-    pub const DEFAULT: Self = Self(333_333_334);
+    /// 1 %. Each result then needs about three checks.
+    pub const DEFAULT: Self = Self(10_000_000);
 
     /// The risk that a job with this policy gets, if its owner has `asked` for one or not.
     pub fn of(policy: Policy, asked: Option<Self>, is_merged: bool) -> Option<Self> {

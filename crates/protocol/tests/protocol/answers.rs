@@ -5,9 +5,9 @@ use crate::{
     auditing::{audited_by, fast_mesh},
     steps::crashes,
     world::{
-        Crash, World, job,
+        Crash, World, job, millis,
         model::{Behaviour, checking_program},
-        seconds,
+        reduce, seconds,
     },
 };
 use pocketmesh_protocol::{AnswerRisk, FanIn, Inputs, JobOptions, compute::Record};
@@ -29,7 +29,8 @@ fn as_a_whole() -> JobOptions {
 
 #[test]
 fn each_result_of_a_merged_job_runs_twice_however_large_it_is() {
-    for workers in [1, 5] {
+    // The requester repeats each task of a single worker. Five check each other about three times.
+    for (workers, most) in [(1, 13_000), (5, 26_000)] {
         let (mut world, requester, _) = fast_mesh(1, workers, &[]);
         let job = audited_by(Auditors::Auto, "short merged", 6_000);
         let id = world.submit_reduced(requester, &job, FanIn::All);
@@ -38,7 +39,26 @@ fn each_result_of_a_merged_job_runs_twice_however_large_it_is() {
         assert_eq!(ran_once(&world, requester, id), 0);
         let runs = world.executions("short merged");
         assert!(runs.values().all(|&runs| runs >= 2));
-        assert!(runs.values().sum::<u32>() < 13_000);
+        assert!(runs.values().sum::<u32>() < most);
+    }
+}
+
+#[test]
+fn a_merged_job_has_a_risk_of_one_percent_and_a_stored_one_keeps_its_own() {
+    let third = AnswerRisk(333_333_334);
+    for (asked, expected) in [(None, AnswerRisk(10_000_000)), (Some(third), third)] {
+        let (mut world, requester, _) = fast_mesh(1, 5, &[]);
+        let job = audited_by(Auditors::Auto, "merged", 100);
+        let options = JobOptions {
+            answer_risk: asked,
+            ..JobOptions::default()
+        };
+        let reduce = Some(reduce(FanIn::All));
+        let id = world.submit_with(requester, &job, Inputs::None, reduce, options);
+        world.run_for(millis(100));
+        world.restart(requester, seconds(1));
+        let plan = world.shown(requester, id).plan();
+        assert_eq!(plan.answer_risk(), Some(expected));
     }
 }
 
@@ -72,7 +92,7 @@ fn a_restart_leaves_no_result_of_such_a_job_unchecked() {
 
 #[test]
 fn the_levels_of_a_reduction_share_a_tenth_of_the_risk() {
-    let risk = AnswerRisk(10_000_000);
+    let risk = AnswerRisk::DEFAULT;
     let levels: f64 = (1..40).map(|it| risk.of_level(it).of_tasks()).sum();
     assert!((0.0098..=0.01).contains(&(risk.of_tasks() + levels)));
 }

@@ -180,7 +180,8 @@ fn a_job_with_open_cross_checks_ends_with_the_right_results_and_pays_them_once()
 #[test]
 fn an_unfinished_merged_job_of_release_26bad121_ends_with_the_right_answer() {
     let said = assert_job_ends("job-merged-26bad121.tar.gz");
-    assert_contains(&said, "chance that colluders changed the merged answer");
+    // The job keeps the risk that it was submitted with, which is above today's default.
+    assert_contains(&said, "colluders changed the merged answer: at most 11 %");
 }
 
 #[test]

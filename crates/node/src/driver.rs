@@ -127,7 +127,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Runs until `stop` completes, or until the control API stops the daemon.
+    /// Runs until `stop` completes, or until the control API stops the daemon. Tasks of others that
+    /// are nearly done may delay the end.
     pub async fn run(
         &mut self,
         sources: &mut EventSources,
@@ -139,7 +140,7 @@ impl Driver {
         let mut news = tokio::time::interval(progress::EVERY);
         news.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut checked = self.clock.now();
-        while !self.stopping {
+        while !self.stopping || self.peer.stop_deadline().is_some() {
             if let Some(reason) = self.disk.take_failure() {
                 self.commands.refuse_all(&reason);
                 let failed = self.payments.on_journal_failure(reason);
@@ -155,8 +156,13 @@ impl Driver {
             let deadline = self.peer.next_deadline().map(|at| self.clock.at(at));
             let interval = self.rules.check_interval(&self.peer, self.home.config());
             let next_check = self.clock.at(checked + interval);
+            let last_moment = self.peer.stop_deadline().map(|at| self.clock.at(at));
             tokio::select! {
-                () = &mut stop => return Ok(()),
+                () = &mut stop, if !self.stopping => {
+                    let effects = self.begin_stop();
+                    self.perform(effects).await;
+                }
+                () = sleep_until(last_moment) => break,
                 event = sources.network.recv() => {
                     self.on_network(event.ok_or(LoopError::Network)?).await;
                 }
@@ -197,6 +203,18 @@ impl Driver {
             }
         }
         Ok(())
+    }
+
+    #[must_use]
+    fn begin_stop(&mut self) -> Vec<Effect> {
+        if std::mem::replace(&mut self.stopping, true) {
+            return Vec::new();
+        }
+        let effects = self.handle(compute::Input::Stopping.into());
+        if self.peer.stop_deadline().is_some() {
+            tracing::info!("finishing tasks that are nearly done, before the daemon stops");
+        }
+        effects
     }
 
     /// Saves what is only counted in memory, before the daemon stops.

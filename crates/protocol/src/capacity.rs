@@ -28,6 +28,7 @@ pub struct Capacity {
     short_pause: Duration,
     task_time: Option<Duration>,
     is_finishing: bool,
+    is_stopping: bool,
     is_disk_full: bool,
     has_credit_failed: bool,
     own_runs: usize,
@@ -43,6 +44,7 @@ impl Capacity {
             short_pause: Duration::ZERO,
             task_time: None,
             is_finishing: false,
+            is_stopping: false,
             is_disk_full: false,
             has_credit_failed: false,
             own_runs: 0,
@@ -84,7 +86,7 @@ impl Capacity {
         } else if self.is_disk_full {
             Some(NoBidReason::DiskFull)
         } else {
-            (self.slots == 0 || self.is_finishing).then_some(self.pause_reason)
+            (self.slots == 0 || self.is_finishing || self.is_stopping).then_some(self.pause_reason)
         }
     }
 
@@ -136,6 +138,11 @@ impl Capacity {
     /// The device only completes the tasks that it has begun, or accepts others again.
     pub fn set_finishing(&mut self, is_finishing: bool) {
         self.is_finishing = is_finishing;
+    }
+
+    /// The daemon is about to stop, and accepts no more leases.
+    pub fn on_stopping(&mut self) {
+        self.is_stopping = true;
     }
 
     /// Whether the disk lacks room for new work.

@@ -121,6 +121,7 @@ impl State {
                 self.jobs.on_checkpoint(context, run, files, bytes);
             }
             Input::ProcessorTime(times) => self.execution.on_processor_time(&times),
+            Input::Stopping => self.execution.on_stopping(context),
             Input::FilesMeasured { tree, bytes } => self.execution.on_files_measured(tree, bytes),
             Input::LargeFileFound { job, file } => self.jobs.on_large_file(context, job, file),
             Input::FileSearched { asker, job, file } => {

@@ -118,10 +118,7 @@ impl Driver {
                 self.send(peer, &probe.into(), Vec::new());
                 Vec::new()
             }
-            Request::Stop => {
-                self.stopping = true;
-                Vec::new()
-            }
+            Request::Stop => self.begin_stop(),
         }
     }
 

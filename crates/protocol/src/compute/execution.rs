@@ -15,6 +15,7 @@ pub mod shares;
 pub mod sharing;
 pub mod slots;
 mod spent;
+mod stopping;
 
 use crate::{
     compute::{
@@ -27,18 +28,24 @@ use crate::{
     effect::Effect,
     input::Item,
 };
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 use core::time::Duration;
 use defence::Defences;
 use lease::{WorkerLease, cost::Cost, terms::LeaseTerms};
 use leases::Leases;
-use pocketmesh_types::{BlobId, JobId, JobSpec, LeaseId, PeerId, Price, TaskIndex, limits};
+use pocketmesh_types::{
+    BlobId, Instant, JobId, JobSpec, LeaseId, PeerId, Price, TaskIndex, limits,
+};
 use pocketmesh_wire::message::{
     Assign, ClaimAck, Decline, DeclineReason, Lease, ReturnReason, ReturnTasks, Reveal, Verdicts,
     Void,
 };
 use sharing::{Lost, Sharing};
 use slots::SandboxRun;
+use stopping::Stopping;
 
 /// The working side of a peer.
 ///
@@ -54,6 +61,7 @@ pub struct Execution {
     defences: Defences,
     programs: Programs,
     counters: Counters,
+    stopping: Option<Stopping>,
 }
 
 /// What the working side has done since the peer started.
@@ -387,6 +395,7 @@ impl Execution {
             lease: id,
             task,
             is_native,
+            ran,
             ..
         }) = self.sharing.on_ended(context.now, run)
         else {
@@ -399,6 +408,10 @@ impl Execution {
                     return true;
                 };
                 let input = lease.finish(task, executed.clone());
+                lease.set_last_run(ran);
+                if let Some(stopping) = &mut self.stopping {
+                    stopping.on_outcome(id, &executed.outcome);
+                }
                 earning::note_executed(context, lease, executed.took);
                 // specs/protocol/leases.md §3: if the offer does not pay for this work, the worker
                 // finishes what it has begun, and leaves.
@@ -579,6 +592,38 @@ impl Execution {
             }
         }
         self.start_runs(context);
+    }
+
+    /// The daemon is about to stop. We accept no more work, and finish tasks that are nearly done.
+    pub fn on_stopping(&mut self, context: &mut Context) {
+        self.sharing.count(context.now);
+        let mut awaited = BTreeMap::new();
+        // A native task has its checkpoints, and seldom takes as long as the one before it.
+        for id in self.leases.ids_where(|it| !it.terms().job().is_native()) {
+            let Some(lease) = self.leases.get(&id) else {
+                continue;
+            };
+            let (kept, others): (Vec<TaskIndex>, Vec<TaskIndex>) =
+                lease.backlog().tasks().into_iter().partition(|&task| {
+                    let times = self.sharing.slots().time_of(id, task).zip(lease.last_run());
+                    times.is_some_and(|(ran, took)| stopping::is_nearly_done(ran, took))
+                });
+            if !kept.is_empty() {
+                awaited.insert(id, lease.terms().requester());
+                self.return_tasks(context, id, others, ReturnReason::DevicePaused);
+            }
+        }
+        if !awaited.is_empty() {
+            self.stopping = Some(Stopping::new(context.now, awaited));
+            context.capacity.on_stopping();
+            self.on_device_changed(context);
+        }
+    }
+
+    /// Until when a stop has to wait at most. `None` if it need not wait.
+    pub fn stop_deadline(&self, context: &Context) -> Option<Instant> {
+        let stopping = self.stopping.as_ref()?;
+        stopping.deadline(&self.leases, &context.mesh)
     }
 
     /// Gives up a lease that we want to leave, once all its results are delivered.

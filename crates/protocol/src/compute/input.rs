@@ -25,6 +25,9 @@ pub enum Input {
     /// reports it every few seconds. It leaves out executions that have not begun, and may leave
     /// out any other.
     ProcessorTime(Vec<(RunId, Duration)>),
+    /// The daemon is about to stop. The driver says so once, and goes on until
+    /// [`Peer::stop_deadline`](crate::Peer::stop_deadline) has passed or is `None`.
+    Stopping,
     /// A native task has saved a checkpoint of so many bytes. Its files are in our store.
     Checkpointed {
         run: RunId,

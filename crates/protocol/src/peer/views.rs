@@ -23,7 +23,7 @@ use alloc::{
     vec::Vec,
 };
 use pocketmesh_types::{
-    JobId, LeaseId, LockerId, NoBidReason, PeerId, Prefix, TaskIndex,
+    Instant, JobId, LeaseId, LockerId, NoBidReason, PeerId, Prefix, TaskIndex,
     rental::{Quote, Refusal},
     site::{EdgePrices, SiteName},
 };
@@ -203,6 +203,11 @@ impl Peer {
     /// What this peer has done as a worker since it started.
     pub fn execution(&self) -> execution::Counters {
         self.compute.execution().counters()
+    }
+
+    /// Until when a stop waits at most for tasks that are nearly done. `None` if it waits for none.
+    pub fn stop_deadline(&self) -> Option<Instant> {
+        self.compute.execution().stop_deadline(&self.context)
     }
 
     /// The number of leases that this peer holds as a worker, and the number of its running

@@ -7,9 +7,9 @@ use crate::{
 };
 use pocketmesh_protocol::{
     Effect, End, Input, Inputs, Peer,
-    compute::{Event, LeaseEnded},
+    compute::{self, Event, LeaseEnded},
 };
-use pocketmesh_types::{Credits, PeerId, PerGib, Price, TaskInput};
+use pocketmesh_types::{Credits, JobId, PeerId, PerGib, Price, TaskInput};
 use pocketmesh_wire::{
     Message,
     message::{Assign, Assigned, DeclineReason, EndReason, Lease},
@@ -235,6 +235,48 @@ fn a_finishing_device_completes_only_the_tasks_that_it_has_begun() {
     assert_eq!(world.worker(requester, id, worker).accepted, 1);
     world.tell(worker, Input::Finishing(false));
     world.complete(requester, id, seconds(600));
+}
+
+/// A job's only worker stops so many seconds after `done` tasks. Each takes 10 to 12 s.
+fn stopping_after(name: &str, done: u64, after: u64) -> (World, PeerId, PeerId, JobId) {
+    let (mut world, requester, _) = World::mesh(38, 0);
+    let worker = world.add(Behaviour::Honest, 1);
+    world.node_mut(worker).speed = seconds(10);
+    world.connect(requester, worker);
+    let id = world.submit_plain(requester, &job(name, 20, 1));
+    let end = world.now() + seconds(60);
+    assert!(world.run_until(end, |it| it.peer(worker).execution().executed == done));
+    world.run_for(seconds(after));
+    world.tell(worker, compute::Input::Stopping);
+    (world, requester, worker, id)
+}
+
+#[test]
+fn a_worker_that_stops_delivers_a_task_that_is_nearly_done() {
+    // The requester has to fetch large outputs, and the worker cannot tell when it has them.
+    for (name, waits_in_full) in [("count", false), ("large", true)] {
+        let (mut world, requester, worker, id) = stopping_after(name, 1, 8);
+        let deadline = world.peer(worker).stop_deadline().expect("it waits");
+        assert_eq!(deadline, world.now() + seconds(8));
+        let is_early = world.run_until(deadline, |it| it.peer(worker).stop_deadline().is_none());
+        assert_eq!(is_early, !waits_in_full);
+        assert_eq!(world.peer(worker).load(), (0, 0), "it has taken no more");
+        world.kill(worker);
+        world.run_for(seconds(1));
+        assert_eq!(world.worker(requester, id, worker).accepted, 2);
+    }
+}
+
+#[test]
+fn no_other_task_delays_a_stop() {
+    // Nothing says how long the first task takes, and the second has only begun.
+    for (done, after) in [(0, 9), (1, 3)] {
+        let (world, _, worker, _) = stopping_after("count", done, after);
+        assert_eq!(world.peer(worker).stop_deadline(), None);
+    }
+    let (mut world, requester, worker, _) = stopping_after("count", 1, 8);
+    world.disconnect(requester, worker);
+    assert_eq!(world.peer(worker).stop_deadline(), None);
 }
 
 #[test]
@@ -470,7 +512,7 @@ fn a_lease_that_pays_less_than_the_auction_says_is_declined() {
         let requester = world.add(behaviour, 0);
         let workers = world.add_honest(6, 1);
         for (at, &worker) in workers.iter().enumerate() {
-            world.node_mut(worker).ask = Price(100 + 10 * at as u64);
+            world.node_mut(worker).ask = Price(100 + 5 * at as u64);
             world.start(worker);
             world.connect(requester, worker);
         }

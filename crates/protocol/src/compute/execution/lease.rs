@@ -58,6 +58,7 @@ pub struct WorkerLease {
     results: Results,
     cost: Cost,
     queue_depth: QueueDepth,
+    last_run: Option<Duration>,
     leaving: Option<DeclineReason>,
     last_request: Instant,
     /// When the requester last disconnected.
@@ -80,6 +81,7 @@ impl WorkerLease {
             results: Results::default(),
             cost,
             queue_depth: QueueDepth::default(),
+            last_run: None,
             leaving: None,
             last_request: now,
             gone: now,
@@ -122,6 +124,16 @@ impl WorkerLease {
     /// How many of its tasks may wait in the sandbox.
     pub fn queue_depth(&self) -> &QueueDepth {
         &self.queue_depth
+    }
+
+    /// How long the last task with an outcome has had its slot.
+    pub fn last_run(&self) -> Option<Duration> {
+        self.last_run
+    }
+
+    /// Sets that time.
+    pub fn set_last_run(&mut self, ran: Duration) {
+        self.last_run = Some(ran);
     }
 
     /// The number of tasks with an outcome.

@@ -39,8 +39,8 @@ declare! {
         "they have no trust left for this device",
         "it has to work for them first, or get their `pocketmesh support`";
     UNJUST = "unjust":
-        "they say that this device has rejected a correct result of theirs",
-        "`pocketmesh doctor` checks this device";
+        "this device has caught them with a wrong result, so they no longer work for it",
+        "`pocketmesh reputation list` shows more; if many say so, run `pocketmesh doctor`";
     PROGRAMS_REFUSED = "programs_refused":
         "they could not compile the last programs of this device",
         "wait up to ten minutes";

@@ -284,7 +284,7 @@ pub fn of_end(reason: LeaseEnded) -> &'static str {
             DeclineReason::ProgramRefused => "cannot run the program",
             DeclineReason::NoCredit => "has no trust left for this device, or was not paid in time",
             DeclineReason::Denied => "stopped: its owner does not admit this device or the program",
-            DeclineReason::Unjust => "says that this device has rejected a correct result",
+            DeclineReason::Unjust => "stopped, because this device has refuted one of its results",
             DeclineReason::DearerThanOffered => {
                 "gave up its lease: the tasks need far more fuel than the offer said, or it runs \
                  them far more slowly than others"

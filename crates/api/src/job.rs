@@ -238,7 +238,7 @@ pub struct JobDetail {
     pub offers: Vec<OfferRow>,
     /// The latest events, oldest first. Older ones are dropped.
     pub events: Vec<JobEvent>,
-    /// The fields that lack what happened before the daemon's last start, such as `workers`. Absent
+    /// The fields that lack what happened before the daemon's last start, such as `offers`. Absent
     /// if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_kept: Vec<String>,
@@ -262,8 +262,11 @@ pub struct WorkerRow {
     pub running: u32,
     /// Tasks that it did not deliver in time.
     pub late: u32,
-    /// What it has earned with accepted tasks.
+    /// What it has earned, with its fees. Once the job is paid, this is the sum of its receipts.
     pub owed: Credits,
+    /// The part of `owed` that pays for loading the program.
+    #[serde(default)]
+    pub fees: Credits,
     pub state: WorkerState,
     /// One sentence on its verdict or on why it left, if there is anything to say.
     pub note: Option<String>,

@@ -11,12 +11,12 @@ pub const GET_STORY: Endpoint<Job, Story> = Endpoint::get(
     "Show who bid for a job, who checked whom, and who was paid",
 );
 
-/// Everybody who took part in a job. A restart of the daemon forgets them.
+/// Everybody who took part in a job. It lasts as long as the job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Story {
-    /// The workers, and then the peers that only answered one of the last offers.
+    /// The workers, and then up to 256 peers that only answered an offer.
     pub peers: Vec<Participant>,
-    /// The tasks that `checks` cover. The daemon keeps the last 4,096 of all jobs.
+    /// The final tasks that the checks cover: all, unless an earlier release has run the job.
     pub tasks_covered: u32,
 }
 
@@ -32,7 +32,10 @@ pub struct Participant {
     pub outcome: Finding,
     /// Its price, its results and its earnings. Absent if it was not hired.
     pub work: Option<WorkerRow>,
-    /// Who ran its tasks again, the most frequent first.
+    /// The runs of other devices that have confirmed its results.
+    pub agreed: u32,
+    /// Who ran its tasks again: this device and up to 16 workers. A refutation comes first, and
+    /// then the most frequent checker.
     pub checks: Vec<Checks>,
 }
 
@@ -42,6 +45,6 @@ pub struct Checks {
     /// Absent for this device.
     pub by: Option<PeerId>,
     pub agreed: u32,
-    /// Either of the two may have been wrong.
+    /// The worker's results that proved wrong. Only a run of this device decides that.
     pub differed: u32,
 }

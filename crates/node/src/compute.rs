@@ -32,6 +32,7 @@ pub mod runs;
 pub mod sandbox;
 pub mod sent;
 pub mod split;
+pub mod story;
 
 use crate::{
     blobs::{Exchange, access::bytes_announced},
@@ -60,7 +61,7 @@ use pocketmesh_protocol::{
         jobs::{Jobs, view::JobView},
     },
 };
-use pocketmesh_types::{BlobId, JobId, Output, PeerId};
+use pocketmesh_types::{BlobId, JobId, Outcome, Output, PeerId};
 use pocketmesh_wire::{
     Message, Verified, envelope,
     message::{FileQuery, NativeProgress, TaskProgress, Void},
@@ -73,6 +74,7 @@ use results::Results;
 use runner::Finished;
 use runs::Runs;
 use std::{io, sync::Arc};
+use story::{Stories, Story};
 use tokio::sync::{mpsc, watch};
 
 /// What the last run has left of its jobs, beside the protocol's state.
@@ -264,8 +266,21 @@ impl Compute {
             if let Some(hold) = hold {
                 self.keep_outputs(run, hold, peer);
             }
+            self.count_spot_check(run, &executed.outcome, peer.jobs());
             executed
         }))
+    }
+
+    /// A spot check that agrees leaves no record, so the story learns of it here.
+    fn count_spot_check(&mut self, run: RunId, outcome: &Outcome, jobs: &Jobs) {
+        if let Some((job, task)) = jobs.task_of(&run)
+            && let Some(ballot) = jobs.get(&job).and_then(|job| job.ballots().get(&task))
+            && ballot.is_spot_check()
+        {
+            for (_, worker) in ballot.agreeing(outcome) {
+                self.notes.stories.on_confirmed(job, worker);
+            }
+        }
     }
 
     fn keep_outputs(&mut self, run: RunId, hold: Hold, peer: &Peer) {
@@ -444,6 +459,7 @@ impl Compute {
     pub fn on_record(&mut self, record: &Record, jobs: &Jobs) -> io::Result<()> {
         let finals = |job: &JobId| jobs.get(job).map(JobView::finals);
         self.results().doubt(record, finals);
+        self.notes.stories.on_record(record);
         match record {
             Record::Final { job, tasks } | Record::Delivered { job, tasks, .. } => {
                 self.outputs.keep(job, tasks)?;
@@ -597,6 +613,15 @@ impl Compute {
 
     pub fn notes(&self, job: &JobId) -> Option<&JobNotes> {
         self.notes.of(job)
+    }
+
+    /// `None` if there is no such job, or if its owner has removed it.
+    pub fn story(&self, job: &JobId) -> Option<&Story> {
+        self.notes.stories.of(job)
+    }
+
+    pub fn stories_mut(&mut self) -> &mut Stories {
+        &mut self.notes.stories
     }
 
     /// The provisional output of a job, while it has one.

@@ -11,7 +11,7 @@ pub mod upgrade;
 
 use crate::{
     clock::wall,
-    compute::results::Results,
+    compute::{results::Results, story::Note},
     home::{Home, Storage, layout::Entry},
     journal::{Appender, HighWaterMark, Stored, condense::Forgotten},
 };
@@ -100,6 +100,15 @@ impl Disk {
 
     pub fn append_credit(&mut self, id: StoreId, content: Content) {
         self.journal.append_credit(id, wall(), content);
+    }
+
+    pub fn append_note(&mut self, job: JobId, note: Note) {
+        self.journal.append_note(job, note);
+    }
+
+    /// Whether the next [`push_waiting`](Self::push_waiting) causes a sync.
+    pub fn has_waiting(&self) -> bool {
+        self.journal.has_waiting()
     }
 
     /// Passes what was appended to the journal's writer, so that it shares one sync.

@@ -29,7 +29,11 @@ use crate::{
     journal::Stored,
     measures::Measuring,
     services::{self, Services},
-    views::{detail, event_log, owner_log::OwnerLog, why::Observer},
+    views::{
+        detail, event_log,
+        owner_log::OwnerLog,
+        why::{Observer, story},
+    },
 };
 use futures::future::BoxFuture;
 use gossip::RawGossip;
@@ -219,6 +223,7 @@ impl Driver {
 
     /// Saves what is only counted in memory, before the daemon stops.
     pub fn save_counts(&mut self) {
+        self.save_notes();
         self.disk.save_mark();
         self.disk.save_ages();
         self.rules.save_count();
@@ -316,6 +321,25 @@ impl Driver {
                 }
                 Effect::Reply { command, reply } => self.commands.reply(command, reply),
                 Effect::Notify(event) => self.on_event(event),
+            }
+        }
+        // A sync of their own would delay the next job, so notes wait for another record.
+        if self.disk.has_waiting() {
+            self.save_notes();
+        }
+    }
+
+    /// Passes the news of all stories to the journal, behind the records that wait for it.
+    fn save_notes(&mut self) {
+        // The last free space is for results and payments.
+        if !self.disk.space().is_full() {
+            let notes = self.compute.stories_mut().take_notes(|job, stored| {
+                let job = self.peer.jobs().get(job);
+                job.map(|job| story::news(&self.observer, job, stored))
+                    .unwrap_or_default()
+            });
+            for (job, note) in notes {
+                self.disk.append_note(job, note);
             }
         }
         self.disk.push_waiting();
@@ -524,6 +548,9 @@ impl Driver {
                             .payments
                             .on_stored(id, self.peer.settlement().accounts()),
                     };
+                    if let Input::Paid { payment, .. } = &input {
+                        self.compute.stories_mut().on_paid(payment);
+                    }
                     self.tell(input).await;
                 }
             }

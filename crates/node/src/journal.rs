@@ -1,5 +1,5 @@
-//! The daemon's journal: the protocol's records, those about credit, and the ends of checkpoints,
-//! in one hash chain.
+//! The daemon's journal: the protocol's records, those about credit, the stories of jobs, and the
+//! ends of checkpoints, in one hash chain.
 
 pub mod checkpoint;
 pub mod condense;
@@ -7,7 +7,10 @@ pub mod replay;
 mod version_1;
 
 use crate::{
-    compute::results::batch,
+    compute::{
+        results::batch,
+        story::{Note, Stories, Story},
+    },
     home::{Home, KeyError, journal_context},
 };
 use checkpoint::Checkpoint;
@@ -18,7 +21,7 @@ use pocketmesh_store::{
     index::{Tree, UseError},
     journal::{AppendError, BehindMark, Failure, Mark, OpenError, Recovered},
 };
-use pocketmesh_types::UnixTime;
+use pocketmesh_types::{JobId, UnixTime};
 use pocketmesh_wire::{Key, Signer, cbor};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -27,6 +30,8 @@ use std::collections::VecDeque;
 const ENTRY_BYTES_MAX: usize = usize::MAX;
 /// Set in the tokens of credit records, whose ids are counted separately.
 const CREDIT: u64 = 1 << 63;
+/// The token of every note. Nothing waits for one.
+const NOTE: u64 = u64::MAX;
 /// The first bytes of a credit entry: a map with one pair, and its key.
 const CREDIT_PREFIX: &[u8] = b"\xa1\x66Credit";
 
@@ -49,6 +54,10 @@ pub enum Entry {
         at: UnixTime,
         record: Box<ledger::Record>,
     },
+    /// What no other entry says about a job's story.
+    Noted { job: JobId, note: Box<Note> },
+    /// Written by a checkpoint: a job's story so far. It replaces what follows from earlier entries.
+    Story { job: JobId, story: Box<Story> },
     /// The end of a checkpoint. The entries before it in this segment restate everything that is
     /// still needed of earlier segments.
     Checkpoint(Checkpoint),
@@ -92,6 +101,25 @@ impl Entry {
             return Some(tasks);
         }
         None
+    }
+
+    /// Replays what this entry adds to the stories of jobs.
+    pub fn add_to(&self, stories: &mut Stories) {
+        match self {
+            Self::Protocol(record) => {
+                if let Some(record) = record.as_compute() {
+                    stories.on_record(record);
+                }
+            }
+            Self::Credit { record, .. } => {
+                if let ledger::record::Content::Paid(payment) = &record.content {
+                    stories.on_paid(payment);
+                }
+            }
+            Self::Noted { job, note } => stories.restore_note(job, note),
+            Self::Story { job, story } => stories.restore(*job, Story::clone(story)),
+            Self::Checkpoint(_) => {}
+        }
     }
 
     /// Whether these are the bytes of a credit entry. Only the first bytes are read.
@@ -228,6 +256,16 @@ impl Appender {
         self.append(Entry::Credit { at, record }, CREDIT | id.0);
     }
 
+    pub fn append_note(&mut self, job: JobId, note: Note) {
+        let note = Box::new(note);
+        self.append(Entry::Noted { job, note }, NOTE);
+    }
+
+    /// Whether entries were appended that the journal has not got yet.
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     fn append(&mut self, entry: Entry, token: u64) {
         if self.journal.is_some() {
             self.waiting.push_back((entry.encode(), token));
@@ -268,9 +306,10 @@ impl Appender {
         Ok(())
     }
 
-    /// The entries behind these tokens.
+    /// The entries behind these tokens, without the notes.
     pub fn stored(tokens: &[u64]) -> impl Iterator<Item = Stored> + '_ {
-        tokens.iter().map(|&token| match token & CREDIT {
+        let awaited = tokens.iter().filter(|&&token| token != NOTE);
+        awaited.map(|&token| match token & CREDIT {
             0 => Stored::Record(RecordId(token)),
             _ => Stored::Credit(StoreId(token & !CREDIT)),
         })
@@ -368,7 +407,7 @@ impl HighWaterMark {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pocketmesh_types::{JobId, PeerId};
+    use pocketmesh_types::PeerId;
 
     #[test]
     fn credit_entries_are_recognised_by_their_first_bytes_and_tokens() {
@@ -387,7 +426,7 @@ mod tests {
             worker: PeerId([1; 32]),
         })));
         assert!(!Entry::is_credit(&cbor::encode(&record)));
-        let stored: Vec<_> = Appender::stored(&[3, CREDIT | 3]).collect();
+        let stored: Vec<_> = Appender::stored(&[3, NOTE, CREDIT | 3]).collect();
         assert_eq!(
             stored,
             [Stored::Record(RecordId(3)), Stored::Credit(StoreId(3))]

@@ -20,3 +20,4 @@ pub mod trust;
 pub mod wallet;
 pub mod warnings;
 pub mod why;
+pub mod workers;

@@ -1,7 +1,9 @@
 //! A restart changes nothing that is said about a finished job, except what is marked as not kept.
+//! Its story also outlasts a kill in the middle.
 //! specs/protocol/jobs.md §2.
 
-use crate::program::{list, names, text_of, typed};
+use super::checks::plant;
+use crate::program::{assert_contains, list, names, text_of, typed};
 use crate::rig::{Testnet, guest, report_in};
 use serde_json::{Value, json};
 use std::fs;
@@ -27,6 +29,10 @@ fn describe(mesh: &Testnet, id: &str) -> Value {
     mesh.json(1, &["job", "describe", id])
 }
 
+fn story(mesh: &Testnet, id: &str) -> Value {
+    mesh.json(1, &["job", "story", id])
+}
+
 fn wait_until_paid(mesh: &Testnet, id: &str) {
     mesh.wait_until("the job is paid", || {
         let spending = &describe(mesh, id)["spending"];
@@ -38,32 +44,29 @@ fn wait_until_paid(mesh: &Testnet, id: &str) {
 fn fetch(mesh: &Testnet, id: &str) -> Value {
     let out = tempfile::tempdir().expect("a folder");
     let result = out.path().join("result");
-    mesh.ok(1, &["job", "get", id, "-o", &result.to_string_lossy()]);
+    let mut get = mesh.command(1, &["job", "get", id, "-o", &result.to_string_lossy()]);
+    // A stopped job has a report too, but another exit code.
+    get.output().expect("it runs");
     report_in(&result)
 }
 
-/// The details and the report of a job, once it counts as fetched.
-fn said_about(mesh: &Testnet, id: &str) -> [Value; 2] {
+/// The details, the story and the report of a job, once it counts as fetched.
+fn said_about(mesh: &Testnet, id: &str) -> [Value; 3] {
     let report = fetch(mesh, id);
     // `job get` does not wait for the record `Released`, and the job keeps its space until then.
     mesh.wait_until("the job's space is released", || {
         describe(mesh, id)["summary"]["disk"] == 0
     });
-    [describe(mesh, id), report]
+    [describe(mesh, id), story(mesh, id), report]
 }
 
-fn assert_same(mesh: &Testnet, id: &str, before: &[Value; 2]) {
+fn assert_same(mesh: &Testnet, id: &str, before: &[Value; 3]) {
     // The details come first: fetching again would hide that the restart has forgotten a release.
-    let now = [describe(mesh, id), fetch(mesh, id)];
+    let now = [describe(mesh, id), story(mesh, id), fetch(mesh, id)];
     for (after, mut expected) in now.into_iter().zip(before.clone()) {
         if let Some(fields) = after.get("not_kept") {
-            for field in list(fields).iter().map(text_of) {
-                assert!(
-                    ["workers", "offers", "events"].contains(&&*field),
-                    "{field}"
-                );
-                expected[field] = json!([]);
-            }
+            assert_eq!(*fields, json!(["offers"]));
+            expected["offers"] = json!([]);
             expected["not_kept"] = fields.clone();
         }
         for (name, value) in expected.as_object().expect("an object") {
@@ -124,4 +127,89 @@ fn finished_jobs_read_the_same_after_a_restart_and_after_a_checkpoint() {
     for (before, id) in &jobs {
         assert_same(&mesh, id, before);
     }
+}
+
+fn amount(value: &Value) -> u128 {
+    text_of(value).parse().expect("an amount")
+}
+
+/// One field of the account that `peer` keeps with `other`.
+fn account(mesh: &Testnet, peer: usize, other: &Value, field: &str) -> u128 {
+    let wallet = mesh.json(peer, &["wallet", "balance"]);
+    let mut accounts = list(&wallet["accounts"]).iter();
+    let account = accounts.find(|account| account["peer"] == *other);
+    account.map_or(0, |account| amount(&account[field]))
+}
+
+fn part_of<'a>(story: &'a Value, peer: &Value) -> &'a Value {
+    let mut peers = list(&story["peers"]).iter();
+    let part = peers.find(|part| part["peer"] == *peer);
+    part.unwrap_or(&Value::Null)
+}
+
+#[test]
+fn a_story_with_a_cheat_outlasts_a_kill_and_agrees_with_all_accounts() {
+    const HONEST: [usize; 2] = [0, 2];
+    let mesh = Testnet::start(4);
+    let _cheat = plant(&mesh, 3, "wrong");
+    let ids = [0, 1, 2, 3].map(|peer| mesh.json(peer, &["wallet", "balance"])["peer"].clone());
+    mesh.wait_until("the cheat is connected", || {
+        list(&mesh.json(1, &["peers", "list"])).len() == 3
+    });
+    mesh.wait_for_saved_addresses(1);
+
+    // The job is too long to end by itself, so the kill is always in its middle.
+    let id = submit(&mesh, "--mesh --range 0..1000000 --audit own", 10);
+    let paid = |peer: usize| account(&mesh, 1, &ids[peer], "done_for_us");
+    mesh.wait_until("the cheat is caught, and the others are paid", || {
+        let is_caught = part_of(&story(&mesh, &id), &ids[3])["work"]["state"] == "caught";
+        is_caught && HONEST.iter().all(|&peer| paid(peer) > 0)
+    });
+    let before = story(&mesh, &id);
+    mesh.kill(1);
+    let daemon = mesh.restart(1);
+    let fees = |story: &Value, peer: usize| amount(&part_of(story, &ids[peer])["work"]["fees"]);
+    mesh.wait_until("a worker earns a second fee", || {
+        let told = story(&mesh, &id);
+        HONEST
+            .iter()
+            .any(|&peer| fees(&told, peer) > fees(&before, peer))
+    });
+    mesh.ok(1, &["job", "stop", &id]);
+    wait_until_paid(&mesh, &id);
+    wait_for_compacted(&mesh, 1);
+
+    let said = said_about(&mesh, &id);
+    let [detail, told, report] = &said;
+    for peer in [0, 2, 3] {
+        let [then, now] = [&before, told].map(|story| part_of(story, &ids[peer]));
+        assert!(now["asked"].is_u64(), "{now}");
+        for field in ["found", "asked", "outcome"] {
+            assert_eq!(now[field], then[field], "{field}");
+        }
+        let earned = amount(&now["work"]["owed"]);
+        assert_eq!(earned, paid(peer), "{now}");
+        mesh.wait_until("the worker has got as much", || {
+            account(&mesh, peer, &ids[1], "done_by_us") == earned
+        });
+    }
+    let rows = || list(&detail["workers"]).iter();
+    let sum = |field: &str| rows().map(|row| amount(&row[field])).sum::<u128>();
+    assert_eq!(sum("owed"), amount(&detail["spending"]["paid"]));
+    assert_eq!(sum("owed") - sum("fees"), amount(&report["owed"]));
+
+    let cheat = part_of(told, &ids[3]);
+    assert_eq!(cheat["work"]["state"], "caught");
+    assert!(cheat["checks"][0]["differed"].as_u64() > Some(0), "{cheat}");
+    for honest in HONEST.map(|peer| part_of(told, &ids[peer])) {
+        assert!(honest["agreed"].as_u64() > Some(0), "{honest}");
+        let mut checks = list(&honest["checks"]).iter();
+        assert!(checks.all(|checks| checks["differed"] == 0), "{honest}");
+    }
+
+    drop(daemon);
+    let _daemon = mesh.restart(1);
+    assert_same(&mesh, &id, &said);
+    let page = mesh.ok(1, &["job", "story", &id]).stdout;
+    assert_contains(&String::from_utf8_lossy(&page), "CAUGHT");
 }

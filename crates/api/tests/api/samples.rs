@@ -73,6 +73,7 @@ pub fn worker() -> WorkerRow {
         running: 2,
         late: 0,
         owed: Credits(u128::MAX),
+        fees: Credits(7),
         state: WorkerState::Caught,
         note: Some("task 3: its output differs from ours".into()),
     }

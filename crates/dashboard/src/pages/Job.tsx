@@ -65,7 +65,7 @@ function Details({ job }: { job: JobDetail }) {
       {finished && (state !== "stopped" || done > 0) && <Result job={job} />}
       <Tasks job={job.summary} claims={job.cost.claims} />
       {job.failed.length > 0 && <Failures job={job} />}
-      {job.workers.length > 0 && <Story job={job.summary} />}
+      {job.workers.length > 0 && <Story job={job} />}
       {job.events.length > 0 && (
         <Card title="Events">
           <Table

@@ -1,8 +1,10 @@
-//! The daemon's notes on its jobs, beside the protocol's state: refuted claims, and recent events.
+//! The daemon's notes on its jobs, beside the protocol's state: refuted claims, and stories.
 
-use super::names::{device_name, set_aside};
+use super::{
+    names::{device_name, set_aside},
+    story::Stories,
+};
 use crate::clock::wall;
-use pocketmesh_api::JobEvent;
 use pocketmesh_protocol::{
     End, Inputs, Peer, ReduceError,
     compute::{Event, LeaseEnded, Retry},
@@ -12,13 +14,8 @@ use pocketmesh_types::{
     text::{count, span},
 };
 use pocketmesh_wire::message::{DeclineReason, EndReason};
-use std::{
-    collections::{BTreeMap, VecDeque},
-    path::PathBuf,
-};
+use std::{collections::BTreeMap, path::PathBuf};
 
-/// The most events kept for a job.
-const EVENTS_MAX: usize = 256;
 /// The most refuted claims kept for a job.
 const REFUTED_MAX: usize = 1024;
 
@@ -26,6 +23,7 @@ const REFUTED_MAX: usize = 1024;
 #[derive(Debug, Default)]
 pub struct NotesTable {
     jobs: BTreeMap<JobId, JobNotes>,
+    pub stories: Stories,
 }
 
 /// The notes on one job.
@@ -37,10 +35,6 @@ pub struct JobNotes {
     pub origins: Output,
     /// Refuted claims, oldest first, up to a limit.
     pub refuted: Vec<Refuted>,
-    /// The latest events, oldest first.
-    pub events: VecDeque<JobEvent>,
-    /// The number of events that were dropped before them.
-    pub dropped: usize,
 }
 
 /// A claim that our own execution refuted.
@@ -78,6 +72,7 @@ impl NotesTable {
     /// Forgets a job.
     pub fn forget(&mut self, job: &JobId) {
         self.jobs.remove(job);
+        self.stories.forget(job);
     }
 
     /// The notes on a job, which are created if there are none.
@@ -87,11 +82,11 @@ impl NotesTable {
 
     /// Notes an event, unless the last one has the same text.
     pub fn note_once(&mut self, job: JobId, text: String) {
-        if self
+        let last = self
+            .stories
             .of(&job)
-            .and_then(|notes| notes.events.back())
-            .is_none_or(|last| last.text != text)
-        {
+            .and_then(|story| story.events().back());
+        if last.is_none_or(|(_, last)| *last != text) {
             self.note(job, text);
         }
     }
@@ -99,12 +94,7 @@ impl NotesTable {
     /// Notes an event, and logs it.
     pub fn note(&mut self, job: JobId, text: String) {
         tracing::info!(job = %job.short(), "{text}");
-        let notes = self.of_mut(job);
-        if notes.events.len() == EVENTS_MAX {
-            notes.events.pop_front();
-            notes.dropped += 1;
-        }
-        notes.events.push_back(JobEvent { time: wall(), text });
+        self.stories.on_event(job, wall(), text);
     }
 }
 

@@ -67,13 +67,10 @@ pub(super) async fn updates(server: &ControlServer, id: JobId) -> Answer<Items<U
         let summary = detail::summary(driver.job_facts(), &id)?;
         let is_last = summary.state.is_final();
         let mut items = Vec::new();
-        if let Some(notes) = driver.compute().notes(&id) {
-            let fresh = notes
-                .events
-                .iter()
-                .skip(usize::saturating_sub(seen, notes.dropped));
-            items.extend(fresh.cloned().map(Update::Event));
-            seen = notes.dropped + notes.events.len();
+        if let Some(story) = driver.compute().story(&id) {
+            let fresh = detail::events(story).skip(usize::saturating_sub(seen, story.dropped()));
+            items.extend(fresh.map(Update::Event));
+            seen = story.dropped() + story.events().len();
         }
         // The snapshot comes last, so that a final one ends the stream.
         items.push(Update::Progress(summary));

@@ -10,7 +10,7 @@ use crate::{
     views::{
         detail,
         reasons::{Fate, requester},
-        why::grid,
+        why::{grid, story::story},
     },
 };
 use futures::future::try_join_all;
@@ -24,7 +24,7 @@ use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::compute::jobs::view::JobView;
 use pocketmesh_types::{JobId, PeerId};
 use pocketmesh_wire::message::{Needs, ProbeReply, Standing};
-use std::{cmp::Reverse, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout},
@@ -70,11 +70,19 @@ async fn job_seats(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<
 
 async fn job_story(server: &ControlServer, id: JobId) -> Answer<Story> {
     let peers = server.network.peers().await.map_err(|_| stopping())?;
-    let connected = Vec::from_iter(peers.iter().map(|it| (it.peer, it.via)));
+    let connected = BTreeMap::from_iter(peers.iter().map(|it| (it.peer, it.via)));
     with_job(server, id, move |driver, job| {
-        crate::views::why::story::story(driver.observer(), driver.peer().me(), job, &connected)
+        let stored = driver.compute().story(&id)?;
+        Some(story(
+            driver.observer(),
+            driver.peer(),
+            job,
+            stored,
+            &connected,
+        ))
     })
-    .await
+    .await?
+    .ok_or_else(|| Failure::no_job(&id))
 }
 
 async fn job_explain(server: &ControlServer, id: JobId) -> Answer<Explanation> {

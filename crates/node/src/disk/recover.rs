@@ -296,6 +296,7 @@ impl<'a> Replay<'a> {
     }
 
     fn take_entry(&mut self, sequence: u64, entry: Entry) -> Result<(), BoxError> {
+        entry.add_to(&mut self.job_notes.stories);
         match entry {
             Entry::Protocol(mut record) => {
                 if let protocol::Record::Compute(record) = &mut *record {
@@ -316,7 +317,10 @@ impl<'a> Replay<'a> {
                     }
                 }
             }
-            Entry::Credit { .. } | Entry::Checkpoint(_) => {}
+            Entry::Credit { .. }
+            | Entry::Noted { .. }
+            | Entry::Story { .. }
+            | Entry::Checkpoint(_) => {}
         }
         Ok(())
     }

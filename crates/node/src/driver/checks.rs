@@ -269,6 +269,7 @@ impl Driver {
 
     pub(super) async fn run_housekeeping(&mut self) {
         self.disk.save_hints(self.mesh.network());
+        self.save_notes();
         // If the journal is damaged, the jobs are unknown. Sweeping would then delete claims that
         // are still needed.
         if !self.disk.is_journal_broken() {

@@ -4,21 +4,23 @@
 //! that a restart would restore from them. So anybody who has these records can compute the
 //! checkpoint again, and `ledger audit` does. Earlier releases also dropped old jobs that had
 //! finished, and stated less about each account. So the audit takes from the checkpoint which of
-//! those jobs it has kept, and what it states.
+//! those jobs it has kept, and what it states. It takes the stories too: nothing relies on them, so
+//! a later release may count them differently.
 //!
-//! A checkpoint has four parts, in this order:
+//! A checkpoint has five parts, in this order:
 //!
 //! 1. what is owed, and what was paid;
 //! 2. the records of the jobs that are kept, as they were written;
-//! 3. the reputation of other peers;
-//! 4. the owner's signature.
+//! 3. the stories of these jobs;
+//! 4. the reputation of other peers;
+//! 5. the owner's signature.
 
 use super::{
     Entry, WithResults,
     checkpoint::{Checkpoint, Content},
     version_1::translating,
 };
-use crate::statements::open_unchecked;
+use crate::{compute::story::Stories, statements::open_unchecked};
 use parking_lot::Mutex;
 use pocketmesh_ledger as ledger;
 use pocketmesh_protocol::{Config, Peer, compute::Record, settlement::SettlementConfig};
@@ -38,11 +40,13 @@ use std::{
 /// compacted results, which the smallest quota has room for.
 const RESULT_BYTES_PER_RECORD: u64 = 2 << 10;
 
-/// What a checkpoint states about accounts, beyond those of the first release.
-#[derive(Debug, Clone, Copy, Default)]
+/// What a checkpoint states beyond those of the first release.
+#[derive(Debug, Default)]
 struct Details {
     debts: bool,
     favours: bool,
+    /// The entries of its stories. `None` if they are to follow from the records.
+    stories: Option<Vec<Vec<u8>>>,
 }
 
 /// Jobs that a checkpoint has dropped, and that the daemon still has to forget.
@@ -111,6 +115,7 @@ pub fn condense(
     let all = Details {
         debts: true,
         favours: true,
+        stories: None,
     };
     condense_among(me, records, put, |_| true, all)
 }
@@ -123,6 +128,7 @@ pub fn recompute(
 ) -> Result<Content, BoxError> {
     let mut named = BTreeSet::new();
     let mut details = Details::default();
+    let mut stories = Vec::new();
     // The audit of that segment reports any damage in it, with its place.
     let _ = next(&mut |_, payload| {
         if Entry::is_credit(payload) {
@@ -132,13 +138,20 @@ pub fn recompute(
                 details.debts |= !opening.debts.is_empty();
                 details.favours |= opening.favours.is_some();
             }
-        } else if let Ok(Entry::Protocol(record)) = Entry::decode_without_batch(payload)
-            && let Some(Record::Submitted { job, .. }) = record.as_compute()
-        {
-            named.insert(JobId(envelope::id(&job.clone().into())));
+            return Ok(());
+        }
+        match Entry::decode_without_batch(payload) {
+            Ok(Entry::Protocol(record)) => {
+                if let Some(Record::Submitted { job, .. }) = record.as_compute() {
+                    named.insert(JobId(envelope::id(&job.clone().into())));
+                }
+            }
+            Ok(Entry::Story { .. }) => stories.push(payload.to_vec()),
+            _ => {}
         }
         Ok(())
     });
+    details.stories = Some(stories);
     let stays = |job: &JobId| named.contains(job);
     let (content, _) = condense_among(me, records, &mut |_| Ok(()), stays, details)?;
     Ok(content)
@@ -178,6 +191,9 @@ fn condense_among(
         Some(carried) => put(&carried),
         None => Ok(()),
     })?;
+    for story in details.stories.unwrap_or_else(|| restored.stories(&jobs)) {
+        put(&story)?;
+    }
     put(&cbor::encode(&Entry::Protocol(Box::new(seen))))?;
     let forgotten = restored
         .peer
@@ -192,6 +208,7 @@ fn condense_among(
 /// The state that a restart would restore from the records so far.
 struct Restored {
     peer: Peer,
+    stories: Stories,
     /// The time of the last credit record.
     at: UnixTime,
 }
@@ -217,20 +234,31 @@ impl Restored {
         });
         Self {
             peer,
+            stories: Stories::default(),
             at: UnixTime(0),
         }
     }
 
     fn take(&mut self, entry: Entry) -> Result<(), BoxError> {
+        entry.add_to(&mut self.stories);
         match entry {
             Entry::Protocol(record) => self.peer.restore(*record),
             Entry::Credit { at, record } => {
                 self.at = at;
                 self.peer.restore_credit(&record)?;
             }
-            Entry::Checkpoint(_) => {}
+            Entry::Noted { .. } | Entry::Story { .. } | Entry::Checkpoint(_) => {}
         }
         Ok(())
+    }
+
+    /// The entries with the stories of these jobs.
+    fn stories(&self, jobs: &BTreeSet<JobId>) -> Vec<Vec<u8>> {
+        let entries = jobs.iter().filter_map(|&job| {
+            let story = Box::new(self.stories.of(&job)?.clone());
+            Some(cbor::encode(&Entry::Story { job, story }))
+        });
+        entries.collect()
     }
 
     /// What the checkpoint keeps of an entry, if anything.

@@ -3,7 +3,8 @@
 use crate::{
     blobs::flows::Flows,
     clock::wall,
-    compute::Compute,
+    compute::{Compute, story::Story},
+    credit::sum,
     disk::space::DiskMonitor,
     grants::GrantFiles,
     shortage::Shortage,
@@ -12,11 +13,12 @@ use crate::{
         answer,
         estimate::{estimate, native_ms},
         job_transfer, promise, reasons, trust, wallet, warnings,
+        workers::{self, count},
     },
 };
 use pocketmesh_api::{
-    Cost, Finding, JobDetail, JobState, JobSummary, OfferRow, Report, ResultRow, Spending,
-    WorkerRow, WorkerState, reason,
+    Cost, Finding, JobDetail, JobEvent, JobState, JobSummary, OfferRow, Report, ResultRow,
+    Spending, reason,
 };
 use pocketmesh_blobs::store::Usage;
 use pocketmesh_network::{DialError, Handle};
@@ -27,7 +29,7 @@ use pocketmesh_protocol::{
             Jobs, estimate::Bottleneck, groups::Census, lease::Relation, reduction::Reduction,
             view::JobView,
         },
-        status::{Phase, Summary, WaitReason, WorkerView},
+        status::{Phase, Summary, WaitReason},
     },
 };
 use pocketmesh_types::{Auditors, Fuel, JobId, NoBidReason, TaskIndex, outcome::Output, text};
@@ -55,11 +57,6 @@ pub struct JobFacts<'a> {
     pub quota: u64,
     /// The cores that the owner allows for own jobs.
     pub cores: u16,
-}
-
-/// Converts a count, which the API limits to 32 bits.
-fn count(number: impl TryInto<u32>) -> u32 {
-    number.try_into().unwrap_or(u32::MAX)
 }
 
 /// Returns the state of a job. `None` if there is no such job, or if its owner has removed it.
@@ -475,6 +472,7 @@ fn current_level<'a>(jobs: &'a Jobs, reduction: Option<&'a Reduction>) -> Option
 /// Returns everything about a job, except its final results and the number of its files.
 pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
     let view = facts.peer.jobs().get(id)?;
+    let story = facts.compute.story(id)?;
     let offers = (1..)
         .zip(view.auctioned())
         .map(|(attempt, auctioned)| OfferRow {
@@ -491,7 +489,7 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
         retracted: warnings::retracted(facts.compute.results(), view),
         cost: cost(facts, view),
         spending: spending(facts, view),
-        workers: view.workers().into_iter().map(row_of).collect(),
+        workers: workers::rows(facts.peer, view, story),
         results: (view.spec().tasks <= LISTED_MAX).then(|| {
             let rows = view.delivered().into_iter();
             rows.map(|(task, workers)| ResultRow {
@@ -503,12 +501,12 @@ pub fn detail(facts: JobFacts<'_>, id: &JobId) -> Option<JobDetail> {
         }),
         failed: Vec::new(),
         offers: offers.collect(),
-        events: facts
-            .compute
-            .notes(id)
-            .map(|notes| notes.events.iter().cloned().collect())
-            .unwrap_or_default(),
-        not_kept: not_kept(facts.peer, view, &[("offers", true), ("events", true)]),
+        events: events(story).collect(),
+        not_kept: not_kept(&[
+            ("workers", workers::are_incomplete(facts.peer, view, story)),
+            ("offers", view.is_restored()),
+            ("events", view.is_restored() && story.events().is_empty()),
+        ]),
         native: view.spec().native.clone(),
     })
 }
@@ -522,50 +520,16 @@ fn cost(facts: JobFacts<'_>, view: JobView<'_>) -> Cost {
     promise::cost(facts.peer, view, facts.compute)
 }
 
-/// The fields that lack what happened before the daemon's last start: those of every description,
-/// and `others`.
-fn not_kept(peer: &Peer, view: JobView<'_>, others: &[(&str, bool)]) -> Vec<String> {
-    let summary = view.summary(peer.reputation());
-    let fields = [
-        ("workers", view.hired() > 0 || summary.workers > 0),
-        ("cost.claims", view.counts().refuted > 0),
-    ];
-    let fields = fields.iter().chain(others);
-    let lacking = fields.filter(|(_, had_any)| view.is_restored() && *had_any);
-    lacking.map(|&(name, _)| name.into()).collect()
+/// The latest events of a job, oldest first.
+pub fn events(story: &Story) -> impl Iterator<Item = JobEvent> {
+    let events = story.events().iter().cloned();
+    events.map(|(time, text)| JobEvent { time, text })
 }
 
-pub fn row_of(worker: WorkerView) -> WorkerRow {
-    let state = match (worker.voided > 0, worker.leased) {
-        (true, _) => WorkerState::Caught,
-        (false, true) => WorkerState::Active,
-        (false, false) if worker.excluded || (worker.accepted == 0 && worker.done > 0) => {
-            WorkerState::Gone
-        }
-        (false, false) => WorkerState::Finished,
-    };
-    let note = match state {
-        WorkerState::Caught => {
-            Some("returned wrong results, which our own execution refuted".to_owned())
-        }
-        WorkerState::Gone if worker.accepted > 0 => {
-            Some("gets no more tasks of this job".to_owned())
-        }
-        WorkerState::Gone => Some("left before it delivered a result".to_owned()),
-        WorkerState::Active | WorkerState::Finished => None,
-    };
-    WorkerRow {
-        peer: worker.worker,
-        price: worker.price,
-        done: count(worker.done),
-        accepted: count(worker.accepted),
-        voided: count(worker.voided),
-        running: count(worker.running),
-        late: count(worker.late),
-        owed: worker.owed,
-        state,
-        note,
-    }
+/// The names of those fields that lack what happened before the daemon's last start.
+fn not_kept(fields: &[(&str, bool)]) -> Vec<String> {
+    let lacking = fields.iter().filter(|&&(_, is_lacking)| is_lacking);
+    lacking.map(|&(name, _)| name.into()).collect()
 }
 
 /// Returns the parts of a report that the event loop knows.
@@ -579,6 +543,9 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         since_restart,
         ..
     } = view.summary(facts.peer.reputation());
+    let story = facts.compute.story(id)?;
+    let rows = workers::rows(facts.peer, view, story);
+    let are_incomplete = workers::are_incomplete(facts.peer, view, story);
     Some(Report {
         job: *id,
         name: summary.name,
@@ -601,7 +568,7 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         voided: summary.voided,
         executions: summary.executions,
         fuel: Fuel(0),
-        owed,
+        owed: owed.max(sum(rows.iter().map(workers::without_fees))),
         created: summary.created,
         finished: summary.finished.unwrap_or_else(wall),
         stdout: match reduction.and_then(Reduction::outcome) {
@@ -612,14 +579,13 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
         working_folder: (view.spec().native.as_ref())
             .filter(|native| !native.returns.is_empty())
             .map(|native| native.working_folder.clone()),
-        workers: view.workers().into_iter().map(row_of).collect(),
+        workers: rows,
         failed: Vec::new(),
         outputs_apart: false,
         results: Vec::new(),
-        not_kept: not_kept(
-            facts.peer,
-            view,
-            &[("owed", since_restart && view.hired() > 0)],
-        ),
+        not_kept: not_kept(&[
+            ("workers", are_incomplete),
+            ("owed", are_incomplete && since_restart),
+        ]),
     })
 }

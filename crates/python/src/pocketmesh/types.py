@@ -2010,6 +2010,7 @@ class Wallet(TypedDict):
 class WorkerRow(TypedDict):
     accepted: int
     done: int
+    fees: NotRequired[Credits]
     late: int
     note: str | None
     owed: Credits
@@ -2388,6 +2389,7 @@ class OwnStudy(TypedDict):
 
 
 class Participant(TypedDict):
+    agreed: int
     asked: Price | None
     checks: list[Checks]
     found: Via | None

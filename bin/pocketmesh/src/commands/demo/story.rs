@@ -60,6 +60,7 @@ pub fn row_of(rounds: &[Round], peer: &PeerId) -> Option<WorkerRow> {
         voided: sum.voided + row.voided,
         late: sum.late + row.late,
         owed: sum.owed.checked_add(row.owed).unwrap_or(row.owed),
+        fees: sum.fees.checked_add(row.fees).unwrap_or(row.fees),
         note: sum.note.or(row.note.clone()),
         ..row
     })

@@ -6,7 +6,7 @@ use crate::format::quantity::{count, nano};
 use crate::format::{spending, table::Table, terminal::one_line};
 use crate::outcome::{Exit, Outcome};
 use crate::output;
-use pocketmesh_api::story::{Checks, GET_STORY, Participant, Story};
+use pocketmesh_api::story::{GET_STORY, Participant, Story};
 use pocketmesh_api::{JobDetail, WorkerState, job::DESCRIBE_JOB};
 use pocketmesh_node::reasons;
 
@@ -39,8 +39,9 @@ fn page(detail: &JobDetail, story: &Story) -> String {
     for finding in &job.warnings {
         text += &format!("warning: {}\n", one_line(&reasons::line(finding)));
     }
-    if !detail.not_kept.is_empty() {
-        text += "what happened before the daemon's last start is not kept\n";
+    if detail.not_kept.iter().any(|field| field == "workers") {
+        text +=
+            "an earlier release has run this job, so some bids, checks and pay may be missing\n";
     }
     if story.peers.is_empty() {
         return text + "no other device is known to have bid or worked";
@@ -63,7 +64,7 @@ fn coverage(detail: &JobDetail, story: &Story) -> String {
     let own = count(detail.summary.own_runs, "task");
     if story.tasks_covered < detail.summary.done {
         let covered = count(story.tasks_covered.into(), "task");
-        format!("in the last {covered}; this device ran {own}")
+        format!("in {covered}; this device ran {own}")
     } else {
         format!("this device ran {own}")
     }
@@ -72,7 +73,8 @@ fn coverage(detail: &JobDetail, story: &Story) -> String {
 fn bids(peers: &[Participant]) -> Table {
     let mut table = Table::new(&["peer", "found", ">asked", ">price", ""]);
     for it in peers {
-        let price = it.work.as_ref().filter(|_| it.asked.is_some());
+        let work = it.work.as_ref();
+        let price = work.filter(|work| it.asked.is_some() || work.price.0 > 0);
         table.row([
             it.peer.short(),
             it.found.as_ref().map(via).unwrap_or_default(),
@@ -85,19 +87,19 @@ fn bids(peers: &[Participant]) -> Table {
 }
 
 fn checks(workers: &[&Participant]) -> Table {
-    let mut table = Table::new(&["worker", ">agreed", ">differed", "checked by"]);
+    let mut table = Table::new(&["worker", ">agreed", ">wrong", "checked by"]);
     for it in workers {
-        let sum = |of: fn(&Checks) -> u32| it.checks.iter().map(of).sum::<u32>().to_string();
+        let wrong: u32 = it.checks.iter().map(|checks| checks.differed).sum();
         let named = it.checks.iter().take(CHECKERS_SHOWN);
         let mut names =
             Vec::from_iter(named.map(|it| it.by.map_or("this device".into(), |by| by.short())));
         if it.checks.len() > CHECKERS_SHOWN {
-            names.push(format!("and {} more", it.checks.len() - CHECKERS_SHOWN));
+            names.push("and others".into());
         }
         table.row([
             it.peer.short(),
-            sum(|it| it.agreed),
-            sum(|it| it.differed),
+            it.agreed.to_string(),
+            wrong.to_string(),
             names.join(", "),
         ]);
     }
@@ -105,7 +107,14 @@ fn checks(workers: &[&Participant]) -> Table {
 }
 
 fn pay(workers: &[&Participant]) -> Table {
-    let mut table = Table::new(&["worker", ">accepted", ">discarded", ">nano-credits", ""]);
+    let mut table = Table::new(&[
+        "worker",
+        ">accepted",
+        ">discarded",
+        ">nano-credits",
+        ">of it fees",
+        "",
+    ]);
     for work in workers.iter().filter_map(|it| it.work.as_ref()) {
         let note = work.note.as_deref().map(one_line).unwrap_or_default();
         table.row([
@@ -113,6 +122,7 @@ fn pay(workers: &[&Participant]) -> Table {
             work.accepted.to_string(),
             work.voided.to_string(),
             nano(work.owed),
+            nano(work.fees),
             match work.state {
                 WorkerState::Caught => format!("CAUGHT: {note}"),
                 _ => note,

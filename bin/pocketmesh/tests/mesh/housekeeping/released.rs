@@ -229,6 +229,11 @@ fn assert_job_ends(archive: &str) -> String {
         let earned = workers.iter().map(|it| balance(it, "done_by_us"));
         earned.sum::<u128>() == paid
     });
+    // The story has the receipts from before the upgrade too.
+    let story = requester.json(&["job", "story", &job]);
+    let rows = list(&story["peers"]).iter().map(|part| &part["work"]);
+    let earned = rows.filter_map(|work| work["owed"].as_str()?.parse::<u128>().ok());
+    assert_eq!(earned.sum::<u128>(), paid, "{story}");
     requester.ok(&["stop"]);
     daemon.0.wait().expect("it ends");
     // The held results were checked, and not thrown away.

@@ -1,9 +1,9 @@
 // How a job found its workers, who checked whom, and who was paid.
 
 import { answer, api, ofJob } from "../../api";
-import { count, credits, number } from "../../format";
+import { credits, number } from "../../format";
 import { OFTEN_MS, usePoll } from "../../hooks";
-import type { JobSummary, Participant, WorkerState } from "../../schema";
+import type { JobDetail, Participant, WorkerState } from "../../schema";
 import { Card, Loaded } from "../../ui/layout";
 import { Table } from "../../ui/Table";
 import { Badge, PeerName, Priced, Sentence, type Tone } from "../../ui/text";
@@ -18,18 +18,19 @@ const TONES: Record<WorkerState, Tone> = {
 /** The checkers of one worker that are named. */
 const CHECKERS_SHOWN = 3;
 
-export function Story({ job }: { job: JobSummary }) {
-  const story = usePoll(() => answer(api.GET("/v1/jobs/{id}/story", ofJob(job.id))), OFTEN_MS);
+export function Story({ job }: { job: JobDetail }) {
+  const { id } = job.summary;
+  const story = usePoll(() => answer(api.GET("/v1/jobs/{id}/story", ofJob(id))), OFTEN_MS);
   return (
     <Loaded from={story}>
-      {({ peers, tasks_covered }) => (
+      {({ peers }) => (
         <>
           <Priced>
             <Bids peers={peers} />
           </Priced>
           <Workers
             workers={peers.filter(({ work }) => work)}
-            covered={tasks_covered < job.done ? tasks_covered : undefined}
+            isIncomplete={job.not_kept?.includes("workers") ?? false}
           />
         </>
       )}
@@ -52,7 +53,8 @@ function Bids({ peers }: { peers: Participant[] }) {
           {
             title: "Price",
             kind: "number",
-            cell: ({ asked, work }) => asked != null && work && number(work.price),
+            cell: ({ asked, work }) =>
+              work && (asked != null || work.price > 0) && number(work.price),
           },
           { title: "Outcome", kind: "wide", cell: (it) => <Sentence text={it.outcome.text} /> },
         ]}
@@ -61,17 +63,15 @@ function Bids({ peers }: { peers: Participant[] }) {
   );
 }
 
-function Workers({ workers, covered }: { workers: Participant[]; covered?: number | undefined }) {
-  const checks = covered == null ? "" : ` The checks are those of ${count(covered, "task")}.`;
+function Workers({ workers, isIncomplete }: { workers: Participant[]; isIncomplete: boolean }) {
   return (
     <Card
       title="Workers"
       about={
         <>
-          <Priced>
-            Besides these earnings, the job pays each a small fee for loading the program.
-          </Priced>
-          {checks}
+          <Priced>The earnings include the fees for loading the program.</Priced>
+          {isIncomplete &&
+            " An earlier release has run this job, so some workers and figures may be missing."}
         </>
       }
     >
@@ -84,6 +84,11 @@ function Workers({ workers, covered }: { workers: Participant[]; covered?: numbe
           { title: "Delivered", kind: "number", cell: ({ work }) => work && number(work.done) },
           { title: "Discarded", kind: "number", cell: ({ work }) => work && number(work.voided) },
           { title: "Earned", kind: "price", cell: ({ work }) => work && credits(work.owed) },
+          {
+            title: "Of it fees",
+            kind: "price",
+            cell: ({ work }) => work?.fees != null && credits(work.fees),
+          },
         ]}
       />
     </Card>
@@ -104,16 +109,15 @@ function State({ state, note }: NonNullable<Participant["work"]>) {
 }
 
 function Checkers({ checks }: Pick<Participant, "checks">) {
-  const others = checks.length - CHECKERS_SHOWN;
   return (
     <>
       {checks.slice(0, CHECKERS_SHOWN).map(({ by, agreed, differed }) => (
         <small>
           {by ? <PeerName peer={by} /> : "This device"}: {number(agreed)} agreed
-          {differed > 0 && `, ${number(differed)} differed`}
+          {differed > 0 && `, ${number(differed)} wrong`}
         </small>
       ))}
-      {others > 0 && <small>and {number(others)} more</small>}
+      {checks.length > CHECKERS_SHOWN && <small>and others</small>}
     </>
   );
 }

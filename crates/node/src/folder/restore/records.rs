@@ -82,7 +82,7 @@ impl Summary {
                 Entry::Checkpoint(_) => {
                     self.fleet.get_or_insert(fleet::Record { list: None });
                 }
-                Entry::Credit { .. } => {}
+                Entry::Credit { .. } | Entry::Noted { .. } | Entry::Story { .. } => {}
             }
             Ok(())
         })?;

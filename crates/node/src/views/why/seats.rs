@@ -2,13 +2,10 @@
 
 use super::grid;
 use crate::clock::wall;
-use pocketmesh_api::{SeatRow, SeatVerdict, TaskSeats, TaskStage, story::Checks};
+use pocketmesh_api::{SeatRow, SeatVerdict, TaskSeats, TaskStage};
 use pocketmesh_protocol::{FinalTask, compute::jobs::view::JobView};
 use pocketmesh_types::{JobId, Outcome, PeerId, TaskIndex, limits};
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, HashMap, VecDeque},
-};
+use std::collections::{HashMap, VecDeque};
 
 /// The tasks that are kept, of all jobs together. With two seats each, they take under 2 MiB.
 const TASKS_MAX: usize = 4096;
@@ -75,36 +72,6 @@ impl Seats {
         seats.find(|seat| seat.worker == worker && seat.claimed.is_none())
     }
 
-    /// Who has checked the results of each worker of a job, and the number of its tasks that are kept.
-    pub fn checks(&self, me: PeerId, job: &JobId) -> (BTreeMap<PeerId, Vec<Checks>>, u32) {
-        let mut all: BTreeMap<PeerId, Vec<Checks>> = BTreeMap::new();
-        let mut tasks = 0;
-        for (_, seats) in self.tasks.iter().filter(|((_, of), _)| of == job) {
-            tasks += 1;
-            let mut author: Option<&SeatRow> = None;
-            for seat in seats.iter().filter(|seat| seat.digest.is_some()) {
-                // A task whose result was void has a new author, and replicas check each other.
-                let is_check = |author: &&SeatRow| {
-                    seat.audit || seat.worker == me || seat.assigned < author.claimed
-                };
-                let Some(checked) = author.filter(is_check) else {
-                    author = Some(seat).filter(|seat| seat.worker != me);
-                    continue;
-                };
-                let by = Some(seat.worker).filter(|&worker| worker != me);
-                count_check(
-                    all.entry(checked.worker).or_default(),
-                    by,
-                    seat.digest == checked.digest,
-                );
-            }
-        }
-        for checks in all.values_mut() {
-            checks.sort_by_key(|it| (Reverse(it.agreed + it.differed), it.by));
-        }
-        (all, tasks)
-    }
-
     /// The seats of a task, with what the protocol and the task's stored result add to them.
     pub fn of(
         &self,
@@ -161,20 +128,6 @@ impl Seats {
             digest,
             seats,
         }
-    }
-}
-
-fn count_check(checks: &mut Vec<Checks>, by: Option<PeerId>, agrees: bool) {
-    let (agreed, differed) = (u32::from(agrees), u32::from(!agrees));
-    if let Some(known) = checks.iter_mut().find(|it| it.by == by) {
-        known.agreed += agreed;
-        known.differed += differed;
-    } else {
-        checks.push(Checks {
-            by,
-            agreed,
-            differed,
-        });
     }
 }
 

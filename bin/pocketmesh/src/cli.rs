@@ -37,7 +37,7 @@ pub use config::{Config, Key};
 pub use credit::{Ledger, Receipts, Replay, Wallet};
 pub use exec::Exec;
 pub use fleet::Fleet;
-pub use grants::{Extras, Grantees, GrantsCommand, TrustedWorkers};
+pub use grants::{Custody, Extras, Grantees, GrantsCommand, TrustedWorkers};
 pub use job::{Attempts, Job, Logs, Rerun, Submit};
 pub use mesh::{Device, Founder, Invite, Join, Mesh, Router};
 pub use model::{AddModel, Chat, Generate, Infer, Model, RunOptions, ShareModel, Sizing};
@@ -247,6 +247,13 @@ pub enum Command {
     ///
     /// Without names, the command lists the trusted devices.
     Trust(Grantees),
+    /// Let chosen devices hand their jobs to this one, and go offline
+    ///
+    /// This device then hires, checks and pays for them, within the limits. Repeating the command
+    /// replaces the limits, and begins a new budget. --remove pauses the jobs of a guest.
+    ///
+    /// Without names, the command lists your guests, and the peers that would take your jobs.
+    Custody(Custody),
     /// Let chosen devices run native commands here, with restricted access
     ///
     /// Their tasks can read the system's programs, and can write only to their own folder. This

@@ -14,6 +14,7 @@ mod bootstrap;
 mod chain;
 mod chat;
 mod config;
+mod custody;
 mod daemon;
 mod data;
 mod demo;
@@ -104,6 +105,7 @@ pub async fn dispatch(cli: Cli) -> Outcome {
         Command::Native(command) => native::dispatch(&context, command).await,
         Command::Trust(devices) => trust::run(&context, &devices).await,
         Command::Lend { devices, extras } => lend::run(&context, &devices, extras).await,
+        Command::Custody(args) => custody::run(&context, args).await,
         Command::Run(args) => run::run(&context, *args).await,
         Command::Exec(args) => exec::run(&context, *args).await,
         Command::Programs {

@@ -2,10 +2,10 @@
 
 use crate::cli::Global;
 use crate::outcome::{Error, Outcome};
-use pocketmesh_api::{Client, FleetMember};
+use pocketmesh_api::Client;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::{Home, home::layout::MESH_PASS};
-use pocketmesh_types::text::quoted;
+use pocketmesh_types::{PeerId, text::quoted};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::path::PathBuf;
@@ -27,8 +27,15 @@ pub struct Context {
     pub verbose: u8,
     /// When this process started. A person who asks how long something took has waited since then.
     pub started: Instant,
-    /// The member to which the daemon passes all requests on.
-    pub custodian: Option<FleetMember>,
+    /// The device to which the daemon passes all requests on.
+    pub custodian: Option<Custodian>,
+}
+
+/// A device that runs jobs for this one.
+#[derive(Debug, Clone)]
+pub struct Custodian {
+    pub peer: PeerId,
+    pub name: String,
 }
 
 impl Context {
@@ -59,9 +66,17 @@ impl Context {
         })
     }
 
+    /// The same with a custodian that answers in the place of the daemon.
+    pub fn at(&self, custodian: Custodian) -> Self {
+        Self {
+            custodian: Some(custodian),
+            ..self.clone()
+        }
+    }
+
     /// A client for this folder's daemon, whether it runs or not.
     pub fn client(&self) -> Client {
-        let custodian = self.custodian.as_ref().map(|member| member.peer);
+        let custodian = self.custodian.as_ref().map(|custodian| custodian.peer);
         Client::new(Home::socket_of(&self.dir), &self.dir).at(custodian)
     }
 

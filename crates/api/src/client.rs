@@ -79,10 +79,15 @@ impl Client {
         }
     }
 
-    /// Has the daemon pass all requests on to this member of its fleet. specs/protocol/custody.md.
+    /// Has the daemon pass all requests on to this custodian. specs/protocol/custody.md.
     #[must_use]
     pub fn at(self, custodian: Option<PeerId>) -> Self {
         Self { custodian, ..self }
+    }
+
+    /// The device that answers, unless that is the daemon itself.
+    pub fn custodian(&self) -> Option<PeerId> {
+        self.custodian
     }
 
     /// Sends a request, and returns its answer.

@@ -27,8 +27,8 @@ pub const CHANGE_GRANT: Endpoint<Json<GrantChange>, ()> = Endpoint::post(
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GrantKey {
     pub peer: PeerId,
-    /// `deny`, `allow`, `support`, `keep`, `keep-forever`, `trust`, `lend`, `native`, `exit`, `model`
-    /// or `fleet`.
+    /// `deny`, `allow`, `support`, `keep`, `keep-forever`, `trust`, `lend`, `native`, `exit`, `model`,
+    /// `guest`, `custodian` or `fleet`.
     pub kind: String,
     /// The name of a shared model. Empty for other kinds.
     #[serde(default)]

@@ -15,6 +15,7 @@ pub mod builtin;
 pub mod chain;
 pub mod client;
 pub mod config;
+pub mod custody;
 pub mod earnings;
 pub mod endpoint;
 pub mod estimate;

@@ -18,6 +18,10 @@ pub struct Report {
     /// One sentence on how the job ended.
     pub message: String,
     pub requester: PeerId,
+    /// The device that has run the job for its owner, and has written this report. It is trusted:
+    /// nobody has checked it. The command line adds this, and no daemon does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub custodian: Option<PeerId>,
     pub program: BlobId,
     /// The program's arguments, in which `{index}` is not yet replaced.
     pub args: Vec<String>,

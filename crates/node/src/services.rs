@@ -148,7 +148,7 @@ impl Services {
         }
     }
 
-    /// Adds the handlers of all services to those of the core, which custody lends to the fleet.
+    /// Adds the handlers of all services to those of the core, which custody lends to other devices.
     pub fn register(&self, api: &mut Api, jobs: Arc<dyn custody::Jobs>) {
         self.running.custody.lend(api.local(), jobs);
         for kind in ServiceKind::ALL {

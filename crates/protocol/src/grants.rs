@@ -61,6 +61,10 @@ kinds! {
     Exit = "exit": Consent,
     /// Its subject is the name of a shared model.
     Model = "model": Consent,
+    /// It may hand jobs over to this device.
+    Guest = "guest": Consent,
+    /// This device may hand jobs over to it.
+    Custodian = "custodian": Consent,
     Fleet = "fleet": Fleet,
 }
 

@@ -26,6 +26,7 @@ const VERBS: &[&[&str]] = &[
 
 /// Commands that have no verb for their view, because they show it when they get no arguments.
 const VIEWS: &[&str] = &[
+    "custody",
     "grants",
     "lend",
     "model share",
@@ -38,6 +39,7 @@ const VIEWS: &[&str] = &[
 
 /// The verbs that remove an entry from one of these views, and the command line that they mean.
 const REMOVALS: &[(&str, &[&[&str]], &str)] = &[
+    ("custody", &[REMOVE, REVOKE], "custody --remove"),
     ("lend", &[REMOVE, REVOKE], "lend --remove"),
     ("model share", &[REMOVE, REVOKE], "model unshare"),
     ("storage schedule", &[REMOVE], "storage unschedule"),

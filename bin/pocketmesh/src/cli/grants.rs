@@ -1,9 +1,11 @@
-//! The arguments of `grants`, `trust` and `lend`, and those with which a job uses trust.
+//! The arguments of `grants`, `trust`, `lend` and `custody`, and those with which a job uses trust.
 
 use super::path;
+use crate::format::quantity;
 use clap::{Args, Subcommand};
 use pocketmesh_node::home::Size;
-use std::path::PathBuf;
+use pocketmesh_types::Credits;
+use std::{path::PathBuf, time::Duration};
 
 /// `grants`
 #[derive(Debug, Subcommand)]
@@ -27,7 +29,7 @@ pub enum GrantsCommand {
     },
 }
 
-/// The devices that `trust` or `lend` concerns.
+/// The devices that `trust`, `lend` or `custody` concerns.
 #[derive(Debug, Args)]
 pub struct Grantees {
     /// An owner (meaning all their current devices), OWNER/DEVICE, or a peer id
@@ -69,6 +71,28 @@ pub struct Extras {
     /// The disk limit for each task, and for a borrower's packages [default: 20GiB]
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
+}
+
+/// `custody`
+#[derive(Debug, Args)]
+pub struct Custody {
+    #[command(flatten)]
+    pub guests: Grantees,
+    /// All peers that you have not named; they share one set of limits
+    #[arg(long, group = "devices")]
+    pub anybody: bool,
+    /// The most that a guest's jobs may cost you in all, in nano-credits
+    #[arg(long, value_name = "X", default_value = "10000000", value_parser = quantity::amount)]
+    pub budget: Credits,
+    /// The disk limit for a guest's inputs and results
+    #[arg(long, value_name = "SIZE", default_value = "1GiB")]
+    pub disk: Size,
+    /// How long from now a guest's jobs may run
+    #[arg(long = "for", value_name = "T", default_value = "7d", value_parser = quantity::duration)]
+    pub time: Duration,
+    /// Withdraw your own consent to a custodian
+    #[arg(long, value_name = "NAME", conflicts_with = "devices")]
+    pub forget: Option<String>,
 }
 
 /// How a job deals with the devices that its owner trusts.

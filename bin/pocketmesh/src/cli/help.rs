@@ -39,7 +39,7 @@ const GROUPS: &[Group] = &[
         "Share this device",
         &[
             "provide", "grants", "support", "lend", "keep", "edge", "exit", "allow", "deny",
-            "native",
+            "native", "custody",
         ],
     ),
     (

@@ -110,10 +110,11 @@ pub struct Run {
     /// a minute, and asks others for help with everything larger.
     #[arg(long)]
     pub mesh: bool,
-    /// Hand the job to this member of your fleet, so that this device may go offline
+    /// Hand the job to this device, so that yours may go offline
     ///
-    /// The member hires, checks and pays. `job list`, `get` and `stop` ask it later.
-    #[arg(long, value_name = "MEMBER", conflicts_with = "native")]
+    /// It is a member of your fleet, or a peer that has agreed with `custody`. It hires, checks and
+    /// pays, so you have to trust it fully. `job list`, `get` and `stop` ask it later.
+    #[arg(long, value_name = "NAME", conflicts_with = "native")]
     pub custodian: Option<String>,
     /// Use strangers only if their measurements match, e.g. 'country=DE,uptime>=0.95,speed>=2'
     #[arg(long, value_name = "LIST")]
@@ -173,7 +174,7 @@ pub struct Run {
 /// The flags that `run` and `job submit` share, and that no job file can set.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Submitting {
-    /// Do not ask, even if the job may cost more than the setting jobs.ask_above
+    /// Do not ask, even if the job may cost more than the setting jobs.ask_above, or has a new custodian
     #[arg(short, long)]
     pub yes: bool,
     /// Submit the job and return at once

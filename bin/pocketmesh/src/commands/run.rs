@@ -1,6 +1,7 @@
 //! `run`: submits a program and its inputs as a job, follows it, and fetches the result.
 
 mod consent;
+pub mod custodian;
 mod ending;
 pub mod follow;
 pub mod forecast;
@@ -18,7 +19,7 @@ use crate::cli::{Cli, Layout, Run, Submitting};
 use crate::commands::storage::jobs as stored;
 use crate::context::Context;
 use crate::format::terminal::one_line;
-use crate::job::custody::{self, Ticket};
+use crate::job::custody::Ticket;
 use crate::job::layout::Outputs;
 use crate::job::result_folder::{ResultFolder, returned};
 use crate::outcome::{Error, Exit, Outcome};
@@ -63,11 +64,12 @@ pub async fn run(context: &Context, args: Run) -> Outcome {
 
 /// The same, but calls `tell` with the job once it is submitted.
 pub async fn run_and_tell(context: &Context, mut args: Run, tell: impl FnOnce(JobId)) -> Outcome {
-    let _stages = stored::fetch_inputs(context, &mut args.input).await?;
-    let context = &match args.custodian.as_ref().filter(|_| !args.submitting.dry_run) {
-        Some(name) => custody::at(context, name).await?,
-        None => context.clone(),
+    let here = Context {
+        custodian: None,
+        ..context.clone()
     };
+    let _stages = stored::fetch_inputs(&here, &mut args.input).await?;
+    let context = &custodian::of(context, &args).await?;
     let output = args.output.take();
     stored::with_output(context, output, async |output| {
         run_on_files(context, Run { output, ..args }, tell).await
@@ -394,7 +396,7 @@ pub async fn fetch(
     let dir = folder.as_ref().map(|folder| folder.dir().to_owned());
     let way_back = |error| still_there(context, id, error);
     let sent = OptionFuture::from(running.map(Running::result));
-    let (report, stdout) = match (folder, sent.await.flatten()) {
+    let (mut report, stdout) = match (folder, sent.await.flatten()) {
         (Some(folder), sent) => {
             let written = folder
                 .write(client, (id, which), layout, go_home, sent)
@@ -410,6 +412,7 @@ pub async fn fetch(
             None,
         ),
     };
+    report.custodian = client.custodian();
     // Only this device's own daemon may say where files are written.
     let is_own = go_home && context.custodian.is_none();
     let home = report.working_folder.as_deref().filter(|_| is_own);
@@ -479,6 +482,10 @@ fn note_quality(context: &Context, report: &Report, told: &Forecast) {
         if !is_brief && !told.has_said(&line) {
             context.note(line);
         }
+    }
+    if let Some(custodian) = &context.custodian {
+        let text = format!("{} has run the job and its checks", custodian.name);
+        context.note(row("trusted", text));
     }
     if let Some(retracted) = &report.retracted {
         context.note(row("redone", retracted::line(retracted)));

@@ -3,31 +3,71 @@
 //! The data folder has a folder for each custodian, with a *ticket* for each handover whose end
 //! this device has not seen.
 
-use crate::{context::Context, format::terminal::one_line, outcome::Error, output, system::wait};
+use crate::context::{Context, Custodian};
+use crate::format::quantity::{nano_roughly, utc};
+use crate::format::{names, terminal::one_line};
+use crate::{outcome::Error, output, system::wait};
 use futures::future::join_all;
-use pocketmesh_api::{FleetMember, JobSummary, RunJob, fleet::GET_FLEET, job::LIST_JOBS};
+use pocketmesh_api::custody::{GET_TERMS, Privacy, Terms};
+use pocketmesh_api::{JobSummary, RunJob, fleet::GET_FLEET, job::LIST_JOBS, peer::LIST_PEERS};
+use pocketmesh_node::grants::{Kind, Table};
+use pocketmesh_node::home::Size;
 use pocketmesh_types::{Hash, UnixTime};
 use std::{
     fs::{self, File},
     io::{self, Write},
     path::PathBuf,
+    time::Duration,
 };
+use tokio::time::timeout;
 
 const FOLDER: &str = "custodians";
+/// A peer that hangs must not hold up the offers of the others. *Guess*.
+const OFFER_WITHIN: Duration = Duration::from_secs(5);
 
-/// The context in which requests go to the member with this name.
-pub async fn at(context: &Context, name: &str) -> Result<Context, Error> {
-    let members = context.client().call(GET_FLEET, ()).await?.members;
-    let is_meant = |it: &FleetMember| it.name == name || it.peer.to_string() == name;
-    let member = members.into_iter().find(is_meant).ok_or_else(|| {
-        Error::usage(format!(
-            "`{name}` is not a member of your fleet: `{} fleet list` shows them",
-            context.program
-        ))
-    })?;
-    Ok(Context {
-        custodian: Some(member).filter(|it| !it.is_here),
-        ..context.clone()
+/// A guest's limits, for people.
+pub fn describe(terms: &Terms) -> String {
+    format!(
+        "{} nano-credits and {} of disk, until {} UTC",
+        nano_roughly(terms.budget),
+        Size(terms.disk),
+        utc(terms.until)
+    )
+}
+
+/// The connected peers that would take a job of this device.
+///
+/// Any cheat can offer that. So only peers are asked that the owner has chosen in some way: earlier
+/// custodians, the members of a closed mesh, and the hosts of the bootstrap addresses.
+pub async fn offers(context: &Context) -> Result<Vec<(Custodian, Terms)>, Error> {
+    let home = context.home()?;
+    let agreed = Table::of(&context.dir).read().devices(Kind::Custodian, "");
+    let is_of_bootstrap = |address: &str| {
+        let mut typed = home.config().bootstrap.iter();
+        !address.contains("p2p-circuit")
+            && typed.any(|typed| typed.split('/').take(3).eq(address.split('/').take(3)))
+    };
+    let mut peers = context.client().call(LIST_PEERS, ()).await?;
+    peers.retain(|it| {
+        context.is_in_closed_mesh() || agreed.contains_key(&it.peer) || is_of_bootstrap(&it.address)
+    });
+    let asked = peers
+        .iter()
+        .map(|&pocketmesh_api::Peer { peer, .. }| async move {
+            let client = context.client().at(Some(peer));
+            let answer = timeout(OFFER_WITHIN, client.call(GET_TERMS, ())).await;
+            let name = names::of(&peer).map_or_else(|| peer.short(), Into::into);
+            Some((Custodian { peer, name }, answer.ok()?.ok()??))
+        });
+    Ok(join_all(asked).await.into_iter().flatten().collect())
+}
+
+/// The settings of this device that a custodian has to follow.
+pub fn privacy(context: &Context) -> Result<Privacy, Error> {
+    let home = context.home()?;
+    Ok(Privacy {
+        fleet_only: home.config().jobs.fleet_only,
+        lacks_mesh: home.lacks_mesh(),
     })
 }
 
@@ -40,12 +80,7 @@ impl Ticket {
         let Some(custodian) = &context.custodian else {
             return Ok(None);
         };
-        // The custodian's own default must not send private data to strangers.
-        let home = context.home()?;
-        let job = &mut request.job;
-        let is_private = home.config().jobs.fleet_only && !job.trusted_only;
-        job.fleet_only = job.fleet_only.or(is_private.then_some(true));
-        job.trusted_only |= home.lacks_mesh() && !job.mesh && job.fleet_only != Some(true);
+        privacy(context)?.apply(&mut request.job);
         let job = Hash::of(&serde_json::to_vec(&request.job).map_err(Error::failed)?);
         let ticket = Self(
             context
@@ -85,35 +120,44 @@ impl Ticket {
 }
 
 /// The jobs at each custodian that this device has used. Says which of them do not answer.
-pub async fn jobs(context: &Context) -> Result<Vec<(FleetMember, Vec<JobSummary>)>, Error> {
+pub async fn jobs(context: &Context) -> Result<Vec<(Custodian, Vec<JobSummary>)>, Error> {
     let answers = ask_all(context).await?.into_iter();
     Ok(answers
-        .filter_map(|(member, jobs)| Some((member, jobs?)))
+        .filter_map(|(custodian, jobs)| Some((custodian, jobs?)))
         .collect())
 }
 
-async fn ask_all(context: &Context) -> Result<Vec<(FleetMember, Option<Vec<JobSummary>>)>, Error> {
+/// The members and the other custodians that have had a job of this device.
+async fn used(context: &Context) -> Result<Vec<Custodian>, Error> {
     let folder = context.dir.join(FOLDER);
     if !folder.exists() {
         return Ok(Vec::new());
     }
-    let mut members = context.client().call(GET_FLEET, ()).await?.members;
-    members.retain(|member| folder.join(member.peer.to_string()).exists());
-    let ask = async |member: FleetMember| {
+    let mut all = Table::of(&context.dir).read().devices(Kind::Custodian, "");
+    let members = context.client().call(GET_FLEET, ()).await?.members;
+    let others = members.into_iter().filter(|member| !member.is_here);
+    all.extend(others.map(|member| (member.peer, member.name)));
+    all.retain(|peer, _| folder.join(peer.to_string()).exists());
+    let all = all.into_iter().map(|(peer, name)| Custodian { peer, name });
+    Ok(all.collect())
+}
+
+async fn ask_all(context: &Context) -> Result<Vec<(Custodian, Option<Vec<JobSummary>>)>, Error> {
+    let ask = async |custodian: Custodian| {
         let jobs = context
             .client()
-            .at(Some(member.peer))
+            .at(Some(custodian.peer))
             .call(LIST_JOBS, ())
             .await;
         if let Err(error) = &jobs {
             output::note(one_line(&format!(
                 "warning: the jobs at {} are unknown: {error}",
-                member.name
+                custodian.name
             )));
         }
-        (member, jobs.ok())
+        (custodian, jobs.ok())
     };
-    Ok(join_all(members.into_iter().map(ask)).await)
+    Ok(join_all(used(context).await?.into_iter().map(ask)).await)
 }
 
 /// The context for requests about a job: that of its custodian, if it has one.
@@ -129,7 +173,7 @@ pub async fn of_job(context: &Context, job: &str) -> Result<Context, Error> {
     let custodian = all
         .iter()
         .find(|(_, jobs)| jobs.as_deref().is_some_and(has))
-        .map(|(member, _)| member.clone());
+        .map(|(custodian, _)| custodian.clone());
     if custodian.is_none()
         && let Some((silent, _)) = all.iter().find(|(_, jobs)| jobs.is_none())
     {

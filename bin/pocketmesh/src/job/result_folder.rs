@@ -105,6 +105,8 @@ impl ResultFolder {
         };
         let receipts = save(receipts, fresh.create("", RECEIPTS)?, &fresh);
         let (mut report, _) = tokio::try_join!(report, receipts)?;
+        // A custodian could leave its own name out.
+        report.custodian = client.custodian();
         let (written, names, stdout) = if layout.is_plain() {
             let mut stdout = match live {
                 Some(live) => live.await.map_err(Error::failed)?,

@@ -38,12 +38,13 @@ impl Scene {
             Kind::Keep => "keep allow ben",
             Kind::KeepForever => "keep allow ben --forever",
             Kind::Trust => "trust ben",
+            Kind::Guest => "custody ben --yes",
             Kind::Fleet => {
                 let code = text_of(&founder.run("--json fleet invite").json()["code"]);
                 return drop(ben.ok(&format!("fleet join {code} --name pc")));
             }
-            // Their commands refuse root, or need a model. They write just such a row.
-            Kind::Lend | Kind::Native | Kind::Exit | Kind::Model => {
+            // Their commands refuse root, or need a model or a job. They write just such a row.
+            Kind::Lend | Kind::Native | Kind::Exit | Kind::Model | Kind::Custodian => {
                 let grant = Grant::new(ben.ok("id").parse().expect("an id"), kind);
                 let given = Table::of(&founder.place.home()).give(&grant, &Row::default());
                 return given.expect("written");

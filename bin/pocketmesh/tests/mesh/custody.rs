@@ -1,8 +1,11 @@
-//! A phone hands jobs to a member of its fleet. specs/protocol/custody.md.
+//! A phone hands jobs to a member of its fleet, and a guest to a friend. specs/protocol/custody.md.
 
 use super::{PRIMES, primes_expected, trap::Trap};
 use crate::program::{assert_contains, text_of, typed};
-use crate::rig::{Testnet, guest};
+use crate::rig::{Testnet, guest, report_in};
+use pocketmesh_api::{Client, blob::GET_BLOB, job::DESCRIBE_JOB, status::GET_STATUS};
+use pocketmesh_types::BlobId;
+use serde_json::Value;
 
 const NAS: usize = 0;
 const PHONE: usize = 1;
@@ -15,6 +18,20 @@ fn fleet() -> Testnet {
         mesh.ok(peer, &["fleet", "join", &code, "--name", name]);
     }
     mesh
+}
+
+fn id_of(mesh: &Testnet, peer: usize) -> String {
+    text_of(&mesh.json(peer, &["id"])["peer"])
+}
+
+fn client_at_nas(mesh: &Testnet, peer: usize) -> Client {
+    let home = mesh.home(peer);
+    let client = Client::new(pocketmesh_node::Home::socket_of(&home), home);
+    client.at(id_of(mesh, NAS).parse().ok())
+}
+
+fn amount(value: &Value) -> u128 {
+    text_of(value).parse().unwrap()
 }
 
 #[test]
@@ -80,10 +97,7 @@ fn a_member_reaches_only_its_own_jobs_and_runs_no_command() {
     );
     let id = text_of(&mesh.json(LAPTOP, &[&long[..], &PRIMES].concat())["id"]);
     assert_eq!(mesh.jobs(PHONE).len(), 1);
-    let custodian = text_of(&mesh.json(NAS, &["id"])["peer"]).parse().unwrap();
-    let home = mesh.home(PHONE);
-    let client = pocketmesh_api::Client::new(pocketmesh_node::Home::socket_of(&home), home)
-        .at(Some(custodian));
+    let client = client_at_nas(&mesh, PHONE);
     let native = serde_json::json!({ "job": { "name": "x", "native": {}, "args": ["true"] } });
     let refusals = tokio::runtime::Runtime::new().unwrap().block_on(async {
         [
@@ -158,4 +172,102 @@ fn a_restart_makes_up_for_a_lost_pause_and_leaves_a_resumed_job_alone() {
     let _nas = mesh.restart(NAS);
     mesh.wait_until("the job is paused", || is_paused(&lost));
     assert!(!is_paused(&resumed));
+}
+
+#[test]
+fn a_guest_needs_both_consents_and_reaches_only_what_is_its_own() {
+    let mesh = Testnet::start(3);
+    let nas = id_of(&mesh, NAS);
+    let input = mesh.dir().join("input.txt").display().to_string();
+    let out = mesh.dir().join("out");
+    std::fs::write(&input, "word\n".repeat(10_000)).unwrap();
+    let line = "run builtin:filecopy -i {} --custodian {} -o {} -- {input}";
+    let run = typed(line, &[&input, &nas, out.to_str().unwrap()]);
+    let agreed = [&["run", "--yes"], &run[1..]].concat();
+    assert_contains(&mesh.fails(PHONE, 1, &agreed), "serves only its fleet");
+
+    let phone = id_of(&mesh, PHONE);
+    mesh.ok(NAS, &["custody", &phone, "--yes", "--disk", "1KiB"]);
+    assert_contains(&mesh.fails(PHONE, 2, &run), "agree with --yes");
+    assert!(
+        !mesh
+            .command(PHONE, &agreed)
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    assert!(mesh.jobs(NAS).is_empty());
+    mesh.ok(NAS, &["custody", &phone, "--yes"]);
+    mesh.ok(PHONE, &run);
+    let copy = std::fs::read_to_string(out.join("tasks/0/input.txt")).unwrap();
+    assert!(copy == "WORD\n".repeat(10_000));
+    assert_eq!(report_in(&out)["custodian"], nas);
+    assert_contains(&mesh.fails(LAPTOP, 1, &agreed), "serves only its fleet");
+
+    // The custodian has this blob, and a second guest knows its hash and the job's id.
+    mesh.ok(NAS, &["custody", "--anybody", "--yes"]);
+    let blob = BlobId::of(copy.as_bytes());
+    let job = text_of(&mesh.only_job(PHONE)["id"]);
+    let [owner, other] = [PHONE, LAPTOP].map(|peer| client_at_nas(&mesh, peer));
+    let refusals = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        assert!(owner.call(GET_BLOB, blob).await.is_ok());
+        [
+            (other.call(GET_BLOB, blob).await.err(), "blob"),
+            (other.call(DESCRIBE_JOB, &job).await.err(), "no job"),
+            (other.call(GET_STATUS, ()).await.err(), "no such request"),
+        ]
+    });
+    for (refusal, words) in refusals {
+        assert_contains(&refusal.expect(words).to_string(), words);
+    }
+    let blob = blob.to_string();
+    let line = "run builtin:filecopy -i {} --custodian {} --yes -- {input}";
+    let named = mesh.command(LAPTOP, &typed(line, &[&blob, &nas])).output();
+    assert!(!named.unwrap().status.success());
+    assert_eq!(mesh.jobs(NAS).len(), 1);
+}
+
+#[test]
+fn guests_stay_within_one_budget_across_a_restart_and_stop_with_the_consent() {
+    const BUDGET: u128 = 8_000_000 * 1_000_000_000;
+    let mesh = Testnet::start(3);
+    let nas = id_of(&mesh, NAS);
+    mesh.ok(NAS, &typed("custody --anybody --budget 8000000 --yes", &[]));
+    let left = || amount(&mesh.json(PHONE, &["custody"])["offers"][&nas]["budget"]);
+    let run = |flags: &'static str| {
+        let line = typed("run builtin:primes --yes --custodian {}", &[&nas]);
+        [line, typed(flags, &[]), PRIMES.to_vec()].concat()
+    };
+    let report = mesh.json(PHONE, &run("--range 0..4"));
+    assert_eq!(amount(&report["spending"]["budget"]), BUDGET / 2);
+    let first = text_of(&report["job"]);
+    let cost = || amount(&mesh.json(NAS, &["job", "describe", &first])["spending"]["owed"]);
+    mesh.wait_until("the rest is free again", || left() == BUDGET - cost());
+    let cost = cost();
+    assert!(cost > 0);
+    mesh.ok(PHONE, &["job", "rm", &first]);
+
+    let long = run("--range 0..100000 --budget 3000000 --detach");
+    let ids = [PHONE, LAPTOP].map(|peer| text_of(&mesh.json(peer, &long)["id"]));
+    mesh.kill(NAS);
+    let _nas = mesh.restart_beside(NAS, PHONE);
+    mesh.wait_until("the custodian is back", || {
+        !mesh.json(PHONE, &["custody"])["offers"][&nas].is_null()
+    });
+    assert_eq!(left(), BUDGET / 4 - cost);
+    let raise = ["job", "resume", &ids[0], "--budget", "9000000"];
+    for (line, words) in [
+        (&long[..], "left for your jobs"),
+        (&raise, "another budget"),
+    ] {
+        let refused = mesh.command(PHONE, line).output().unwrap();
+        assert_contains(&String::from_utf8_lossy(&refused.stderr), words);
+    }
+
+    mesh.ok(NAS, &["custody", "--anybody", "--remove"]);
+    mesh.wait_until("both jobs are paused", || {
+        let jobs = mesh.jobs(NAS);
+        jobs.len() == 2 && jobs.iter().all(|job| job["paused"] == true)
+    });
 }

@@ -53,7 +53,8 @@ pub(super) async fn redirect(
     request.headers_mut().remove("content-length");
     let broken = |error| {
         let message = format!(
-            "the custodian has not answered ({error}): check `pocketmesh fleet list` on both devices"
+            "the custodian has not answered ({error}): it serves only its fleet, and the guests \
+             that `pocketmesh custody` lists there"
         );
         Failure::new(Code::Unreachable, message)
     };

@@ -359,6 +359,7 @@ pub fn report(job: JobSummary) -> Report {
         files: 3,
         workers: vec![worker()],
         failed: vec![failed()],
+        custodian: None,
         outputs_apart: true,
         results: vec![TaskResult {
             exit_code: Some(0),

@@ -1,4 +1,4 @@
-//! Starts the jobs that members of the fleet hand over to this device. specs/protocol/custody.md.
+//! Starts the jobs that members and guests hand over to this device. specs/protocol/custody.md.
 
 use super::{ControlServer, run, submit};
 use crate::{

@@ -19,6 +19,8 @@ fn list_of(config: &mut Config, kind: Kind) -> Option<(&'static str, &mut BTreeS
         | Kind::Native
         | Kind::Exit
         | Kind::Model
+        | Kind::Guest
+        | Kind::Custodian
         | Kind::Fleet => None,
     }
 }

@@ -5,6 +5,7 @@
 //! writes new rows. The daemon ends them, and moves one on when the owner confirms that.
 
 use crate::home::layout::GRANTS;
+use pocketmesh_api::custody::Terms;
 use pocketmesh_io::{consent, is_shortage};
 use pocketmesh_native::loans::Loan;
 use pocketmesh_protocol::grants::{Grant, Kind};
@@ -26,7 +27,7 @@ const SUSPENDED: &str = "suspended";
 pub struct Row {
     /// What the device was called then. So a row can be withdrawn by name without a daemon.
     pub name: String,
-    /// A [`Loan`], or for trust a [`WrongResult`] that has ended it.
+    /// A [`Loan`], a guest's [`Terms`], or for trust a [`WrongResult`] that has ended it.
     pub terms: Value,
     /// The id of the device's owner, once the row is suspended.
     pub owner: String,
@@ -78,6 +79,11 @@ impl Rows {
 
     pub fn loans(&self) -> BTreeMap<PeerId, Loan> {
         self.terms(Kind::Lend)
+    }
+
+    /// A row for this device itself stands for anybody.
+    pub fn guests(&self) -> BTreeMap<PeerId, Terms> {
+        self.terms(Kind::Guest)
     }
 
     pub fn wrong_results(&self) -> BTreeMap<PeerId, WrongResult> {

@@ -1,16 +1,21 @@
-//! Custody: members of a fleet hand jobs over to each other, and ask about them.
+//! Custody: devices hand jobs over to members of their fleet, or to peers whose guests they are.
 //! specs/protocol/custody.md.
 
+mod account;
+mod blobs;
+mod consents;
+mod custodian;
 pub mod entries;
 mod guest;
 
 use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
-use crate::{admission::Admitted, answers::no_member, home::Config, transfer};
+use crate::{admission::Admitted, home::Config, transfer};
+use consents::Consents;
+use custodian::Custodian;
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
-use guest::Custodian;
 use pocketmesh_api::{
     Answer, Api, Code, Failure, Local, RunJob, Start, endpoint::Items, run::RunLine, server::Tunnel,
 };
@@ -22,6 +27,7 @@ use std::{
     io,
     sync::{Arc, OnceLock},
 };
+use tokio::sync::watch;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// As many as a command opens at once for the files of a job.
@@ -48,9 +54,10 @@ pub trait Jobs: Send + Sync {
     ) -> Answer<Start>;
 }
 
-/// This device as a custodian, and as a member that asks one.
+/// This device as a custodian, and as a device that asks one.
 pub struct Custody {
     context: Context,
+    consents: watch::Sender<Consents>,
     /// It needs the control API, which is made after the services.
     custodian: OnceLock<Arc<Custodian>>,
 }
@@ -59,13 +66,15 @@ impl Custody {
     pub fn new(context: Context) -> Self {
         Self {
             context,
+            consents: watch::Sender::default(),
             custodian: OnceLock::new(),
         }
     }
 
-    /// Lets members use some of the daemon's handlers from now on.
+    /// Lets members and guests use some of the daemon's handlers from now on.
     pub fn lend(&self, daemon: Local, jobs: Arc<dyn Jobs>) {
-        let custodian = Custodian::new(self.context.clone(), daemon, jobs);
+        let consents = self.consents.subscribe();
+        let custodian = Custodian::new(self.context.clone(), daemon, jobs, consents);
         self.custodian.get_or_init(|| Arc::new(custodian));
     }
 
@@ -77,17 +86,12 @@ impl Custody {
         spawn(async move { custodian.pause_jobs_of(member).await });
     }
 
-    /// Catches up, in the background, on the pauses that a crash has prevented. The protocol
-    /// reports a former member only once.
+    /// Begins to look after the jobs that were handed over. The consents must be in force.
     pub fn resume(&self) {
         let Some(custodian) = self.custodian.get().cloned() else {
             return;
         };
-        spawn(async move {
-            if let Err(error) = custodian.pause_missed_jobs().await {
-                tracing::warn!(%error, "failed to look for the jobs of former members");
-            }
-        });
+        spawn(async move { custodian.supervise().await });
     }
 }
 
@@ -109,14 +113,20 @@ impl Service for Custody {
         }));
     }
 
-    fn enforce(&mut self, _: Rules<'_>) -> Option<Input> {
-        // Only the fleet is served, and its jobs count as the owner's own.
+    fn enforce(&mut self, rules: Rules<'_>) -> Option<Input> {
+        // A job that is handed over counts as the owner's own, so no pause of the device concerns it.
+        let consents = Consents::of(rules);
+        if *self.consents.borrow() != consents {
+            self.consents.send_replace(consents);
+        }
         None
     }
 
     fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
         match self.custodian.get() {
-            Some(custodian) => Arc::clone(custodian).serve(stream).boxed(),
+            Some(custodian) => {
+                guest::serve(Arc::clone(custodian), stream.peer(), stream.compat()).boxed()
+            }
             None => future::ready(()).boxed(),
         }
     }
@@ -132,28 +142,16 @@ impl Service for Custody {
     }
 
     fn grants(&self, _: &Peer, _: &Config) -> Grants {
-        // It serves exactly the members of the fleet, whose grants include it.
-        future::ok(Vec::new()).boxed()
+        // The grants of the fleet include custody.
+        future::ok(self.consents.borrow().grants(self.context.me())).boxed()
     }
 
-    /// Only members of the fleet hand jobs over.
+    /// Its consents are rows of the table.
     fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
-}
-
-/// Whether the fleet lists a peer. An expired list counts too, so that results are available while
-/// the owner's device is away.
-async fn is_listed(context: &Context, peer: PeerId) -> Answer<bool> {
-    context
-        .event_loop
-        .ask(move |view| view.peer.fleet().is_listed(&peer))
-        .await
 }
 
 /// Opens the stream for one request to a custodian.
 async fn open(context: Context, custodian: PeerId) -> Answer<Box<dyn Tunnel>> {
-    if !is_listed(&context, custodian).await? {
-        return Err(no_member());
-    }
     context.event_loop.go_online().await?;
     let stream = context.directory.open(custodian).await.map_err(|error| {
         let message = format!(

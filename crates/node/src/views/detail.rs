@@ -581,6 +581,7 @@ pub fn report(facts: JobFacts<'_>, id: &JobId) -> Option<Report> {
             .map(|native| native.working_folder.clone()),
         workers: rows,
         failed: Vec::new(),
+        custodian: None,
         outputs_apart: false,
         results: Vec::new(),
         not_kept: not_kept(&[

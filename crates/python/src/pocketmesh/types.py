@@ -2429,6 +2429,7 @@ class Report(TypedDict):
     args: list[str]
     cost: Cost
     created: UnixTime
+    custodian: NotRequired[PeerId | None]
     done: int
     executions: int
     failed: list[FailedTask]

@@ -77,14 +77,9 @@ async fn await_end(context: &Context, id: &str) -> Result<JobSummary, Error> {
     let mut progress = Progress::new(context);
     loop {
         let job = snapshot(&context.client(), id).await?;
-        if job.state.is_final()
-            || context
-                .client()
-                .call(GET_STATUS, ())
-                .await?
-                .disk_full
-                .is_some()
-        {
+        // A custodian shows its status to no guest.
+        let status = context.client().call(GET_STATUS, ()).await;
+        if job.state.is_final() || status.is_ok_and(|status| status.disk_full.is_some()) {
             return Ok(job);
         }
         // Only the delivered results are left to do.

@@ -7,7 +7,6 @@ use crate::commands::run::{self, Plan};
 use crate::commands::storage::jobs as stored;
 use crate::context::Context;
 use crate::format::quantity;
-use crate::job::custody;
 use crate::job::inputs::InputArgs;
 use crate::job::job_files::{self, Step};
 use crate::job::program::Program;
@@ -63,15 +62,16 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
             ..context.clone()
         };
         let output = run.output.clone();
-        let custodian = run.custodian.clone();
+        let requester = run::custodian::of(&context, &run).await?;
+        run.custodian = None;
         let mut job = None;
-        let ended = run::run_and_tell(&context, run, |id| job = Some(id)).await;
+        let ended = run::run_and_tell(&requester, run, |id| job = Some(id)).await;
         let exit = ended.as_ref().map_or_else(|error| error.exit, |exit| *exit);
         if exit == Exit::Complete {
             if number < count {
                 earlier.add(&context, number, output.as_deref()).await?;
             } else if let Some(job) = job.filter(|_| count > 1) {
-                earlier.refute(&refuted_in(&context, custodian.as_deref(), job).await?)?;
+                earlier.refute(&refuted_in(&requester, job).await?)?;
             }
             continue;
         }
@@ -106,20 +106,10 @@ fn share_risks(steps: &mut [Step]) {
 }
 
 /// The claims that a job has refuted.
-async fn refuted_in(
-    context: &Context,
-    custodian: Option<&str>,
-    job: JobId,
-) -> Result<Vec<RefutedClaim>, Error> {
-    let client = match custodian {
-        Some(name) => custody::at(context, name).await?.client(),
-        None => context.client(),
-    };
-    Ok(client
-        .call(DESCRIBE_JOB, &job.to_string())
-        .await?
-        .cost
-        .claims)
+async fn refuted_in(requester: &Context, job: JobId) -> Result<Vec<RefutedClaim>, Error> {
+    let client = requester.client();
+    let detail = client.call(DESCRIBE_JOB, &job.to_string()).await?;
+    Ok(detail.cost.claims)
 }
 
 fn apply_flags(context: &Context, args: &Submit, steps: &mut [Step]) -> Result<(), Error> {

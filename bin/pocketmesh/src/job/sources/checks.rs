@@ -88,7 +88,11 @@ pub async fn check_room(client: &Client, files: impl Iterator<Item = Source>) ->
     let Some((largest, _)) = largest.filter(|_| bytes > UNASKED_BYTES_MAX) else {
         return Ok(());
     };
-    let room = client.call(GET_STATUS, ()).await?.storage.quota;
+    let room = match client.call(GET_STATUS, ()).await {
+        // A custodian shows its status to no guest, and limits the upload itself.
+        Err(_) if client.custodian().is_some() => return Ok(()),
+        status => status?.storage.quota,
+    };
     if bytes <= room {
         return Ok(());
     }

@@ -1,14 +1,15 @@
 //! What the custody of jobs keeps in the data folder.
 
+use super::custodian::Accounts;
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_types::{Hash, JobId};
 use std::collections::BTreeMap;
 
-pub const ALL: &[Entry] = &[TICKETS, PAUSED, CUSTODIANS];
+pub const ALL: &[Entry] = &[TICKETS, PAUSED, ACCOUNTS, CUSTODIANS];
 
 pub const TICKETS: Entry = Entry {
     name: "custody-*.json",
-    contents: "the tickets of the jobs that a member has handed over",
+    contents: "the tickets of the jobs that a member or a guest has handed over",
     bound: "one for each job ([custody](custody.md))",
     quota: Quota::Shared,
     backup: Backup::Copied,
@@ -23,17 +24,31 @@ pub const TICKETS: Entry = Entry {
 
 pub const PAUSED: Entry = Entry {
     name: "custody-*.paused",
-    contents: "empty; the jobs of this former member were paused",
-    bound: "one for each former member",
+    contents: "empty; the jobs of this former member or guest were paused",
+    bound: "one for each of them",
     quota: Quota::Shared,
     backup: Backup::Needless,
     restore: Restore::Replaced,
     checks: &[],
 };
 
+pub const ACCOUNTS: Entry = Entry {
+    name: "guests.json",
+    contents: "what the jobs of your guests have cost, and what they have reserved",
+    bound: "256 jobs for each consent",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Kept,
+    checks: &[Check {
+        files: "guests.json",
+        read: read_json::<Accounts>,
+        remedy: "remove it at the custodian; each guest then has its whole budget again",
+    }],
+};
+
 pub const CUSTODIANS: Entry = Entry {
     name: "custodians/*/",
-    contents: "the tickets of the jobs that you are handing over to a member",
+    contents: "the tickets of the jobs that you are handing over to a custodian",
     bound: "one for each job",
     quota: Quota::Shared,
     backup: Backup::Copied,

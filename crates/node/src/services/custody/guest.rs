@@ -1,204 +1,205 @@
-//! Custody of jobs: a member of the fleet gets a few requests of this daemon's API, for the jobs
-//! that it has handed over. specs/protocol/custody.md.
+//! The requests of this daemon's API that another device gets, for the jobs that it has handed over.
+//! specs/protocol/custody.md.
 
-use super::{Jobs, SaveTicket, StartJob, entries, is_listed};
-use crate::{
-    admission::Admitted,
-    answers::on_disk,
-    services::{Context, View},
+use super::{
+    SaveTicket, StartJob,
+    account::Refusal,
+    consents::Allowance,
+    custodian::{Custodian, Statement, load},
 };
+use crate::{clock::wall, services::View};
+use futures::{StreamExt, TryStreamExt};
 use pocketmesh_api::{
-    Answer, Api, Code, Failure, JobSummary, Local, RunJob, Start, blob,
+    Answer, Api, Blob, Chunks, Code, Failure, JobPrograms, JobSummary, ResultScope, ResumeJob,
+    RunJob, Start, TaskFiles, blob, builtin,
+    custody::{GET_TERMS, Terms},
     endpoint::{Endpoint, Input, Items, Output},
     held, job, quote, result,
     run::{RUN_JOB, RunLine},
-    server::serve_tunnel,
-    status, task, why,
+    server::{Tunnel, serve_tunnel},
+    status, story, submit, task, why,
 };
-use pocketmesh_io::{
-    OnDamage, StateFile,
-    atomic_file::{self, Access},
-    spawn,
-};
-use pocketmesh_types::{Hash, JobId, PeerId};
-use std::{collections::BTreeMap, sync::Arc};
-use tokio_util::compat::FuturesAsyncReadCompatExt;
+use pocketmesh_io::spawn;
+use pocketmesh_types::{BlobId, JobId, PeerId};
+use std::sync::Arc;
 
-/// The jobs that one member has handed over, by their tickets.
-type Tickets = BTreeMap<Hash, JobId>;
-
-/// This device as the custodian of other members' jobs.
-pub struct Custodian {
-    context: Context,
-    /// The handlers of the daemon's own API.
-    daemon: Local,
-    jobs: Arc<dyn Jobs>,
-    /// Held from the look at a ticket until its job is on disk.
-    turn: tokio::sync::Mutex<()>,
+/// A device that asks.
+pub struct Caller {
+    custodian: Arc<Custodian>,
+    peer: PeerId,
+    /// `None` for a member of the fleet.
+    allowance: Option<Allowance>,
 }
 
-impl Custodian {
-    pub fn new(context: Context, daemon: Local, jobs: Arc<dyn Jobs>) -> Self {
-        Self {
-            context,
-            daemon,
-            jobs,
-            turn: ().into(),
-        }
-    }
+/// What a request names, and what therefore has to be the caller's.
+enum Subject {
+    Job(JobId),
+    Blobs(Vec<BlobId>),
+}
 
-    /// Answers one request. Others than members get no answer.
-    pub async fn serve(self: Arc<Self>, stream: Admitted) {
-        let member = stream.peer();
-        if is_listed(&self.context, member).await != Ok(true) {
-            return;
-        }
-        // A member that has returned may start or resume jobs, which its next removal must pause.
-        if let Err(error) = self.set_paused(member, false).await {
-            tracing::warn!(%error, %member, "failed to note that a member has returned");
-            return;
-        }
-        let guest = Arc::new(Guest {
-            custodian: self,
-            member,
-        });
+/// Answers one request. A device that is neither member nor guest gets no answer.
+pub async fn serve(custodian: Arc<Custodian>, peer: PeerId, tunnel: impl Tunnel) {
+    let Ok(allowance) = custodian.admit(peer).await else {
+        return;
+    };
+    // A device that has returned may start or resume jobs, which its next removal must pause.
+    if let Err(error) = custodian.set_paused(peer, false).await {
+        tracing::warn!(%error, %peer, "failed to note that a member or a guest has returned");
+        return;
+    }
+    let caller = Arc::new(Caller {
+        custodian,
+        peer,
+        allowance,
+    });
+    serve_tunnel(tunnel, caller.api()).await;
+}
+
+impl Caller {
+    fn api(self: Arc<Self>) -> Api {
+        use Subject::{Blobs, Job};
         let mut api = Api::default();
         macro_rules! pass {
-            ($job:expr => $($endpoint:expr),+) => { $(guest.pass(&mut api, $endpoint, $job);)+ };
+            ($subject:expr => $($endpoint:expr),+) => { $(self.pass(&mut api, $endpoint, $subject);)+ };
         }
-        pass!(|_| None => blob::PUT_BLOB, blob::GET_BLOB, held::DESCRIBE_BLOB, status::GET_STATUS);
-        pass!(|_| None => pocketmesh_api::submit::CHECK_PROGRAMS, pocketmesh_api::submit::COMPILE_PROGRAMS);
-        pass!(|id| Some(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::PAUSE_JOB, job::REMOVE_JOB);
-        pass!(|input| Some(input.0) => job::STOP_JOB, job::RESUME_JOB);
-        pass!(|id| Some(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
-        pass!(|id| Some(*id) => why::EXPLAIN_JOB, pocketmesh_api::story::GET_STORY);
-        pass!(|input| Some(input.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);
-        pass!(|input| Some(input.0) => result::LIST_FILES, task::DESCRIBE_TASK);
-        pass!(|input| Some(input.0.0) => task::GET_TASK_STREAM);
+        if self.allowance.is_none() {
+            pass!(|_| Blobs(Vec::new()) => status::GET_STATUS);
+        }
+        pass!(|_| Blobs(Vec::new()) => builtin::LIST_PROGRAMS);
+        pass!(|id| Blobs(vec![*id]) => blob::GET_BLOB, held::DESCRIBE_BLOB);
+        pass!(|all| Blobs(ids_of(all)) => submit::CHECK_PROGRAMS, submit::COMPILE_PROGRAMS);
+        pass!(|id| Job(*id) => job::DESCRIBE_JOB, job::FOLLOW_JOB, job::PAUSE_JOB);
+        pass!(|id| Job(*id) => result::FOLLOW_STDOUT, result::GET_RECEIPTS, result::MARK_FETCHED);
+        pass!(|id| Job(*id) => why::EXPLAIN_JOB, story::GET_STORY);
+        pass!(|input| Job(input.0) => result::GET_STDOUT, result::GET_OUTPUTS, result::GET_REPORT);
+        pass!(|input| Job(input.0) => job::STOP_JOB, task::DESCRIBE_TASK);
+        pass!(|input| Job(input.0.0) => task::GET_TASK_STREAM);
         // No task runs here before its job is taken.
         api.route(quote::TRY_JOB, |_| std::future::ready(Ok(None)));
-        api.on(job::LIST_JOBS, &guest, Guest::jobs);
-        api.route(RUN_JOB, move |request| Arc::clone(&guest).run(request));
-        serve_tunnel(stream.compat(), api).await;
+        api.on(GET_TERMS, &self, Self::terms);
+        api.on(blob::PUT_BLOB, &self, Self::put);
+        api.on(result::LIST_FILES, &self, Self::files);
+        api.on(job::LIST_JOBS, &self, Self::jobs);
+        api.on(job::RESUME_JOB, &self, Self::resume);
+        api.on(job::REMOVE_JOB, &self, Self::remove);
+        api.route(RUN_JOB, move |request| Arc::clone(&self).run(request));
+        api
     }
 
-    /// A pause loses nothing, and the owner can tell which of the jobs are a thief's.
-    pub async fn pause_jobs_of(self: &Arc<Self>, member: PeerId) {
-        if let Err(error) = self.try_pause_jobs_of(member).await {
-            tracing::warn!(%error, %member, "failed to pause the jobs of a former member");
-        }
-    }
-
-    /// Pauses the jobs of each former member, but only once: the owner may have resumed some.
-    pub async fn pause_missed_jobs(self: &Arc<Self>) -> Answer<()> {
-        let context = self.context.clone();
-        let find = move || [entries::TICKETS, entries::PAUSED].map(|it| context.peers_of(it));
-        let [members, paused] = on_disk(find).await?;
-        for member in members {
-            if !paused.contains(&member) && !is_listed(&self.context, member).await? {
-                self.pause_jobs_of(member).await;
-            }
-        }
-        Ok(())
-    }
-
-    async fn try_pause_jobs_of(self: &Arc<Self>, member: PeerId) -> Answer<()> {
-        let guest = Guest {
-            custodian: Arc::clone(self),
-            member,
-        };
-        let mut jobs = guest.jobs(()).await?;
-        jobs.retain(|job| !job.state.is_final() && !job.ending);
-        let mut has_failed = false;
-        for &JobSummary { id, .. } in &jobs {
-            match self.daemon.call(job::PAUSE_JOB, id).await {
-                Ok(_) => tracing::info!(job = %id, %member, "paused the job of a former member"),
-                Err(error) => {
-                    tracing::warn!(%error, job = %id, %member, "failed to pause a job");
-                    has_failed = true;
-                }
-            }
-        }
-        // Without the mark, the next start tries again.
-        if has_failed || jobs.is_empty() {
-            return Ok(());
-        }
-        self.set_paused(member, true).await
-    }
-
-    /// Notes on disk whether the jobs of a member were paused after its last request.
-    async fn set_paused(&self, member: PeerId, is_paused: bool) -> Answer<()> {
-        let mark = self.context.path_for(entries::PAUSED, member);
-        let set = move || {
-            if is_paused {
-                atomic_file::replace(&mark, b"", Access::Owner)
-            } else {
-                atomic_file::remove(&mark)
-            }
-        };
-        on_disk(set).await?.map_err(Failure::internal)
-    }
-}
-
-/// A member that asks.
-struct Guest {
-    custodian: Arc<Custodian>,
-    member: PeerId,
-}
-
-impl Guest {
-    fn file(&self) -> StateFile<Tickets> {
-        let path = self
-            .custodian
-            .context
-            .path_for(entries::TICKETS, self.member);
-        // Without its ticket, a job that is handed over again would run and be paid twice.
-        let remedy = "remove it at the custodian, where `pocketmesh job list` still shows the jobs";
-        StateFile::new(path, OnDamage::Refuse { remedy })
-    }
-
-    async fn tickets(&self) -> Answer<Tickets> {
-        let file = self.file();
-        on_disk(move || file.load())
-            .await?
-            .map_err(Failure::internal)
-    }
-
-    /// Lets the daemon's own handler answer a request, unless it is about another's job.
+    /// Lets the daemon's own handler answer a request, unless it is about what is another's.
     fn pass<I: Input, O: Output>(
         self: &Arc<Self>,
         api: &mut Api,
         endpoint: Endpoint<I, O>,
-        job: fn(&I::Read) -> Option<JobId>,
+        subject: fn(&I::Read) -> Subject,
     ) {
         let this = Arc::clone(self);
         api.route(endpoint.clone(), move |input| {
             let this = Arc::clone(&this);
             let endpoint = endpoint.clone();
-            let job = job(&input);
+            let subject = subject(&input);
             async move {
-                if let Some(id) = job
-                    && !this.tickets().await?.values().any(|own| *own == id)
-                {
-                    return Err(Failure::no_job(&id));
+                match subject {
+                    Subject::Job(id) => this.require_job(id).await?,
+                    Subject::Blobs(ids) => this.require_blobs(ids)?,
                 }
                 this.custodian.daemon.call(endpoint, input).await
             }
         });
     }
 
-    async fn jobs(&self, (): ()) -> Answer<Vec<JobSummary>> {
-        // A job that is just being taken is listed too.
+    async fn require_job(&self, id: JobId) -> Answer<()> {
+        let tickets = load(self.custodian.tickets(self.peer)).await?;
+        if !tickets.values().any(|own| *own == id) {
+            return Err(Failure::no_job(&id));
+        }
+        Ok(())
+    }
+
+    fn require_blobs(&self, ids: Vec<BlobId>) -> Answer<()> {
+        match self.allowance {
+            Some(_) => self.custodian.blobs.require(self.peer, ids),
+            None => Ok(()),
+        }
+    }
+
+    async fn statement(&self, allowance: Allowance) -> Answer<Statement> {
         let _turn = self.custodian.turn.lock().await;
-        let tickets = self.tickets().await?;
-        let mut jobs = self.custodian.daemon.call(job::LIST_JOBS, ()).await?;
-        jobs.retain(|job| tickets.values().any(|own| *own == job.id));
-        Ok(jobs)
+        self.custodian.statement(allowance).await
+    }
+
+    async fn terms(&self, (): ()) -> Answer<Option<Terms>> {
+        let Some(allowance @ Allowance { terms, .. }) = self.allowance else {
+            return Ok(None);
+        };
+        if wall() >= terms.until {
+            return Err(Refusal::Expired.into());
+        }
+        let budget = self.statement(allowance).await?.account.left(&terms);
+        Ok(Some(Terms { budget, ..terms }))
+    }
+
+    async fn put(&self, chunks: Chunks) -> Answer<Blob> {
+        let Custodian { daemon, blobs, .. } = &*self.custodian;
+        let Some(Allowance { account, terms }) = self.allowance else {
+            return daemon.call(blob::PUT_BLOB, chunks).await;
+        };
+        if wall() >= terms.until {
+            return Err(Refusal::Expired.into());
+        }
+        let chunks = blobs.limit(account, terms.disk, chunks);
+        let stored = daemon.call(blob::PUT_BLOB, chunks).await?;
+        blobs.add(self.peer, [stored.id].into_iter());
+        Ok(stored)
+    }
+
+    async fn files(&self, input: (JobId, ResultScope)) -> Answer<Items<TaskFiles>> {
+        self.require_job(input.0).await?;
+        let lists = self
+            .custodian
+            .daemon
+            .call(result::LIST_FILES, input)
+            .await?;
+        if self.allowance.is_none() {
+            return Ok(lists);
+        }
+        let custodian = Arc::clone(&self.custodian);
+        let peer = self.peer;
+        let noted = lists.inspect_ok(move |list| {
+            let blobs = list.files.iter().map(|file| file.blob);
+            custodian.blobs.add(peer, blobs);
+        });
+        Ok(noted.boxed())
+    }
+
+    async fn jobs(&self, (): ()) -> Answer<Vec<JobSummary>> {
+        self.custodian.jobs_of(self.peer).await
+    }
+
+    async fn resume(&self, (id, how): (JobId, ResumeJob)) -> Answer<JobSummary> {
+        self.require_job(id).await?;
+        // A former member may be a guest now, and its older jobs have no budget.
+        if let Some(allowance) = self.allowance
+            && (how.budget.is_some() || !self.statement(allowance).await?.account.has(&id))
+        {
+            let message = "only the custodian's owner can give this job another budget";
+            return Err(Failure::new(Code::Forbidden, message));
+        }
+        self.custodian.daemon.call(job::RESUME_JOB, (id, how)).await
+    }
+
+    async fn remove(&self, id: JobId) -> Answer<()> {
+        self.require_job(id).await?;
+        // Afterwards, nothing would say how little of its budget the job has used.
+        if let Some(allowance) = self.allowance {
+            self.statement(allowance).await?;
+        }
+        self.custodian.daemon.call(job::REMOVE_JOB, id).await
     }
 
     async fn run(self: Arc<Self>, request: RunJob) -> Answer<Items<RunLine>> {
         let jobs = Arc::clone(&self.custodian.jobs);
-        // In a task, so that a member that vanishes does not stop it halfway.
+        // In a task, so that a device that vanishes does not stop it halfway.
         let start: StartJob = Box::new(|request| {
             let taken = spawn(self.take(request));
             Box::pin(async move { taken.await.map_err(Failure::internal)? })
@@ -207,41 +208,93 @@ impl Guest {
     }
 
     async fn take(self: Arc<Self>, mut request: RunJob) -> Answer<Start> {
-        let event_loop = &self.custodian.context.event_loop;
-        let member = self.member;
-        let refuse = |message| Err(Failure::new(Code::Invalid, message));
-        // It would run with the consent that this device has, and not with that of the member.
+        // It would run with the consent that this device has, and not with that of the caller.
         if request.job.native.is_some() {
-            return refuse("a custodian takes no native job: submit it there");
+            return Err(invalid("a custodian takes no native job: submit it there"));
         }
+        let ticket = request.ticket;
+        let ticket = ticket
+            .ok_or_else(|| invalid("a job for a custodian needs a ticket: add a random one"))?;
+        match self.require_blobs(ids_of(&request.job.programs())) {
+            Err(_) if request.only_if_compiled => return Ok(Start::NotCompiled),
+            programs => programs?,
+        }
+        self.require_blobs(inputs_of(&request))?;
+        // These are paths on the caller's device.
+        request.origins.clear();
         // With the turn, so that a removal either refuses this job, or finds it and pauses it.
         let _turn = self.custodian.turn.lock().await;
-        if !event_loop
-            .ask(move |view| view.peer.is_member(&member))
-            .await?
-        {
-            return refuse(
-                "the list of the fleet has expired: start the device that began the fleet",
-            );
-        }
-        let Some(ticket) = request.ticket else {
-            return refuse("a job for a custodian needs a ticket: add a random one");
-        };
-        // These are paths on the member's device.
-        request.origins.clear();
-        let mut tickets = self.tickets().await?;
+        let allowance = self.admit_new().await?;
+        let file = self.custodian.tickets(self.peer);
+        let mut tickets = load(file.clone()).await?;
         let forget = move |view: View<'_>| {
             tickets.retain(|_, id| view.peer.jobs().get(id).is_some());
             tickets
         };
-        let mut tickets = event_loop.ask(forget).await?;
-        let file = self.file();
+        let mut tickets = self.custodian.context.event_loop.ask(forget).await?;
         let earlier = tickets.get(&ticket).copied();
-        // The ticket comes first: one without a job is forgotten, but a job without one is lost.
+        let allowance = allowance.filter(|_| earlier.is_none());
+        let mut charge = None;
+        if let Some(allowance @ Allowance { terms, .. }) = allowance {
+            let Statement { account, bytes, .. } = self.custodian.statement(allowance).await?;
+            let budget = account.fit(&mut request.job, &terms, bytes, wall())?;
+            charge = Some((allowance.account, budget));
+        }
+        let accounts = self.custodian.accounts();
+        // These come first: without a job they are forgotten, but a job without them is lost.
         let save: SaveTicket = Box::new(move |job| {
+            if let Some((account, budget)) = charge {
+                let mut all = accounts.load()?;
+                all.entry(account).or_default().reserve(job, budget);
+                accounts.save(&all)?;
+            }
             tickets.insert(ticket, job);
             file.save(&tickets)
         });
         self.custodian.jobs.start_once(request, earlier, save).await
     }
+
+    /// The limits for new work. The owner may have changed them since the request began.
+    async fn admit_new(&self) -> Answer<Option<Allowance>> {
+        let peer = self.peer;
+        let allowance = self.custodian.admit(peer).await?;
+        // Its blobs were not checked, and will not do for a guest.
+        if allowance.is_some() != self.allowance.is_some() {
+            return Err(invalid("the custodian's fleet has changed: try again"));
+        }
+        let event_loop = &self.custodian.context.event_loop;
+        let is_member = event_loop.ask(move |view| view.peer.is_member(&peer));
+        if allowance.is_none() && !is_member.await? {
+            return Err(invalid(
+                "the list of the fleet has expired: start the device that began the fleet",
+            ));
+        }
+        Ok(allowance)
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::new(Code::Quota, refusal.to_string())
+    }
+}
+
+fn invalid(message: &str) -> Failure {
+    Failure::new(Code::Invalid, message)
+}
+
+fn ids_of(programs: &JobPrograms) -> Vec<BlobId> {
+    let others = programs.reduce.into_iter().chain(programs.check);
+    others.chain([programs.program]).collect()
+}
+
+/// The blobs that a job reads, and that its request does not bring along.
+fn inputs_of(request: &RunJob) -> Vec<BlobId> {
+    let mut ids = Vec::from_iter(request.job.files.iter().map(|file| file.blob));
+    if let pocketmesh_api::Input::Split { sources, .. } = &request.job.input {
+        let attached = request.source.as_ref().map(|source| BlobId::of(&source.0));
+        let blobs = sources.iter().map(|source| source.blob);
+        ids.extend(blobs.filter(|blob| Some(*blob) != attached));
+    }
+    ids
 }

@@ -1,6 +1,8 @@
 //! What each kind of grant for a single device permits, as text that follows "may".
 
-use pocketmesh_api::trust::LoanTerms;
+use crate::{clock::wall, home::Size};
+use pocketmesh_api::{custody::Terms, trust::LoanTerms};
+use pocketmesh_types::{Credits, text::count};
 
 pub const DENIED: &str = "not use this device, nor work for it";
 pub const ALLOWED: &str = "use this device, which serves only its allow list";
@@ -9,11 +11,22 @@ pub const KEEP_FOREVER: &str = "use all the space that you give, even without pa
 pub const TRUST: &str = "deliver results for your jobs without checks";
 pub const NATIVE: &str = "run any command here as you, outside the sandbox";
 pub const EXIT: &str = "reach the internet from your address";
+pub const CUSTODIAN: &str = "read the jobs that you hand to it, and decide their results";
 pub const FLEET: &str =
     "use this device for free, hand jobs over to it, and deliver unchecked results";
 
 pub fn support(share: u8) -> String {
     format!("use {share}% of this device for free")
+}
+
+pub fn guest(terms: &Terms) -> String {
+    let hours = terms.until.0.saturating_sub(wall().0).div_ceil(3_600_000);
+    format!(
+        "hand jobs over for {}, with {} nano-credits of yours and {} of disk",
+        count(hours, "more hour"),
+        terms.budget.0 / Credits::NANO.0,
+        Size(terms.disk)
+    )
 }
 
 pub fn model(name: &str) -> String {

@@ -26,7 +26,10 @@ pub fn all(peer: &Peer, config: &Config, rows: &Rows, offers: &[Offer]) -> Vec<D
             kind: grant.kind.name().into(),
             subject: grant.subject.clone(),
         },
-        name: name_of(peer, &grant.device),
+        name: match grant.kind {
+            Kind::Guest if grant.device == peer.me() => "any peer".into(),
+            _ => name_of(peer, &grant.device),
+        },
         may: rights(grant, row, config),
         state,
         earlier_device: None,
@@ -74,6 +77,8 @@ fn rights(grant: &Grant, row: Option<&Row>, config: &Config) -> String {
         Kind::Native => may::NATIVE.into(),
         Kind::Exit => may::EXIT.into(),
         Kind::Model => may::model(&grant.subject),
+        Kind::Guest => may::guest(&row.and_then(Row::terms).unwrap_or_default()),
+        Kind::Custodian => may::CUSTODIAN.into(),
         Kind::Fleet => may::FLEET.into(),
     }
 }

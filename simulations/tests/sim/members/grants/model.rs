@@ -51,9 +51,13 @@ fn fate(kind: Kind) -> Fate {
     match kind {
         Kind::Deny => Fate::FollowsThePerson,
         Kind::Allow | Kind::Support | Kind::Keep | Kind::KeepForever => Fate::Moves,
-        Kind::Trust | Kind::Lend | Kind::Native | Kind::Exit | Kind::Model => {
-            Fate::AwaitsConfirmation
-        }
+        Kind::Trust
+        | Kind::Lend
+        | Kind::Native
+        | Kind::Exit
+        | Kind::Model
+        | Kind::Guest
+        | Kind::Custodian => Fate::AwaitsConfirmation,
         Kind::Fleet => Fate::StaysWithTheDevice,
     }
 }

@@ -4,7 +4,7 @@ use super::path;
 use super::{Layout, Privacy, Submitting, Task};
 use crate::format::quantity;
 use clap::{Args, Subcommand};
-use pocketmesh_types::Credits;
+use pocketmesh_types::{Credits, JobId};
 use std::path::PathBuf;
 
 /// `job`
@@ -13,7 +13,7 @@ pub enum Job {
     /// Run the job in a file, or several steps one after the other
     ///
     /// The file is TOML, and its keys are the flags of `run`. `run --dry-run` prints one. Paths in
-    /// it are relative to its folder.
+    /// it are relative to its folder. With --detach, your daemon or a custodian runs the steps.
     Submit(Submit),
     /// Print the JSON schema of job files, for editors
     Schema,
@@ -135,6 +135,12 @@ pub struct Submit {
     /// Begin with this step, because the results of those before it are there already
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub from: usize,
+    /// Hand all steps to this device, as `run --custodian` does
+    #[arg(long, value_name = "NAME")]
+    pub custodian: Option<String>,
+    /// Set by a daemon that runs detached steps: their id
+    #[arg(long, hide = true)]
+    pub handed_over: Option<JobId>,
     #[command(flatten)]
     pub submitting: Submitting,
 }

@@ -8,7 +8,7 @@ use pocketmesh_api::{Chance, Split, Step};
 use pocketmesh_node::home::Size;
 use pocketmesh_types::factors::Requirements;
 use pocketmesh_types::limits::REPLICAS_MAX;
-use pocketmesh_types::{Auditors, Credits, Policy, Target};
+use pocketmesh_types::{Auditors, Credits, Hash, Policy, Target};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -159,6 +159,9 @@ pub struct Run {
     /// Set by `job submit` for a file with several steps.
     #[arg(skip)]
     pub step: Option<Step>,
+    /// Set for a detached step, which runs in a copy of its files within the data folder.
+    #[arg(skip)]
+    pub ticket: Option<Hash>,
     /// Arguments for the program, after `--`
     ///
     /// `{index}` becomes the task's number. `{input}` becomes the path of a file under /in that

@@ -5,6 +5,7 @@ mod logs;
 pub mod rerun;
 mod set_aside;
 mod steering;
+mod steps;
 pub mod story;
 mod submit;
 
@@ -32,13 +33,14 @@ use pocketmesh_types::Native;
 use set_aside::Found;
 use std::path::Path;
 use std::time::Duration;
+use steps::Detached;
 
 /// How many failed tasks are described.
 const FAILED_SHOWN: usize = 20;
 
-/// Runs one of the commands.
-pub async fn dispatch(context: &Context, command: Job) -> Outcome {
-    let context = &match &command {
+/// The id that a command names, if it is about one job.
+fn id_in(command: &mut Job) -> Option<&mut String> {
+    match command {
         Job::Watch { job, .. }
         | Job::History { job }
         | Job::Describe { job }
@@ -47,11 +49,31 @@ pub async fn dispatch(context: &Context, command: Job) -> Outcome {
         | Job::Explain { job }
         | Job::Pause { job }
         | Job::Resume { job, .. }
-        | Job::Stop { job, .. } => custody::of_job(context, job).await?,
-        Job::Logs(args) => custody::of_job(context, &args.job).await?,
-        Job::Attempts(args) => custody::of_job(context, &args.job).await?,
-        Job::Rerun(args) => custody::of_job(context, &args.job).await?,
-        Job::Submit(_) | Job::Schema | Job::List { .. } | Job::Rm { .. } => context.clone(),
+        | Job::Stop { job, .. } => Some(job),
+        Job::Logs(args) => Some(&mut args.job),
+        Job::Attempts(args) => Some(&mut args.job),
+        Job::Rerun(args) => Some(&mut args.job),
+        Job::Submit(_) | Job::Schema | Job::List { .. } | Job::Rm { .. } => None,
+    }
+}
+
+/// Runs one of the commands.
+pub async fn dispatch(context: &Context, mut command: Job) -> Outcome {
+    let mut of_step = None;
+    if let Some(steps) = id_in(&mut command).and_then(|id| Detached::find(context, id)) {
+        of_step = steps.apply(context, &command).await?;
+        if of_step.is_none() {
+            return Ok(Exit::Complete);
+        }
+    }
+    let context = &match id_in(&mut command) {
+        Some(id) => {
+            if let Some(job) = of_step {
+                *id = job.to_string();
+            }
+            custody::of_job(context, id).await?
+        }
+        None => context.clone(),
     };
     match command {
         Job::Submit(args) => submit::submit(context, &args).await,
@@ -126,15 +148,17 @@ async fn list(context: &Context, wide: bool) -> Outcome {
     }
     jobs.sort_by_key(|listed| std::cmp::Reverse(listed.job.created));
     if context.json {
-        output::json(&jobs)?;
-    } else if jobs.is_empty() {
+        return output::json(&jobs).map(|()| Exit::Complete);
+    }
+    let steps = steps::table(context).await;
+    if jobs.is_empty() && steps.is_empty() {
         let program = &context.program;
         context.note(format!("no jobs yet: `{program} run PROG.wasm` starts one"));
         for finding in context.client().call(GET_STATUS, ()).await?.damage {
             context.note(one_line(&reasons::line(&finding)));
         }
     } else {
-        output::page(jobs_table(&jobs, wide).to_string())?;
+        output::page(jobs_table(&jobs, wide).to_string() + &steps)?;
     }
     Ok(Exit::Complete)
 }
@@ -267,6 +291,11 @@ async fn remove(context: &Context, jobs: &[String]) -> Outcome {
     let mut ids = Vec::new();
     let mut clients = Vec::new();
     for job in jobs {
+        if let Some(steps) = Detached::find(context, job) {
+            ids.push(steps.id);
+            clients.push(context.client());
+            continue;
+        }
         let client = custody::of_job(context, job).await?.client();
         ids.push(match set_aside::find(&client, job).await? {
             Found::Known(detail) => detail.summary.id,
@@ -275,7 +304,10 @@ async fn remove(context: &Context, jobs: &[String]) -> Outcome {
         clients.push(client);
     }
     for (id, client) in ids.iter().zip(clients) {
-        client.call(REMOVE_JOB, &id.to_string()).await?;
+        match Detached::find(context, &id.to_string()) {
+            Some(steps) => steps.remove(context).await?,
+            None => client.call(REMOVE_JOB, &id.to_string()).await?,
+        }
         if !context.json {
             output::text(format!("job {id} is removed"))?;
         }

@@ -13,7 +13,7 @@ mod rows;
 mod tests;
 mod wanted;
 
-pub use consent::STAYS_WITHOUT_MESH;
+pub use consent::{STAYS_WITHOUT_MESH, come_back};
 
 use crate::cli::{Cli, Layout, Run, Submitting};
 use crate::commands::storage::jobs as stored;
@@ -119,6 +119,7 @@ async fn run_on_files(context: &Context, args: Run, tell: impl FnOnce(JobId)) ->
         let activity = Activity::new(context, &args.input);
         let mut request = RunJob {
             agreed: yes,
+            ticket: args.ticket,
             with_result,
             with_receipts: args.output.is_some(),
             ..plan.upload(&activity, &context.client()).await?
@@ -296,10 +297,7 @@ fn show_submitted(context: &Context, id_only: bool, submitted: &Submitted) -> Re
     if !id_only {
         let tasks = quantity::count(submitted.tasks.into(), "task");
         let watch = command(context, "job watch", &id);
-        context.note(format!(
-            "{tasks}; {}: `{watch}`",
-            consent::come_back(context)
-        ));
+        context.note(format!("{tasks}; {}: `{watch}`", come_back(context)));
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Jobs at a custodian, as the device that hands them over sees them. specs/protocol/custody.md.
 //!
 //! The data folder has a folder for each custodian, with a *ticket* for each handover whose end
-//! this device has not seen.
+//! this device has not seen. There, `ID.steps` has the custodian's name for detached steps.
 
 use crate::context::{Context, Custodian};
 use crate::format::quantity::{nano_roughly, utc};
@@ -10,9 +10,10 @@ use crate::{outcome::Error, output, system::wait};
 use futures::future::join_all;
 use pocketmesh_api::custody::{GET_TERMS, Privacy, Terms};
 use pocketmesh_api::{JobSummary, RunJob, fleet::GET_FLEET, job::LIST_JOBS, peer::LIST_PEERS};
+use pocketmesh_io::atomic_file::{self, Access};
 use pocketmesh_node::grants::{Kind, Table};
 use pocketmesh_node::home::Size;
-use pocketmesh_types::{Hash, UnixTime};
+use pocketmesh_types::{Hash, JobId, UnixTime};
 use std::{
     fs::{self, File},
     io::{self, Write},
@@ -75,27 +76,28 @@ pub fn privacy(context: &Context) -> Result<Privacy, Error> {
 pub struct Ticket(PathBuf);
 
 impl Ticket {
-    /// Makes a request fit for the custodian, if there is one.
+    /// Makes a request fit for the custodian, if there is one. That of a detached step is fit.
     pub fn attach(context: &Context, request: &mut RunJob) -> Result<Option<Self>, Error> {
-        let Some(custodian) = &context.custodian else {
+        let (Some(custodian), None) = (&context.custodian, request.ticket) else {
             return Ok(None);
         };
         privacy(context)?.apply(&mut request.job);
-        let job = Hash::of(&serde_json::to_vec(&request.job).map_err(Error::failed)?);
-        let ticket = Self(
-            context
-                .dir
-                .join(FOLDER)
-                .join(custodian.peer.to_string())
-                .join(job.to_string()),
-        );
-        let stamp = ticket.stamp().map_err(|error| {
-            Error::failed(format!(
-                "cannot note the handover: {error}; check the data folder and its disk"
-            ))
-        })?;
-        request.ticket = Some(Hash::of_parts("pocketmesh ticket 1", &[&job.0, &stamp]));
+        let (ticket, number) = Self::of(context, custodian, &request.job)?;
+        request.ticket = Some(number);
         Ok(Some(ticket))
+    }
+
+    /// The ticket for a job or a job file, and the number by which the custodian knows it.
+    pub fn of(
+        context: &Context,
+        custodian: &Custodian,
+        job: &impl serde::Serialize,
+    ) -> Result<(Self, Hash), Error> {
+        let job = Hash::of(&serde_json::to_vec(job).map_err(Error::failed)?);
+        let ticket = Self(folder_of(context, custodian).join(job.to_string()));
+        let stamp = ticket.stamp().map_err(cannot_note)?;
+        let number = Hash::of_parts("pocketmesh ticket 1", &[&job.0, &stamp]);
+        Ok((ticket, number))
     }
 
     fn stamp(&self) -> io::Result<Vec<u8>> {
@@ -117,6 +119,45 @@ impl Ticket {
         // At worst, the next command shows this job again.
         let _ = fs::remove_file(self.0);
     }
+}
+
+fn folder_of(context: &Context, custodian: &Custodian) -> PathBuf {
+    context.dir.join(FOLDER).join(custodian.peer.to_string())
+}
+
+fn cannot_note(error: io::Error) -> Error {
+    Error::failed(format!(
+        "cannot note the handover: {error}; check the data folder and its disk"
+    ))
+}
+
+/// Remembers where detached steps run.
+pub fn note_steps(context: &Context, custodian: &Custodian, id: JobId) -> Result<(), Error> {
+    let path = folder_of(context, custodian).join(format!("{id}.steps"));
+    atomic_file::replace(&path, custodian.name.as_bytes(), Access::Owner).map_err(cannot_note)
+}
+
+pub fn forget_steps(context: &Context, custodian: &Custodian, id: JobId) {
+    // At worst, the next command asks for them again.
+    let _ = fs::remove_file(folder_of(context, custodian).join(format!("{id}.steps")));
+}
+
+/// All detached steps, and where they run.
+pub fn noted_steps(context: &Context) -> Vec<(Custodian, JobId)> {
+    let paths_in = |folder: PathBuf| {
+        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+        entries.map(|entry| entry.path())
+    };
+    let notes = paths_in(context.dir.join(FOLDER)).flat_map(paths_in);
+    let noted = notes.filter_map(|path| {
+        let id = path.file_name()?.to_str()?.strip_suffix(".steps")?;
+        let custodian = Custodian {
+            peer: path.parent()?.file_name()?.to_str()?.parse().ok()?,
+            name: fs::read_to_string(&path).ok()?,
+        };
+        Some((custodian, id.parse().ok()?))
+    });
+    noted.collect()
 }
 
 /// The jobs at each custodian that this device has used. Says which of them do not answer.

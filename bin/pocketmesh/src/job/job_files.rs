@@ -47,12 +47,20 @@ pub struct Step {
 pub struct Places {
     step: String,
     keys: BTreeMap<String, String>,
+    /// Each value that names files, after its key.
+    paths: Vec<(String, String)>,
 }
 
 impl Places {
     /// The place of the step.
     pub fn step(&self) -> &str {
         &self.step
+    }
+
+    /// Each value that names files, after its place.
+    pub fn paths(&self) -> impl Iterator<Item = (&str, &str)> {
+        let paths = self.paths.iter();
+        paths.map(|(key, path)| (self.of(key), path.as_str()))
     }
 
     /// The place of a key, or of the step if it does not have that key.
@@ -144,6 +152,10 @@ impl<'a> JobFile<'a> {
                 FILE.remedy
             );
             return Err(Error::usage(message).at(places.step()));
+        }
+        for (&key, words) in &words {
+            let paths = keys::paths(key, words).map(|path| (key.into(), path.into()));
+            places.paths.extend(paths);
         }
         // In this order, the program's own arguments come last.
         let words = KEYS

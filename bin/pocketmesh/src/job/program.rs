@@ -90,6 +90,15 @@ impl Program {
         }
     }
 
+    /// The files that make up the program which was read from `path`.
+    pub fn files(&self, path: &Path) -> Vec<PathBuf> {
+        match (&self.script, &self.module) {
+            (Some(script), _) => script.files.iter().map(|file| file.path.clone()).collect(),
+            (None, Module::Builtin(_)) => Vec::new(),
+            (None, _) => vec![path.into()],
+        }
+    }
+
     /// Uploads the program, unless the daemon has it built in.
     pub async fn upload(&self, client: &Client) -> Result<Blob, Error> {
         if let Module::Builtin(_) = self.module

@@ -3,7 +3,8 @@
 use super::{PRIMES, primes_expected, trap::Trap};
 use crate::program::{assert_contains, text_of, typed};
 use crate::rig::{Testnet, guest, report_in};
-use pocketmesh_api::{Client, blob::GET_BLOB, job::DESCRIBE_JOB, status::GET_STATUS};
+use pocketmesh_api::custody::{End, LIST_STEPS, SUBMIT_STEPS, SubmitSteps};
+use pocketmesh_api::{Client, InputFile, blob::GET_BLOB, job::DESCRIBE_JOB, status::GET_STATUS};
 use pocketmesh_types::BlobId;
 use serde_json::Value;
 
@@ -270,4 +271,89 @@ fn guests_stay_within_one_budget_across_a_restart_and_stop_with_the_consent() {
         let jobs = mesh.jobs(NAS);
         jobs.len() == 2 && jobs.iter().all(|job| job["paused"] == true)
     });
+}
+
+/// Writes a job file whose second step reads the result of the first and a file beside it.
+fn two_steps(mesh: &Testnet, tasks: u32) -> String {
+    let folder = mesh.dir().join("project");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::copy(guest("primes"), folder.join("primes.wasm")).unwrap();
+    std::fs::write(folder.join("end.txt"), "end\n").unwrap();
+    let text = format!(
+        "[[step]]\nprogram = 'primes.wasm'\nrange = '0..{tasks}'\noutput = 'counts'\n\
+         args = ['{{index}}', 0, 100, '--text']\n\
+         [[step]]\nprogram = 'builtin:filecopy'\ninput = ['counts/stdout', 'end.txt']\n\
+         args = ['{{input}}']\noutput = 'copies'"
+    );
+    let file = folder.join("job.toml");
+    std::fs::write(&file, text).unwrap();
+    file.display().to_string()
+}
+
+#[test]
+fn detached_steps_run_once_although_their_daemon_is_killed() {
+    let mesh = Testnet::start(2);
+    let file = two_steps(&mesh, 3);
+    let id = text_of(&mesh.json(PHONE, &["job", "submit", &file, "--detach"])["id"]);
+    let mut daemon = None;
+    for begun in [1, 2] {
+        mesh.wait_until("a step has begun", || mesh.jobs(PHONE).len() >= begun);
+        mesh.kill(PHONE);
+        daemon.replace(mesh.restart_beside(PHONE, NAS));
+    }
+    let out = mesh.dir().join("out");
+    mesh.ok(PHONE, &["job", "watch", &id, "-o", out.to_str().unwrap()]);
+    let copies = ["tasks/0/input", "tasks/1/input"].map(|it| std::fs::read(out.join(it)).unwrap());
+    assert_eq!(copies.concat(), b"25\n21\n16\nEND\n");
+    assert!(report_in(&out)["promise"]["answer_risk"].is_number());
+    assert_eq!(mesh.jobs(PHONE).len(), 2);
+    mesh.ok(PHONE, &["job", "rm", &id]);
+    assert!(mesh.jobs(PHONE).is_empty());
+
+    let file = two_steps(&mesh, 1_000_000);
+    let id = text_of(&mesh.json(PHONE, &["job", "submit", &file, "--detach"])["id"]);
+    mesh.wait_until("a step has begun", || mesh.jobs(PHONE).len() == 1);
+    assert_eq!(mesh.json(PHONE, &["job", "stop", &id])["end"], "stopped");
+    assert_eq!(mesh.wait_for_end(PHONE)["state"], "stopped");
+    assert_contains(&mesh.fails(PHONE, 1, &["job", "get", &id]), "no result");
+}
+
+#[test]
+fn the_steps_of_a_guest_read_no_file_of_the_custodian() {
+    let mesh = Testnet::start(2);
+    mesh.ok(NAS, &["custody", &id_of(&mesh, PHONE), "--yes"]);
+    std::fs::write(mesh.home(NAS).join("private.txt"), "private").unwrap();
+    // The command line would refuse this file, so the test sends it itself.
+    let text = "program = 'builtin:filecopy'\ninput = ['../../private.txt']\nargs = ['{input}']";
+    let file = mesh.dir().join("job.toml");
+    std::fs::write(&file, text).unwrap();
+    let client = client_at_nas(&mesh, PHONE);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let file = std::fs::File::open(file).unwrap();
+    let blob = runtime.block_on(client.put_file(&file)).unwrap();
+    let submit = |path: &str| {
+        let request = SubmitSteps {
+            ticket: Default::default(),
+            file: "job.toml".into(),
+            files: vec![InputFile {
+                path: path.into(),
+                blob: blob.id,
+                len: blob.len,
+            }],
+            count: 1,
+            agreed: true,
+            privacy: Default::default(),
+        };
+        runtime.block_on(client.call(SUBMIT_STEPS, &request))
+    };
+    submit("../job.toml").unwrap_err();
+    submit("job.toml").unwrap();
+    let end = || {
+        runtime.block_on(client.call(LIST_STEPS, ())).unwrap()[0]
+            .end
+            .clone()
+    };
+    mesh.wait_until("the steps have ended", || end().is_some());
+    assert!(matches!(end(), Some(End::Failed(why)) if why.contains("only the folder")));
+    assert!(mesh.jobs(NAS).is_empty());
 }

@@ -6,13 +6,17 @@ use crate::{
     services::custody::{Jobs, SaveTicket, StartJob},
 };
 use pocketmesh_api::{Answer, Failure, RunJob, Start, endpoint::Items, run::RunLine};
-use pocketmesh_types::JobId;
-use std::sync::Arc;
+use pocketmesh_types::{BlobId, JobId};
+use std::{fs::File, sync::Arc};
 
 #[async_trait::async_trait]
 impl Jobs for ControlServer {
     async fn run_with(self: Arc<Self>, request: RunJob, start: StartJob) -> Answer<Items<RunLine>> {
         run::run_with(self, request, start).await
+    }
+
+    fn open_blob(&self, id: BlobId) -> Option<(File, u64)> {
+        self.store.open_file(id).ok()
     }
 
     async fn start_once(

@@ -7,7 +7,9 @@ mod consents;
 mod custodian;
 pub mod entries;
 mod guest;
+mod steps;
 
+use super::directory::LOOPBACK_BYTES;
 use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};
 use crate::{admission::Admitted, home::Config, transfer};
 use consents::Consents;
@@ -21,9 +23,10 @@ use pocketmesh_api::{
 };
 use pocketmesh_io::spawn;
 use pocketmesh_protocol::{Input, Peer};
-use pocketmesh_types::{JobId, PeerId};
+use pocketmesh_types::{BlobId, Hash, JobId, PeerId};
 use std::collections::BTreeSet;
 use std::{
+    fs::File,
     io,
     sync::{Arc, OnceLock},
 };
@@ -43,6 +46,9 @@ pub type SaveTicket = Box<dyn FnOnce(JobId) -> io::Result<()> + Send>;
 pub trait Jobs: Send + Sync {
     /// Answers as `RUN_JOB` does, for a job that `start` starts.
     async fn run_with(self: Arc<Self>, request: RunJob, start: StartJob) -> Answer<Items<RunLine>>;
+
+    /// A stored blob, and its length. It blocks.
+    fn open_blob(&self, id: BlobId) -> Option<(File, u64)>;
 
     /// Checks a job, saves its ticket, and submits it. If the same request has brought an `earlier`
     /// job, this answers with that one instead.
@@ -108,8 +114,12 @@ impl Service for Custody {
 
     fn register(&self, api: &mut Api) {
         let context = self.context.clone();
+        let own = self.custodian.get().cloned();
         api.forward(Arc::new(move |custodian| {
-            open(context.clone(), custodian).boxed()
+            match own.as_ref().and_then(|own| open_here(own, custodian)) {
+                Some(tunnel) => future::ok(tunnel).boxed(),
+                None => open(context.clone(), custodian).boxed(),
+            }
         }));
     }
 
@@ -125,7 +135,7 @@ impl Service for Custody {
     fn accept(&self, stream: Admitted) -> BoxFuture<'static, ()> {
         match self.custodian.get() {
             Some(custodian) => {
-                guest::serve(Arc::clone(custodian), stream.peer(), stream.compat()).boxed()
+                guest::serve(Arc::clone(custodian), stream.peer(), None, stream.compat()).boxed()
             }
             None => future::ready(()).boxed(),
         }
@@ -148,6 +158,19 @@ impl Service for Custody {
 
     /// Its consents are rows of the table.
     fn on_removed(&mut self, _: &BTreeSet<PeerId>) {}
+}
+
+/// Opens a stream to this device, if `name` is its own id, or that of steps which run here.
+fn open_here(custodian: &Arc<Custodian>, name: PeerId) -> Option<Box<dyn Tunnel>> {
+    let id = JobId(Hash(name.0));
+    let (peer, steps) = match custodian.running.lock().get(&id) {
+        Some(running) => (running.record.peer, Some(id)),
+        None if name == custodian.context.me() => (name, None),
+        None => return None,
+    };
+    let (ours, theirs) = tokio::io::duplex(LOOPBACK_BYTES);
+    spawn(guest::serve(Arc::clone(custodian), peer, steps, theirs));
+    Some(Box::new(ours))
 }
 
 /// Opens the stream for one request to a custodian.

@@ -1,5 +1,6 @@
 //! `job submit`: runs the steps of a job file, one after the other. specs/guides/job-files.md.
 
+mod detached;
 mod earlier;
 
 use crate::cli::Submit;
@@ -11,6 +12,7 @@ use crate::job::inputs::InputArgs;
 use crate::job::job_files::{self, Step};
 use crate::job::program::Program;
 use crate::job::result_folder::ResultFolder;
+use crate::job::sources::Source;
 use crate::outcome::{Error, Exit, Outcome};
 use earlier::EarlierSteps;
 use pocketmesh_api::{Chance, RefutedClaim, job::DESCRIBE_JOB};
@@ -19,9 +21,20 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf, absolute};
 use std::time::Instant;
 
-/// Checks all steps, and runs them until one has no complete result.
+/// Checks all steps, and runs them or hands them over.
 pub async fn submit(context: &Context, args: &Submit) -> Outcome {
     let mut steps = job_files::read(&args.file)?;
+    share_risks(&mut steps);
+    if let Some(id) = args.handed_over {
+        let finished = detached::take_up(id, &mut steps)?;
+        let skipped = Vec::from_iter(steps.drain(..finished));
+        apply_flags(context, args, &mut steps)?;
+        let context = &detached::context_of(context, id);
+        return tokio::select! {
+            ended = run_steps(context, &skipped, steps) => ended,
+            error = detached::abandoned() => Err(error),
+        };
+    }
     let count = steps.len();
     let first = args.from;
     if !(1..=count).contains(&first) {
@@ -29,18 +42,41 @@ pub async fn submit(context: &Context, args: &Submit) -> Outcome {
             "there is no step {first}: use --from with 1 to {count}"
         )));
     }
-    share_risks(&mut steps);
     let skipped = Vec::from_iter(steps.drain(..first - 1));
+    let is_handed_over = hands_over(args, &steps);
+    if is_handed_over {
+        detached::require_portable(&steps)?;
+    }
     apply_flags(context, args, &mut steps)?;
+    let file = args
+        .file
+        .canonicalize()
+        .unwrap_or_else(|_| args.file.clone());
     enter_folder_of(context, &args.file, &mut steps)?;
-    check(context, &steps)?;
+    let files = check(context, &steps)?;
     if args.submitting.dry_run {
         let steps = quantity::count(steps.len() as u64, "step");
         context.note(format!("{steps} checked; nothing was submitted"));
         return Ok(Exit::Complete);
     }
+    if is_handed_over {
+        let name = file.file_name().unwrap_or_default().into();
+        return detached::hand_over(context, args.submitting, (name, files), &steps).await;
+    }
+    run_steps(context, &skipped, steps).await
+}
+
+/// Whether a daemon is to run the steps. A single one is an ordinary detached job.
+fn hands_over(args: &Submit, steps: &[Step]) -> bool {
+    (args.submitting.detach || args.submitting.id_only) && args.from == 1 && steps.len() > 1
+}
+
+/// Runs the `steps` that follow the `skipped` ones, until one has no complete result.
+async fn run_steps(context: &Context, skipped: &[Step], steps: Vec<Step>) -> Outcome {
+    let first = skipped.len() + 1;
+    let count = skipped.len() + steps.len();
     let mut earlier = EarlierSteps::default();
-    for (number, step) in (1..).zip(&skipped) {
+    for (number, step) in (1..).zip(skipped) {
         earlier
             .add(context, number, step.run.output.as_deref())
             .await?;
@@ -113,15 +149,23 @@ async fn refuted_in(requester: &Context, job: JobId) -> Result<Vec<RefutedClaim>
 }
 
 fn apply_flags(context: &Context, args: &Submit, steps: &mut [Step]) -> Result<(), Error> {
-    let detaches = args.submitting.detach || args.submitting.id_only;
+    let mut flags = args.submitting;
+    if hands_over(args, steps) {
+        flags.detach = false;
+        flags.id_only = false;
+    }
+    let detaches = flags.detach || flags.id_only;
     if detaches && (steps.len() > 1 || steps.iter().any(|step| step.run.output.is_some())) {
         return Err(Error::usage(
-            "this command has to stay for `output` and for later steps: leave out --detach and \
-             --id-only",
+            "this command has to stay for `output`, unless it runs a whole file with several \
+             steps: leave out --detach and --id-only",
         ));
     }
     for step in &mut *steps {
-        step.run.submitting = args.submitting;
+        step.run.submitting = flags;
+        if args.custodian.is_some() {
+            step.run.custodian.clone_from(&args.custodian);
+        }
     }
     if let (Some(output), Some(last)) = (&args.output, steps.last_mut()) {
         last.run.output = Some(match stored::output(context, output) {
@@ -151,11 +195,13 @@ fn enter_folder_of(context: &Context, file: &Path, steps: &mut [Step]) -> Result
         .map_err(|error| Error::unreadable("the folder", folder, &error))
 }
 
-/// Finds the mistakes in later steps before earlier ones have cost anything.
-fn check(context: &Context, steps: &[Step]) -> Result<(), Error> {
+/// Finds the mistakes in later steps before earlier ones have cost anything. Returns the files that
+/// the steps read, without the results of earlier ones.
+fn check(context: &Context, steps: &[Step]) -> Result<BTreeSet<PathBuf>, Error> {
+    let mut files = BTreeSet::new();
     let mut outputs = BTreeSet::new();
     for (number, step) in (1..).zip(steps) {
-        check_inputs(step, &outputs)?;
+        files.extend(check_inputs(step, &outputs)?);
         let place = step.places.of("output");
         let Some(output) = &step.run.output else {
             if number < steps.len() {
@@ -173,31 +219,44 @@ fn check(context: &Context, steps: &[Step]) -> Result<(), Error> {
             return Err(Error::usage(message).at(place));
         }
     }
-    Ok(())
+    Ok(files)
 }
 
 /// Checks what a step reads, except for the `outputs` of earlier steps, which do not exist yet.
-fn check_inputs(Step { run, places }: &Step, outputs: &BTreeSet<PathBuf>) -> Result<(), Error> {
+fn check_inputs(
+    Step { run, places }: &Step,
+    outputs: &BTreeSet<PathBuf>,
+) -> Result<Vec<PathBuf>, Error> {
+    let mut files = Vec::new();
     if let Some(check) = &run.trust.check {
-        Program::read(check, "the checking program")
+        let program = Program::read(check, "the checking program")
             .map_err(|error| error.at(places.of("check")))?;
+        files.extend(program.files(check));
     }
     let mut present = run.input.clone();
     present.retain(|input| stored::input(input).is_none());
     present.retain(|input| !InputArgs::may_read(input, outputs));
-    InputArgs::new(&present)
-        .and_then(|inputs| inputs.find(&[], u64::MAX)?.refuse_data_folders())
+    let inputs = InputArgs::new(&present)
+        .and_then(|inputs| inputs.find(&[], u64::MAX))
+        .and_then(|inputs| inputs.refuse_data_folders().map(|()| inputs))
         .map_err(|error| error.at(places.of("input")))?;
-    if let Some(program) = &run.program {
-        Program::read_or_script(program, "the program", &present)
-            .map_err(|error| error.at(places.of("program")))?;
-    }
-    if let Some(reduce) = &run.reduce {
-        Program::read_or_script(reduce, "the reduce program", &present)
-            .map_err(|error| error.at(places.of("reduce")))?;
+    files.extend(inputs.files.files().iter().map(|file| file.path.clone()));
+    files.extend(inputs.streams.into_iter().map(|source| match source {
+        Source::File(path) => path,
+        other => other.shown().into(),
+    }));
+    for (path, what, key) in [
+        (&run.program, "the program", "program"),
+        (&run.reduce, "the reduce program", "reduce"),
+    ] {
+        if let Some(path) = path {
+            let program = Program::read_or_script(path, what, &present)
+                .map_err(|error| error.at(places.of(key)))?;
+            files.extend(program.files(path));
+        }
     }
     if present.len() == run.input.len() {
         Plan::check(run).map_err(|error| error.at(places.step()))?;
     }
-    Ok(())
+    Ok(files)
 }

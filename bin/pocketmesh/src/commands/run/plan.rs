@@ -112,7 +112,7 @@ impl Plan {
         for script in scripts(program.as_ref(), reduce.as_ref()) {
             inputs.files.add(&script.files)?;
         }
-        inputs.refuse_data_folders()?;
+        args.refuse_data_folders(&inputs)?;
         let Inputs {
             streams,
             files,
@@ -427,6 +427,14 @@ impl Run {
             Native::check_limits(limits).map_err(refused)
         } else {
             limits.check().map_err(refused)
+        }
+    }
+
+    /// A detached step is exempt: its own copy of the files is in a data folder.
+    fn refuse_data_folders(&self, inputs: &Inputs) -> Result<(), Error> {
+        match self.ticket {
+            Some(_) => Ok(()),
+            None => inputs.refuse_data_folders(),
         }
     }
 

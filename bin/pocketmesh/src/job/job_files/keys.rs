@@ -54,6 +54,17 @@ pub static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
         .collect()
 });
 
+/// The paths among the `words` of a key, as the file spells them.
+pub fn paths<'a>(key: &str, words: &'a [String]) -> impl Iterator<Item = &'a str> + use<'a> {
+    let words = if PATHS.contains(&key) { words } else { &[] };
+    words.iter().map(|word| {
+        let flag = word
+            .strip_prefix("--")
+            .and_then(|flag| flag.split_once('='));
+        flag.map_or(word.as_str(), |(_, value)| value)
+    })
+}
+
 /// Parses the words after `run`.
 pub fn parser() -> Command {
     Run::augment_args(

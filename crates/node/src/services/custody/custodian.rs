@@ -7,9 +7,11 @@ use super::{
     blobs::GuestBlobs,
     consents::{Allowance, Consents},
     entries,
+    steps::{self, Running},
 };
 use crate::{answers::on_disk, services::Context};
-use pocketmesh_api::{Answer, Code, Failure, JobSummary, Local, StopJob, job};
+use parking_lot::Mutex;
+use pocketmesh_api::{Answer, Code, Failure, JobSummary, Local, StopJob, custody::End, job};
 use pocketmesh_io::{
     OnDamage, StateFile,
     atomic_file::{self, Access},
@@ -33,6 +35,7 @@ pub struct Custodian {
     pub daemon: Local,
     pub jobs: Arc<dyn Jobs>,
     pub blobs: GuestBlobs,
+    pub running: Mutex<BTreeMap<JobId, Running>>,
     /// Held from the look at a ticket or an account until the change is on disk.
     pub turn: tokio::sync::Mutex<()>,
     consents: watch::Receiver<Consents>,
@@ -41,7 +44,7 @@ pub struct Custodian {
 /// An account that is up to date.
 pub struct Statement {
     pub account: Account,
-    /// What its jobs take on disk.
+    /// What its jobs and steps take on disk.
     pub bytes: u64,
     running: Vec<JobId>,
 }
@@ -58,6 +61,7 @@ impl Custodian {
             daemon,
             jobs,
             blobs: GuestBlobs::default(),
+            running: Mutex::default(),
             turn: ().into(),
             consents,
         }
@@ -70,7 +74,7 @@ impl Custodian {
         let me = self.context.me();
         let event_loop = &self.context.event_loop;
         let is_listed = event_loop.ask(move |view| view.peer.fleet().is_listed(&peer));
-        if is_listed.await? {
+        if peer == me || is_listed.await? {
             return Ok(None);
         }
         let allowance = self.consents.borrow().allowance(me, peer);
@@ -79,8 +83,11 @@ impl Custodian {
         Ok(Some(allowance))
     }
 
-    /// Keeps the guests within the owner's consents, until the daemon stops.
-    pub async fn supervise(&self) {
+    /// Keeps the guests within the owner's consents, and steps running, until the daemon stops.
+    pub async fn supervise(self: &Arc<Self>) {
+        if let Err(error) = steps::resume(self).await {
+            tracing::warn!(%error, "failed to continue the detached steps");
+        }
         let mut consents = self.consents.clone();
         loop {
             let allowances = consents.borrow_and_update().all();
@@ -90,7 +97,7 @@ impl Custodian {
             }
             tokio::select! {
                 changed = consents.changed() => if changed.is_err() {
-                    return;
+                    return self.running.lock().clear();
                 },
                 () = self.keep_reviewing(&allowances), if !allowances.is_empty() => {}
             }
@@ -113,13 +120,19 @@ impl Custodian {
         let turn = self.turn.lock().await;
         let accounts = load(self.accounts()).await?;
         let account = accounts.get(&allowance.account);
-        if account.is_none_or(|account| account.unsettled().next().is_none()) {
+        let open_steps = steps::of_account(self, allowance.account);
+        let is_settled = account.is_none_or(|account| account.unsettled().next().is_none());
+        if is_settled && open_steps.is_empty() {
             return Ok(());
         }
         let Statement { bytes, running, .. } = self.statement(allowance).await?;
         drop(turn);
         if bytes <= allowance.terms.disk {
             return Ok(());
+        }
+        for id in open_steps {
+            let why = "their files have outgrown the disk that the custodian gives you";
+            steps::end(self, id, End::Failed(why.into())).await?;
         }
         for job in running {
             tracing::info!(%job, bytes, "stopping the job of a guest that is beyond its disk");
@@ -152,9 +165,10 @@ impl Custodian {
             // Not on another thread, where it would outlast the turn of a caller that has gone.
             file.save(&accounts).map_err(Failure::internal)?;
         }
+        let of_jobs: u64 = jobs.iter().filter_map(|job| job.disk).sum();
         Ok(Statement {
             account,
-            bytes: jobs.iter().filter_map(|job| job.disk).sum(),
+            bytes: of_jobs + steps::bytes_of(self, allowance.account).await?,
             running,
         })
     }
@@ -206,6 +220,10 @@ impl Custodian {
     }
 
     async fn try_pause_jobs_of(&self, peer: PeerId) -> Answer<()> {
+        for steps in steps::of_peer(self, peer).await? {
+            let why = "the custodian has stopped taking the jobs of this device";
+            steps::end(self, steps.id, End::Failed(why.into())).await?;
+        }
         let mut jobs = self.jobs_of(peer).await?;
         jobs.retain(|job| !job.state.is_final() && !job.ending);
         let mut has_failed = false;

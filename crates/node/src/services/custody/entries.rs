@@ -1,11 +1,11 @@
 //! What the custody of jobs keeps in the data folder.
 
-use super::custodian::Accounts;
+use super::{custodian::Accounts, steps::Records};
 use crate::home::layout::{Backup, Check, Entry, Quota, Restore, read_json};
 use pocketmesh_types::{Hash, JobId};
 use std::collections::BTreeMap;
 
-pub const ALL: &[Entry] = &[TICKETS, PAUSED, ACCOUNTS, CUSTODIANS];
+pub const ALL: &[Entry] = &[TICKETS, PAUSED, ACCOUNTS, STEPS, STEP_FOLDERS, CUSTODIANS];
 
 pub const TICKETS: Entry = Entry {
     name: "custody-*.json",
@@ -46,9 +46,33 @@ pub const ACCOUNTS: Entry = Entry {
     }],
 };
 
+pub const STEPS: Entry = Entry {
+    name: "steps.json",
+    contents: "the job files that run detached here, and how they have ended",
+    bound: "256 for each device or consent",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Replaced,
+    checks: &[Check {
+        files: "steps.json",
+        read: read_json::<Records>,
+        remedy: "remove it; the jobs of the steps stay, and no further step begins",
+    }],
+};
+
+pub const STEP_FOLDERS: Entry = Entry {
+    name: "steps/",
+    contents: "the inputs of these job files, and the results of their earlier steps",
+    bound: "until their last step ends",
+    quota: Quota::Shared,
+    backup: Backup::Copied,
+    restore: Restore::Replaced,
+    checks: &[],
+};
+
 pub const CUSTODIANS: Entry = Entry {
     name: "custodians/*/",
-    contents: "the tickets of the jobs that you are handing over to a custodian",
+    contents: "the tickets of the jobs that you are handing over to a custodian, and the ids of detached steps",
     bound: "one for each job",
     quota: Quota::Shared,
     backup: Backup::Copied,

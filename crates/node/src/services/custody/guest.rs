@@ -6,13 +6,14 @@ use super::{
     account::Refusal,
     consents::Allowance,
     custodian::{Custodian, Statement, load},
+    steps,
 };
 use crate::{clock::wall, services::View};
 use futures::{StreamExt, TryStreamExt};
 use pocketmesh_api::{
     Answer, Api, Blob, Chunks, Code, Failure, JobPrograms, JobSummary, ResultScope, ResumeJob,
-    RunJob, Start, TaskFiles, blob, builtin,
-    custody::{GET_TERMS, Terms},
+    RunJob, Start, StopJob, TaskFiles, blob, builtin,
+    custody::{self, End, Steps, SubmitSteps, Terms},
     endpoint::{Endpoint, Input, Items, Output},
     held, job, quote, result,
     run::{RUN_JOB, RunLine},
@@ -27,8 +28,10 @@ use std::sync::Arc;
 pub struct Caller {
     custodian: Arc<Custodian>,
     peer: PeerId,
-    /// `None` for a member of the fleet.
+    /// `None` for a member of the fleet, and for this device.
     allowance: Option<Allowance>,
+    /// The steps whose process asks in the device's name.
+    steps: Option<JobId>,
 }
 
 /// What a request names, and what therefore has to be the caller's.
@@ -38,7 +41,12 @@ enum Subject {
 }
 
 /// Answers one request. A device that is neither member nor guest gets no answer.
-pub async fn serve(custodian: Arc<Custodian>, peer: PeerId, tunnel: impl Tunnel) {
+pub async fn serve(
+    custodian: Arc<Custodian>,
+    peer: PeerId,
+    steps: Option<JobId>,
+    tunnel: impl Tunnel,
+) {
     let Ok(allowance) = custodian.admit(peer).await else {
         return;
     };
@@ -51,6 +59,7 @@ pub async fn serve(custodian: Arc<Custodian>, peer: PeerId, tunnel: impl Tunnel)
         custodian,
         peer,
         allowance,
+        steps,
     });
     serve_tunnel(tunnel, caller.api()).await;
 }
@@ -76,12 +85,21 @@ impl Caller {
         pass!(|input| Job(input.0.0) => task::GET_TASK_STREAM);
         // No task runs here before its job is taken.
         api.route(quote::TRY_JOB, |_| std::future::ready(Ok(None)));
-        api.on(GET_TERMS, &self, Self::terms);
+        api.on(custody::GET_TERMS, &self, Self::terms);
         api.on(blob::PUT_BLOB, &self, Self::put);
         api.on(result::LIST_FILES, &self, Self::files);
         api.on(job::LIST_JOBS, &self, Self::jobs);
         api.on(job::RESUME_JOB, &self, Self::resume);
         api.on(job::REMOVE_JOB, &self, Self::remove);
+        api.on(custody::LIST_STEPS, &self, Self::list_steps);
+        api.on(custody::STOP_STEPS, &self, Self::stop_steps);
+        api.on(custody::REMOVE_STEPS, &self, Self::remove_steps);
+        let this = Arc::clone(&self);
+        api.route(custody::SUBMIT_STEPS, move |request| {
+            // In a task, as for a job.
+            let taken = spawn(Arc::clone(&this).take_steps(request));
+            async move { taken.await.map_err(Failure::internal)? }
+        });
         api.route(RUN_JOB, move |request| Arc::clone(&self).run(request));
         api
     }
@@ -225,6 +243,13 @@ impl Caller {
         // With the turn, so that a removal either refuses this job, or finds it and pauses it.
         let _turn = self.custodian.turn.lock().await;
         let allowance = self.admit_new().await?;
+        if let Some(id) = self.steps {
+            let running = self.custodian.running.lock();
+            let steps = running
+                .get(&id)
+                .ok_or_else(|| invalid("the steps have ended"))?;
+            steps.record.privacy.apply(&mut request.job);
+        }
         let file = self.custodian.tickets(self.peer);
         let mut tickets = load(file.clone()).await?;
         let forget = move |view: View<'_>| {
@@ -254,6 +279,68 @@ impl Caller {
         self.custodian.jobs.start_once(request, earlier, save).await
     }
 
+    async fn take_steps(self: Arc<Self>, request: SubmitSteps) -> Answer<JobId> {
+        self.require_blobs(request.files.iter().map(|file| file.blob).collect())?;
+        let _turn = self.custodian.turn.lock().await;
+        let allowance = self.admit_new().await?;
+        let id = request.id(self.peer);
+        if self.find_steps(id).await?.is_some() {
+            return Ok(id);
+        }
+        if let Some(allowance) = allowance {
+            let Statement { account, bytes, .. } = self.custodian.statement(allowance).await?;
+            let lens = request.files.iter().map(|file| file.len);
+            let bytes = lens.fold(bytes, u64::saturating_add);
+            account.check(&allowance.terms, bytes, wall())?;
+        }
+        steps::take(&self.custodian, self.peer, allowance, request).await?;
+        Ok(id)
+    }
+
+    async fn list_steps(&self, (): ()) -> Answer<Vec<Steps>> {
+        steps::of_peer(&self.custodian, self.peer).await
+    }
+
+    async fn find_steps(&self, id: JobId) -> Answer<Option<Steps>> {
+        let mut all = self.list_steps(()).await?.into_iter();
+        Ok(all.find(|steps| steps.id == id))
+    }
+
+    /// The jobs of these steps that still exist.
+    async fn jobs_of_steps(&self, id: JobId) -> Answer<Vec<JobSummary>> {
+        let steps = self.find_steps(id).await?;
+        let ids = steps.map(|steps| steps.jobs).unwrap_or_default();
+        let mut jobs = self.jobs(()).await?;
+        jobs.retain(|job| ids.contains(&Some(job.id)));
+        Ok(jobs)
+    }
+
+    async fn stop_steps(&self, id: JobId) -> Answer<()> {
+        let steps = self.find_steps(id).await?;
+        steps.ok_or_else(|| Failure::no_job(&id))?;
+        steps::end(&self.custodian, id, End::Stopped).await?;
+        let jobs = self.jobs_of_steps(id).await?;
+        for job in jobs.into_iter().filter(|job| !job.state.is_final()) {
+            let stop = (job.id, StopJob::default());
+            self.custodian.daemon.call(job::STOP_JOB, stop).await?;
+        }
+        Ok(())
+    }
+
+    async fn remove_steps(&self, id: JobId) -> Answer<()> {
+        let Some(Steps { end, .. }) = self.find_steps(id).await? else {
+            return Ok(());
+        };
+        if end.is_none() {
+            let message = "the steps have not ended: use `job stop` first";
+            return Err(Failure::new(Code::NotFinished, message));
+        }
+        for job in self.jobs_of_steps(id).await? {
+            self.remove(job.id).await?;
+        }
+        steps::forget(&self.custodian, id).await
+    }
+
     /// The limits for new work. The owner may have changed them since the request began.
     async fn admit_new(&self) -> Answer<Option<Allowance>> {
         let peer = self.peer;
@@ -263,7 +350,8 @@ impl Caller {
             return Err(invalid("the custodian's fleet has changed: try again"));
         }
         let event_loop = &self.custodian.context.event_loop;
-        let is_member = event_loop.ask(move |view| view.peer.is_member(&peer));
+        let is_member =
+            event_loop.ask(move |view| peer == view.peer.me() || view.peer.is_member(&peer));
         if allowance.is_none() && !is_member.await? {
             return Err(invalid(
                 "the list of the fleet has expired: start the device that began the fleet",

@@ -185,7 +185,13 @@ async fn show(
     }
     let dir = quoted(&mesh.peers()[1].dir.to_string_lossy());
     let next = match invitation {
-        Some(invitation) => invitation.text()?,
+        // The first peer is honest, and newcomers have its address.
+        Some(invitation) => format!(
+            "{}\nto run their jobs while their devices are off, at your cost:\n  pocketmesh \
+             --data-dir {} custody --anybody",
+            invitation.text()?,
+            quoted(&mesh.peers()[0].dir.to_string_lossy())
+        ),
         None => format!(
             "to aim any command at a peer, name its data folder:\n  pocketmesh --data-dir {dir} \
              status\n  pocketmesh --data-dir {dir} run PROG.wasm --range 0..100 -- '{{index}}'\n\

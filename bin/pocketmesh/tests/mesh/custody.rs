@@ -7,6 +7,7 @@ use pocketmesh_api::custody::{End, LIST_STEPS, SUBMIT_STEPS, SubmitSteps};
 use pocketmesh_api::{Client, InputFile, blob::GET_BLOB, job::DESCRIBE_JOB, status::GET_STATUS};
 use pocketmesh_types::BlobId;
 use serde_json::Value;
+use std::io::{BufRead, BufReader};
 
 const NAS: usize = 0;
 const PHONE: usize = 1;
@@ -271,6 +272,20 @@ fn guests_stay_within_one_budget_across_a_restart_and_stop_with_the_consent() {
         let jobs = mesh.jobs(NAS);
         jobs.len() == 2 && jobs.iter().all(|job| job["paused"] == true)
     });
+}
+
+#[test]
+fn a_long_job_names_the_custodian_that_is_on_offer() {
+    let mesh = Testnet::start(2);
+    mesh.ok(NAS, &["custody", "--anybody", "--yes"]);
+    mesh.ok(PHONE, &["bootstrap", "add", &mesh.address(NAS)]);
+    let job = ["builtin:primes", "--range", "0..1000000"];
+    let mut run = mesh.run(PHONE, &job, &PRIMES);
+    let mut lines = BufReader::new(run.stderr.take().unwrap()).lines();
+    let hint = lines.find(|line| line.as_ref().is_ok_and(|line| line.starts_with("hint")));
+    run.kill().unwrap();
+    run.wait().unwrap();
+    assert_contains(&hint.unwrap().unwrap(), &id_of(&mesh, NAS));
 }
 
 /// Writes a job file whose second step reads the result of the first and a file beside it.

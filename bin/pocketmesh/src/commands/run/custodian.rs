@@ -1,9 +1,10 @@
 //! Finds the custodian that a job names, and asks once before one outside the fleet gets a job.
+//! Suggests one for a long job.
 
 use super::row;
 use crate::cli::Run;
 use crate::context::{Context, Custodian};
-use crate::job::custody::describe;
+use crate::job::custody::{describe, offers};
 use crate::outcome::Error;
 use crate::peers::{grants, which_peer};
 use crate::{format::names, output, ui::question};
@@ -25,6 +26,20 @@ pub async fn of(context: &Context, job: &Run) -> Result<Context, Error> {
         })),
         None => outside_fleet(context, name, job).await,
     }
+}
+
+/// Names a peer that would run such a job while this device is off, if there is one.
+pub async fn suggestion(context: &Context) -> Option<String> {
+    if context.custodian.is_some() || context.quiet {
+        return None;
+    }
+    let (Custodian { peer, name }, _) = offers(context).await.ok()?.into_iter().next()?;
+    let word = names::of(&peer).map_or_else(|| peer.to_string(), Into::into);
+    let text = format!(
+        "{name} would run such a job while this device is off, if you trust it: add `--custodian \
+         {word} --detach`"
+    );
+    Some(row("hint", text))
 }
 
 async fn outside_fleet(context: &Context, name: &str, job: &Run) -> Result<Context, Error> {

@@ -1,5 +1,6 @@
 //! Follows a job to its end. The job survives a restart of the daemon, so this does too.
 
+use super::custodian;
 use super::forecast::Forecast;
 use super::progress::Progress;
 use crate::context::Context;
@@ -40,6 +41,7 @@ pub async fn follow(
         began: Instant::now(),
         live,
         is_quiet: context.quiet,
+        may_suggest: Some(context),
     };
     let mut stopped_since: Option<Instant> = None;
     loop {
@@ -115,6 +117,8 @@ struct View<'a> {
     live: &'a mut Option<Live>,
     /// Then only a failure shows that, at the end.
     is_quiet: bool,
+    /// `None` once the peers were asked whether they would be custodians.
+    may_suggest: Option<&'a Context>,
 }
 
 impl View<'_> {
@@ -127,6 +131,15 @@ impl View<'_> {
         {
             // The updates tell if the daemon has stopped, and the end asks once more.
             let _ = live.poll(|| self.progress.keep_to_lines()).await;
+        }
+    }
+
+    async fn suggest_custodian(&mut self, job: &JobSummary) {
+        let suits = !job.native && self.forecast.suits_custodian();
+        if let Some(context) = self.may_suggest.take_if(|_| suits)
+            && let Some(line) = custodian::suggestion(context).await
+        {
+            self.progress.line(&line);
         }
     }
 
@@ -160,6 +173,7 @@ impl View<'_> {
                             .forecast
                             .update(&job, &detail.promise, &detail.spending);
                         news.iter().for_each(|line| self.progress.line(line));
+                        self.suggest_custodian(&job).await;
                     }
                     let is_enough =
                         self.which == ResultScope::Provisional && job.done + job.held == job.tasks;

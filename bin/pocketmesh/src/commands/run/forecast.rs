@@ -14,6 +14,8 @@ const CHANGE_MIN: u64 = 2;
 const WHOLE_CHANGE_MS_MIN: u64 = 60_000;
 /// A job that takes longer is no small one. Strangers are asked only if it takes a minute. *Guess*.
 const BRIEF_FOR: Duration = Duration::from_secs(10);
+/// A person may want to close a laptop before a job of this many milliseconds ends. *Guess*.
+const LONG_MS: u64 = 10 * 60_000;
 
 /// Names a job that begins.
 pub fn opening(id: &str, tasks: u32) -> String {
@@ -78,6 +80,11 @@ impl Forecast {
             .lines()
             .map(Into::into)
             .collect()
+    }
+
+    /// Whether the person was told that the job is long, and it may leave the fleet.
+    pub fn suits_custodian(&self) -> bool {
+        !self.fleet_only && self.whole_ms >= Some(LONG_MS)
     }
 
     /// Whether there is something new to tell.

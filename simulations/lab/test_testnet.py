@@ -1,9 +1,17 @@
-"""README's testnet, block by block: two hosts, a home on DSL and a phone on mobile data."""
+"""README's testnet, block by block: two hosts, a home on DSL and a phone on mobile data.
+
+Then its host as the custodian of a laptop.
+"""
 
 import json
+import os
 import re
+import signal
+from pathlib import Path
 
-from lab import BINARY, CABLE, DSL, MOBILE, REPOSITORY
+import pytest
+from lab import BINARY, CABLE, DSL, MOBILE, REPOSITORY, Lab, until
+from lab.peers import Peer
 from test_members import Member
 
 README = (REPOSITORY / "README.md").read_text()
@@ -70,3 +78,74 @@ def test_newcomers_join_by_the_printed_line_and_go_on_without_the_first_host(lab
     first.start()
     assert (first.ready["join"], first.ids()) == (line, peers)
     Member(lab, lab.home(CABLE)).types(line)
+
+
+STEPS = """
+mesh = true
+
+[[step]]
+program = "builtin:primes"
+range = "0..8"
+args = ["{index}", 0, 100, "--text"]
+output = "counts"
+
+[[step]]
+program = "builtin:filecopy"
+input = ["counts/stdout", "end.txt"]
+args = ["{input}"]
+"""
+
+
+def peers_of(testnet: Testnet) -> list[Peer]:
+    peers = []
+    for row in testnet.ready["peers"]:
+        peer = Peer(testnet.lab, testnet.host, BINARY)
+        peer.home, peer.id = Path(row["data_dir"]), row["peer"]
+        peers.append(peer)
+    return peers
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_the_host_runs_two_steps_while_a_laptop_is_off(lab: Lab, is_killed: bool) -> None:
+    testnet = Testnet(lab, "--peers", "3")
+    host, *workers = peers_of(testnet)
+    host.cli("custody", "--anybody", "--yes")
+    laptop = Member(lab, lab.home(DSL))
+    laptop.types(f"{testnet.ready['join']} --private")
+    budget = int(until(lambda: laptop.json("custody")["offers"].get(host.id))["budget"])
+    (lab.folder / "end.txt").write_text("end\n")
+    (lab.folder / "job.toml").write_text(STEPS)
+
+    # The first step cannot end before the laptop is off, and the host is killed.
+    for worker in workers:
+        worker.cli("provide", "never")
+    flags = ["--custodian", host.id, "--detach", "--yes"]
+    steps = laptop.json("job", "submit", lab.folder / "job.toml", *flags)["id"]
+    laptop.cli("stop")
+    until(lambda: host.json("job", "list"))
+    if is_killed:
+        os.kill(testnet.ready["peers"][0]["pid"], signal.SIGKILL)
+        testnet.stop()
+        testnet.start()
+    for worker in workers:
+        worker.cli("provide", "always")
+    until(lambda: [it["state"] for it in host.json("job", "list")] == ["complete"] * 2)
+
+    laptop.cli("daemon", "--detach")
+    until(laptop.neighbours)
+    out = lab.folder / "out"
+    laptop.cli("job", "watch", steps, "-o", out)
+    copies = [(out / "tasks" / task / "input").read_text() for task in "01"]
+    assert copies == ["25\n21\n16\n16\n17\n14\n16\n14\n", "END\n"]
+    assert json.loads((out / "report.json").read_text())["custodian"] == host.id
+
+    def wallets_agree() -> bool:
+        jobs = [host.json("job", "describe", it["id"]) for it in host.json("job", "list")]
+        cost = sum(int(job["spending"]["owed"]) for job in jobs)
+        charged = budget - int(laptop.json("custody")["offers"][host.id]["budget"])
+        return 0 < cost == charged == sum(host.paid(worker) for worker in workers)
+
+    until(wallets_agree)
+    assert all(laptop.account(peer, "done_for_us") == 0 for peer in workers)
+    for peer in (laptop, host, *workers):
+        peer.cli("ledger", "audit")

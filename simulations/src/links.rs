@@ -16,7 +16,7 @@ use crate::{
     truth,
     world::{Scheduled, World},
 };
-use pocketmesh_types::{Bytes, Hash, OfferId, PeerId, Prefix};
+use pocketmesh_types::{Bytes, Hash, OfferId, PeerId, Prefix, Route};
 use pocketmesh_wire::{
     Kind, Message, Verified,
     message::{Bid, Reveal, Verdicts},
@@ -133,6 +133,13 @@ impl Network for World {
     fn prefix(&self, at: u32, seen_by: u32) -> Option<Prefix> {
         let prefix = self.truth.prefix(at, seen_by);
         prefix.filter(|_| self.plant != Some(Plant::PrefixHidden))
+    }
+
+    fn route(&self, at: u32, seen_by: u32) -> Route {
+        if self.plant == Some(Plant::PrefixHidden) {
+            return Route::Direct(None);
+        }
+        self.truth.route(at, seen_by)
     }
 
     fn on_message(&mut self, to: u32, from: u32, message: &Verified<Message>) {

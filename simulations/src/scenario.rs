@@ -194,10 +194,15 @@ pub struct PeerGroup {
     /// The same for the owners of a closed mesh, which take the place of prefixes.
     #[serde(default)]
     pub per_owner: u32,
-    /// Whether all their connections go through the one relay of the mesh. Both ends then see its
-    /// prefix, and messages take twice as long.
+    /// The group whose prefixes they have too, or at which a lying relay says that they are.
+    pub beside: Option<String>,
+    /// Whether all their connections go through a relay, which is everybody's bootstrap peer.
+    /// Messages then take twice as long.
     #[serde(default)]
     pub is_relayed: bool,
+    /// Whether that relay is nobody's bootstrap peer instead.
+    #[serde(default)]
+    pub has_other_relay: bool,
     /// The line from each of them to the internet, if that is slow.
     pub uplink: Option<Uplink>,
     /// The price that they ask for a gigafuel, in nano-credits.
@@ -480,14 +485,16 @@ impl Scenario {
                 plan.project
             );
         }
-        for group in scenario
-            .peers
-            .iter()
-            .flat_map(|it| it.trusts.iter().chain(&it.lends_to).chain(&it.owes))
-        {
+        for group in scenario.peers.iter().flat_map(|it| {
+            it.trusts
+                .iter()
+                .chain(&it.lends_to)
+                .chain(&it.owes)
+                .chain(&it.beside)
+        }) {
             anyhow::ensure!(
                 has_group(group),
-                "there is no group of peers `{group}`: check `trusts`, `lends_to` and `owes`"
+                "there is no group of peers `{group}`: check `trusts`, `lends_to`, `owes` and `beside`"
             );
         }
         for demand in &scenario.services {

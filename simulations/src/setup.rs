@@ -119,9 +119,11 @@ impl World {
     /// Notes the facts about the next peer, which is the `nth` of its group.
     pub(crate) fn join_group(&mut self, group: u16, nth: u32) {
         let plan = &self.plan.peers[usize::from(group)];
+        let mut names = self.plan.peers.iter().map(|other| Some(&other.name));
+        let host = names.position(|name| name == plan.beside.as_ref());
         let prefix = nth.checked_div(plan.per_prefix).map(|block| {
             let [_, a, b, c] = block.to_be_bytes();
-            Prefix::V6([4, group as u8, a, b, c, 0])
+            Prefix::V6([4, host.unwrap_or(group.into()) as u8, a, b, c, 0])
         });
         let owner = nth.checked_div(plan.per_owner);
         let owner = owner.map(|number| Prefix::of_owner(&format!("{}-{number}", plan.name)));
@@ -131,6 +133,7 @@ impl World {
             behaviour: plan.behaviour,
             prefix,
             is_relayed: plan.is_relayed,
+            has_other_relay: plan.has_other_relay,
             whitewash: plan.whitewash,
         });
     }

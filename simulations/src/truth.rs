@@ -8,8 +8,8 @@ use crate::{
 };
 use pocketmesh_protocol::{Executed, Run, RunId};
 use pocketmesh_types::{
-    BlobId, Bytes, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, TaskIndex,
-    TaskInput, Work, limits,
+    BlobId, Bytes, Exit, Fuel, Hash, JobId, JobSpec, Outcome, Output, PeerId, Prefix, Route,
+    TaskIndex, TaskInput, Work, limits,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,6 +19,9 @@ use std::{
 /// The fuel that a peer of speed 1 burns per millisecond.
 pub const FUEL_PER_MS: u64 = 1_000_000;
 
+/// The prefix of the relays.
+const RELAY: Prefix = Prefix::V4([11, 0, 0]);
+
 /// The facts about a peer.
 #[derive(Debug, Clone)]
 pub struct PeerFacts {
@@ -26,8 +29,10 @@ pub struct PeerFacts {
     pub group: u16,
     pub behaviour: Behaviour,
     pub prefix: Option<Prefix>,
-    /// Whether all its connections go through the relay.
+    /// Whether all its connections go through a relay.
     pub is_relayed: bool,
+    /// Whether that relay is nobody's bootstrap peer.
+    pub has_other_relay: bool,
     /// Whether it returns under a new identity after a refutation.
     pub whitewash: bool,
 }
@@ -144,9 +149,21 @@ impl Truth {
 
     /// The prefix from which another peer sees this one come.
     pub fn prefix(&self, of: u32, seen_by: u32) -> Option<Prefix> {
-        const RELAY: Prefix = Prefix::V4([11, 0, 0]);
         let relay = self.are_relayed(of, seen_by).then_some(RELAY);
         relay.or(self.peers[of as usize].prefix)
+    }
+
+    /// What a daemon would know about the address of this peer.
+    pub fn route(&self, of: u32, seen_by: u32) -> Route {
+        let [peer, other] = [of, seen_by].map(|at| &self.peers[at as usize]);
+        if !self.are_relayed(of, seen_by) {
+            return Route::Direct(peer.prefix);
+        }
+        Route::Relayed {
+            relay: Some(RELAY),
+            is_bootstrap: !peer.has_other_relay && !other.has_other_relay,
+            reported: peer.prefix,
+        }
     }
 
     /// Adds a job; returns its number.

@@ -16,6 +16,7 @@ use std::{
     cmp::Reverse,
     collections::HashMap,
     hash::{BuildHasher, RandomState},
+    net::IpAddr,
     time::{Duration, Instant},
 };
 
@@ -381,6 +382,8 @@ pub(crate) struct BootstrapPeer {
     pub(crate) address: Multiaddr,
     /// The peer at this address, once known.
     pub(crate) peer: Option<PeerId>,
+    /// The user has taken it off the list. It stays here, because dials name it by its index.
+    pub(crate) is_removed: bool,
     dialling: bool,
     failures: u32,
     next_dial: Instant,
@@ -391,15 +394,24 @@ impl BootstrapPeer {
         Self {
             address,
             peer: None,
+            is_removed: false,
             dialling: false,
             failures: 0,
             next_dial: now,
         }
     }
 
+    /// Whether it names a peer that we see at these `ips`: by its key, or by its IP address.
+    pub(crate) fn names(&self, peer: PeerId, ips: &[IpAddr]) -> bool {
+        let (_, key) = address::split_peer(self.address.clone());
+        let known = self.peer.or(key.as_ref().and_then(identity::ours_of));
+        let is_there = address::direct_ip(&self.address).is_some_and(|ip| ips.contains(&ip));
+        !self.is_removed && (known == Some(peer) || is_there)
+    }
+
     /// Whether to dial now. If true, the caller must report [`Self::answered`] or [`Self::failed`].
     pub(crate) fn due(&mut self, now: Instant) -> bool {
-        let due = !self.dialling && self.next_dial <= now;
+        let due = !self.is_removed && !self.dialling && self.next_dial <= now;
         self.dialling |= due;
         due
     }
@@ -574,6 +586,19 @@ mod tests {
         assert_eq!(waits, [1, 2, 4, 8, 15, 15]);
         discovery.query_soon(now);
         assert!(discovery.take_due_query(now + QUERY_SOON, 3, false));
+    }
+
+    #[test]
+    fn a_bootstrap_address_names_its_host_and_its_peer_but_not_its_prefix() {
+        let address = "/ip4/11.0.1.2/tcp/4001".parse().expect("an address");
+        let mut named = BootstrapPeer::new(address, Instant::now());
+        let [host, next_door] = [2, 3].map(|last| [IpAddr::from([11, 0, 1, last])]);
+        let peer = PeerId([1; 32]);
+        assert!(named.names(peer, &host) && !named.names(peer, &next_door));
+        named.answered(peer, Instant::now());
+        assert!(named.names(peer, &next_door) && !named.names(PeerId([2; 32]), &next_door));
+        named.is_removed = true;
+        assert!(!named.names(peer, &host));
     }
 
     #[test]

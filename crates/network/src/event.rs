@@ -6,7 +6,7 @@
 
 use crate::config::{EVENTS_MAX, INBOUND_BYTES_MAX, INBOUND_MESSAGES_MAX};
 use libp2p::{Multiaddr, Stream, gossipsub::MessageId};
-use pocketmesh_types::{Exclusion, PeerId, Prefix, Via};
+use pocketmesh_types::{Exclusion, PeerId, Prefix, Route, Via};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -21,6 +21,8 @@ pub enum Event {
         /// The prefix of that address; `None` unless it is globally routable. In a closed mesh, the
         /// peer's owner.
         prefix: Option<Prefix>,
+        /// What shows its address. Jobs group their workers by this, and limits count by `prefix`.
+        route: Route,
         /// Those of [`Config::streams`](crate::Config::streams) that the peer accepts too.
         protocols: Vec<&'static str>,
         /// The time that the peer took to accept our stream for messages.

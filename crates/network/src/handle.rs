@@ -222,6 +222,8 @@ pub(crate) enum Command {
         peer: PeerId,
         reason: DisconnectReason,
     },
+    AddBootstrap(Multiaddr),
+    RemoveBootstrap(Multiaddr),
     Useful(Vec<PeerId>),
     Rename(Option<String>),
     Locate {
@@ -404,6 +406,16 @@ impl Handle {
         self.ask(|reply| Command::Dial { address, reply })
             .await
             .unwrap_or(Err(DialError::Stopped))
+    }
+
+    /// Adds an address to those of [`Config::bootstrap`](crate::Config::bootstrap), and dials it.
+    pub async fn add_bootstrap(&self, address: Multiaddr) -> Result<(), Stopped> {
+        self.command(Command::AddBootstrap(address)).await
+    }
+
+    /// Dials a bootstrap address no more, and stops believing its relay. Connections stay.
+    pub async fn remove_bootstrap(&self, address: Multiaddr) -> Result<(), Stopped> {
+        self.command(Command::RemoveBootstrap(address)).await
     }
 
     /// Connects to `peer` at addresses that a third party gave, in the form of [`Self::contacts`],

@@ -163,8 +163,33 @@ pub(crate) enum Acquaintance {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Whereabouts {
     Unknown,
-    Asked,
-    At(Prefix),
+    /// This relay has not answered yet.
+    Asked(PeerId),
+    At {
+        relay: PeerId,
+        prefix: Prefix,
+    },
+}
+
+impl Whereabouts {
+    pub(crate) fn is_awaited(self) -> bool {
+        matches!(self, Self::Asked(_))
+    }
+
+    /// The relay whose word this is, or will be.
+    pub(crate) fn relay(self) -> Option<PeerId> {
+        match self {
+            Self::Unknown => None,
+            Self::Asked(relay) | Self::At { relay, .. } => Some(relay),
+        }
+    }
+
+    pub(crate) fn prefix(self) -> Option<Prefix> {
+        match self {
+            Self::At { prefix, .. } => Some(prefix),
+            Self::Unknown | Self::Asked(_) => None,
+        }
+    }
 }
 
 /// Everything the driver knows about one peer.
@@ -175,8 +200,8 @@ pub(crate) struct Peer {
     /// `None` in an open mesh.
     pub(crate) owner: Option<Prefix>,
     pub(crate) origin: Whereabouts,
-    /// The group that the caller was told when its session began.
-    pub(crate) session_group: Option<Prefix>,
+    /// The prefix that the caller was told when its session began.
+    pub(crate) session_prefix: Option<Prefix>,
     /// The other ends of its latest circuits through us.
     pub(crate) circuit_ends: VecDeque<PeerId>,
     /// A stream that the peer opened before our session could take it.
@@ -226,7 +251,7 @@ impl Peer {
             phase: Phase::Unidentified { until },
             owner: None,
             origin: Whereabouts::Unknown,
-            session_group: None,
+            session_prefix: None,
             circuit_ends: VecDeque::new(),
             early: None,
             broken: 0,

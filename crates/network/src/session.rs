@@ -13,7 +13,7 @@ use crate::{
 };
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, FutureExt};
 use libp2p::{Multiaddr, Stream};
-use pocketmesh_types::{PeerId, Prefix};
+use pocketmesh_types::{PeerId, Prefix, Route};
 use std::{
     io,
     sync::{
@@ -71,6 +71,7 @@ pub(crate) struct Session {
     pub(crate) peer: PeerId,
     pub(crate) address: Multiaddr,
     pub(crate) prefix: Option<Prefix>,
+    pub(crate) route: Route,
     pub(crate) protocols: Vec<&'static str>,
     pub(crate) round_trip: Duration,
     pub(crate) outbound: Stream,
@@ -112,6 +113,7 @@ impl Session {
             peer,
             address: self.address.clone(),
             prefix: self.prefix,
+            route: self.route,
             protocols: self.protocols.clone(),
             round_trip: self.round_trip,
         };

@@ -450,6 +450,7 @@ impl Driver {
             Event::Connected {
                 peer,
                 prefix,
+                route,
                 protocols,
                 address,
                 round_trip: time,
@@ -458,6 +459,7 @@ impl Driver {
                 self.tell(Input::PeerConnected {
                     peer,
                     prefix,
+                    route,
                     is_compatible,
                 })
                 .await;

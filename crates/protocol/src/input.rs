@@ -21,7 +21,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::{driver::Backing, record::Payment};
-use pocketmesh_types::{BlobId, Bytes, JobId, NoBidReason, PeerId, Prefix, UnixTime};
+use pocketmesh_types::{BlobId, Bytes, JobId, NoBidReason, PeerId, Prefix, Route, UnixTime};
 use pocketmesh_wire::{Message, Verified};
 
 /// Identifies a command, so that its reply reaches the person who gave it.
@@ -74,8 +74,10 @@ pub enum Input {
     /// Direct messages can now be exchanged with this peer.
     PeerConnected {
         peer: PeerId,
-        /// The prefix of its address, if that is public.
+        /// The prefix whose limits it shares: that of its address or its relay, if that is public.
         prefix: Option<Prefix>,
+        /// What shows its address to jobs.
+        route: Route,
         /// Whether it has our protocol number. If not, the driver passes only messages of the base,
         /// in both directions. specs/protocol/network.md §9.
         is_compatible: bool,

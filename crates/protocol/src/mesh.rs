@@ -4,7 +4,7 @@
 use crate::input::{Transferred, Uploading};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use pocketmesh_types::{Bytes, Instant, JobId, PeerId, Prefix, limits};
+use pocketmesh_types::{Bytes, Instant, JobId, PeerId, Prefix, Route, limits};
 
 /// The longest round trip that counts. A peer can delay its answers, and so buy patience, but no
 /// more than this allows. Two full DSL queues and a relay take about 3 s.
@@ -40,6 +40,7 @@ pub struct Mesh {
 struct Neighbour {
     /// That of its address, if that is public.
     prefix: Option<Prefix>,
+    route: Route,
     /// Whether it has our protocol number.
     is_compatible: bool,
     /// Zero until it is measured.
@@ -52,9 +53,16 @@ struct Neighbour {
 
 impl Mesh {
     /// A peer has connected.
-    pub fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, is_compatible: bool) {
+    pub fn on_connected(
+        &mut self,
+        peer: PeerId,
+        prefix: Option<Prefix>,
+        route: Route,
+        is_compatible: bool,
+    ) {
         let neighbour = Neighbour {
             prefix,
+            route,
             is_compatible,
             round_trip: Duration::ZERO,
             moves_until: Instant::default(),
@@ -181,6 +189,12 @@ impl Mesh {
     pub fn prefix_of(&self, peer: &PeerId) -> Option<Prefix> {
         let owner = self.owners.get(peer).copied();
         owner.or_else(|| self.connected.get(peer)?.prefix)
+    }
+
+    /// The prefix by which jobs group a connected peer. It differs from the above behind a relay.
+    pub fn group_of(&self, peer: &PeerId) -> Option<Prefix> {
+        let owner = self.owners.get(peer).copied();
+        owner.or_else(|| self.connected.get(peer)?.route.group())
     }
 
     pub fn set_owners(

@@ -28,7 +28,7 @@ use alloc::{
 };
 use core::time::Duration;
 use pocketmesh_ledger::record::Content;
-use pocketmesh_types::{Acceptance, Bytes, Hash, Instant, JobId, PeerId, Prefix};
+use pocketmesh_types::{Acceptance, Bytes, Hash, Instant, JobId, PeerId, Prefix, Route};
 use pocketmesh_wire::{Key, Message, Verified, message::Bill};
 
 /// The interval after which an unacknowledged payment is sent again for the first time.
@@ -197,8 +197,9 @@ impl Peer {
             Input::PeerConnected {
                 peer,
                 prefix,
+                route,
                 is_compatible,
-            } => self.on_connected(peer, prefix, is_compatible),
+            } => self.on_connected(peer, prefix, route, is_compatible),
             Input::RoundTrip { peer, time } => self.context.mesh.on_round_trip(&peer, time),
             Input::Transferred(data) => self.context.mesh.on_transferred(self.context.now, data),
             Input::Uploading(job, it) => self.context.mesh.on_uploading(self.context.now, job, it),
@@ -454,8 +455,16 @@ impl Peer {
         }
     }
 
-    fn on_connected(&mut self, peer: PeerId, prefix: Option<Prefix>, is_compatible: bool) {
-        self.context.mesh.on_connected(peer, prefix, is_compatible);
+    fn on_connected(
+        &mut self,
+        peer: PeerId,
+        prefix: Option<Prefix>,
+        route: Route,
+        is_compatible: bool,
+    ) {
+        self.context
+            .mesh
+            .on_connected(peer, prefix, route, is_compatible);
         self.in_closed_mesh(|it, context| it.on_connected(context, peer));
         self.context.measures.on_connected(peer);
         if self.context.settlement.on_connected(peer) {

@@ -48,10 +48,46 @@ pub enum Prefix {
 }
 
 impl Prefix {
+    /// The one group of all peers whose [`Route`] shows no address. No public address has it.
+    pub const UNVERIFIED: Self = Self::V4([255; 3]);
+
     /// That of all members whose owner has this name.
     pub fn of_owner(name: &str) -> Self {
         let hash = Hash::of_parts("pocketmesh owner 1", &[name.as_bytes()]);
         Self::Owner(hash.to_u64().to_be_bytes())
+    }
+}
+
+/// How a peer is connected, as far as that shows its address. specs/protocol/nat.md §3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Route {
+    /// We see its address, which has this prefix if it is public.
+    Direct(Option<Prefix>),
+    /// Only the relay sees its address.
+    Relayed {
+        /// The prefix of the relay's own address, if that is public.
+        relay: Option<Prefix>,
+        /// Whether the user has named the relay as a bootstrap peer.
+        is_bootstrap: bool,
+        /// The prefix at which the relay says that it sees the peer.
+        reported: Option<Prefix>,
+    },
+}
+
+impl Route {
+    /// The prefix by which jobs group the peer. `None` makes it a group by itself.
+    pub fn group(self) -> Option<Prefix> {
+        match self {
+            Self::Direct(prefix) => prefix,
+            Self::Relayed {
+                is_bootstrap: true,
+                reported: Some(prefix),
+                ..
+            } => Some(prefix),
+            // Anybody can run a relay, and invent addresses or name those of honest peers. A relay
+            // at a private address gains nothing by that: each of its own keys is a group already.
+            Self::Relayed { relay, .. } => relay.map(|_| Prefix::UNVERIFIED),
+        }
     }
 }
 

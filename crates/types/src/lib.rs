@@ -39,7 +39,7 @@ pub mod time;
 pub mod tree;
 
 pub use bytes::Bytes;
-pub use connection::{Direction, Nat, Prefix, Relayed, Via};
+pub use connection::{Direction, Nat, Prefix, Relayed, Route, Via};
 pub use credits::{Credits, Fuel, PerGib, Price, Tariff, Work};
 pub use exclusion::Exclusion;
 pub use folder::Folder;

@@ -30,7 +30,7 @@ impl Checker for Seats {
             let mut prefixes = BTreeSet::new();
             for worker in &task.workers {
                 let index = index_of(worker);
-                let prefix = truth.prefix(index, *at);
+                let prefix = truth.route(index, *at).group();
                 if !peers.insert(worker) || prefix.is_some_and(|prefix| !prefixes.insert(prefix)) {
                     violations.add(|| {
                         format!(

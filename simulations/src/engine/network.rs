@@ -3,7 +3,7 @@
 use super::{Core, Event, Model, State, handle_input, host::Host};
 use crate::sealing::seal;
 use pocketmesh_protocol::Input;
-use pocketmesh_types::{Bytes, OfferId, PeerId, Prefix, Statement, payment::PaymentAck};
+use pocketmesh_types::{Bytes, OfferId, PeerId, Prefix, Route, Statement, payment::PaymentAck};
 use pocketmesh_wire::{Message, Payment, Verified};
 
 /// The epoch of a message that accepts any connection.
@@ -24,6 +24,11 @@ pub trait Network: State {
 
     /// The prefix of a peer's address, as another peer sees it.
     fn prefix(&self, at: u32, seen_by: u32) -> Option<Prefix>;
+
+    /// What shows that address.
+    fn route(&self, at: u32, seen_by: u32) -> Route {
+        Route::Direct(self.prefix(at, seen_by))
+    }
 
     /// Sees a direct message just before its receiver does.
     fn on_message(&mut self, to: u32, from: u32, message: &Verified<Message>);
@@ -126,12 +131,14 @@ pub fn open(model: &mut impl Model, a: u32, b: u32) {
         if link.is_some_and(|link| link.epoch == epoch) {
             let peer = model.core().host(other).id;
             let prefix = model.prefix(other, one);
+            let route = model.route(other, one);
             handle_input(
                 model,
                 one,
                 Input::PeerConnected {
                     peer,
                     prefix,
+                    route,
                     is_compatible: true,
                 },
             );

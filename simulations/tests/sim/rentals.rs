@@ -13,7 +13,7 @@ use pocketmesh_sim::{
     truth::index_of,
 };
 use pocketmesh_types::{
-    Credits, Hash, LockerId, PeerId, Prefix, UnixTime,
+    Credits, Hash, LockerId, PeerId, Prefix, Route, UnixTime,
     rental::{DAY, HOUR, Holding, Refusal},
 };
 
@@ -343,6 +343,7 @@ fn room_comes_from_a_gift_from_cover_from_barter_or_from_friendship() {
             Input::PeerConnected {
                 peer,
                 prefix: Some(Prefix::V4([1; 3])),
+                route: Route::Direct(Some(Prefix::V4([1; 3]))),
                 is_compatible: true,
             },
         );

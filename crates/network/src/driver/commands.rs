@@ -46,6 +46,8 @@ impl Driver {
             }
             Command::Report { token, acceptance } => self.report(&token, acceptance),
             Command::Dial { address, reply } => self.dial(Origin::User(reply), address),
+            Command::AddBootstrap(address) => self.add_bootstrap(address),
+            Command::RemoveBootstrap(address) => self.remove_bootstrap(&address),
             Command::Disconnect { peer, reason } => self.on_disconnect(peer, reason),
             Command::Useful(peers) => {
                 self.note_use(peers.iter().copied());

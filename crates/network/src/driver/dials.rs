@@ -5,7 +5,7 @@ use crate::{
     address::{self, Socket, Transport},
     connectivity::Event,
     dial::{self, DialError, Target},
-    discovery::{ConnectionsByDepth, DIALLING_MAX, FEW_PEERS},
+    discovery::{BootstrapPeer, ConnectionsByDepth, DIALLING_MAX, FEW_PEERS},
     identity,
     line::Window,
     peers::{DialReply, Peer, Phase},
@@ -287,6 +287,32 @@ impl Driver {
         let mut recent = self.dials.values().filter(|it| now < it.began + HEAD_START);
         recent.any(Attempt::calls_reachable_member)
             || self.count(|it| it.is_public() || matches!(it.phase, Phase::Unidentified { .. })) > 0
+    }
+
+    /// Dials an address at once, and keeps it as a bootstrap address.
+    pub(super) fn add_bootstrap(&mut self, address: Multiaddr) {
+        let now = Instant::now();
+        let known = self
+            .bootstrap_peers
+            .iter()
+            .position(|it| it.address == address);
+        let index = known.unwrap_or_else(|| {
+            self.bootstrap_peers
+                .push(BootstrapPeer::new(address.clone(), now));
+            self.bootstrap_peers.len() - 1
+        });
+        let bootstrap_peer = &mut self.bootstrap_peers[index];
+        bootstrap_peer.is_removed = false;
+        bootstrap_peer.retry(now);
+        if bootstrap_peer.due(now) {
+            self.dial(Origin::BootstrapPeer(index), address);
+        }
+    }
+
+    pub(super) fn remove_bootstrap(&mut self, address: &Multiaddr) {
+        for bootstrap_peer in &mut self.bootstrap_peers {
+            bootstrap_peer.is_removed |= bootstrap_peer.address == *address;
+        }
     }
 
     /// Dials each bootstrap address whose peer is not connected.

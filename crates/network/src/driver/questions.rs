@@ -58,8 +58,12 @@ pub(super) enum Heard {
     Limit(PeerId, Notice),
     /// This neighbour has passed listings on.
     Listings(PeerId, Vec<SignedListing>),
-    /// Where its relay sees this peer.
-    Origin(PeerId, Option<Prefix>),
+    /// Where a relay sees a peer.
+    Origin {
+        relay: PeerId,
+        peer: PeerId,
+        prefix: Option<Prefix>,
+    },
 }
 
 /// The questions in progress, ours and those of neighbours.
@@ -175,7 +179,11 @@ impl Driver {
         match heard {
             Heard::Question(from, question, stream) => self.answer(from, question, *stream),
             Heard::Limit(relay, notice) => self.on_limit(relay, notice),
-            Heard::Origin(peer, prefix) => self.on_origin(peer, prefix),
+            Heard::Origin {
+                relay,
+                peer,
+                prefix,
+            } => self.on_origin(relay, peer, prefix),
             Heard::Listings(from, listings) => self.on_listings(from, listings),
             Heard::Homes(routes) => self.on_homes_named(routes),
             Heard::Route(peer, route) => self.on_route(peer, route),

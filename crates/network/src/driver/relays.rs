@@ -25,11 +25,12 @@ const PAUSE_FIRST: Duration = Duration::from_secs(2);
 const PAUSE_LAST: Duration = Duration::from_secs(60);
 
 impl Driver {
-    /// Asks the nearest public relays among our neighbours until we have enough. Returns the
-    /// addresses through those that have accepted.
+    /// Asks the public relays among our neighbours until we have enough: bootstrap peers first,
+    /// then the nearest. Returns the addresses to advertise.
     pub(super) fn keep_reservations(&mut self, now: Instant) -> Vec<Multiaddr> {
         // Peers on our own network can dial us, unless we do not listen at all.
         let accepts_local = self.config.listen.is_empty();
+        let believed = self.believed_relays();
         let mut relays: Vec<_> = self
             .peers
             .iter_mut()
@@ -42,9 +43,16 @@ impl Driver {
             .filter(|(circuit, _)| accepts_local || address::prefix(circuit).is_some())
             .filter(|(_, entry)| !entry.reservation.is_refused(now))
             .collect();
-        relays.sort_by_key(|(_, entry)| {
+        let is_believed = |circuit: &Multiaddr| {
+            address::relay_of(circuit).is_some_and(|relay| believed.contains(&relay))
+        };
+        relays.sort_by_key(|(circuit, entry)| {
             let is_new = entry.reservation.listener().is_none();
-            (is_new, entry.round_trip.unwrap_or(Duration::MAX))
+            (
+                !is_believed(circuit),
+                is_new,
+                entry.round_trip.unwrap_or(Duration::MAX),
+            )
         });
         let mut accepted = Vec::new();
         for (circuit, entry) in relays.into_iter().take(RELAYS_WANTED) {
@@ -60,8 +68,22 @@ impl Driver {
         self.reserve_at_homes(now);
         let relays = self.relays_in_use(|_| true);
         self.shared.meters.relayed.set_relays(relays);
+        // A worker that came through another relay could check nothing, so that one is a standby.
+        if accepted.iter().any(is_believed) {
+            accepted.retain(is_believed);
+        }
         accepted.sort();
         accepted
+    }
+
+    /// The relays whose word on addresses counts. In a closed mesh, addresses do not matter.
+    fn believed_relays(&self) -> BTreeSet<PeerId> {
+        let neighbours = self.peers.iter();
+        neighbours
+            .filter(|(_, entry)| entry.roles.is_relay && entry.owner.is_none())
+            .map(|(&relay, _)| relay)
+            .filter(|&relay| self.is_bootstrap(relay))
+            .collect()
     }
 
     /// The addresses through some public relays at which `sought` may have a reservation. They are

@@ -7,7 +7,7 @@ use crate::{
     door,
     event::Event,
     identity, outbox,
-    peers::{Activity, Live, Peer, Phase, Whereabouts},
+    peers::{Activity, Live, Peer, Phase},
     read_budget::ReadBudget,
     session::{End, Inbound, Session},
     streams::{self, OpenError},
@@ -52,7 +52,7 @@ impl Driver {
             return;
         };
         match entry.phase {
-            Phase::Waiting { until } if until <= now && entry.origin != Whereabouts::Asked => {
+            Phase::Waiting { until } if until <= now && !entry.origin.is_awaited() => {
                 entry.phase = Phase::Opening;
                 self.open_direct(peer);
             }
@@ -148,7 +148,10 @@ impl Driver {
     }
 
     fn begin_session(&mut self, peer: PeerId, outbound: Stream, round_trip: Duration) {
-        let group = self.group_of(peer);
+        let prefix = self.shared_prefix(peer);
+        let Some(route) = self.route_to(peer) else {
+            return;
+        };
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -163,7 +166,8 @@ impl Driver {
         let session = Session {
             peer,
             address: link.address.clone(),
-            prefix: group,
+            prefix,
+            route,
             protocols: entry.protocols.clone(),
             round_trip,
             outbound,
@@ -183,7 +187,7 @@ impl Driver {
             messages_seen: 0,
         };
         entry.phase = Phase::Live(live);
-        entry.session_group = group;
+        entry.session_prefix = prefix;
         entry.answer(&Ok(peer));
         entry.round_trip.get_or_insert(round_trip);
         // After a break, the waiting stream may be that of a session which the peer has ended too.

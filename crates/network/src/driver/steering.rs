@@ -183,7 +183,7 @@ impl Driver {
         self.connectivity
             .note(now, connectivity::Event::Lost(peer, redial));
         let has_rested =
-            entry.owner.is_some() && entry.session_group.is_some() && entry.transient.is_some();
+            entry.owner.is_some() && entry.session_prefix.is_some() && entry.transient.is_some();
         match has_rested {
             true => self.shared.rested.lock().insert(peer, now),
             false => self.shared.rested.lock().remove(&peer),

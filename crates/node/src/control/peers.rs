@@ -4,7 +4,6 @@ use super::server::ControlServer;
 use crate::answers::stopping;
 use pocketmesh_api::peer::{ADD_BOOTSTRAP, CONNECT, LIST_BOOTSTRAP, LIST_PEERS, REMOVE_BOOTSTRAP};
 use pocketmesh_api::{Answer, Api, Bootstrap, Code, Connect, Connected, Failure, Peer};
-use pocketmesh_io::spawn;
 use pocketmesh_network::{Multiaddr, PeerInfo};
 use pocketmesh_protocol::measures::Measures;
 use pocketmesh_types::UnixTime;
@@ -49,12 +48,8 @@ async fn bootstrap_add(server: &ControlServer, Connect { address }: Connect) -> 
         .home()
         .bootstrap_add(&address)
         .map_err(|error| Failure::new(Code::Invalid, error.to_string()))?;
-    let network = server.network.clone();
-    spawn(async move {
-        if let Err(error) = network.dial(target).await {
-            tracing::warn!(%error, "failed to dial a new bootstrap address");
-        }
-    });
+    let added = server.network.add_bootstrap(target).await;
+    added.map_err(|_| stopping())?;
     bootstrap_list(server, ()).await
 }
 
@@ -63,6 +58,8 @@ async fn bootstrap_rm(server: &ControlServer, Connect { address }: Connect) -> A
         .home()
         .bootstrap_rm(&address)
         .map_err(|error| Failure::new(Code::NotFound, error.to_string()))?;
+    let removed = server.network.remove_bootstrap(parse(&address)?).await;
+    removed.map_err(|_| stopping())?;
     bootstrap_list(server, ()).await
 }
 

@@ -353,7 +353,7 @@ fn lacks_groups(peer: &Peer, view: JobView<'_>) -> bool {
     let plan = view.plan();
     let connected = Census::of(
         peer.compatible_peers()
-            .map(|id| view.trust().group_by(peer.prefix_of(id))),
+            .map(|id| view.trust().group_by(peer.group_of(id))),
     );
     plan.answer_risk().is_some()
         && plan.target().is_some_and(|it| it.by == Auditors::Auto)

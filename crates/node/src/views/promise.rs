@@ -139,7 +139,7 @@ fn with_all_peers(peer: &Peer, plan: &mut AuditPlan, target: Target) -> Promise 
     let seen = peer.reputation().windows();
     plan.regroup(
         seen,
-        Census::of(peer.compatible_peers().map(|id| peer.prefix_of(id))),
+        Census::of(peer.compatible_peers().map(|id| peer.group_of(id))),
     );
     plan.share_out(seen);
     let workers = peer.compatible_peers().count().clamp(1, plan.leases_max());

@@ -41,7 +41,8 @@ pub const PRICE_MAX: Price = Price(u64::MAX / PPM as u64);
 /// Devices that one person may own. specs/protocol/verification.md §1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// All devices behind a public prefix or a relay. In a closed mesh, those of one owner.
+    /// All devices behind a public prefix, or all unverified ones. In a closed mesh, those of one
+    /// owner.
     Behind(Prefix),
     /// A device with a private address.
     Alone(PeerId),
@@ -51,6 +52,12 @@ impl Group {
     /// The group of a peer with this prefix.
     pub fn of(peer: PeerId, prefix: Option<Prefix>) -> Self {
         prefix.map_or(Self::Alone(peer), Self::Behind)
+    }
+
+    /// The same for the count of a job's bidders. Each unverified key may have an address of its
+    /// own, whatever its relay says. specs/protocol/cross-checks.md §2.
+    pub fn of_bidder(peer: PeerId, prefix: Option<Prefix>) -> Self {
+        Self::of(peer, prefix.filter(|&prefix| prefix != Prefix::UNVERIFIED))
     }
 
     /// Its number in the lot. Nobody can know it before the nonce is disclosed, and further keys

@@ -148,6 +148,11 @@ impl Peer {
         self.context.mesh.prefix_of(peer)
     }
 
+    /// The prefix by which jobs group a connected peer.
+    pub fn group_of(&self, peer: &PeerId) -> Option<Prefix> {
+        self.context.mesh.group_of(peer)
+    }
+
     /// What this peer has observed of others.
     pub fn reputation(&self) -> &Reputation {
         &self.context.reputation

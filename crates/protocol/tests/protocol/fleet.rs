@@ -2,7 +2,7 @@
 
 use crate::world::{World, contact_of, model::Behaviour, seconds};
 use pocketmesh_protocol::{Command, Effect, FleetCommand, Input, Reply, fleet::Refusal};
-use pocketmesh_types::{Hash, PeerId, UnixTime, limits};
+use pocketmesh_types::{Hash, PeerId, Route, UnixTime, limits};
 use pocketmesh_wire::{
     Key, Message,
     fleet::{Invitation, Member, MemberList, SignedList},
@@ -302,6 +302,7 @@ fn a_member_of_another_release_gets_the_list_and_neither_side_hires_the_other() 
     let connected = Input::PeerConnected {
         peer: member,
         prefix: None,
+        route: Route::Direct(None),
         is_compatible: false,
     };
     let mut effects = peer.handle(now, connected).into_iter();

@@ -1,7 +1,7 @@
 //! Jobs whose workers are in few groups. specs/protocol/verification.md §1.
 
 use crate::world::{World, audited, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{Inputs, compute::Record};
+use pocketmesh_protocol::{AnswerRisk, Inputs, JobOptions, compute::Record};
 use pocketmesh_types::{JobSpec, PeerId, Prefix, Regime, Target};
 
 fn add_room(world: &mut World, requester: PeerId, number: u8, size: usize) -> Vec<PeerId> {
@@ -118,4 +118,86 @@ fn a_room_fills_all_replicas_of_the_tasks_that_the_requester_cannot_run() {
             assert_eq!(has_all_replicas, !has_run_here, "{sizes:?}: task {task}");
         }
     }
+}
+
+/// Adds workers whose addresses are unverified.
+fn add_unverified(world: &mut World, requester: PeerId, count: usize) -> Vec<PeerId> {
+    let workers = world.add_honest(count, 2);
+    for &worker in &workers {
+        world.node_mut(worker).prefix = Some(Prefix::UNVERIFIED);
+    }
+    world.set_speed(&workers, millis(500));
+    world.connect_all(requester, &workers);
+    workers
+}
+
+fn checkers(world: &World, requester: PeerId) -> Vec<PeerId> {
+    let checkers = world.records(requester).filter_map(|record| match record {
+        Record::Agreed { checkers, .. } => Some(checkers.clone()),
+        _ => None,
+    });
+    checkers.flatten().collect()
+}
+
+#[test]
+fn unverified_workers_count_as_bidders_and_check_nothing() {
+    for (tasks, regime) in [(400, Regime::Middle), (12_000, Regime::Big)] {
+        let (mut world, requester, _) = rooms(6, &[1; 10]);
+        let unverified = add_unverified(&mut world, requester, 2);
+        let job = usual(tasks);
+        let id = world.submit_plain(requester, &job);
+        world.run_for(seconds(8));
+        let census = world.shown(requester, id).roster().census();
+        assert_eq!((census.groups, census.bidders), (11, 12));
+        world.complete_right(requester, &job, seconds(1_500));
+        assert_eq!(world.shown(requester, id).plan().regime(), regime);
+        let checkers = checkers(&world, requester);
+        assert!(!checkers.is_empty());
+        for worker in &unverified {
+            assert!(world.node(*worker).accepted > 0 && !checkers.contains(worker));
+        }
+    }
+}
+
+#[test]
+fn no_single_checker_confirms_an_unverified_worker_in_a_merged_job() {
+    let (mut world, requester, _) = rooms(7, &[1; 10]);
+    let unverified = add_unverified(&mut world, requester, 1)[0];
+    let job = usual(1_000);
+    // At this risk, most results of the other workers get one checker.
+    let options = JobOptions {
+        answer_risk: Some(AnswerRisk(500_000_000)),
+        ..JobOptions::default()
+    };
+    let id = world.submit_with(requester, &job, Inputs::None, None, options);
+    world.complete_right(requester, &job, seconds(600));
+    let records = Vec::from_iter(world.records(requester));
+    let windows = Vec::from_iter(records.iter().filter_map(|record| match record {
+        Record::Delivered { window, worker, .. } if *worker == unverified => Some(*window),
+        _ => None,
+    }));
+    let with_one_checker = Vec::from_iter(records.iter().filter_map(|record| match record {
+        Record::Agreed {
+            window, checkers, ..
+        } if checkers.len() == 1 => Some(*window),
+        _ => None,
+    }));
+    assert_eq!(world.shown(requester, id).plan().regime(), Regime::Middle);
+    assert!(!windows.is_empty() && !with_one_checker.is_empty());
+    assert!(
+        windows
+            .iter()
+            .all(|window| !with_one_checker.contains(window))
+    );
+}
+
+#[test]
+fn unverified_workers_stand_in_for_a_requester_that_cannot_run_the_tasks() {
+    let (mut world, requester, _) = rooms(8, &[]);
+    add_unverified(&mut world, requester, 3);
+    world.node_mut(requester).behaviour = Behaviour::FailsMost;
+    let job = usual(400);
+    let id = world.submit_plain(requester, &job);
+    world.complete_right(requester, &job, seconds(1_500));
+    assert!(world.shown(requester, id).plan().has_delegated());
 }

@@ -9,7 +9,7 @@ use pocketmesh_protocol::{
     Effect, End, Input, Inputs, Peer,
     compute::{self, Event, LeaseEnded},
 };
-use pocketmesh_types::{Credits, JobId, PeerId, PerGib, Price, TaskInput};
+use pocketmesh_types::{Credits, JobId, PeerId, PerGib, Price, Route, TaskInput};
 use pocketmesh_wire::{
     Message,
     message::{Assign, Assigned, DeclineReason, EndReason, Lease},
@@ -551,6 +551,7 @@ fn a_worker_keeps_a_bounded_number_of_tasks() {
     let connected = Input::PeerConnected {
         peer: requester,
         prefix: None,
+        route: Route::Direct(None),
         is_compatible: true,
     };
     let effects = peer.handle(now, connected);

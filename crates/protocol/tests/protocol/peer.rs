@@ -12,7 +12,8 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{
     Auditors, BlobId, Bytes, ClaimId, Credits, Exit, Fuel, Hash, JobId, JobSpec, LeaseId,
-    NoBidReason, OfferId, Outcome, Output, PeerId, Price, Target, TaskIndex, TaskInput, UnixTime,
+    NoBidReason, OfferId, Outcome, Output, PeerId, Price, Route, Target, TaskIndex, TaskInput,
+    UnixTime,
 };
 use pocketmesh_wire::{
     Message,
@@ -446,6 +447,7 @@ fn any_input(what: u8, kind: u8, rng: &mut TestRng, names: &Names, stranger: Pee
         0 => Input::PeerConnected {
             peer: stranger,
             prefix: None,
+            route: Route::Direct(None),
             is_compatible: true,
         },
         1 => Input::PeerDisconnected { peer: stranger },

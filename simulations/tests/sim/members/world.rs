@@ -9,7 +9,7 @@ use pocketmesh_protocol::{
     settlement::SettlementConfig,
 };
 use pocketmesh_types::{
-    Exclusion, Hash, Instant, PeerId, PerGib, Prefix, Price, ProfileId, UnixTime,
+    Exclusion, Hash, Instant, PeerId, PerGib, Prefix, Price, ProfileId, Route, UnixTime,
 };
 use pocketmesh_wire::{
     Envelope, Key, Signer, Strict,
@@ -256,6 +256,7 @@ impl World {
             let connected = Input::PeerConnected {
                 peer: id(other),
                 prefix: Some(PREFIX),
+                route: Route::Direct(Some(PREFIX)),
                 is_compatible: true,
             };
             self.tell(at, connected);

@@ -5,7 +5,7 @@ use pocketmesh_protocol::{
     services::studies::{Delivery, Input},
 };
 use pocketmesh_sim::{World, node::Node, services::Kind};
-use pocketmesh_types::{Credits, PeerId, StudyId, rental::HOUR};
+use pocketmesh_types::{Credits, PeerId, Route, StudyId, rental::HOUR};
 
 struct Pair {
     world: World,
@@ -55,6 +55,7 @@ impl Pair {
             PeerConnected {
                 peer,
                 prefix: None,
+                route: Route::Direct(None),
                 is_compatible: true,
             },
         );

@@ -14,7 +14,7 @@ use pocketmesh_protocol::{
 };
 use pocketmesh_types::{
     BlobId, Bytes, Hash, Instant, JobId, JobSpec, LeaseId, OfferId, Output, PeerId, PerGib, Prefix,
-    Price, Relayed, Statement, TaskIndex, TaskInput, UnixTime, limits,
+    Price, Relayed, Route, Statement, TaskIndex, TaskInput, UnixTime, limits,
 };
 use pocketmesh_wire::{Key, Message, Signer, Verified, envelope, fleet::Invitation, statement};
 use std::time::Duration;
@@ -449,6 +449,7 @@ fn connected(peer: PeerId, prefix: Option<Prefix>) -> Input {
     Input::PeerConnected {
         peer,
         prefix,
+        route: Route::Direct(prefix),
         is_compatible: true,
     }
 }

@@ -1,7 +1,8 @@
 //! Which workers of a job are independent of each other. specs/protocol/verification.md §1.
 //!
-//! The workers behind one public prefix, or behind one relay, are a *group*. One person may own all
-//! of them, so they never confirm each other. A worker with a private address is a group by itself.
+//! The workers behind one public prefix are a *group*. One person may own all of them, so they
+//! never confirm each other. A worker with a private address is a group by itself. All workers at
+//! unverified addresses are one group, which checks nothing.
 
 use crate::compute::verification::{cross_checks::Odds, sizing::Ppm};
 use alloc::collections::BTreeMap;
@@ -27,6 +28,9 @@ pub struct Census {
     /// Further workers, which were invited. All of them may be saboteurs.
     #[serde(skip)]
     pub debtors: usize,
+    /// Those of the workers whose addresses are unverified.
+    #[serde(skip)]
+    pub unverified: usize,
 }
 
 impl Census {
@@ -41,6 +45,7 @@ impl Census {
                 *size
             });
             census.workers += 1;
+            census.unverified += usize::from(prefix == Some(Prefix::UNVERIFIED));
             census.groups += usize::from(size == 1);
             census.largest = census.largest.max(size);
         }
@@ -80,16 +85,23 @@ impl Census {
     /// The number of groups that are saboteurs, in millionths, if they are this share of the
     /// bidders.
     fn saboteurs(self, assumed: Ppm) -> u64 {
-        u64::from(assumed.0) * self.bidders.max(self.groups) as u64
+        let at_work = self.verified_groups() + self.unverified;
+        u64::from(assumed.0) * self.bidders.max(at_work) as u64
+    }
+
+    fn verified_groups(self) -> usize {
+        self.groups - usize::from(self.unverified > 0)
     }
 
     /// The share of the workers that saboteurs can have. At worst, theirs are the largest groups.
     pub fn among_workers(self, assumed: Ppm) -> Ppm {
         let groups = self.saboteurs(assumed);
-        let further = (self.workers - self.groups) as u64 * WHOLE;
+        let further = (self.workers - self.unverified - self.verified_groups()) as u64 * WHOLE;
         let workers = (groups * self.largest as u64).min(groups + further);
+        // A single saboteur may have all unverified keys, beside the workers at its address.
+        let unverified = if groups < WHOLE { 0 } else { self.unverified };
         let all = (self.workers + self.debtors) as u64;
-        let share = (workers + self.debtors as u64 * WHOLE)
+        let share = (workers + (self.debtors + unverified) as u64 * WHOLE)
             .checked_div(all)
             .unwrap_or(0);
         Ppm(share.min(WHOLE) as u32).max(assumed)
@@ -107,7 +119,9 @@ impl Census {
     /// forecasts. A draw goes by its [`Candidates`](super::candidates::Candidates).
     pub fn odds(self, assumed: Ppm) -> Odds {
         let groups = self.groups.saturating_sub(1);
-        let friends = self.saboteurs(assumed).saturating_sub(WHOLE);
+        // An unverified worker may have all saboteurs among its checkers.
+        let own = if self.unverified > 0 { 0 } else { WHOLE };
+        let friends = self.saboteurs(assumed).saturating_sub(own);
         let share = friends.checked_div(groups as u64).unwrap_or(0);
         let saboteurs = Ppm(share.min(WHOLE) as u32).max(assumed);
         Odds { groups, saboteurs }
@@ -147,6 +161,15 @@ mod tests {
             ..Census::apart(20)
         };
         assert_eq!(census.among_workers(Ppm(200_000)), Ppm(466_666));
+    }
+
+    #[test]
+    fn every_unverified_worker_is_a_bidder_and_may_be_a_saboteur() {
+        let unverified = repeat_n(Some(Prefix::UNVERIFIED), 4);
+        let census = Census::of(unverified.chain(repeat_n(None, 16)));
+        assert_eq!((census.groups, census.largest), (17, 4));
+        assert_eq!(census.among_workers(Ppm(200_000)), Ppm(400_000));
+        assert_eq!(census.odds(Ppm(200_000)).saboteurs, Ppm(250_000));
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl Relation {
 pub struct Holder {
     pub(super) worker: PeerId,
     pub(super) relation: Relation,
-    /// The public prefix of its address, if one is known.
+    /// The prefix by which it is grouped.
     pub(super) prefix: Option<Prefix>,
     /// The number of tasks that its device runs at once, as the worker states it.
     pub(super) slots: u16,
@@ -238,6 +238,11 @@ impl GrantedLease {
         Group::of(self.holder.worker, self.holder.prefix)
     }
 
+    /// What it counts as among the job's bidders.
+    pub fn bidder(&self) -> Group {
+        Group::of_bidder(self.holder.worker, self.holder.prefix)
+    }
+
     /// The stated speed of a worker whose word counts. Otherwise 0.
     pub fn believed_speed(&self) -> u32 {
         if self.is_believed() {
@@ -276,13 +281,23 @@ impl GrantedLease {
         self.relation().is_believed()
     }
 
-    /// Whether the worker is a stranger that may check others.
+    /// Whether the worker is a stranger that was not invited as a debtor.
     pub fn is_drawn(&self) -> bool {
         self.relation() == Relation::Stranger
     }
 
     pub fn is_debtor(&self) -> bool {
         self.relation() == Relation::Debtor
+    }
+
+    /// Whether it is a stranger whose address neither we nor a bootstrap peer have seen.
+    pub fn is_unverified(&self) -> bool {
+        !self.is_believed() && self.holder.prefix == Some(Prefix::UNVERIFIED)
+    }
+
+    /// Whether it may be a saboteur beside the assumed share of the bidders, and so checks nothing.
+    pub fn is_beyond_share(&self) -> bool {
+        self.is_debtor() || self.is_unverified()
     }
 
     pub fn is_paid(&self) -> bool {

@@ -206,7 +206,8 @@ impl Auction {
             return Vec::new();
         };
         let is_far = |peer: &&PeerId| 2 * context.mesh.round_trip(peer) > lottery::ROUND;
-        let group = |peer: &PeerId| Group::of(*peer, trust.group_by(context.mesh.prefix_of(peer)));
+        let group =
+            |peer: &PeerId| Group::of_bidder(*peer, trust.group_by(context.mesh.group_of(peer)));
         awaited.iter().filter(is_far).map(group).collect()
     }
 
@@ -267,7 +268,7 @@ impl Market {
 
     /// The prefix by which the job groups a connected peer.
     pub fn prefix_of(&self, context: &Context, peer: &PeerId) -> Option<Prefix> {
-        self.trust.group_by(context.mesh.prefix_of(peer))
+        self.trust.group_by(context.mesh.group_of(peer))
     }
 
     /// A worker that is hired at the price that it has quoted.

@@ -133,7 +133,7 @@ impl Roster {
         strangers.count()
     }
 
-    /// The number of those that may check others.
+    /// The number of those that were not invited as debtors.
     pub fn drawn(&self) -> usize {
         self.prefixes().count()
     }
@@ -150,7 +150,7 @@ impl Roster {
             && leases.any(|it| it.is_debtor() && self.is_excluded(&it.worker()))
     }
 
-    /// The prefix of each stranger that may check others.
+    /// The prefix of each stranger that was not invited as a debtor.
     pub fn prefixes(&self) -> impl Iterator<Item = Option<Prefix>> {
         let drawn = self.employed().filter(|(_, granted)| granted.is_drawn());
         drawn.map(|(_, granted)| granted.holder().prefix)
@@ -167,12 +167,16 @@ impl Roster {
 
     /// A group has bid for the job, or has come further.
     pub fn add_bidder(&mut self, group: Group, stage: Stage) {
-        self.bidders.add(group, stage);
+        // Its keys are counted one by one, and no lot makes one of them a checker.
+        if group != Group::Behind(Prefix::UNVERIFIED) {
+            self.bidders.add(group, stage);
+        }
     }
 
     /// An auction has closed.
     pub fn on_auction(&mut self) {
-        for group in Vec::from_iter(self.debtors().map(|(_, granted)| granted.group())) {
+        let beyond = self.employed().filter(|(_, it)| it.is_beyond_share());
+        for group in Vec::from_iter(beyond.map(|(_, granted)| granted.bidder())) {
             self.bidders.add(group, Stage::Bid);
         }
         let working = self.working_groups();
@@ -180,15 +184,15 @@ impl Roster {
     }
 
     fn working_groups(&self) -> BTreeSet<Group> {
-        let drawn = self.live().filter(|(_, granted)| granted.is_drawn());
-        drawn.map(|(_, granted)| granted.group()).collect()
+        let leases = self.live().map(|(_, granted)| granted);
+        let checkers = leases.filter(|granted| granted.is_drawn() && !granted.is_unverified());
+        checkers.map(GrantedLease::group).collect()
     }
 
-    /// Whether a worker is in one of the groups of which some are assumed to be saboteurs. A debtor
-    /// may be one beside them.
+    /// Whether a worker is in one of the groups of which some are assumed to be saboteurs.
     pub fn counts(&self, lease: &LeaseId) -> bool {
         self.get(lease)
-            .is_some_and(|it| !it.is_debtor() && self.bidders.contains(&it.group()))
+            .is_some_and(|it| !it.is_beyond_share() && self.bidders.contains(&it.group()))
     }
 
     /// The number of these groups.
@@ -196,10 +200,15 @@ impl Roster {
         self.bidders.count().max(self.working_groups().len())
     }
 
-    /// The leases whose workers can take an audit.
-    pub fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+    /// The leases whose workers can take an audit that this device cannot run.
+    pub fn stand_ins(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
         self.live()
             .filter(|(_, granted)| granted.may_audit() && !self.is_excluded(&granted.worker()))
+    }
+
+    /// Those of them that can take any audit.
+    fn auditors(&self) -> impl Iterator<Item = (&LeaseId, &GrantedLease)> {
+        self.stand_ins().filter(|(_, it)| !it.is_unverified())
     }
 
     /// Those of them that are fast enough, if this share of the bidders are `saboteurs`.
@@ -383,13 +392,13 @@ impl Roster {
         if granted.is_believed() {
             self.believed += 1;
         } else {
-            // A debtor takes no part in any lot, so cheats have a larger share of those that do.
-            let stage = if granted.is_drawn() {
-                Stage::Hired
-            } else {
+            // Such a worker checks nothing, so cheats have a larger share of those that do.
+            let stage = if granted.is_beyond_share() {
                 Stage::Bid
+            } else {
+                Stage::Hired
             };
-            self.bidders.add(granted.group(), stage);
+            self.bidders.add(granted.bidder(), stage);
         }
         self.leases.insert(lease, Box::new(granted));
         self.live.insert(lease);
@@ -404,7 +413,7 @@ impl Roster {
         let granted = self.leases.get_mut(lease)?;
         self.believed -= usize::from(granted.is_believed());
         granted.end(why);
-        let group = granted.group();
+        let group = granted.bidder();
         // Keys are free, so each new one of a cheat would otherwise make all checks dearer.
         if why == LeaseEnded::Ended(EndReason::Refuted) && !self.working_groups().contains(&group) {
             self.bidders.remove(&group);

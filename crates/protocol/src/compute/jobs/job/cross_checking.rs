@@ -12,7 +12,7 @@ use crate::{
             tasks::Tasks,
         },
         verification::{
-            cross_checks::Odds,
+            cross_checks::{Level, Odds},
             windows::{Window, WindowId},
         },
     },
@@ -63,6 +63,12 @@ impl CrossChecking<'_> {
             let odds = able.as_ref().map_or(Odds::default(), |able| {
                 odds_for(window, able, self.roster, self.audits)
             });
+            let may_check_itself = may_check_itself(self.audits, self.roster, window, level, odds);
+            let odds = if may_check_itself {
+                Odds::default()
+            } else {
+                odds
+            };
             self.audits
                 .draw_cross_checks(window, level, odds, |bound| context.below(bound))
         };
@@ -112,4 +118,23 @@ impl CrossChecking<'_> {
             .saturating_add(self.budget.most_for(price));
         limit.saturating_sub(context.settlement.cost_of(&self.job).0) >= needed
     }
+}
+
+/// Whether one cheat alone could change an answer: its unverified key has delivered the window, and
+/// the only checker may be at its address. specs/protocol/cross-checks.md §2.
+fn may_check_itself(
+    audits: &Audits,
+    roster: &Roster,
+    window: WindowId,
+    level: Level,
+    odds: Odds,
+) -> bool {
+    let plan = audits.plan();
+    let owner = audits
+        .first_in(window)
+        .and_then(|held| roster.get(&held.lease));
+    plan.answer_risk().is_some()
+        && !audits.cross_checks().contains(window)
+        && owner.is_some_and(GrantedLease::is_unverified)
+        && plan.tolerance().rate(level, odds).by_workers() < 2.0
 }

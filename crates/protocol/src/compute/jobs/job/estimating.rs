@@ -103,7 +103,7 @@ impl Estimating<'_> {
         let unknown = core::iter::repeat_n(None, mesh.strangers().min(UNKNOWN_PEERS_MAX));
         let census = Census::of(
             known
-                .map(|peer| self.trust.group_by(mesh.prefix_of(peer)))
+                .map(|peer| self.trust.group_by(mesh.group_of(peer)))
                 .chain(unknown),
         );
         let mut plan = self.audits.plan().clone();

@@ -375,7 +375,7 @@ impl Hiring<'_> {
     pub fn on_bid(&mut self, context: &mut Context, bidder: PeerId, id: Hash, bid: &Bid) -> bool {
         let eligibility = self.eligibility(context, &bidder);
         if eligibility == Eligibility::Eligible && self.course.is_some() {
-            let group = Group::of(bidder, self.state.market.prefix_of(context, &bidder));
+            let group = Group::of_bidder(bidder, self.state.market.prefix_of(context, &bidder));
             self.roster.add_bidder(group, Stage::Bid);
         }
         self.state
@@ -398,7 +398,7 @@ impl Hiring<'_> {
 
     /// Who can take the job's tasks, and who is missing.
     fn staff(&self) -> Staff {
-        let able = self.roster.auditors().count();
+        let able = self.roster.stand_ins().count();
         let plan = self.audits.plan();
         let needed = if plan.has_delegated() && !self.tally.auditors().open().is_empty() {
             1

@@ -199,7 +199,7 @@ impl Seating<'_> {
                     && self.may_seat(task, lease)
                     && drawn.iter().all(|it| self.roster.are_apart(lease, it))
             };
-            let able = self.roster.auditors().map(|(&lease, _)| lease);
+            let able = self.roster.stand_ins().map(|(&lease, _)| lease);
             let able = Vec::from_iter(able.filter(may_check));
             if able.is_empty() {
                 return;
@@ -720,7 +720,10 @@ impl Seating<'_> {
             return false;
         };
         let is_begun = ballot.audit().is_some() || !ballot.seats().is_empty();
-        if (!is_begun && !self.is_onward()) || (ballot.audit().is_some() && granted.is_debtor()) {
+        let may_check = ballot.audit().is_none_or(|audit| {
+            !granted.is_debtor() && (audit.is_delegated || !granted.is_unverified())
+        });
+        if (!is_begun && !self.is_onward()) || !may_check {
             return false;
         }
         let worker = granted.worker();

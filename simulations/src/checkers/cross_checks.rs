@@ -2,12 +2,16 @@
 //! the voids so far call for. specs/protocol/cross-checks.md.
 
 use super::{Checker, Violations};
-use crate::{scenario::CheckPolicy, seen::Observation, truth::Truth};
+use crate::{
+    scenario::CheckPolicy,
+    seen::Observation,
+    truth::{Truth, index_of},
+};
 use pocketmesh_protocol::compute::{
     Record,
     verification::{cross_checks::Level, windows::WindowId},
 };
-use pocketmesh_types::{JobId, PeerId, TaskIndex};
+use pocketmesh_types::{JobId, PeerId, Prefix, Route, TaskIndex};
 use pocketmesh_wire::{Message, envelope};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,6 +30,8 @@ struct Job {
     levels: BTreeMap<WindowId, Level>,
     results: BTreeMap<WindowId, Vec<TaskIndex>>,
     voids: u32,
+    /// Those of each verified address.
+    voids_at: BTreeMap<Prefix, u32>,
     claims: BTreeMap<TaskIndex, BTreeSet<PeerId>>,
     /// The tasks that the requester has run.
     own: BTreeSet<TaskIndex>,
@@ -35,11 +41,20 @@ struct Job {
 }
 
 impl Job {
-    fn on_void(&mut self, worker: &PeerId) {
+    fn on_void(&mut self, worker: &PeerId, address: Option<Prefix>) {
         let before = self.order.len();
         self.order
             .retain(|window| self.owners.get(window) != Some(worker));
-        self.voids += u32::from(self.order.len() < before);
+        if self.order.len() == before {
+            return;
+        }
+        let earlier = address.map_or(0, |address| {
+            let voids = self.voids_at.entry(address).or_default();
+            *voids += 1;
+            *voids - 1
+        });
+        // After two voids, the requester runs all results from that address.
+        self.voids += u32::from(earlier < 2);
     }
 
     /// What is wrong with a window that becomes final now.
@@ -116,7 +131,12 @@ impl CrossChecks {
                 }
             }
             Record::Refuted { job, worker, .. } | Record::BrokeOff { job, worker } => {
-                self.of(job).on_void(worker);
+                let route = truth
+                    .job(job)
+                    .map(|facts| truth.route(index_of(worker), facts.requester));
+                let group = route.and_then(Route::group);
+                self.of(job)
+                    .on_void(worker, group.filter(|&group| group != Prefix::UNVERIFIED));
             }
             Record::WindowFinal { job, window } => {
                 if let Some((error, saboteurs)) = target_of(truth, job)

@@ -61,7 +61,7 @@ declare! {
         NOTHING;
     SECOND_BID = "second_bid": "they bid twice, and only the first bid counts", NOTHING;
     DISTRUSTED = "distrusted":
-        "they have returned a wrong result, or failed to deliver",
+        "they or others at their address have returned a wrong result, or failed to deliver",
         "`pocketmesh reputation list` shows more";
     OPEN = "open": "they have bid, and the auction is still open", NOTHING;
     UNANSWERED = "unanswered":

@@ -68,7 +68,7 @@ declare! {
         "the requester already had a bid with this identity",
         "`pocketmesh doctor` says whether another device uses it";
     DISTRUSTED = "distrusted":
-        "the requester says that this device returned a wrong result, or none",
+        "the requester says that this device, or one at its address, returned a wrong result or none",
         "`pocketmesh doctor` checks the sandbox";
     OPEN = "open": "nothing has been decided about the offer", NOTHING;
     UNANSWERED = "unanswered": "the requester did not answer the bid", NOTHING;

@@ -18,6 +18,7 @@
 //! | [`inquiries`] | the prices of trusted workers and of holders |
 //! | [`debtors`] | when the peers that owe us work are asked for it |
 //! | [`roster`] | who works on the job, from how many [`bidders`], and what each [`lease`] has produced |
+//! | [`bans`] | the addresses at which workers were refuted |
 //! | [`tally`] | what workers say about each task |
 //! | [`own_runs`] | the tasks that wait to be run here |
 //! | [`audits`] | the results that wait for their audits, by a [`plan`] |
@@ -44,6 +45,7 @@ mod ages;
 pub mod attempts;
 pub mod auditors;
 pub mod audits;
+pub mod bans;
 pub mod bidders;
 pub mod budget;
 pub mod candidates;

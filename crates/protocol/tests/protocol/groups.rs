@@ -1,7 +1,7 @@
 //! Jobs whose workers are in few groups. specs/protocol/verification.md §1.
 
-use crate::world::{World, audited, job, millis, model::Behaviour, seconds};
-use pocketmesh_protocol::{AnswerRisk, Inputs, JobOptions, compute::Record};
+use crate::world::{World, audited, id_of, job, millis, model::Behaviour, seconds};
+use pocketmesh_protocol::{AnswerRisk, FanIn, Inputs, JobOptions, compute::Record};
 use pocketmesh_types::{JobSpec, PeerId, Prefix, Regime, Target};
 
 fn add_room(world: &mut World, requester: PeerId, number: u8, size: usize) -> Vec<PeerId> {
@@ -200,4 +200,70 @@ fn unverified_workers_stand_in_for_a_requester_that_cannot_run_the_tasks() {
     let id = world.submit_plain(requester, &job);
     world.complete_right(requester, &job, seconds(1_500));
     assert!(world.shown(requester, id).plan().has_delegated());
+}
+
+/// Starts a job of five lone workers and a room of six, of which some turn to lying.
+fn room_with_liars(seed: u64, liars: usize) -> (World, PeerId, JobSpec, Vec<PeerId>) {
+    let (mut world, requester, mut room) = rooms(seed, &[6, 1, 1, 1, 1, 1]);
+    room.truncate(6);
+    let job = usual(600);
+    world.submit_plain(requester, &job);
+    world.run_for(seconds(12));
+    for &liar in &room[..liars] {
+        world.node_mut(liar).behaviour = Behaviour::Wrong;
+    }
+    world.run_for(seconds(8));
+    (world, requester, job, room)
+}
+
+fn has_lease(world: &World, requester: PeerId, job: &JobSpec, worker: &PeerId) -> bool {
+    let view = world.shown(requester, id_of(job));
+    view.roster().lease_of(worker).is_some()
+}
+
+#[test]
+fn one_refuted_key_closes_its_address_to_new_keys_and_evicts_nobody() {
+    let (mut world, requester, job, room) = room_with_liars(9, 1);
+    let new_key = add_room(&mut world, requester, 0, 1)[0];
+    let elsewhere = add_room(&mut world, requester, 9, 1)[0];
+    world.run_for(seconds(15));
+    for worker in room[1..].iter().chain([&elsewhere]) {
+        assert!(has_lease(&world, requester, &job, worker));
+    }
+    world.complete_right(requester, &job, seconds(600));
+    assert_eq!(world.node(new_key).accepted, 0);
+}
+
+#[test]
+fn an_address_causes_two_voids_at_most_and_its_honest_workers_are_paid() {
+    for seed in 0..5 {
+        let (mut world, requester, job, room) = room_with_liars(seed, 5);
+        let honest = room[5];
+        assert!(!has_lease(&world, requester, &job, &honest));
+        let census = world.shown(requester, id_of(&job)).roster().census();
+        assert_eq!((census.groups, census.bidders), (5, 6));
+
+        world.complete_right(requester, &job, seconds(900));
+        let voids = world.records(requester).filter_map(|record| match record {
+            Record::Drawn { level, .. } => level.map(|level| level.voids),
+            _ => None,
+        });
+        assert_eq!(voids.max(), Some(2));
+        let rows = world.shown(requester, id_of(&job)).workers();
+        let row = rows.iter().find(|row| row.worker == honest).unwrap();
+        assert!(row.accepted > 0 && row.voided == 0 && !row.excluded);
+    }
+}
+
+#[test]
+fn a_room_with_two_liars_finishes_a_job_that_has_nobody_else() {
+    let (mut world, requester, room) = rooms(10, &[5]);
+    let job = usual(400);
+    let id = world.submit_reduced(requester, &job, FanIn::All);
+    world.run_for(seconds(12));
+    for &liar in &room[..2] {
+        world.node_mut(liar).behaviour = Behaviour::Wrong;
+    }
+    world.complete_right(requester, &job, seconds(900));
+    assert!(world.shown(requester, id).counts().refuted >= 2);
 }

@@ -483,6 +483,11 @@ impl Audits {
         &self.cross_checks
     }
 
+    /// The same as [`CrossChecks::rerun_all_of`].
+    pub fn rerun_all_of(&mut self, worker: PeerId) {
+        self.cross_checks.rerun_all_of(worker);
+    }
+
     /// Whether few audits have agreed with a worker so far.
     pub fn is_new(&self, worker: &PeerId) -> bool {
         self.paces.agreed(worker) < FIRST_AUDITS

@@ -5,6 +5,7 @@ use crate::{
         LeaseEnded,
         auction::Group,
         jobs::{
+            bans::Bans,
             bidders::{Bidders, Stage},
             candidates::{Candidate, Candidates, highest_after},
             durations::Durations,
@@ -16,6 +17,7 @@ use crate::{
     },
     context::Context,
     measures::Measures,
+    mesh::Mesh,
 };
 use alloc::{
     boxed::Box,
@@ -36,6 +38,9 @@ const EXCUSED_EVERY: Duration = Duration::from_secs(30);
 /// How long after the end of a job a slower worker may still deliver, and is paid. That covers a
 /// result that is on its way, and one that loses a close race. Guess.
 const LATE_MAX: Duration = Duration::from_secs(3);
+/// A ban applies while the job has this many other groups. With fewer, workers do not check each
+/// other, and the job may have nobody else to finish it.
+const GROUPS_BESIDE_BAN: usize = 3;
 /// The number of leases that are kept for display. Beyond it, those that produced nothing are
 /// dropped.
 const LEASES_KEPT_MAX: usize = 1024;
@@ -56,6 +61,7 @@ pub struct Roster {
     /// Slower strangers would delay the job's end, and get neither new tasks nor checks.
     speed_needed: f64,
     excluded: BTreeSet<PeerId>,
+    bans: Bans,
     avoided: BTreeMap<PeerId, Avoided>,
     /// How long tasks take from assignment to commitment.
     durations: Durations,
@@ -176,7 +182,8 @@ impl Roster {
     /// An auction has closed.
     pub fn on_auction(&mut self) {
         let beyond = self.employed().filter(|(_, it)| it.is_beyond_share());
-        for group in Vec::from_iter(beyond.map(|(_, granted)| granted.bidder())) {
+        let beyond = beyond.map(|(_, granted)| granted.bidder());
+        for group in Vec::from_iter(beyond.chain(self.bans.banned().map(Group::Behind))) {
             self.bidders.add(group, Stage::Bid);
         }
         let working = self.working_groups();
@@ -399,6 +406,8 @@ impl Roster {
                 Stage::Hired
             };
             self.bidders.add(granted.bidder(), stage);
+            self.bans
+                .on_hired(granted.worker(), granted.holder().prefix);
         }
         self.leases.insert(lease, Box::new(granted));
         self.live.insert(lease);
@@ -415,7 +424,14 @@ impl Roster {
         granted.end(why);
         let group = granted.bidder();
         // Keys are free, so each new one of a cheat would otherwise make all checks dearer.
-        if why == LeaseEnded::Ended(EndReason::Refuted) && !self.working_groups().contains(&group) {
+        // A banned group still counts, because honest devices may have lost their leases with it.
+        if why == LeaseEnded::Ended(EndReason::Refuted)
+            && !self.working_groups().contains(&group)
+            && self
+                .bans
+                .banned()
+                .all(|banned| Group::Behind(banned) != group)
+        {
             self.bidders.remove(&group);
         }
         self.get(lease)
@@ -454,6 +470,22 @@ impl Roster {
     /// Whether a worker gets no more tasks and no more leases.
     pub fn is_excluded(&self, worker: &PeerId) -> bool {
         self.excluded.contains(worker)
+    }
+
+    /// The same as [`Bans::on_refuted`].
+    pub fn close_group(&mut self, worker: &PeerId, is_void: bool, mesh: &Mesh) -> Vec<PeerId> {
+        self.bans.on_refuted(worker, is_void, mesh)
+    }
+
+    /// Whether a stranger may have no lease because of its address, in a job whose tasks have this
+    /// many `seats`.
+    pub fn is_banned(&self, peer: &PeerId, prefix: Option<Prefix>, seats: usize) -> bool {
+        let Some(prefix) = prefix.filter(|&prefix| !self.bans.admits(peer, prefix)) else {
+            return false;
+        };
+        let mut others = self.working_groups();
+        others.remove(&Group::Behind(prefix));
+        others.len() >= GROUPS_BESIDE_BAN.max(seats)
     }
 
     /// Gives a worker no lease for a while, longer each time. It withheld what it owed. A bad link
@@ -531,6 +563,7 @@ impl Roster {
     /// Forgets how long tasks take, and who has bid: the job has ended.
     pub fn on_finished(&mut self) {
         self.bidders.clear();
+        self.bans = Bans::default();
         self.durations = Durations::default();
     }
 

@@ -120,6 +120,13 @@ pub struct Rate {
 }
 
 impl Rate {
+    /// No lie passes these.
+    const ALL_BY_REQUESTER: Self = Self {
+        least: 0,
+        stricter: Checkers::Requester,
+        share: 1.0,
+    };
+
     /// The fewest checks that a lie passes with no more than the `allowed` chance.
     fn new(allowed: f64, odds: Odds) -> Self {
         let confirms = f64::from(odds.saboteurs.0) / 1e6;
@@ -187,6 +194,8 @@ pub struct CrossChecks {
     order: VecDeque<WindowId>,
     closed: BTreeMap<WindowId, Closed>,
     by_owner: BTreeMap<PeerId, BTreeSet<WindowId>>,
+    /// The workers all of whose results the requester runs.
+    rerun: BTreeSet<PeerId>,
 }
 
 impl CrossChecks {
@@ -210,11 +219,14 @@ impl CrossChecks {
             return Vec::new();
         };
         let is_first = !self.contains(id);
+        let is_rerun = self.rerun.contains(&window.owner());
         let closed = self.enter(id, window.owner(), level);
         let allowed = tolerance.pass_chance(level);
         // Each draw has lots of its own. Cheats have seen the checkers so far, and could use what
         // these say about an old lot.
-        let rate = if is_first {
+        let rate = if is_rerun {
+            Rate::ALL_BY_REQUESTER
+        } else if is_first {
             tolerance.rate(level, odds)
         } else {
             Rate::new(allowed / closed.passes, odds)
@@ -298,11 +310,25 @@ impl CrossChecks {
         }
     }
 
+    /// The requester runs every result of this worker that is not final. Its lies then have no
+    /// chance, so its void raises no checks. The caller must report a void that
+    /// [counts](Self::would_count) before the next draw: that makes the closed windows outdated.
+    pub fn rerun_all_of(&mut self, owner: PeerId) {
+        self.rerun.insert(owner);
+    }
+
+    /// Whether a void of this worker would raise the checks.
+    pub fn would_count(&self, owner: &PeerId) -> bool {
+        self.of(owner).next().is_some() && !self.rerun.contains(owner)
+    }
+
     /// All windows of a worker are void. The reason does not matter: a liar that sees a bad draw
     /// could otherwise break the protocol, and try again under a new key.
     pub fn on_void(&mut self, owner: &PeerId) {
         let windows = self.by_owner.remove(owner).unwrap_or_default();
-        if let Some(&first) = windows.first() {
+        if let Some(&first) = windows.first()
+            && !self.rerun.contains(owner)
+        {
             self.on_dropped(first);
         }
         for window in windows {

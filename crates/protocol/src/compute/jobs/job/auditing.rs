@@ -357,6 +357,25 @@ impl Auditing<'_> {
         tasks
     }
 
+    /// Closes the group of a worker that is about to be voided. If that bans the group, this device
+    /// runs all results of its other workers. Returns the leases of these that have to end.
+    pub fn close_group(&mut self, context: &Context, worker: &PeerId) -> Vec<LeaseId> {
+        let is_void = self.audits.cross_checks().would_count(worker);
+        let mut leases = Vec::new();
+        for other in self.roster.close_group(worker, is_void, &context.mesh) {
+            self.audits.rerun_all_of(other);
+            leases.extend(self.roster.leases_of(&other));
+        }
+        leases.retain(|lease| {
+            self.roster.get(lease).is_some_and(|granted| {
+                let prefix = granted.holder().prefix;
+                self.roster
+                    .is_banned(&granted.worker(), prefix, self.tally.seats())
+            })
+        });
+        leases
+    }
+
     /// Runs audits here whose workers are missing, gone or late.
     ///
     /// Asking another worker instead would favour saboteurs, which are always fast.

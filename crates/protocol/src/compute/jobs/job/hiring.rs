@@ -374,7 +374,9 @@ impl Hiring<'_> {
     /// Takes a sealed bid. Returns whether the auction has all answers now.
     pub fn on_bid(&mut self, context: &mut Context, bidder: PeerId, id: Hash, bid: &Bid) -> bool {
         let eligibility = self.eligibility(context, &bidder);
-        if eligibility == Eligibility::Eligible && self.course.is_some() {
+        // A device at a cheat's address may be honest, so it still counts as a bidder.
+        let counts = eligibility == Eligibility::Eligible || self.is_banned(context, &bidder);
+        if counts && self.course.is_some() {
             let group = Group::of_bidder(bidder, self.state.market.prefix_of(context, &bidder));
             self.roster.add_bidder(group, Stage::Bid);
         }
@@ -619,11 +621,20 @@ impl Hiring<'_> {
             .collect()
     }
 
+    fn is_banned(&self, context: &Context, peer: &PeerId) -> bool {
+        let prefix = self.state.market.prefix_of(context, peer);
+        self.roster.is_banned(peer, prefix, self.tally.seats())
+            && !context.mesh.members().contains_key(peer)
+            && !context.consent.trusts(peer)
+    }
+
     fn eligibility(&self, context: &Context, peer: &PeerId) -> Eligibility {
         if !self.roster.accepts(context.now, peer) || !context.may_hire(peer) {
             Eligibility::Distrusted
         } else if self.roster.lease_of(peer).is_some() {
             Eligibility::Employed
+        } else if self.is_banned(context, peer) {
+            Eligibility::Distrusted
         } else if !context.meets(peer, &self.state.require)
             && !context.mesh.members().contains_key(peer)
         {

@@ -320,6 +320,7 @@ impl Job {
 
     /// Ends the leases of a worker whose claims no longer count.
     pub(super) fn end_as_refuted(&mut self, context: &mut Context, worker: PeerId) {
+        let banned = self.auditing().close_group(context, &worker);
         self.exclude(context, worker);
         if self.roster.is_empty() {
             // After a restart with all results held, the job has not looked for workers so far.
@@ -327,6 +328,10 @@ impl Job {
         }
         for lease in self.roster.leases_of(&worker) {
             self.end_lease(context, lease, EndReason::Refuted);
+        }
+        for lease in banned {
+            // Its worker may be honest, so it keeps its results and its reputation.
+            self.end_lease(context, lease, EndReason::Unknown);
         }
     }
 

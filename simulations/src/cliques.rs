@@ -112,7 +112,7 @@ fn add_debtors(plan: &mut Scenario) {
     plan.peers[0].hires_max = 20;
 }
 
-fn has_job_ended(world: &World) -> bool {
+pub(crate) fn has_job_ended(world: &World) -> bool {
     world.truth.jobs.first().is_some_and(|facts| {
         let peer = world.core.host(facts.requester).peer.as_ref();
         let job = peer.and_then(|peer| peer.jobs().get(&facts.id));

@@ -8,6 +8,7 @@
 //! Nothing here reads a clock, a socket or the machine's randomness. Only the command line measures
 //! how long a run took.
 
+pub mod addresses;
 pub mod attack;
 pub mod backups;
 pub mod blobs;

@@ -6,7 +6,7 @@
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use pocketmesh_sim::{
-    Plant, Report, Scenario, World, cliques, compare, favours, grid, plot,
+    Plant, Report, Scenario, World, addresses, cliques, compare, favours, grid, plot,
     report::{RunInfo, number},
     speedup,
 };
@@ -85,6 +85,18 @@ enum Command {
         /// The tasks of each job
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
         tasks: u32,
+    },
+    /// The same among relays and cheats with many keys at one address, and the speed-ups there
+    Addresses {
+        /// The meshes in which wrong results are counted [default: all]
+        #[arg(value_enum, default_values_t = addresses::Threat::ALL, hide_default_value = true)]
+        threats: Vec<addresses::Threat>,
+        /// The number of jobs for each of them, with 100 tasks each
+        #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
+        jobs: u64,
+        /// Take the mean of this many seeds for each speed-up
+        #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+        seeds: u64,
     },
     /// Print how long the jobs of members take on a busy mesh, beside those of fresh keys
     Favours(favours::Market),
@@ -181,6 +193,11 @@ fn main() -> anyhow::Result<ExitCode> {
             let is_kept = cliques::table(&attacks, jobs, tasks, print)?;
             Ok(ExitCode::from(u8::from(!is_kept)))
         }
+        Command::Addresses {
+            threats,
+            jobs,
+            seeds,
+        } => run_addresses(&threats, jobs, seeds),
         Command::Favours(market) => market.table(print).map(|()| ExitCode::SUCCESS),
         Command::Speedup {
             seeds,
@@ -210,6 +227,13 @@ fn main() -> anyhow::Result<ExitCode> {
 
 fn print(line: &str) {
     println!("{line}");
+}
+
+fn run_addresses(threats: &[addresses::Threat], jobs: u64, seeds: u64) -> anyhow::Result<ExitCode> {
+    let is_fast = addresses::speedups(seeds, print)?;
+    println!();
+    let is_kept = addresses::bounds(threats, jobs, print)?;
+    Ok(ExitCode::from(u8::from(!is_fast || !is_kept)))
 }
 
 fn run_speedup(

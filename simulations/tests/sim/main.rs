@@ -3,6 +3,7 @@
 //! drive real parts that the simulator lacks.
 #![expect(clippy::print_stdout, reason = "tests print what they measure")]
 
+mod addresses;
 mod answers;
 mod cliques;
 mod edges;

@@ -138,6 +138,11 @@ checks:
     cargo build --release --locked --bin pocketmesh --bin pocketmesh-sim
     just long lab bench_checks.py
 
+# The same for a phone whose twelve homes come through a relay, and two of them cheat: 10 minutes. Needs the same.
+relayed:
+    cargo build --release --locked --bin pocketmesh --bin pocketmesh-sim
+    just long lab test_relayed.py
+
 # Every kind of transfer on every kind of line, beside curl: 15 minutes. Needs the same.
 lines: (lab "bench_lines.py" "-n" "6")
 

@@ -76,11 +76,12 @@ def span_of_a_task(peer):
     return round(100_000 * TASK_S * SHARE * 8 / (used() - before))
 
 
-def simulated(folder, task_s, cheats):
+def simulated(folder, task_s, workers, cheats, is_relayed):
     """The speed-up and the runs for each result of the same job, as means of five seeds."""
     scenario = (REPOSITORY / "simulations/speedup.toml").read_text()
     changes = {
-        '"computers"\ncount = 10': f'"computers"\ncount = {WORKERS - cheats}',
+        '"laptop"\ncount = 1': f'"laptop"\ncount = 1\nis_relayed = {json.dumps(is_relayed)}',
+        '"computers"\ncount = 10': f'"computers"\ncount = {workers - cheats}',
         '"phones"\ncount = 10\nspeed = 0.25': f'"cheats"\ncount = {cheats}\nbehaviour = "wrong"',
         "task_ms = 30000": f"task_ms = {round(1000 * task_s)}",
     }
@@ -105,9 +106,16 @@ def test_workers_at_their_own_addresses(lab, record_property, cheats):
     workers = [lab.install(lab.server(CABLE), {"provide.cores": 2}) for _ in range(WORKERS)]
     for peer in [laptop, *workers]:
         peer.start(*(["--sabotage", "wrong"] if peer in workers[:cheats] else []))
+    until(lambda: laptop.status()["peers"] == WORKERS)
+    race(laptop, workers, cheats, record_property)
+
+
+def race(laptop, workers, cheats, record_property, is_relayed=False):
+    """Times one job, and compares it with the simulator. The first workers are the cheats."""
+    lab = laptop.lab
+    for peer in [laptop, *workers]:
         # A slowed sandbox would take minutes to start and to compile the program.
         peer.cli("run", "--fleet-only", *primes(2 * OWN_CORES, span=10_000), text=False, input=b"")
-    until(lambda: laptop.status()["peers"] == WORKERS)
     job = primes(TASKS, span_of_a_task(laptop))
     expected = laptop.cli("run", "--fleet-only", *job).stdout
 
@@ -124,8 +132,9 @@ def test_workers_at_their_own_addresses(lab, record_property, cheats):
     assert {it["peer"] for it in cost["claims"]} == {it.id for it in workers[:cheats]}
     alone = cost["alone_ms"] / 1000
     real = alone / took, cost["all_per_result"]
-    modelled = simulated(lab.folder / "simulated", alone * OWN_CORES / TASKS, cheats)
-    row = f"{cheats} of {WORKERS} cheat"
+    task_s = alone * OWN_CORES / TASKS
+    modelled = simulated(lab.folder / "simulated", task_s, len(workers), cheats, is_relayed)
+    row = f"{cheats} of {len(workers)} cheat"
     for name, ours, theirs in zip(("speed-up", "runs per result"), real, modelled, strict=True):
         record_property("cell", (row, name, f"{ours:.2f}"))
         record_property("cell", (row, f"{name}, simulated", f"{theirs:.2f}"))

@@ -107,6 +107,8 @@ pub struct RerunJob {
     /// Whether to run only the tasks that failed or have no result. The new job takes over the
     /// other results. If only the reduce program has failed, only that runs.
     pub failed: bool,
+    /// Whether the tasks that run may get sent files that have changed since the other results.
+    pub changed: bool,
     /// As in the `reduce` of a new job. The default is the old job's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fan_in: Option<u32>,

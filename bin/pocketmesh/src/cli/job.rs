@@ -184,7 +184,8 @@ pub struct Rerun {
     pub input: Vec<PathBuf>,
     /// Take the job's program or script, and its files for /in, as they are now
     ///
-    /// If any of them has changed, the command needs this flag or --unchanged.
+    /// If any of them has changed, the command needs this flag or --unchanged. With --failed, it
+    /// also needs this flag if sent files have changed.
     #[arg(long)]
     pub changed: bool,
     /// Take them as they were when the job began

@@ -124,7 +124,8 @@ async fn prepare(
         nonce: submit::nonce()?,
         ..earlier.spec
     };
-    let mut notes = list_sent_again(server, &mut job).await?;
+    let may_differ = request.changed || !request.failed;
+    let mut notes = list_sent_again(server, &mut job, may_differ).await?;
     let checkpoints = whole_checkpoints(server, earlier.checkpoints, &mut notes).await?;
     let prepared = PreparedJob {
         notes,
@@ -163,14 +164,23 @@ fn with_variables(
 }
 
 /// Returns notes for the owner.
-async fn list_sent_again(server: &ControlServer, job: &mut JobSpec) -> Answer<Vec<String>> {
+async fn list_sent_again(
+    server: &ControlServer,
+    job: &mut JobSpec,
+    may_differ: bool,
+) -> Answer<Vec<String>> {
     let before = job.native.clone();
     native::list_sent(server, job).await?;
-    let mut notes = Vec::new();
-    if job.native != before {
-        notes.push("sent files have changed; the tasks that run get them as they are now".into());
+    if job.native == before {
+        return Ok(Vec::new());
     }
-    Ok(notes)
+    if !may_differ {
+        let message = "sent files have changed since the job began: add --changed to keep the \
+                       results of the old files, or leave out --failed to run all tasks again";
+        return Err(Failure::new(Code::Invalid, message));
+    }
+    let note = "sent files have changed; the tasks that run get them as they are now";
+    Ok(vec![note.into()])
 }
 
 fn change_fan_in(request: &RerunJob, earlier: &mut Earlier) -> Answer<()> {

@@ -1734,6 +1734,7 @@ class RerankRequest(TypedDict):
 
 class RerunJob(TypedDict):
     budget: NotRequired[Credits | None]
+    changed: NotRequired[bool]
     check_trusted: NotRequired[bool | None]
     env: NotRequired[list[tuple[str, str]]]
     exclude: NotRequired[list[str]]

@@ -172,6 +172,21 @@ fn no_later_fetch_replaces_what_the_owner_has_changed() {
 }
 
 #[test]
+fn a_rerun_mixes_results_of_old_and_new_sent_files_only_on_request() {
+    let device = Device::allowed();
+    make(&device, "mkdir project; echo old >project/0");
+    let line = "run --native --id-only --range 0..2 --send project -- cat project/{index}";
+    let job = device.ok(line, &[]);
+    device.fails("job watch {}", &[job.trim()]);
+    make(&device, "echo new | tee project/0 project/1");
+    let said = device.fails("job rerun {} --failed", &[job.trim()]);
+    assert_contains(&said, "sent files have changed since the job began");
+    let mixed = device.ok("job rerun {} --failed --changed", &[job.trim()]);
+    assert_eq!(mixed, "old\nnew\n");
+    assert_eq!(device.ok("job rerun {}", &[job.trim()]), "new\nnew\n");
+}
+
+#[test]
 fn a_disk_without_room_for_a_returned_file_keeps_the_old_ones() {
     let device = Device::allowed();
     make(&device, "echo old | tee a b");

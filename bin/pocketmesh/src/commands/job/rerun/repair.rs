@@ -137,6 +137,7 @@ impl Repair {
         let files = self.inputs.files.upload(client, activity).await?;
         Ok(RerunJob {
             failed: args.failed,
+            changed: args.changed,
             fan_in: args.fan_in,
             budget: args.budget,
             program: module.map(|(_, id)| id).or(runtime),

@@ -33,7 +33,7 @@ fn client_at_nas(mesh: &Testnet, peer: usize) -> Client {
 }
 
 fn amount(value: &Value) -> u128 {
-    text_of(value).parse().unwrap()
+    text_of(value).parse().expect("an amount")
 }
 
 #[test]
@@ -291,9 +291,9 @@ fn a_long_job_names_the_custodian_that_is_on_offer() {
 /// Writes a job file whose second step reads the result of the first and a file beside it.
 fn two_steps(mesh: &Testnet, tasks: u32) -> String {
     let folder = mesh.dir().join("project");
-    std::fs::create_dir_all(&folder).unwrap();
-    std::fs::copy(guest("primes"), folder.join("primes.wasm")).unwrap();
-    std::fs::write(folder.join("end.txt"), "end\n").unwrap();
+    std::fs::create_dir_all(&folder).expect("a writable folder");
+    std::fs::copy(guest("primes"), folder.join("primes.wasm")).expect("a writable folder");
+    std::fs::write(folder.join("end.txt"), "end\n").expect("a writable folder");
     let text = format!(
         "[[step]]\nprogram = 'primes.wasm'\nrange = '0..{tasks}'\noutput = 'counts'\n\
          args = ['{{index}}', 0, 100, '--text']\n\
@@ -301,7 +301,7 @@ fn two_steps(mesh: &Testnet, tasks: u32) -> String {
          args = ['{{input}}']\noutput = 'copies'"
     );
     let file = folder.join("job.toml");
-    std::fs::write(&file, text).unwrap();
+    std::fs::write(&file, text).expect("a writable folder");
     file.display().to_string()
 }
 

@@ -73,13 +73,13 @@ impl Attack {
     }
 
     /// The sums of two figures over jobs with these seeds. Fails if a checker finds a violation.
-    pub fn sums(
+    pub fn sums<const N: usize>(
         self,
         (tasks, lies): (u32, f64),
         seeds: impl Iterator<Item = u64>,
-        figures: [&str; 2],
-    ) -> anyhow::Result<[f64; 2]> {
-        let mut sums = [0.0; 2];
+        figures: [&str; N],
+    ) -> anyhow::Result<[f64; N]> {
+        let mut sums = [0.0; N];
         for seed in seeds {
             let mut world = World::new(self.scenario(tasks, lies)?, seed, None);
             world.run_watching(|world| has_job_ended(world));
@@ -134,8 +134,10 @@ pub fn table(
     let allowed = results * f64::from(Target::default().error_ppb) / 1e9;
     let mut is_kept = true;
     for attack in attacks {
-        let figures = ["accepted_wrong", "jobs_settled"];
-        let [wrong, ended] = attack.sums((tasks, 1.0), 1..=jobs, figures)?;
+        let figures = ["accepted_wrong", "tasks_corrected", "jobs_settled"];
+        let [kept, corrected, ended] = attack.sums((tasks, 1.0), 1..=jobs, figures)?;
+        // A clique that stops lying in time would keep those that are corrected later.
+        let wrong = kept + corrected;
         anyhow::ensure!(ended == jobs as f64, "only {ended} jobs have ended");
         let error = wrong.sqrt();
         is_kept &= wrong <= allowed + 2.0 * error;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity 0.8.37;
+pragma solidity 0.8.39;
 
 // Fees, shares and principals count in units of 1e-9 tokens, so that several fit into one slot.
 uint256 constant UNIT = 1 gwei;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity 0.8.37;
+pragma solidity 0.8.39;
 
 /// Calls many views of one contract in a single `eth_call`. specs/protocol/chain.md §8.
 ///

@@ -5,7 +5,7 @@
 set -eu
 cd "$(dirname "$0")"
 case "$*" in '' | --check) ;; *) echo "usage: $0 [--check]" >&2 && exit 2 ;; esac
-compiler=1.95.0
+compiler=1.100.1
 case $(rustc --version) in
     "rustc $compiler "*) ;;
     *) echo "another compiler gives other bytes: set RUSTUP_TOOLCHAIN=$compiler" >&2 && exit 1 ;;

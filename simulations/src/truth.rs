@@ -193,7 +193,7 @@ impl Truth {
     /// The number of the job that a run belongs to. Submitted jobs are named by their number, and
     /// so are the runs that merge all their outputs.
     pub fn number_named(&self, name: &str) -> u32 {
-        let number = name.strip_suffix("-reduce").unwrap_or(name).parse().ok();
+        let number = name.trim_suffix("-reduce").parse().ok();
         let number = number.or_else(|| self.levels.get(name).copied());
         number.expect("every job has a number")
     }

@@ -6,7 +6,6 @@ use pocketmesh_api::Client;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_node::{Home, home::layout::MESH_PASS};
 use pocketmesh_types::{PeerId, text::quoted};
-use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -43,7 +42,7 @@ impl Context {
     pub fn new(global: Global) -> Result<Self, Error> {
         let chosen = global
             .data_dir
-            .filter(|dir| !dir.as_os_str().is_empty())
+            .filter(|dir| !dir.is_empty())
             .or_else(Home::default_dir);
         let dir = chosen.ok_or_else(|| {
             Error::usage("cannot find your home folder: name a data folder with --data-dir")
@@ -94,7 +93,7 @@ impl Context {
     /// change is lost. `None` if there is no data folder, which the command will report.
     pub fn lock_settings(&self) -> Option<File> {
         let folder = File::open(&self.dir).ok()?;
-        flock(&folder, FlockOperation::LockExclusive).ok()?;
+        folder.lock().ok()?;
         Some(folder)
     }
 

@@ -236,7 +236,7 @@ impl Model {
 
     /// A name without the tag that Ollama's users add.
     pub fn untagged(name: &str) -> &str {
-        name.strip_suffix(":latest").unwrap_or(name)
+        name.trim_suffix(":latest")
     }
 
     /// What to tell the owner if an earlier release, which knew no longer context, has added it.

@@ -77,7 +77,7 @@ pub(crate) fn unescaped(path: &str) -> PathBuf {
 
 /// A path as it is stored, without what people put in front of it.
 pub fn typed(path: &str) -> &str {
-    let path = path.strip_prefix("storage:").unwrap_or(path);
+    let path = path.trim_prefix("storage:");
     if path == "." {
         ""
     } else {

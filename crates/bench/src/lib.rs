@@ -13,6 +13,9 @@ mod meter;
 mod timeline;
 mod work;
 
+// Only the benchmarks use it, which cargo does not see.
+#[cfg(feature = "parts")]
+use criterion as _;
 pub use measure::Bench;
 pub use timeline::LOG_FILTER;
 pub use work::{Policy, Sizes, Work};

@@ -277,7 +277,7 @@ impl Wallet {
     }
 
     fn require_trade(&self) -> Result<(), WalletError> {
-        self.may_trade().then_some(()).ok_or(WalletError::Regulated)
+        self.may_trade().ok_or(WalletError::Regulated)
     }
 }
 

@@ -119,7 +119,7 @@ impl Log {
                 Event::TaskKilled => is_allowed,
             };
             let end = match self.entries.get(index + 1) {
-                Some(next) => Some(next.at).filter(|_| next.event != Event::DaemonKilled),
+                Some(next) => (next.event != Event::DaemonKilled).then_some(next.at),
                 None => is_running.then_some(wall),
             };
             if let Some(end) = end.filter(|_| is_allowed) {

@@ -21,7 +21,10 @@ mod netlink {
         packet_route::{
             AddressFamily,
             address::AddressAttribute,
-            route::{RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteType, RouteVia},
+            route::{
+                RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteNextHopAttribute,
+                RouteType, RouteVia,
+            },
         },
     };
     use std::{io, net::IpAddr, pin::pin};
@@ -35,14 +38,14 @@ mod netlink {
         let (connection, handle, _unsolicited) = rtnetlink::new_connection()?;
         tokio::select! {
             biased;
-            () = connection => Err(io::ErrorKind::UnexpectedEof.into()),
+            ended = connection => Err(ended.map_or_else(io::Error::other, |()| io::ErrorKind::UnexpectedEof.into())),
             networks = dump(&handle) => networks.map_err(io::Error::other),
         }
     }
 
     async fn dump(handle: &Handle) -> Result<Vec<IpNet>, rtnetlink::Error> {
         let mut networks = Vec::new();
-        let mut addresses = pin!(handle.address().get().execute());
+        let mut addresses = pin!(handle.address().dump().execute());
         while let Some(address) = addresses.try_next().await? {
             for attribute in address.attributes {
                 if let AddressAttribute::Address(ip) | AddressAttribute::Local(ip) = attribute {
@@ -55,9 +58,7 @@ mod netlink {
             return Err(rtnetlink::Error::RequestFailed);
         }
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
-            let mut request = RouteMessage::default();
-            request.header.address_family = family;
-            let mut routes = pin!(handle.route().get(request).execute());
+            let mut routes = pin!(handle.route().dump().match_family(family).execute());
             while let Some(route) = routes.try_next().await? {
                 networks.extend(neighbours(&route));
             }
@@ -72,22 +73,27 @@ mod netlink {
         if is_cached || !matches!(route.header.kind, RouteType::Unicast | RouteType::Local) {
             return Vec::new();
         }
-        let mut paths = vec![&route.attributes];
+        let mut gateways = vec![None];
         let mut destination = None;
         for attribute in &route.attributes {
             match attribute {
                 RouteAttribute::MultiPath(hops) => {
-                    paths = hops.iter().map(|hop| &hop.attributes).collect();
+                    let hops = hops
+                        .iter()
+                        .map(|hop| hop.attributes.iter().find_map(gateway_of_hop));
+                    gateways = hops.collect();
                 }
+                RouteAttribute::Gateway(address) => gateways = vec![gateway(address)],
+                RouteAttribute::Via(address) => gateways = vec![via(address)],
                 RouteAttribute::Destination(address) => {
                     destination = subnet(address, route.header.destination_prefix_length);
                 }
                 _ => {}
             }
         }
-        paths
+        gateways
             .into_iter()
-            .filter_map(|path| path.iter().find_map(gateway).or(destination))
+            .filter_map(|gateway| gateway.or(destination))
             .collect()
     }
 
@@ -100,12 +106,27 @@ mod netlink {
         IpNet::new(ip, prefix_len).ok()
     }
 
-    fn gateway(attribute: &RouteAttribute) -> Option<IpNet> {
-        match *attribute {
-            RouteAttribute::Gateway(RouteAddress::Inet(ip))
-            | RouteAttribute::Via(RouteVia::Inet(ip)) => Some(IpAddr::V4(ip).into()),
-            RouteAttribute::Gateway(RouteAddress::Inet6(ip))
-            | RouteAttribute::Via(RouteVia::Inet6(ip)) => Some(IpAddr::V6(ip).into()),
+    fn gateway_of_hop(attribute: &RouteNextHopAttribute) -> Option<IpNet> {
+        match attribute {
+            RouteNextHopAttribute::Gateway(address) => gateway(address),
+            RouteNextHopAttribute::Via(address) => via(address),
+            _ => None,
+        }
+    }
+
+    fn gateway(address: &RouteAddress) -> Option<IpNet> {
+        match *address {
+            RouteAddress::Inet(ip) => Some(IpAddr::V4(ip).into()),
+            RouteAddress::Inet6(ip) => Some(IpAddr::V6(ip).into()),
+            _ => None,
+        }
+    }
+
+    /// A gateway of another family than its route.
+    fn via(address: &RouteVia) -> Option<IpNet> {
+        match *address {
+            RouteVia::Inet(ip) => Some(IpAddr::V4(ip).into()),
+            RouteVia::Inet6(ip) => Some(IpAddr::V6(ip).into()),
             _ => None,
         }
     }

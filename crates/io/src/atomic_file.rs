@@ -229,7 +229,7 @@ pub fn is_left_over(name: &OsStr, target: &str) -> bool {
 
 pub(crate) fn folder_of(path: &Path) -> &Path {
     match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
+        Some(folder) if !folder.is_empty() => folder,
         _ => Path::new("."),
     }
 }

@@ -87,7 +87,7 @@ impl Request {
         let start = format!(
             "{} /{} HTTP/1.{}\r\nHost: {authority}\r\n",
             request.method?,
-            path.strip_prefix('/').unwrap_or(path),
+            path.trim_prefix('/'),
             request.version?,
         );
         Some(Self {

@@ -124,7 +124,7 @@ fn bytes_in(file: &Path, fields: &[&str]) -> Option<u64> {
 
 /// A file of `/proc`. A process chooses the names in it, and they need not be UTF-8.
 pub fn text_of(file: &Path) -> String {
-    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+    String::from_utf8_lossy_owned(fs::read(file).unwrap_or_default())
 }
 
 /// The folders of the command, of the guard's group, and of all that these have started.

@@ -56,7 +56,7 @@ impl Outline {
             FileType::Directory => Some(Entry::Folder),
             FileType::Symlink => files::read_link(root, source)
                 .ok()
-                .and_then(|target| target.into_os_string().into_string().ok())
+                .and_then(|target| target.into_string().ok())
                 .filter(|target| folder::is_text(target))
                 .map(Entry::Link),
             // Pipes and sockets hold no data.

@@ -1,6 +1,11 @@
 //! Builds the swarm: the libp2p behaviours of one peer, with their configuration. No decisions
 //! here.
 
+#![expect(
+    unreachable_code,
+    reason = "libp2p's derived code passes on the events of behaviours that have none"
+)]
+
 use crate::{
     config::{Config, IDLE_TIMEOUT, Limits},
     door::{self, Door},

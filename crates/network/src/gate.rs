@@ -24,7 +24,6 @@ use pocketmesh_types::{
 };
 use std::{
     collections::HashMap,
-    convert::Infallible,
     task::{Context, Poll},
     time::{Duration, Instant},
 };
@@ -240,7 +239,7 @@ fn prefix(address: &Multiaddr) -> Option<Prefix> {
 
 impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = dummy::ConnectionHandler;
-    type ToSwarm = Infallible;
+    type ToSwarm = !;
 
     fn handle_pending_inbound_connection(
         &mut self,

@@ -23,7 +23,6 @@ use libp2p::core::{
 };
 use parking_lot::Mutex;
 use std::{
-    convert::Infallible,
     io::{self, IoSlice},
     pin::Pin,
     sync::Arc,
@@ -55,8 +54,8 @@ impl UpgradeInfo for Yamux {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> InboundConnectionUpgrade<S> for Yamux {
     type Output = Muxer;
-    type Error = Infallible;
-    type Future = Ready<Result<Muxer, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Muxer, !>>;
 
     fn upgrade_inbound(self, socket: S, _: Self::Info) -> Self::Future {
         future::ok(Muxer::new(socket, Mode::Server))
@@ -65,8 +64,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> InboundConnectionUpgrad
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> OutboundConnectionUpgrade<S> for Yamux {
     type Output = Muxer;
-    type Error = Infallible;
-    type Future = Ready<Result<Muxer, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Muxer, !>>;
 
     fn upgrade_outbound(self, socket: S, _: Self::Info) -> Self::Future {
         future::ok(Muxer::new(socket, Mode::Client))
@@ -79,7 +78,7 @@ pub(crate) struct Muxer {
     /// Has one stream ready. The peer learns of it only when it is used.
     outbound: Receiver<Stream>,
     /// Dropped to close the connection.
-    open: Option<oneshot::Sender<Infallible>>,
+    open: Option<oneshot::Sender<!>>,
     /// The task that moves the frames.
     driver: JoinSet<Result<(), ConnectionError>>,
     backlog: Arc<Mutex<Backlog>>,
@@ -162,7 +161,7 @@ async fn drive<S: AsyncRead + AsyncWrite + Unpin>(
     mut connection: Connection<S>,
     mut accepted: Sender<Stream>,
     mut opened: Sender<Stream>,
-    mut closing: oneshot::Receiver<Infallible>,
+    mut closing: oneshot::Receiver<!>,
 ) -> Result<(), ConnectionError> {
     future::poll_fn(|cx| {
         if closing.poll_unpin(cx).is_ready() {

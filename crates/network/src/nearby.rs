@@ -28,7 +28,7 @@ pub(crate) fn announce(me: PeerId, sockets: &[Socket]) -> Result<(), Box<dyn Err
     message.add_answer(Record::from_rdata(SERVICE.parse()?, LIFE_S, pointer));
     for &socket in sockets {
         let address = Multiaddr::from(socket).with(Protocol::P2p(me));
-        let text = RData::TXT(TXT::new(vec![format!("dnsaddr={address}")]));
+        let text = RData::TXT(TXT::try_from(format!("dnsaddr={address}"))?);
         message.add_additional(Record::from_rdata(instance.clone(), LIFE_S, text));
     }
     let own = sockets.first().ok_or("no address")?;

@@ -20,7 +20,6 @@ use libp2p::{
 };
 use std::{
     collections::VecDeque,
-    convert::Infallible,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
@@ -243,7 +242,7 @@ impl ConnectionHandler for Handler {
     }
 }
 
-fn open_error(error: &StreamUpgradeError<Infallible>) -> OpenError {
+fn open_error(error: &StreamUpgradeError<!>) -> OpenError {
     match error {
         StreamUpgradeError::Timeout => OpenError::TimedOut,
         StreamUpgradeError::NegotiationFailed => OpenError::Unsupported,
@@ -266,8 +265,8 @@ impl UpgradeInfo for AnyOf {
 
 impl<S> InboundUpgrade<S> for AnyOf {
     type Output = (S, StreamProtocol);
-    type Error = Infallible;
-    type Future = Ready<Result<Self::Output, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Self::Output, !>>;
 
     fn upgrade_inbound(self, stream: S, protocol: StreamProtocol) -> Self::Future {
         ready(Ok((stream, protocol)))

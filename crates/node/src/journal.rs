@@ -73,7 +73,9 @@ impl Entry {
             entry: &cbor::encode(&self),
             batch: &batch::encode(&results),
         };
-        postcard::to_extend(&parts, vec![RESULTS_PREFIX]).expect("a Vec takes any bytes")
+        let mut bytes = vec![RESULTS_PREFIX];
+        postcard::to_extend(&parts, &mut bytes).expect("a Vec takes any bytes");
+        bytes
     }
 
     /// Decodes an entry.

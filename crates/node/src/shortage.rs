@@ -131,7 +131,7 @@ mod tests {
     fn a_device_stops_from_the_second_failed_probe_to_the_next_good_one() {
         let mut watch = Watch::default();
         let stops = [false, true, false, false, false, true].map(|is_good| {
-            let probe = is_good.then_some(()).ok_or(io::Error::other("none left"));
+            let probe = is_good.ok_or(io::Error::other("none left"));
             watch.on_check(probe, None);
             watch.lasting().is_some()
         });

@@ -1,16 +1,13 @@
 //! Admits a request once `s3s` has verified its signature and chosen its operation.
 
-use crate::{guard::text, honoured};
-use hyper::{HeaderMap, Uri};
+use crate::honoured;
+use hyper::Uri;
 use s3s::{
     S3Result,
     access::{S3Access, S3AccessContext},
     s3_error,
 };
 use std::collections::BTreeMap;
-
-/// A week, as in S3.
-const LINK_SECONDS_MAX: u64 = 7 * 86_400;
 
 pub struct Access;
 
@@ -21,14 +18,6 @@ impl S3Access for Access {
             return Err(s3_error!(AccessDenied, "the request is not signed"));
         }
         let query = parameters(request.uri())?;
-        let is_too_long = |text: &String| !matches!(text.parse(), Ok(0..=LINK_SECONDS_MAX));
-        if query.get("X-Amz-Expires").is_some_and(is_too_long) {
-            return Err(s3_error!(
-                AuthorizationQueryParametersError,
-                "a link lasts at most a week"
-            ));
-        }
-        check_signed(&query, request.headers())?;
         honoured::check(request.s3_op().name(), &query, request.headers())
     }
 }
@@ -46,23 +35,4 @@ pub fn parameters(uri: &Uri) -> S3Result<BTreeMap<String, String>> {
         }
     }
     Ok(query)
-}
-
-/// A signature of version 4 covers only the headers that it names. With one more, the holder of a
-/// link could turn an upload into a copy of any object. Version 2 covers all `x-amz-` headers.
-fn check_signed(query: &BTreeMap<String, String>, headers: &HeaderMap) -> S3Result<()> {
-    let of_link = query.get("X-Amz-SignedHeaders").map(String::as_str);
-    let of_header = text(headers, "authorization")
-        .and_then(|it| it.split_once("SignedHeaders=")?.1.split(',').next());
-    for signed in of_link.into_iter().chain(of_header) {
-        let unsigned = headers.keys().map(|name| name.as_str()).find(|&name| {
-            name.starts_with("x-amz-")
-                && name != "x-amz-content-sha256"
-                && !signed.split(';').any(|it| it == name)
-        });
-        if let Some(name) = unsigned {
-            return Err(s3_error!(AccessDenied, "the header {} is not signed", name));
-        }
-    }
-    Ok(())
 }

@@ -118,6 +118,7 @@ pub fn hasher(algorithms: &[Algorithm]) -> ChecksumHasher {
         crc64nvme: has(Algorithm::Crc64Nvme).then(Default::default),
         sha1: has(Algorithm::Sha1).then(Default::default),
         sha256: has(Algorithm::Sha256).then(Default::default),
+        ..Default::default()
     }
 }
 

@@ -1,20 +1,15 @@
 //! Refuses what `s3s` would buffer without a bound, and requests for other hosts.
 
 use crate::document;
-use futures::TryStreamExt;
-use http_body_util::{BodyExt, StreamBody};
 use hyper::{
     HeaderMap, Request,
-    body::{Body as _, Frame, Incoming},
+    body::{Body as _, Incoming},
     header::{CONNECTION, CONTENT_TYPE, EXPECT, HOST, HeaderValue},
 };
 use s3s::{Body, HttpError, HttpResponse, S3Result, s3_error, service::S3Service};
-use std::io;
 
 /// A single upload or a part, as in S3.
 pub const BODY_BYTES_MAX: u64 = 5 << 30;
-/// `s3s` holds a chunk until it has checked its signature. Clients send 64 KiB to 8 MiB.
-const CHUNK_BYTES_MAX: u64 = 16 << 20;
 
 /// The first value of a header, if it is text.
 pub fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -34,7 +29,7 @@ pub async fn call(
         Ok(()) => s3.call(watched(request)).await?,
         Err(error) => error
             .to_http_response()
-            .map_err(|error| HttpError::new(error.into()))?,
+            .map_err(|error| HttpError::from_std_error(error.into()))?,
     };
     if is_last || (has_body && !response.status().is_success()) {
         response
@@ -99,86 +94,10 @@ fn check(request: &Request<Incoming>, port: u16) -> S3Result<()> {
 fn watched(request: Request<Incoming>) -> Request<Body> {
     let payload = text(request.headers(), "x-amz-content-sha256");
     let has_key = request.uri().path().trim_matches('/').contains('/');
-    if payload.is_some_and(|it| it.starts_with("STREAMING")) {
-        request.map(bounded)
-    } else if request.body().is_end_stream() || (request.method() == "PUT" && has_key) {
+    let is_chunked = payload.is_some_and(|it| it.starts_with("STREAMING"));
+    if is_chunked || request.body().is_end_stream() || (request.method() == "PUT" && has_key) {
         request.map(Body::from)
     } else {
         document::watch(request)
-    }
-}
-
-fn bounded(body: Incoming) -> Body {
-    let mut chunks = Chunks::Size(0);
-    let frames = body
-        .into_data_stream()
-        .map_err(io::Error::other)
-        .and_then(move |bytes| {
-            std::future::ready(chunks.follow(&bytes).map(|()| Frame::data(bytes)))
-        });
-    Body::http_body(StreamBody::new(frames))
-}
-
-/// The place in a body of `aws-chunked`. `s3s` checks all of its form but the sizes.
-enum Chunks {
-    Size(u64),
-    RestOfLine(u64),
-    Data(u64),
-    Trailers,
-}
-
-impl Chunks {
-    fn follow(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        while let [byte, ..] = *bytes {
-            let mut taken = 1;
-            *self = match (&*self, char::from(byte).to_digit(16)) {
-                (Self::Trailers, _) => break,
-                (&Self::Size(size), Some(digit)) => Self::Size(size * 16 + u64::from(digit)),
-                (Self::Size(0) | Self::RestOfLine(0), _) if byte == b'\n' => Self::Trailers,
-                (&(Self::Size(size) | Self::RestOfLine(size)), _) if byte == b'\n' => {
-                    Self::Data(size + 2)
-                }
-                (&(Self::Size(size) | Self::RestOfLine(size)), _) => Self::RestOfLine(size),
-                (&Self::Data(left), _) => {
-                    taken = left.min(bytes.len() as u64);
-                    if taken == left {
-                        Self::Size(0)
-                    } else {
-                        Self::Data(left - taken)
-                    }
-                }
-            };
-            if matches!(*self, Self::Size(size) if size > CHUNK_BYTES_MAX) {
-                return Err(io::Error::other("a chunk has at most 16 MiB"));
-            }
-            bytes = &bytes[taken as usize..];
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_large_chunk_is_refused_by_its_size_wherever_the_body_is_cut() {
-        let start = "a;chunk-signature=ffffffffff\r\nffffffffff\r\n";
-        for (end, is_fine) in [
-            ("0\r\nffffffffff:1\r\n", true),
-            ("1000000\r\n", true),
-            ("1000001", false),
-        ] {
-            for step in 1..60 {
-                let mut chunks = Chunks::Size(0);
-                let body = format!("{start}{end}");
-                assert_eq!(
-                    body.as_bytes()
-                        .chunks(step)
-                        .all(|it| chunks.follow(it).is_ok()),
-                    is_fine
-                );
-            }
-        }
     }
 }

@@ -24,6 +24,7 @@ use pocketmesh_types::UnixTime;
 use s3s::{
     S3Error, S3ErrorCode, S3Result,
     auth::{S3Auth, SecretKey},
+    config::{S3Config, StaticConfigProvider},
     dto::Timestamp,
     s3_error,
     service::S3ServiceBuilder,
@@ -40,6 +41,8 @@ const CONNECTIONS_MAX: usize = 128;
 /// The time for the head of a request, and so for an idle connection.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(120);
 const HEAD_BYTES_MAX: usize = 32 << 10;
+/// `s3s` holds a signed chunk until it has checked the signature. Clients send 64 KiB to 8 MiB.
+const CHUNK_BYTES_MAX: usize = 16 << 20;
 
 /// Answers requests that are signed with these keys, until it is dropped.
 pub async fn serve(
@@ -50,6 +53,7 @@ pub async fn serve(
 ) {
     let port = listener.local_addr().map_or(0, |address| address.port());
     let mut builder = S3ServiceBuilder::new(operations::Operations(storage));
+    builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config()))));
     builder.set_auth(KeyPair(access_key, secret_key.into()));
     builder.set_access(access::Access);
     builder.set_validation(Folders);
@@ -65,6 +69,16 @@ pub async fn serve(
             .max_header_size(HEAD_BYTES_MAX);
         listener.spawn(http.serve_connection(TokioIo::new(stream), service));
     }
+}
+
+fn config() -> S3Config {
+    let mut config = S3Config::default();
+    config.aws_chunked_stream_max_chunk_size = CHUNK_BYTES_MAX;
+    // boto3 signs its links with version 2 by default.
+    config.enable_sig_v2 = true;
+    // The method, the parameters and the headers choose the operation, and `x-id` only repeats it.
+    config.operation_id_routing = false;
+    config
 }
 
 /// Takes the names that boto3 sends, which are more than AWS gives to new buckets.

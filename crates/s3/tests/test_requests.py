@@ -149,4 +149,9 @@ def test_a_large_body_or_chunk_is_refused_before_it_is_sent(put):
     assert "EntityTooLarge" in put({"Content-Length": str(5120 * MIB + 1)})[1]
     assert "EntityTooLarge" in put(chunked(5120 * MIB + 1))[1]
     size = 16 * MIB + 1
-    assert "16 MiB" in put(chunked(size) | {"Content-Length": str(2 * size)}, b"%x\r\n" % size)[1]
+    headers = {
+        PAYLOAD: "STREAMING-AWS4-HMAC-SHA256-PAYLOAD",
+        "x-amz-decoded-content-length": str(size),
+        "Content-Length": str(2 * size),
+    }
+    assert "TooLarge" in put(headers, b"%x;chunk-signature=%b\r\n" % (size, b"0" * 64))[1]

@@ -64,7 +64,7 @@ impl Progress {
 
     pub fn add_line(&self, line: &str) {
         self.0
-            .send_modify(|state| state.output.extend(line.bytes().chain([b'\n'])));
+            .send_modify(|state| state.output.extend(line.bytes().chain(*b"\n")));
     }
 
     pub fn set_tokens(&self, tokens: u64) {

@@ -34,7 +34,7 @@ impl Coding {
 
 /// The type of a file, if its name tells it.
 pub fn by_name(path: &str) -> Option<&'static str> {
-    match path.strip_prefix(".well-known/").unwrap_or(path) {
+    match path.trim_prefix(".well-known/") {
         "apple-app-site-association"
         | "matrix/client"
         | "matrix/server"

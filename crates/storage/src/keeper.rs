@@ -94,7 +94,7 @@ impl Kept {
         let used = self.shelf.lock().await.holding().map_or(0, |it| it.used);
         let (began, read) = *self.reads.lock().await;
         let lends = offer.is_welcome || began.elapsed() > GRACE_MIN || read < used + READS_SPARE;
-        lends.then_some(()).ok_or(Refusal::Off)
+        lends.ok_or(Refusal::Off)
     }
 
     /// Waits if a stranger has read more than its rent includes.
@@ -356,7 +356,7 @@ impl Keeper {
 async fn authorise(kept: &Kept, from: PeerId, pass: Option<Signed<Pass>>) -> Result<(), Refusal> {
     let is_allowed = kept.shelf.lock().await.empowers(from)
         || pass.is_some_and(|pass| pass.body == Pass(from) && pass.is_of(kept.id));
-    is_allowed.then_some(()).ok_or(Refusal::NotAdmitted)
+    is_allowed.ok_or(Refusal::NotAdmitted)
 }
 
 async fn read(

@@ -98,7 +98,7 @@ pub fn check_path(path: &str) -> Result<()> {
 fn check_upload_path(path: &str) -> Result<()> {
     match snapshots::staging::split(path) {
         Some((top, rest)) => check_path(&[top, rest].concat()),
-        None => check_path(path.strip_prefix(snapshots::ASIDE).unwrap_or(path)),
+        None => check_path(path.trim_prefix(snapshots::ASIDE)),
     }
 }
 

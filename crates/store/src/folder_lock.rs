@@ -1,12 +1,10 @@
 //! Ensures that only one daemon uses a data folder.
 //!
 //! Uses an advisory lock. The kernel releases it when the process ends, so a killed daemon leaves
-//! nothing to clean up. We do not use std's `File::try_lock`, because it is unsupported on Android
-//! up to Rust 1.97.
+//! nothing to clean up.
 
-use rustix::fs::{FlockOperation, flock};
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File, OpenOptions, TryLockError},
     io::{self, Read, Write},
     path::{Path, PathBuf},
     sync::Arc,
@@ -30,7 +28,7 @@ impl Drop for LockedFile {
     fn drop(&mut self) {
         // Unlock explicitly. Closing alone would leave the lock with a child process that has been
         // forked but has not yet called exec.
-        let _ = flock(&self.0, FlockOperation::Unlock);
+        let _ = self.0.unlock();
     }
 }
 
@@ -77,8 +75,7 @@ impl FolderLock {
         };
         // Unlocked before this returns. Otherwise the next daemon might find the folder in use.
         let file = LockedFile(file);
-        let locked = flock(&file.0, FlockOperation::NonBlockingLockShared);
-        locked == Err(rustix::io::Errno::WOULDBLOCK)
+        matches!(file.0.try_lock_shared(), Err(TryLockError::WouldBlock))
     }
 
     /// Returns the locked file, or the id of the process that holds the lock.
@@ -91,9 +88,9 @@ impl FolderLock {
             .create(true)
             .truncate(false)
             .open(name)?;
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        match file.try_lock() {
             Ok(()) => {}
-            Err(rustix::io::Errno::WOULDBLOCK) => {
+            Err(TryLockError::WouldBlock) => {
                 let mut pid = String::new();
                 // The process id is only informative. Any other contents of the file are not shown.
                 let _ = file.take(PID_BYTES_MAX).read_to_string(&mut pid);
@@ -103,7 +100,7 @@ impl FolderLock {
                     .map(|pid| pid.to_string())
                     .unwrap_or_default()));
             }
-            Err(errno) => return Err(errno.into()),
+            Err(TryLockError::Error(error)) => return Err(error),
         }
         // On a full disk the folder is locked without the process id.
         let _ = file

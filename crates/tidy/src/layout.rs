@@ -94,7 +94,7 @@ fn broken_links<'a>(
 
 fn page_name(page: &str) -> &str {
     let file = page.rsplit('/').next().unwrap_or(page);
-    file.strip_suffix(".md").unwrap_or(file)
+    file.trim_suffix(".md")
 }
 
 /// The names of modules in the path of a source file: its crate, its folders and the file itself.
@@ -103,9 +103,7 @@ fn modules_of(source: &str) -> Vec<&str> {
         return Vec::new();
     };
     let crate_name = crate_path.rsplit('/').next();
-    let modules = module_path
-        .split('/')
-        .map(|part| part.strip_suffix(".rs").unwrap_or(part));
+    let modules = module_path.split('/').map(|part| part.trim_suffix(".rs"));
     crate_name.into_iter().chain(modules).collect()
 }
 

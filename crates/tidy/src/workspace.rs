@@ -253,7 +253,7 @@ fn read(path: &Path) -> Result<String, ReadError> {
 }
 
 fn relative(root: &Path, path: &Path) -> String {
-    let below = path.strip_prefix(root).unwrap_or(path);
+    let below = path.trim_prefix(root);
     below
         .components()
         .map(|part| part.as_os_str().to_string_lossy())

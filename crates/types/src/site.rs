@@ -55,7 +55,7 @@ impl FromStr for Domain {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+        let text = text.trim_suffix('.').to_ascii_lowercase();
         // With a number at its end, resolvers and browsers read it as an address.
         let last = text.rsplit('.').next().unwrap_or_default();
         let is_valid = text.len() <= 253

@@ -40,7 +40,8 @@ fn rates(tasks: u32, per_hour: f64) -> BTreeMap<String, f64> {
                 })
                 .sum::<u128>();
             let turns = [&[0], &node.absences[..], &[world.core.now]].concat();
-            online += turns.chunks_exact(2).map(|it| it[1] - it[0]).sum::<u64>();
+            let (spans, _) = turns.as_chunks();
+            online += spans.iter().map(|[from, to]| to - from).sum::<u64>();
         }
         rates.insert(group.name.clone(), earned as f64 / online as f64);
     }

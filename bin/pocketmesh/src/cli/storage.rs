@@ -376,7 +376,7 @@ pub enum Keep {
 }
 
 fn days(text: &str) -> Result<u32, &'static str> {
-    let number = text.strip_suffix('d').unwrap_or(text);
+    let number = text.trim_suffix('d');
     number
         .parse()
         .map_err(|_| "write a number of days, such as 90d")

@@ -265,10 +265,8 @@ async fn fetch(client: &Client, id: &str) -> Result<Vec<u16>, Error> {
         .map_err(|error| Error::failed(format!("the result ended early: {error}")))?;
     let pixels = WIDTH * HEIGHT;
     if bytes.len() == 2 * pixels {
-        let pairs = bytes.chunks_exact(2);
-        let tiles: Vec<u16> = pairs
-            .map(|pair| u16::from_le_bytes([pair[0], pair[1]]))
-            .collect();
+        let (pairs, _) = bytes.as_chunks();
+        let tiles: Vec<u16> = pairs.iter().copied().map(u16::from_le_bytes).collect();
         Ok(mandelbrot::join(&tiles))
     } else {
         Err(Error::failed(format!(

@@ -381,7 +381,7 @@ fn is_abandoned(dir: &Path, name: &OsStr) -> bool {
 /// The folder that contains `path`.
 pub fn parent(path: &Path) -> &Path {
     path.parent()
-        .filter(|parent| !parent.as_os_str().is_empty())
+        .filter(|parent| !parent.is_empty())
         .unwrap_or(Path::new("."))
 }
 

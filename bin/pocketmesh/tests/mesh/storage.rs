@@ -165,7 +165,7 @@ impl Scene {
 /// The mode, time, and target or hash of everything in a folder.
 fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
     let describe = |entry: walkdir::DirEntry| {
-        let about = entry.metadata().expect("it is there");
+        let about = entry.path().symlink_metadata().expect("it is there");
         let hash = about
             .is_file()
             .then(|| blake3::hash(&fs::read(entry.path()).expect("read")));

@@ -81,7 +81,7 @@ impl Patterns {
 impl Line {
     fn new(text: &str, origin: String, root: &Path) -> Self {
         Self {
-            inside: inside(text.strip_prefix('!').unwrap_or(text), root),
+            inside: inside(text.trim_prefix('!'), root),
             text: text.into(),
             origin,
         }
@@ -112,7 +112,7 @@ impl Line {
         let path = self.inside.as_deref().unwrap_or(pattern);
         let path = path.trim_end_matches([' ', '/']);
         let relative = Path::new(path.trim_start_matches('/'));
-        let mut above = relative.ancestors().skip(1).filter(|it| *it != "");
+        let mut above = relative.ancestors().skip(1).filter(|it| !it.is_empty());
         if sign == "!" && above.any(|it| matcher.matched(it, true).is_ignore()) {
             return Some("brings nothing back from an excluded folder: exclude FOLDER/* instead");
         }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     fn keeps(patterns: &Patterns, file: &str) -> bool {
-        let mut paths = Path::new(file).ancestors().filter(|it| *it != "");
+        let mut paths = Path::new(file).ancestors().filter(|it| !it.is_empty());
         !paths.any(|it| patterns.excludes(it, it != file))
     }
 

@@ -100,7 +100,7 @@ impl Root {
     }
 
     pub fn path_of(&self, place: &Path, is_folder: bool) -> String {
-        let inside = place.strip_prefix(&self.place).unwrap_or(place);
+        let inside = place.trim_prefix(&self.place);
         let path = [&*self.top, &paths::stored(inside.as_os_str())].concat();
         if is_folder {
             paths::folder(&path)

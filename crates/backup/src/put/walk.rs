@@ -73,7 +73,10 @@ impl Walker {
                 Err(error) => {
                     let place = error.path().unwrap_or_else(|| &folders[error.depth()]);
                     let is_folder = place.is_dir() || folders.last().is_some_and(|it| it == place);
-                    walk.add_unread(self.root.path_of(place, is_folder), &error);
+                    let path = self.root.path_of(place, is_folder);
+                    // Only a loop of links has another cause, and the walk follows no link.
+                    let cause = error.into_io_error();
+                    walk.add_unread(path, &cause.unwrap_or_else(|| io::ErrorKind::Other.into()));
                 }
             }
         }
@@ -95,7 +98,7 @@ impl Walker {
             walk.skip(place, "a peer's data folder");
             return false;
         }
-        let about = match entry.metadata() {
+        let about = match place.symlink_metadata() {
             Ok(about) => about,
             Err(error) => {
                 walk.add_unread(path, &error);
@@ -116,7 +119,7 @@ impl Walker {
     }
 
     pub fn excludes(&self, place: &Path, is_folder: bool) -> bool {
-        let inside = place.strip_prefix(&self.root.place).unwrap_or(place);
+        let inside = place.trim_prefix(&self.root.place);
         self.patterns.excludes(inside, is_folder)
     }
 }
@@ -164,16 +167,13 @@ impl Walk {
         }
     }
 
-    fn add_unread(&mut self, path: String, error: &walkdir::Error) {
-        let mut item = Item::new(path, Stat::default());
-        match error.io_error() {
-            Some(cause) if has_vanished(cause) => {
-                self.has_lost_track = true;
-                return;
-            }
-            Some(cause) => item.fail(cause),
-            None => item.fail(error),
+    fn add_unread(&mut self, path: String, error: &io::Error) {
+        if has_vanished(error) {
+            self.has_lost_track = true;
+            return;
         }
+        let mut item = Item::new(path, Stat::default());
+        item.fail(error);
         self.items.push(item);
     }
 

@@ -89,7 +89,7 @@ impl Recipient {
     fn use_promise(&self, bytes: u64) -> bool {
         let less = |promised: u64| (promised > 0).then(|| promised.saturating_sub(bytes));
         self.promised
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, less)
             .is_ok()
     }
 }
@@ -222,7 +222,7 @@ impl Uplink {
         let _ =
             self.recipient(peer)
                 .promised
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, more);
     }
 
     /// Bytes promised to a peer and not sent yet.

@@ -242,11 +242,7 @@ impl Files {
         let synced = &self.folder_synced[usize::from(id.as_bytes()[0])];
         if !synced.load(Ordering::Acquire) {
             sync_folder(&self.folder)?;
-            if let Some(parent) = self
-                .folder
-                .parent()
-                .filter(|parent| !parent.as_os_str().is_empty())
-            {
+            if let Some(parent) = self.folder.parent().filter(|parent| !parent.is_empty()) {
                 sync_folder(parent)?;
             }
             synced.store(true, Ordering::Release);

@@ -75,7 +75,7 @@ fn statement(&[kind, signer, ticket, peer]: &[u8; 4]) -> Statement {
         },
         _ => Fact::Removal {
             ticket,
-            peer: Some(peer).filter(|_| number > 8),
+            peer: (number > 8).then_some(peer),
         },
     };
     Statement::sign(&mesh(), fact, signer)

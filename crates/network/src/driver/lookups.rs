@@ -42,7 +42,7 @@ impl Driver {
         if !round.keys.is_empty() {
             lookups.replies.retain(|key, _| is_wanted(key));
         }
-        let device = Some(&lookups.device).filter(|_| round.publishes);
+        let device = round.publishes.then_some(&lookups.device);
         let ticket = lookups.ticket.as_ref().filter(|_| round.replies);
         let book = self.shared.book.lock();
         lookups.client.visit(Visit {

@@ -68,7 +68,8 @@ impl Guard {
             return false;
         };
         let nodes = message.r.and_then(|it| it.nodes).unwrap_or_default();
-        let named = nodes.chunks_exact(NODE_BYTES).map(|it| &it[ID_BYTES..]);
+        let (nodes, _) = nodes.as_chunks::<NODE_BYTES>();
+        let named = nodes.iter().map(|it| &it[ID_BYTES..]);
         let mut addresses = named.chain(message.ip.as_ref().map(|it| &it[..]));
         let is_allowed = |address: &[u8]| {
             let ip = address.first_chunk().map(|&it| Ipv4Addr::from(it));

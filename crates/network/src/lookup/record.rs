@@ -2,7 +2,7 @@
 //! who know the key of the mesh. specs/protocol/nat.md §7.
 
 use crate::address_book::SignedListing;
-use chacha20poly1305::{KeyInit, XChaCha20Poly1305, XNonce, aead::Aead, aead::Payload};
+use chacha20poly1305::{KeyInit, XChaCha20Poly1305, aead::Aead, aead::Payload};
 use pocketmesh_types::{Hash, PeerId};
 use pocketmesh_wire::cbor;
 
@@ -28,16 +28,16 @@ impl Secret {
     pub(super) fn seal(&self, key: PeerId, listing: &SignedListing) -> Option<Vec<u8>> {
         let msg = &cbor::encode(listing);
         let nonce = Hash::of_parts("pocketmesh lookup 1 nonce", &[&self.0.0, &key.0, msg]);
-        let nonce = &nonce.0[..NONCE_BYTES];
+        let nonce = nonce.0.first_chunk::<NONCE_BYTES>()?;
         let payload = Payload { msg, aad: &key.0 };
-        let sealed = self.cipher().encrypt(XNonce::from_slice(nonce), payload);
-        Some([nonce, &sealed.ok()?].concat()).filter(|it| it.len() <= RECORD_BYTES_MAX)
+        let sealed = self.cipher().encrypt(nonce.into(), payload);
+        Some([&nonce[..], &sealed.ok()?].concat()).filter(|it| it.len() <= RECORD_BYTES_MAX)
     }
 
     pub(super) fn open(&self, key: PeerId, record: &[u8]) -> Option<SignedListing> {
-        let (nonce, msg) = record.split_at_checked(NONCE_BYTES)?;
+        let (nonce, msg) = record.split_first_chunk::<NONCE_BYTES>()?;
         let payload = Payload { msg, aad: &key.0 };
-        let opened = self.cipher().decrypt(XNonce::from_slice(nonce), payload);
+        let opened = self.cipher().decrypt(nonce.into(), payload);
         cbor::decode(&opened.ok()?, RECORD_BYTES_MAX).ok()
     }
 

@@ -158,8 +158,6 @@ impl HmacKey for ResetKey {
     }
 
     fn verify(&self, data: &[u8], signature: &[u8]) -> Result<(), CryptoError> {
-        (self.hash(data) == *signature)
-            .then_some(())
-            .ok_or(CryptoError)
+        (self.hash(data) == *signature).ok_or(CryptoError)
     }
 }

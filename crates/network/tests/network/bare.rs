@@ -1,6 +1,11 @@
 //! A plain libp2p swarm that speaks enough of our protocols to be accepted as a peer. Tests control
 //! it directly.
 
+#![expect(
+    unreachable_code,
+    reason = "libp2p's derived code passes on the events of behaviours that have none"
+)]
+
 use futures::StreamExt;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, identify,

@@ -1,5 +1,10 @@
 //! Peers that break the rules. Each is a plain libp2p swarm that speaks just enough to be accepted.
 
+#![expect(
+    unreachable_code,
+    reason = "libp2p's derived code passes on the events of behaviours that have none"
+)]
+
 use crate::node::{HANG_TIMEOUT, Node, config, in_time, libp2p_id, pair};
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use libp2p::{

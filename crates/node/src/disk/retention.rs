@@ -127,7 +127,7 @@ pub fn documents(home: &Home) -> Vec<String> {
 
 /// Whether a name is an id of the OpenAI-compatible API, or that of its description.
 fn is_document(name: &str) -> bool {
-    let id = name.strip_suffix(".json").unwrap_or(name);
+    let id = name.trim_suffix(".json");
     let rest = id.strip_prefix("file-").or(id.strip_prefix("batch_"));
     let digits = rest.and_then(|rest| rest.split('-').next()).unwrap_or("");
     !id.contains('.') && digits.len() == 22 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())

@@ -116,9 +116,7 @@ fn check_host(kind: &str, host: &str) -> Result<(), &'static str> {
             .parse::<Ipv6Addr>()
             .map(drop)
             .map_err(|_| "the host is not an IPv6 address"),
-        "dns" | "dns4" | "dns6" | "dnsaddr" => {
-            is_name(host).then_some(()).ok_or("the host is not a name")
-        }
+        "dns" | "dns4" | "dns6" | "dnsaddr" => is_name(host).ok_or("the host is not a name"),
         _ => Err("it does not start with /ip4, /ip6 or /dns4"),
     }
 }

@@ -68,7 +68,8 @@ impl Run<'_> {
         let (Stdin::Inline(input), true) = (&task.stdin, reads_ahead) else {
             return Ok(warm);
         };
-        let keys = Vec::from_iter(input.chunks_exact(STEP_BYTES).scan(key, |key, bytes| {
+        let (steps, _) = input.as_chunks::<STEP_BYTES>();
+        let keys = Vec::from_iter(steps.iter().scan(key, |key, bytes| {
             *key = BlobId(Hash::of_parts(
                 "pocketmesh read ahead 1",
                 &[key.as_bytes(), bytes],

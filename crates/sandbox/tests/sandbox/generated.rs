@@ -117,7 +117,7 @@ struct Commander {
 type Reencoded = Result<(), reencode::Error>;
 
 impl Reencode for Commander {
-    type Error = std::convert::Infallible;
+    type Error = !;
 
     fn abstract_heap_type(
         &mut self,

@@ -172,7 +172,7 @@ impl<'a> Events<'a> {
             return Ok(None);
         };
         while let Ok(Some(line)) = http::within(ANSWER_WITHIN, lines.next_line()).await? {
-            let data = line.strip_prefix(b"data:").unwrap_or(&line).trim_ascii();
+            let data = line.trim_prefix(b"data:").trim_ascii();
             if data == b"[DONE]" {
                 break;
             } else if !data.starts_with(b"{") {

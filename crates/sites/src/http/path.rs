@@ -56,7 +56,7 @@ pub fn decode(raw: &str) -> Result<String, HttpError> {
 
 /// Tries the file, a folder's index, and `PATH.html`.
 pub fn find<'a>(version: &'a Version, path: &str) -> Option<Found<'a>> {
-    let bare = path.strip_suffix('/').unwrap_or(path);
+    let bare = path.trim_suffix('/');
     let index = || entry(version, format!("{bare}/{INDEX}").trim_start_matches('/'));
     let page = || entry(version, &format!("{bare}.html"));
     if path.is_empty() {
@@ -75,7 +75,7 @@ pub fn find<'a>(version: &'a Version, path: &str) -> Option<Found<'a>> {
 
 /// The paths at which [`find`] finds a file, the shortest first. Some may be the same.
 pub fn spellings(file: &str) -> [&str; 3] {
-    let bare = file.strip_suffix(".html").unwrap_or(file);
+    let bare = file.trim_suffix(".html");
     let folder = file
         .strip_suffix(INDEX)
         .filter(|it| it.is_empty() || it.ends_with('/'));

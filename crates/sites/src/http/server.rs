@@ -16,7 +16,6 @@ use pocketmesh_types::site::SiteName;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     collections::HashMap,
-    convert::Infallible,
     hash::{BuildHasher, RandomState},
     io,
     net::{IpAddr, SocketAddr},
@@ -234,7 +233,7 @@ async fn serve_connection<C: Catalogue>(
                 .router
                 .respond(&request, has_body, entrance, reader)
                 .await;
-            Ok::<_, Infallible>(
+            Ok::<_, !>(
                 response.map(|body| body.inspect_frame(move |_| has_moved.store(true, Relaxed))),
             )
         }

@@ -39,7 +39,7 @@ pub(super) async fn check_keepers(kept: &Kept, peers: &[PeerId]) -> Result<(), R
     let papers = kept.shelf.lock().await.papers().ok_or(Refusal::Missing)?;
     let are_keepers =
         peers.len() <= limits::PLACES_MAX && peers.iter().all(|&it| papers.has_keeper(it));
-    are_keepers.then_some(()).ok_or(Refusal::NotAdmitted)
+    are_keepers.ok_or(Refusal::NotAdmitted)
 }
 
 /// Begins to connect to other keepers.

@@ -93,9 +93,7 @@ impl Locker {
         let changes = self.change(None, revert).await?;
         self.cancelled.send_modify(|all| all.extend(packs));
         self.hurry();
-        let paths = changes
-            .iter()
-            .map(|it| it.path.strip_prefix(GONE).unwrap_or(&it.path));
+        let paths = changes.iter().map(|it| it.path.trim_prefix(GONE));
         let visible = BTreeSet::from_iter(paths.filter(|it| !it.starts_with(HIDDEN)));
         Ok(visible.len() + sent)
     }

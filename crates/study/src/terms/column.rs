@@ -67,7 +67,7 @@ impl Kind {
 impl Column {
     pub(super) fn check(&self) -> Result<(), TermsError> {
         let require = |holds: bool, rule| {
-            holds.then_some(()).ok_or_else(|| TermsError::Column {
+            holds.ok_or_else(|| TermsError::Column {
                 name: self.name.clone(),
                 rule,
             })

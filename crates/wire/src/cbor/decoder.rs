@@ -232,7 +232,7 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     type Error = Mismatch;
 
     fn unit_variant(self) -> Result<()> {
-        (!self.has_content).then_some(()).ok_or(Mismatch)
+        (!self.has_content).ok_or(Mismatch)
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value> {

@@ -136,7 +136,7 @@ impl World {
     pub fn install(&mut self, ticket: &Ticket) -> usize {
         let pass = ticket.pass(&key(self.count()), format!("device-{}", self.count()));
         let is_in_time = self.wall() <= ticket.expires;
-        self.add(pass, Some(&*ticket.owner).filter(|_| is_in_time))
+        self.add(pass, is_in_time.then_some(&*ticket.owner))
     }
 
     /// The same with an invitation that the device has signed itself.

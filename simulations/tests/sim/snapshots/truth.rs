@@ -47,7 +47,8 @@ impl Truth {
     pub fn check_files(&self, restored: &Path, unread: &BTreeSet<PathBuf>) {
         let restored = PlainCopy::of(restored);
         // A log that comes or goes changes the time of its folder.
-        let is_written = |path: &Path| self.writes() > 0 && (is_of_database(path) || path == "");
+        let is_written =
+            |path: &Path| self.writes() > 0 && (is_of_database(path) || path.is_empty());
         let is_exempt = |path: &Path| unread.contains(path) || is_written(path);
         if !self.later.is_empty() {
             return self.check_mixture(&restored, unread, is_exempt);

@@ -85,9 +85,7 @@ async fn play(kill_at: i32, forgets: fn(&Record) -> bool) -> Result<(), Vec<u32>
         (it.spent(DATA), it.last_round(DATA, rig.invitation.study))
     });
     let is_once = answers.is_sorted_by(|a, b| a < b) && (2..=3).contains(&answers.len());
-    (is_once && charged == (budget, ROUNDS_IN_BUDGET))
-        .then_some(())
-        .ok_or(answers)
+    (is_once && charged == (budget, ROUNDS_IN_BUDGET)).ok_or(answers)
 }
 
 #[tokio::test(start_paused = true)]

@@ -52,7 +52,7 @@ pub fn is_clean_file(source: &Source) -> bool {
             let mut line = Vec::new();
             let mut next = (&mut stored).take(text.len() as u64 + 1);
             next.read_to_end(&mut line)?;
-            if line.strip_suffix(b"\n").unwrap_or(&line) != text.as_bytes() {
+            if line.trim_suffix(b"\n") != text.as_bytes() {
                 return Ok(false);
             }
         }

@@ -134,7 +134,7 @@ fn numbered(index: u64, output: &[u8]) -> Vec<u8> {
     let mut lines = Vec::new();
     for line in output.split_inclusive(|&byte| byte == b'\n') {
         lines.extend(prefix.as_bytes());
-        lines.extend(line.strip_suffix(b"\n").unwrap_or(line));
+        lines.extend(line.trim_suffix(b"\n"));
         lines.push(b'\n');
     }
     lines

@@ -169,7 +169,7 @@ fn locate(path: &Path, shown: &str) -> Result<PathBuf, Error> {
         [first, ..] => Err(Error::usage(format!(
             "{shown} holds {} models, such as {}: add one of them by its path",
             found.len(),
-            first.strip_prefix(path).unwrap_or(first).display()
+            first.trim_prefix(path).display()
         ))),
     }
 }

@@ -23,7 +23,6 @@ use pocketmesh_types::job::{self, Invalid};
 use pocketmesh_types::limits::{OK_CODES_MAX, PER_GIB_MAX, TASKS_PER_JOB_MAX};
 use pocketmesh_types::{BlobId, Credits, Native, PerGib, Policy, Price, placeholder};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -505,7 +504,7 @@ impl Task {
 }
 
 /// Shows how far the daemon has compiled the program. The caller's own request reports a failure.
-async fn follow_compiler(activity: &Activity, client: &Client, program: &Program) -> Infallible {
+async fn follow_compiler(activity: &Activity, client: &Client, program: &Program) -> ! {
     while let Ok(all) = client.call(LIST_COMPILING, ()).await {
         if let Some(ours) = all.iter().find(|it| it.program == program.id) {
             activity.show_compiling(Preparing::of(&program.module), ours.percent);

@@ -101,7 +101,7 @@ pub fn read(dir: &Path, include: &[Pattern], exclude: &[Pattern]) -> Result<Fold
             dir.display()
         )));
     }
-    let relative = |place: &Path| place.strip_prefix(&root).unwrap_or(place).to_owned();
+    let relative = |place: &Path| place.trim_prefix(&root).to_owned();
     let mut folder = Folder::default();
     let mut entries = WalkDir::new(&root)
         .min_depth(1)

@@ -20,7 +20,7 @@ use pocketmesh_api::storage::{
 };
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// After this time, the daemon no longer counts a keeper that has not answered.
@@ -99,7 +99,7 @@ async fn sending(context: &Context) -> Option<String> {
 }
 
 /// Shows what a check reads or repairs. It never returns.
-async fn follow_check(context: &Context, activity: &Activity, every_byte: bool) -> Infallible {
+async fn follow_check(context: &Context, activity: &Activity, every_byte: bool) -> ! {
     let client = context.client();
     let before = client
         .call(GET_STORAGE_TRANSFERS, ())

@@ -175,7 +175,7 @@ fn search(path: &Path, steps: &[Step], found: &mut BTreeSet<PathBuf>) -> Result<
 
 /// What a folder contains. Nothing if `path` is a file.
 fn entries(path: &Path) -> Result<Vec<DirEntry>, Error> {
-    let folder = if path.as_os_str().is_empty() {
+    let folder = if path.is_empty() {
         Path::new(".")
     } else {
         path

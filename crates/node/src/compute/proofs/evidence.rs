@@ -259,10 +259,7 @@ fn check_bytes(proof: &Proof, job: &JobSpec, row: &Claimed) -> Result<(), Reject
     if !fits(&proof.input, row.input) {
         return Err(Rejected::Bytes("the input"));
     }
-    if !fits(
-        &proof.list,
-        Some(job.files.id).filter(|_| job.files.len > 0),
-    ) {
+    if !fits(&proof.list, (job.files.len > 0).then_some(job.files.id)) {
         return Err(Rejected::Bytes("the list of files"));
     }
     let tree = tree_of(proof)?;

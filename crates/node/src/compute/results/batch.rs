@@ -157,8 +157,10 @@ fn implied(inline: Option<&[u8]>) -> Output {
     inline.map_or(*EMPTY, Output::of)
 }
 
-fn append(bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, bytes).expect("all lengths are known, and a Vec takes any bytes")
+fn append(mut bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, &mut bytes)
+        .expect("all lengths are known, and a Vec takes any bytes");
+    bytes
 }
 
 #[cfg(test)]

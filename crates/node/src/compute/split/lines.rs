@@ -166,7 +166,7 @@ impl<'a> Divider<'a> {
             if self.rule.repeats_header {
                 self.header.extend_from_slice(piece);
                 let fits = self.header.len() <= HEADER_BYTES_MAX;
-                return fits.then_some(()).ok_or(Problem::LongHeader.into());
+                return fits.ok_or(Problem::LongHeader.into());
             }
         }
         if self.part.len == 0 {

@@ -42,7 +42,7 @@ async fn show(state: &State, (): ()) -> Answer<Studies> {
 
 async fn run(state: &State, id: StudyId) -> Answer<()> {
     state.own.scan().await;
-    state.own.run(id).then_some(()).ok_or_else(|| {
+    state.own.run(id).ok_or_else(|| {
         Failure::new(
             Code::NotFound,
             "there is no such study: see `pocketmesh study status`",

@@ -77,7 +77,7 @@ const ATTACKS: [(&str, Attack); 9] = [
 async fn unanswered_offers(mesh: Vec<String>) {
     let (first, _events, _) = visit(NETWORK, [100; 32], &mesh).await;
     let (second, _events, _) = visit(NETWORK, [101; 32], &mesh).await;
-    for number in 0.. {
+    for number in 0..u64::MAX {
         publish_offer(&first, 100, number).await;
         publish_offer(&second, 101, number).await;
         sleep(Duration::from_millis(500)).await;
@@ -160,7 +160,7 @@ enum Way {
 async fn flood(mesh: Vec<String>, way: Way, per_second: u32, make: fn(&Key, u64) -> Vec<u8>) {
     const AT_ONCE: u32 = 20;
     let mut number = 0;
-    for name in 0_u64.. {
+    for name in 0..u64::MAX {
         let seed = hash(&format!("flood {name}")).0;
         let (handle, _events, peers) = visit(NETWORK, seed, &mesh[..1]).await;
         let key = Key::from_seed(&seed);

@@ -22,7 +22,6 @@ use crate::sealed::frame::Head;
 use crate::sealed::request::{self, Role};
 use crate::sealed::seal::Seal;
 use pocketmesh_types::{BlobId, Output};
-use std::convert::Infallible;
 use std::io::{self, Read};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -170,9 +169,7 @@ impl ProgramStore {
         self.open_files.get(id).or_else(|| {
             // Open the file first: another thread may hold the lock for as long as it compiles.
             let stored = self.open_file(id)?;
-            self.open_files
-                .get_or(id, || Ok::<_, Infallible>(stored))
-                .ok()
+            self.open_files.get_or(id, || Ok::<_, !>(stored)).ok()
         })
     }
 

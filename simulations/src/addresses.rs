@@ -7,6 +7,7 @@
 use crate::{
     Report, Scenario, World,
     cliques::has_job_ended,
+    engine::SECOND,
     report::RunInfo,
     scenario::{Behaviour, PeerGroup},
 };
@@ -31,23 +32,28 @@ pub enum Threat {
     LyingRelay,
     /// 4 addresses have four cheats and an honest device each, beside 16 homes.
     Housemates,
+    /// The first mesh, whose requester loses its line for 100 s. The cheats are back 20 s early.
+    CheatsReturnFirst,
 }
 
 impl Threat {
     /// All of them.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Believed20,
         Self::Believed50,
         Self::OtherRelay,
         Self::LyingRelay,
         Self::Housemates,
+        Self::CheatsReturnFirst,
     ];
 
     fn workers(self, home: &PeerGroup) -> Vec<PeerGroup> {
         let homes = |count| group("homes", count, 1, home);
         let cheats = |name, count, per_prefix| cheating(group(name, count, per_prefix, home));
         match self {
-            Self::Believed20 => vec![homes(16), direct(cheats("servers", 4, 1))],
+            Self::Believed20 | Self::CheatsReturnFirst => {
+                vec![homes(16), direct(cheats("servers", 4, 1))]
+            }
             Self::Believed50 => vec![homes(40), direct(cheats("servers", 10, 1))],
             Self::OtherRelay => vec![
                 unverified(homes(16)),
@@ -70,10 +76,30 @@ impl Threat {
     /// The lies that become final in the jobs with these seeds. Those that are corrected later count
     /// too, because a cheat that stops lying in time would keep them.
     pub fn wrong(self, seeds: RangeInclusive<u64>) -> anyhow::Result<f64> {
-        let plan = scenario((TASKS, 10), |home| self.workers(home))?;
-        sum(&plan, seeds, |report| {
+        let mut plan = scenario((TASKS, 10), |home| self.workers(home))?;
+        let mut script: Script = |_| {};
+        if self == Self::CheatsReturnFirst {
+            plan.phases[0].seconds = ALL_RETURN_S;
+            script = outage;
+        }
+        sum(&plan, seeds, script, |report| {
             report.figure("accepted_wrong") + report.figure("tasks_corrected")
         })
+    }
+}
+
+/// What happens to a world in each second of its phases.
+type Script = fn(&mut World);
+
+/// The requester's line heals for all peers when the phase ends, at this time.
+const ALL_RETURN_S: u64 = 145;
+
+/// Takes the requester's line away in the middle of its job.
+fn outage(world: &mut World) {
+    match world.core.now / SECOND {
+        25 => world.cut_off(0, |_, _| false),
+        125 => world.cut_off(0, |world, at| !world.truth.is_honest(at)),
+        _ => {}
     }
 }
 
@@ -134,7 +160,7 @@ impl Race {
         let (tasks, task_s) = self.job;
         let alone = f64::from(tasks) * task_s as f64 / f64::from(plan.peers[0].slots);
         let speedup = |report: &Report| alone / report.figure("job_s_p50");
-        Ok(sum(&plan, 1..=seeds, speedup)? / seeds as f64)
+        Ok(sum(&plan, 1..=seeds, |_| {}, speedup)? / seeds as f64)
     }
 }
 
@@ -197,12 +223,16 @@ fn scenario(
 fn sum(
     plan: &Scenario,
     seeds: RangeInclusive<u64>,
+    script: Script,
     figure: impl Fn(&Report) -> f64,
 ) -> anyhow::Result<f64> {
     let mut sum = 0.0;
     for seed in seeds {
         let mut world = World::new(plan.clone(), seed, None);
-        world.run_watching(|world| has_job_ended(world));
+        world.run_watching(|world| {
+            script(world);
+            has_job_ended(world)
+        });
         let report = Report::of(&world, RunInfo::default());
         let has_passed = report.passed() && report.figure("jobs_settled") == 1.0;
         anyhow::ensure!(has_passed, "seed {seed}{}", report.table());

@@ -314,6 +314,14 @@ impl World {
         }
     }
 
+    /// Separates a peer from all others, except those that it `reaches`.
+    pub(crate) fn cut_off(&mut self, peer: u32, reaches: impl Fn(&Self, u32) -> bool) {
+        let all = 0..self.nodes.len() as u32;
+        let sides = Vec::from_iter(all.map(|at| at == peer || reaches(self, at)));
+        self.break_links_across(&sides);
+        self.sides = Some(sides);
+    }
+
     fn break_links_across(&mut self, sides: &[bool]) {
         for a in 0..self.nodes.len() as u32 {
             let across =

@@ -186,6 +186,9 @@ pub const OFFER_LIFE: Duration = Duration::from_secs(60);
 pub const BATCH_WAIT: Duration = Duration::from_millis(200);
 /// The number of heartbeats that a peer may miss.
 pub const HEARTBEATS_MISSED_MAX: u32 = 3;
+/// How long a requester without a line and its workers wait for each other. *Guess*: a tunnel or a
+/// router's restart is shorter, and so are sandboxed tasks.
+pub const ABSENCE_MAX: Duration = Duration::from_secs(600);
 /// The period over which the offers of a requester are counted.
 pub const OFFER_PERIOD: Duration = Duration::from_secs(60);
 /// Offers of one requester that are passed on within one [`OFFER_PERIOD`], and notices that close

@@ -153,6 +153,10 @@ pub fn describe(event: &Event, peer: &Peer) -> Option<(JobId, String)> {
         | Event::Retried { .. }
         | Event::NotDeterministic { .. } => return describe_task(event, peer),
         Event::SetAside { job, device } => (job, set_aside(peer, device)),
+        Event::WorkersVanished { job } => (
+            job,
+            "no worker answers, so this device may be offline; they keep their tasks".into(),
+        ),
         Event::BudgetSpent { job } => (
             job,
             "the rest of the budget may not cover another task".into(),

@@ -41,6 +41,8 @@ pub enum Event {
         worker: PeerId,
         reason: LeaseEnded,
     },
+    /// All workers of a job have vanished at once, so it waits for our own line.
+    WorkersVanished { job: JobId },
     /// Two peers disagree about a task. We run it ourselves.
     Disputed { job: JobId, task: TaskIndex },
     /// We refuted a claim.

@@ -5,6 +5,7 @@
 //! requester has acknowledged its claim, and sends it again when the requester reconnects or asks
 //! again.
 
+mod absence;
 pub mod defence;
 pub mod earning;
 pub mod lease;
@@ -124,6 +125,9 @@ impl Execution {
         if self.leases.get(&id).is_some() {
             return None;
         }
+        if held.is_some() {
+            self.make_room_for_lease(context);
+        }
         if let Some(reason) = self.refusal(context, from, &lease, held.as_ref()) {
             context.send(from, Decline { lease: id, reason });
             return None;
@@ -174,6 +178,7 @@ impl Execution {
         }
         let slots = slots_for(context, &from, &lease);
         let refusal = if context.consent.covers(&from, &lease.job) {
+            self.make_room_for_lease(context);
             let unfit = (slots == 0).then_some(DeclineReason::ProgramRefused);
             self.refusal_of(context, &from).or(unfit)
         } else {
@@ -337,6 +342,7 @@ impl Execution {
 
     /// Gives tasks to the sandbox, and fetches the inputs that it needs next.
     pub fn start_runs(&mut self, context: &mut Context) {
+        self.bound_kept(context);
         loop {
             let lost = self.sharing.start_runs(context, &mut self.leases);
             if lost == Lost::default() {
@@ -643,14 +649,9 @@ impl Execution {
         tasks: Vec<u32>,
         reason: ReturnReason,
     ) {
-        let Some(lease) = self.leases.get_mut(&id).filter(|_| !tasks.is_empty()) else {
+        let Some(lease) = self.leases.get(&id) else {
             return;
         };
-        let given: BTreeSet<u32> = tasks.iter().copied().collect();
-        lease.forget(&given);
-        given
-            .iter()
-            .for_each(|&task| context.settlement.on_abandoned(&id, task));
         for chunk in tasks.chunks(limits::TASKS_PER_MESSAGE_MAX) {
             context.send(
                 lease.terms().requester(),
@@ -661,6 +662,19 @@ impl Execution {
                 },
             );
         }
+        self.forget_tasks(context, id, &tasks);
+    }
+
+    /// Forgets unfinished tasks, and cancels their executions.
+    fn forget_tasks(&mut self, context: &mut Context, id: LeaseId, tasks: &[TaskIndex]) {
+        let Some(lease) = self.leases.get_mut(&id).filter(|_| !tasks.is_empty()) else {
+            return;
+        };
+        let given: BTreeSet<u32> = tasks.iter().copied().collect();
+        lease.forget(&given);
+        given
+            .iter()
+            .for_each(|&task| context.settlement.on_abandoned(&id, task));
         self.sharing
             .cancel(context, |run| run.lease == id && given.contains(&run.task));
     }

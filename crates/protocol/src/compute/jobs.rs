@@ -18,6 +18,7 @@
 //! | [`inquiries`] | the prices of trusted workers and of holders |
 //! | [`debtors`] | when the peers that owe us work are asked for it |
 //! | [`roster`] | who works on the job, from how many [`bidders`], and what each [`lease`] has produced |
+//! | [`absence`] | whether the job waits for its own line |
 //! | [`bans`] | the addresses at which workers were refuted |
 //! | [`tally`] | what workers say about each task |
 //! | [`own_runs`] | the tasks that wait to be run here |
@@ -41,6 +42,7 @@
 //!
 //! The tasks of all native jobs wait in one [`queue`] for the free cores of all [`devices`].
 
+pub mod absence;
 mod ages;
 pub mod attempts;
 pub mod auditors;
@@ -534,7 +536,7 @@ impl Jobs {
     ) {
         if let Some(id) = self.table.find(|job| job.roster().holds(&lease, &from)) {
             self.table.change(context, id, |job, context| {
-                job.hiring().on_heard(context, &lease);
+                job.on_heard(context, lease);
                 act(job, context);
             });
             self.after(context);
@@ -602,7 +604,7 @@ impl Jobs {
     /// A peer has disconnected, perhaps only for a moment.
     pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
         self.table.change_open(context, |job, context| {
-            job.hiring().on_disconnected(context, peer);
+            job.on_disconnected(context, peer);
             false
         });
         self.after(context);

@@ -1087,7 +1087,7 @@ fn outputs_are_attached_only_once_they_are_asked_for() {
         (40, 0),
         "and all of them fit in one message"
     );
-    lease.claim_again();
+    lease.on_connected(context.now);
     assert_eq!(
         next(&mut lease),
         (40, 0),
@@ -1105,7 +1105,7 @@ fn a_bounded_number_of_claims_is_kept_for_a_reconnecting_requester() {
         work(&mut lease, task..task + 1, "right");
         assert!(lease.next_claim(LeaseId::default(), &context).is_some());
     }
-    lease.claim_again();
+    lease.on_connected(context.now);
     let again = std::iter::from_fn(|| lease.next_claim(LeaseId::default(), &context));
     let rows = again.map(|(message, _)| match message {
         Message::Claim(claim) => claim.results.len(),

@@ -460,7 +460,7 @@ fn a_worker_forgets_a_requester_that_does_not_come_back() {
     world.submit_plain(requester, &job("count", 5_000, 2));
     world.run_for(seconds(3));
     world.kill(requester);
-    world.run_for(seconds(10));
+    world.run_for(seconds(610));
     assert_eq!(world.peer(workers[0]).load().0, 1, "it waits a while");
     world.run_for(seconds(10));
     for worker in workers {

@@ -51,12 +51,10 @@ fn an_outage_during_a_reveal_is_not_punished() {
     assert!(world.run_until(world.now() + seconds(5), has_committed));
     world.lose = |_| true;
     world.run_for(seconds(8));
-    assert_eq!(
-        world.dismissed(requester, EndReason::Silent),
-        [workers[0]].into()
-    );
     world.lose = |_| false;
     world.complete_right(requester, &job, seconds(20));
+    assert!(world.dismissed(requester, EndReason::Silent).is_empty());
+    assert!(world.ran_each_once(workers[0]));
 }
 
 #[test]
@@ -125,7 +123,10 @@ fn heartbeats_and_reveals_may_wait_behind_a_transfer() {
     world.lose = |_| true;
     transfer(&mut world, requester, workers[0], 40, false);
     assert!(world.dismissed(requester, EndReason::Silent).is_empty());
-    world.run_for(seconds(10));
+    // A neighbour that stays connected shows that our own line works.
+    let neighbour = world.add(Behaviour::Honest, 0);
+    world.connect(requester, neighbour);
+    world.run_for(seconds(40));
     assert_eq!(
         world.dismissed(requester, EndReason::Silent),
         [workers[0]].into()
@@ -183,7 +184,8 @@ fn a_worker_that_is_cut_off_during_an_upload_has_time_to_return() {
     let (mut world, requester, _) = World::mesh(11, 0);
     let worker = world.add(Behaviour::Sleeper, 2);
     world.node_mut(worker).prefix = Some(Prefix::V4([11, 0, 1]));
-    world.connect(requester, worker);
+    let neighbour = world.add(Behaviour::Honest, 0);
+    world.connect_all(requester, &[worker, neighbour]);
     submit_bulky(&mut world, requester, 16);
     transfer(&mut world, requester, worker, 10, true);
     world.kill(worker);

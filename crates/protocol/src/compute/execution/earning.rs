@@ -104,7 +104,7 @@ pub fn unpaid_too_long<'a>(
             && context
                 .settlement
                 .waits_since(id)
-                .is_some_and(|since| context.now.since(since) > patience)
+                .is_some_and(|since| lease.waited(context.now, since) > patience)
     };
     leases.filter(is_unpaid).map(|(&id, _)| id).collect()
 }

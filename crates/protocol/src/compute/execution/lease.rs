@@ -63,6 +63,10 @@ pub struct WorkerLease {
     last_request: Instant,
     /// When the requester last disconnected.
     gone: Instant,
+    /// Whether it has stayed away for so long that other leases go first.
+    is_kept: bool,
+    /// When it last came back after that.
+    returned: Instant,
     since: Instant,
     /// Our slots, as our bid stated them. The requester does not learn of later changes.
     slots: u16,
@@ -85,6 +89,8 @@ impl WorkerLease {
             leaving: None,
             last_request: now,
             gone: now,
+            is_kept: false,
+            returned: now,
             since: now,
             slots,
             fuel: FuelClock::default(),
@@ -203,6 +209,25 @@ impl WorkerLease {
 
     pub fn on_disconnected(&mut self, now: Instant) {
         self.gone = now;
+    }
+
+    /// The requester stays away. The lease is kept for it, with what other leases do not need.
+    pub fn keep(&mut self) {
+        self.is_kept = true;
+    }
+
+    pub fn is_kept(&self) -> bool {
+        self.is_kept
+    }
+
+    /// How long the requester has let us wait for something that we expect `since` then. The time
+    /// begins anew when it is back from an absence.
+    pub fn waited(&self, now: Instant, since: Instant) -> Duration {
+        if self.is_kept {
+            Duration::ZERO
+        } else {
+            now.since(since.max(self.returned))
+        }
     }
 
     /// How long the requester has been away, if it is not connected.
@@ -353,7 +378,10 @@ impl WorkerLease {
     }
 
     /// The requester has reconnected. Marks the claims that it may have missed to be sent again.
-    pub fn claim_again(&mut self) {
+    pub fn on_connected(&mut self, now: Instant) {
+        if core::mem::take(&mut self.is_kept) {
+            self.returned = now;
+        }
         self.results.claim_again();
     }
 

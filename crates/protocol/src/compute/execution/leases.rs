@@ -98,7 +98,9 @@ impl Leases {
     /// Leases without tasks whose requesters have asked for nothing in a long time. They are given
     /// up, so that nobody can occupy a worker by granting leases alone.
     pub fn idle(&self, now: Instant) -> Vec<LeaseId> {
-        self.ids_where(|lease| lease.is_empty() && now.since(lease.last_request()) > IDLE_LEASE_MAX)
+        self.ids_where(|lease| {
+            lease.is_empty() && lease.waited(now, lease.last_request()) > IDLE_LEASE_MAX
+        })
     }
 
     /// Whether we take tasks of this job. A lease that we are leaving does not count: its last
@@ -123,14 +125,14 @@ impl Leases {
             .map(|lease| (lease.terms().requester(), lease.done()))
     }
 
-    /// The number of leases with tasks, by owner.
+    /// The number of leases with tasks, by owner. Kept leases yield to others, so they do not count.
     pub fn busy(&self) -> BTreeMap<Owner, usize> {
-        count_by_owner(self.0.values().filter(|lease| !lease.is_empty()))
+        count_by_owner(self.0.values().filter(|it| !it.is_empty() && !it.is_kept()))
     }
 
-    /// The same for all leases.
+    /// The same with those that have no tasks.
     pub fn by_owner(&self) -> BTreeMap<Owner, usize> {
-        count_by_owner(self.0.values())
+        count_by_owner(self.0.values().filter(|lease| !lease.is_kept()))
     }
 
     /// What a heartbeat says to each requester.

@@ -14,11 +14,11 @@ use pocketmesh_wire::message::{
     DeclineReason, Heartbeat, HeldTask, NativeReport, Recall, ReturnReason,
 };
 
-/// The longest time to wait for a disconnected requester, whatever heartbeat it has set.
+/// The longest time for which a disconnected requester keeps its turn, whatever heartbeat it has set.
 const GONE_MAX: Duration = Duration::from_secs(60);
 /// The same for native tasks, which may take days. A laptop is rarely closed for longer. *Guess*.
 const GONE_NATIVE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
-/// A requester that is gone for longer than [`GONE_MAX`] is dialled at one of so many heartbeats.
+/// After [`GONE_MAX`], the requester of native tasks is dialled at one of so many heartbeats.
 const DIAL_ONE_IN: usize = 12;
 
 impl Execution {
@@ -27,7 +27,7 @@ impl Execution {
         for (&id, lease) in self
             .leases
             .iter_mut()
-            .filter(|(_, lease)| lease.terms().requester() == peer)
+            .filter(|(_, lease)| lease.terms().requester() == peer && !lease.is_kept())
         {
             lease.on_disconnected(context.now);
             let wait = if lease.terms().job().is_native() {
@@ -47,8 +47,11 @@ impl Execution {
         if let Some(lease) = self
             .leases
             .values()
-            .find(|lease| lease.terms().requester() == requester)
-            && (lease.absence(context.now) <= GONE_MAX || context.below(DIAL_ONE_IN) == 0)
+            .filter(|lease| lease.terms().requester() == requester)
+            .min_by_key(|lease| !lease.is_kept())
+            && (lease.is_kept()
+                || lease.absence(context.now) <= GONE_MAX
+                || context.below(DIAL_ONE_IN) == 0)
         {
             context.emit(Effect::Connect {
                 peer: requester,
@@ -69,16 +72,10 @@ impl Execution {
         for id in ids {
             context.timers.cancel(Timer::RequesterGone(id));
             if let Some(lease) = self.leases.get_mut(&id) {
-                lease.claim_again();
+                lease.on_connected(context.now);
             }
             self.flush(context, id);
         }
-    }
-
-    /// A requester did not come back in time.
-    pub fn on_requester_gone(&mut self, context: &mut Context, id: LeaseId) {
-        self.drop_lease(context, id);
-        self.start_runs(context);
     }
 
     /// This requester is no longer a member. We give up what it has granted us as one.

@@ -1,6 +1,6 @@
 //! When a requester gives up on a worker. specs/protocol/leases.md §2.
 
-use super::{lease::GrantedLease, upload::Upload};
+use super::{heartbeats::MISSED_AFTER, lease::GrantedLease, upload::Upload};
 use crate::{
     compute::verification::{Seat, Stage},
     context::Context,
@@ -87,6 +87,8 @@ pub fn fault_of<'a>(
         Stage::Running => is_overdue(seat.assigned).then_some(Fault::Silent),
         Stage::Asked(_, since) if now.since(since) <= reveal_within + leeway => None,
         Stage::Asked(_, since) if granted.was_reachable_since(since) => Some(Fault::Withholds),
+        // By then, the job knows whether all of its workers have vanished.
+        Stage::Asked(_, since) if now.since(since) <= MISSED_AFTER + leeway => None,
         Stage::Asked(..) => Some(Fault::CutOff),
         Stage::Committed(_) | Stage::Claimed(..) => None,
     };

@@ -15,6 +15,7 @@
 //! | [`seating`] | which worker runs or checks which task, and in [`own_tasks`] what this device runs |
 //! | `placing` | which native task a free core gets, and which has had its last attempt |
 //! | `pacing` | which workers are too slow to help |
+//! | `watching` | whether all leases wait, because this device has lost its line |
 //! | `dismissing` | which leases end before the job, and which of their seats remain |
 //! | `resuming` | which native tasks go on where they are, after a break |
 //! | [`auditing`] | which tasks run once more, and in [`checking`] which are checked by a program |
@@ -53,6 +54,7 @@ pub mod spot_checking;
 mod steering;
 mod summary;
 mod waiting;
+mod watching;
 mod whole;
 
 pub use whole::{Job, view};

@@ -463,6 +463,11 @@ impl GrantedLease {
         self.gone
     }
 
+    /// Whether the worker is connected, and has been heard since this time.
+    pub fn is_back_since(&self, since: Instant) -> bool {
+        self.heard > since && !self.is_gone()
+    }
+
     /// Whether the worker was disconnected for too long.
     pub fn is_lost(&self, now: Instant) -> bool {
         self.gone.is_some_and(|gone| now.since(gone) >= GRACE)

@@ -16,6 +16,8 @@ pub struct Outputs {
     awaited: BTreeMap<Item, Awaited>,
     /// The fetched outputs of each task that is not settled yet.
     fetched: BTreeMap<TaskIndex, BTreeSet<Item>>,
+    /// The tasks whose outputs are fetched again when their workers are back.
+    postponed: BTreeSet<TaskIndex>,
 }
 
 /// An output that is being fetched.
@@ -94,6 +96,16 @@ impl Outputs {
     /// The fetch of an output has ended. `None` if no task waited for it.
     pub fn take_awaited(&mut self, item: &Item) -> Option<Awaited> {
         self.awaited.remove(item)
+    }
+
+    /// The fetch for a task has failed while its worker was away.
+    pub fn postpone(&mut self, task: TaskIndex) {
+        self.postponed.insert(task);
+    }
+
+    /// Takes all such tasks.
+    pub fn take_postponed(&mut self) -> BTreeSet<TaskIndex> {
+        core::mem::take(&mut self.postponed)
     }
 
     /// An output of a task is in our store.

@@ -192,6 +192,8 @@ pub struct World {
     pub nodes: BTreeMap<PeerId, Node>,
     /// If this returns true, a message is lost.
     pub lose: fn(&Message) -> bool,
+    /// The first peer of each pair fails to dial the second.
+    pub unreachable: BTreeSet<(PeerId, PeerId)>,
     /// What slow lines add to the way of every message.
     pub delay: Duration,
     /// How many times every direct message is delivered.
@@ -219,6 +221,7 @@ impl World {
             core: Core::new(Vec::new()),
             nodes: BTreeMap::new(),
             lose: |_| false,
+            unreachable: BTreeSet::new(),
             delay: Duration::ZERO,
             copies: 1,
             log: Vec::new(),

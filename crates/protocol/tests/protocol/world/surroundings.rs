@@ -151,7 +151,9 @@ impl Model for World {
     }
 
     fn process(&mut self, Dialled(a, b): Dialled) {
-        self.connect(a, b);
+        if !self.unreachable.contains(&(a, b)) {
+            self.connect(a, b);
+        }
     }
 }
 

@@ -88,6 +88,14 @@ impl Results {
         self.undelivered.len()
     }
 
+    /// The bytes of their outputs.
+    pub fn bytes(&self) -> u64 {
+        let outcomes = self.undelivered.values().map(|it| &it.executed.outcome);
+        outcomes
+            .map(|it| it.stdout.len + it.stderr.len + it.files_bytes)
+            .sum()
+    }
+
     /// Whether the requester may not have the result of this task yet.
     pub fn is_undelivered(&self, task: TaskIndex) -> bool {
         self.undelivered.contains_key(&task)

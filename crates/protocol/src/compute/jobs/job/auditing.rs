@@ -380,9 +380,7 @@ impl Auditing<'_> {
     ///
     /// Asking another worker instead would favour saboteurs, which are always fast.
     pub fn take_over(&mut self, context: &Context) {
-        for task in self.tally.orphaned() {
-            self.run_here(task);
-        }
+        self.take_over_orphans();
         let Some(usual) = self.roster.slow() else {
             return;
         };
@@ -390,6 +388,13 @@ impl Auditing<'_> {
         let late = tasks.filter(|&task| self.late_auditor(context.now, task, usual).is_some());
         let room = OWN_AUDITS_MAX.saturating_sub(self.own_runs.waiting());
         for task in late.take(room).collect::<Vec<_>>() {
+            self.run_here(task);
+        }
+    }
+
+    /// Runs audits here for which no worker can be drawn.
+    pub fn take_over_orphans(&mut self) {
+        for task in self.tally.orphaned() {
             self.run_here(task);
         }
     }

@@ -9,6 +9,7 @@ use crate::{
     compute::{
         Course, Effect,
         jobs::{
+            absence::Absence,
             attempts::Attempts,
             audits::{Audits, Held},
             budget::{self, Budget},
@@ -50,6 +51,7 @@ pub struct Seating<'a> {
     pub(super) spec: &'a JobSpec,
     /// `None` if the job has ended.
     pub(super) course: Option<Course>,
+    pub(super) absence: &'a Absence,
     pub(super) attempts: &'a Attempts,
     pub(super) audits: &'a Audits,
     pub(super) budget: &'a Budget,
@@ -375,12 +377,21 @@ impl Seating<'_> {
             return 0;
         };
         let worker = granted.worker();
+        // Our absence says nothing about the worker's speed.
+        let usual = granted.usual();
+        let took_since = |assigned| {
+            let most = usual.filter(|_| self.absence.has_delayed(assigned));
+            context
+                .now
+                .since(assigned)
+                .min(most.unwrap_or(Duration::MAX))
+        };
         // If a worker has committed to a result first, it finished the task at that time, not when
         // it claims the result.
         let took: Vec<Option<Duration>> = tasks
             .iter()
             .filter(|task| granted.finish(**task))
-            .map(|&task| Some(context.now.since(self.tally.seat(task, &lease)?.assigned)))
+            .map(|&task| Some(took_since(self.tally.seat(task, &lease)?.assigned)))
             .collect();
         if !took.is_empty() {
             for &took in took.iter().flatten() {

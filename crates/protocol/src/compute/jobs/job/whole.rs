@@ -18,11 +18,13 @@ use super::{
     seating::Seating,
     spot_checking::SpotChecking,
     steering::Steering,
+    watching::Watching,
 };
 use crate::{
     compute::{
         Course, End, Event, LeaseEnded, Record, RunId, Timer,
         jobs::{
+            absence::Absence,
             attempts::Attempts,
             audits::{Audits, Batch, Delivered, Draw},
             budget::Budget,
@@ -91,6 +93,7 @@ pub struct Job {
     refuted: Vec<PeerId>,
     /// Who works on the job, and who may not.
     roster: Roster,
+    absence: Absence,
     hiring: hiring::State,
     parts: Parts,
     upload: Upload,
@@ -125,6 +128,7 @@ impl Job {
             second_runs: SecondRuns::default(),
             refuted: Vec::new(),
             roster: Roster::default(),
+            absence: Absence::default(),
             hiring: hiring::State::new(id, &spec, &options),
             parts: Parts::new(spec.has_inputs(), inputs.bytes()),
             upload: Upload::new(&spec, inputs.bytes()),
@@ -158,6 +162,7 @@ impl Job {
     /// The part that gives out tasks.
     pub fn seating(&mut self) -> Seating<'_> {
         Seating {
+            absence: &self.absence,
             job: self.id,
             spec: &self.spec,
             course: self.life.course(),
@@ -273,6 +278,15 @@ impl Job {
             roster: &mut self.roster,
             tally: &mut self.tally,
             tasks: &self.tasks,
+        }
+    }
+
+    fn watching(&mut self) -> Watching<'_> {
+        Watching {
+            job: self.id,
+            may_wait: !self.spec.is_native() && self.life.course() == Some(Course::Onward),
+            absence: &mut self.absence,
+            roster: &self.roster,
         }
     }
 
@@ -528,6 +542,10 @@ impl Job {
         if !self.life.is_running() || self.audits.plan().target().is_none() {
             return Vec::new();
         }
+        // Those who are back first could not check each other, so this device would have to.
+        if self.absence.is_returning() {
+            return Vec::new();
+        }
         let supply = if self.steering().closes_windows() {
             Supply::Over
         } else if self.seating().is_handed_out(context) {
@@ -601,8 +619,31 @@ impl Job {
     /// A peer has connected. If it is a worker, we resend what it may have missed.
     pub fn on_connected(&mut self, context: &mut Context, peer: PeerId) {
         for lease in self.hiring().on_connected(context, peer) {
-            self.seating().assign_again(context, lease);
-            self.seating().ask_again(context, lease);
+            self.send_again(context, lease);
+        }
+    }
+
+    /// We have heard from the worker of a lease.
+    pub fn on_heard(&mut self, context: &mut Context, lease: LeaseId) {
+        // A new connection may have replaced a dead one without a gap.
+        let is_back = self.absence.since().is_some() && self.watching().awaits(&lease);
+        self.hiring().on_heard(context, &lease);
+        if is_back {
+            self.send_again(context, lease);
+        }
+    }
+
+    fn send_again(&mut self, context: &mut Context, lease: LeaseId) {
+        self.seating().assign_again(context, lease);
+        self.seating().ask_again(context, lease);
+    }
+
+    /// A peer has disconnected, perhaps only for a moment.
+    pub fn on_disconnected(&mut self, context: &mut Context, peer: PeerId) {
+        self.hiring().on_disconnected(context, peer);
+        // After a sleep, the first peer may be back before the next sweep.
+        if self.absence.since().is_none() {
+            self.watching().review(context);
         }
     }
 
@@ -622,9 +663,30 @@ impl Job {
         context.timers.set_sooner(timer, context.now + SWEEP);
     }
 
-    /// Checks all leases. Ends those of workers that are gone, silent or stalled, or that withhold
-    /// results, and gives slow tasks to a second worker.
+    /// Checks all leases, unless this device has lost its line, and pays what is due.
     pub fn on_overdue(&mut self, context: &mut Context) {
+        if !self.watching().review(context) {
+            self.review_leases(context);
+        } else if !self.absence.is_returning() {
+            self.seating().draw_auditors(context);
+            self.auditing().take_over_orphans();
+            self.seating().fill_all(context);
+        }
+        self.fetch_postponed(context);
+        if self.budget.is_pay_day(context.now) {
+            self.pay_all(context);
+            // Leases end one by one after the job, which must not change its plan.
+            if self.life.is_running() {
+                self.auditing().review(context);
+            }
+        }
+        self.end_if_broke(context);
+        self.watch(context);
+    }
+
+    /// Ends the leases of workers that are gone, silent or stalled, or that withhold results, and
+    /// gives slow tasks to a second worker.
+    fn review_leases(&mut self, context: &mut Context) {
         self.watch_upload(context);
         for lease in self.roster.live_ids() {
             match self.dismissing().fault(context, &lease) {
@@ -654,15 +716,6 @@ impl Job {
         self.seating().fill_all(context);
         self.seating().hedge(context);
         self.seating().break_deadlock(context.now);
-        if self.budget.is_pay_day(context.now) {
-            self.pay_all(context);
-            // Leases end one by one after the job, which must not change its plan.
-            if self.life.is_running() {
-                self.auditing().review(context);
-            }
-        }
-        self.end_if_broke(context);
-        self.watch(context);
     }
 
     /// The worker of a native lease is gone or silent. It is not told to stop, because it can still

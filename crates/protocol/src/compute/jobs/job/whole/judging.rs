@@ -427,6 +427,9 @@ impl Job {
             };
             if is_found {
                 self.outputs.add(task, item);
+            } else if self.awaits_holder(task, &outcome) {
+                self.outputs.postpone(task);
+                continue;
             } else {
                 self.on_undelivered(context, task, &outcome, &awaited);
             }
@@ -436,6 +439,24 @@ impl Job {
             }
         }
         true
+    }
+
+    /// Whether all workers that have claimed this outcome are away, and may still come back.
+    fn awaits_holder(&mut self, task: TaskIndex, outcome: &Outcome) -> bool {
+        let seats = self.tally.get(task).map(|ballot| ballot.agreeing(outcome));
+        let watching = self.watching();
+        seats.is_some_and(|it| !it.is_empty() && it.iter().all(|(lease, _)| watching.awaits(lease)))
+    }
+
+    /// Fetches the outputs of the workers that are back, or whose leases have ended.
+    pub(super) fn fetch_postponed(&mut self, context: &mut Context) {
+        for task in self.outputs.take_postponed() {
+            match self.tally.get(task).and_then(|ballot| ballot.decided()) {
+                Some(outcome) if self.awaits_holder(task, &outcome) => self.outputs.postpone(task),
+                Some(outcome) => self.finals().settle_or_fetch(context, task, &outcome),
+                None => {}
+            }
+        }
     }
 
     /// Workers that claimed this outcome were asked for its outputs, and did not deliver. They lose

@@ -1,0 +1,37 @@
+"""A phone loses its line while homes work for it. specs/protocol/leases.md §2."""
+
+import time
+
+from jobs import Job, primes, start_relay
+from lab import Lab, until
+from test_relayed import start_homes, workers_in
+from village import phone
+
+OUTAGE_S = 100
+
+
+def test_no_run_is_lost_in_an_outage(lab: Lab) -> None:
+    start_relay(lab)
+    homes = start_homes(lab, count=3, cheats=0, cores=1)
+    requester = phone(lab, settings={"provide.enabled": False}).start()
+    requester.address_with("p2p-circuit")
+    job = Job(requester, primes(1_000_000, span=1_000_000))
+
+    def done() -> dict[str, int]:
+        return {it["peer"]: it["work"]["done"] for it in workers_in(job)}
+
+    def executed() -> dict[str, int]:
+        return {it.id: it.status()["work"]["executed"] for it in homes}
+
+    until(lambda: len(done()) == len(homes) and all(done().values()))
+    with requester.host.router.outage():
+        time.sleep(OUTAGE_S)
+        before = done()
+        assert sum(executed().values()) > sum(before.values())
+    until(lambda: all(count > before[peer] for peer, count in done().items()))
+
+    # A pause lets the runs under way end.
+    requester.cli("job", "pause", job.id)
+    until(lambda: done() == executed(), patience=60)
+    assert all(requester.paid(home) > 0 for home in homes)
+    assert "no worker answers" in requester.cli("job", "story", job.id).stdout

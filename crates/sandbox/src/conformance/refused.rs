@@ -14,7 +14,14 @@ pub(super) struct DisabledProposal {
 }
 
 /// All disabled proposals. `specs/protocol/execution.md` §2 explains why they are off.
-pub(super) const DISABLED: [DisabledProposal; 9] = [
+pub(super) const DISABLED: [DisabledProposal; 10] = [
+    DisabledProposal {
+        what: "the compact form of imports",
+        says: &["compact imports proposal disabled"],
+        files: "
+            compact-import-section/binary-compact-imports compact-import-section/imports-compact
+        ",
+    },
     DisabledProposal {
         what: "garbage collection: structs, arrays, subtypes, and the constant expressions that \
             they introduced",
@@ -23,6 +30,7 @@ pub(super) const DISABLED: [DisabledProposal; 9] = [
             "gc proposal must be enabled",
             "not supported without the gc feature",
             "because the GC proposal is disabled",
+            "gc support is not enabled",
             "global.get of locally defined global",
         ],
         files: "
@@ -34,7 +42,8 @@ pub(super) const DISABLED: [DisabledProposal; 9] = [
             custom-descriptors/br_on_cast_fail custom-descriptors/descriptors
             custom-descriptors/exact-casts custom-descriptors/exact-func-import
             custom-descriptors/exact custom-descriptors/ref_cast_desc_eq
-            custom-descriptors/ref_get_desc custom-descriptors/struct_new_desc exceptions/tag
+            custom-descriptors/ref_get_desc custom-descriptors/struct_new_desc exceptions/cast
+            exceptions/tag
             gc/array gc/array_copy gc/array_fill gc/array_init_data gc/array_init_elem
             gc/array_new_data gc/array_new_elem gc/br_on_cast gc/br_on_cast_fail gc/extern gc/i31
             gc/ref_cast gc/ref_eq gc/ref_test gc/struct gc/type-subtyping
@@ -80,7 +89,7 @@ pub(super) const DISABLED: [DisabledProposal; 9] = [
             multi-memory/memory_size1 multi-memory/memory_size2 multi-memory/memory_size_import
             multi-memory/memory_trap0 multi-memory/memory_trap1 multi-memory/start0
             multi-memory/store0 multi-memory/store1 multi-memory/store2 multi-memory/traps0
-            simd/simd_memory-multi
+            simd/simd_memory-multi compact-import-section/imports-compact
         ",
     },
     DisabledProposal {

@@ -1,7 +1,7 @@
 //! Which requesters are there: heartbeats, and what becomes of a lease while its requester is
 //! disconnected, has left our fleet, or is denied. specs/protocol/leases.md §3.
 
-use super::{Execution, earning, lease::WorkerLease};
+use super::{Execution, absence, earning, lease::WorkerLease};
 use crate::{
     compute::{self, RunId, Timer},
     context::Context,
@@ -75,6 +75,37 @@ impl Execution {
                 lease.on_connected(context.now);
             }
             self.flush(context, id);
+        }
+    }
+
+    /// A requester did not come back in time. The first time, a sandboxed lease is kept for it.
+    pub fn on_requester_gone(&mut self, context: &mut Context, id: LeaseId) {
+        match self.leases.get_mut(&id) {
+            Some(lease) if !lease.is_kept() && !lease.terms().job().is_native() => {
+                lease.keep();
+                let until = context.now + limits::ABSENCE_MAX;
+                context.timers.set(Timer::RequesterGone(id), until);
+            }
+            _ => self.drop_lease(context, id),
+        }
+        self.start_runs(context);
+    }
+
+    /// Drops a kept lease, if there is no room for a new one.
+    pub(super) fn make_room_for_lease(&mut self, context: &mut Context) {
+        if let Some(id) = absence::in_the_way(&self.leases) {
+            self.drop_lease(context, id);
+        }
+    }
+
+    /// Holds kept leases within their bytes, and out of the slots that others wait for.
+    pub(super) fn bound_kept(&mut self, context: &mut Context) {
+        while let Some(id) = absence::too_large(&self.leases) {
+            self.drop_lease(context, id);
+        }
+        while let Some((id, tasks)) = absence::yielding(&self.leases, context.capacity.slots()) {
+            // The requester assigns them again when it is back.
+            self.forget_tasks(context, id, &tasks);
         }
     }
 

@@ -34,4 +34,4 @@ def test_no_run_is_lost_in_an_outage(lab: Lab) -> None:
     requester.cli("job", "pause", job.id)
     until(lambda: done() == executed(), patience=60)
     assert all(requester.paid(home) > 0 for home in homes)
-    assert "no worker answers" in requester.cli("job", "story", job.id).stdout
+    assert "no worker answers" in requester.cli("job", "describe", job.id).stdout

@@ -5,6 +5,7 @@ use crate::{
     checksum::{self, Algorithm, Checksums, Scheme, checksums_of, with_checksums},
     document,
     guard::text,
+    honoured::unsupported,
     listing::{encoded, limit},
     objects::{self, Computed, check_target, etag},
     path_of, timestamp,
@@ -171,6 +172,9 @@ pub async fn complete(
     if !listed.is_sorted_by(|one, next| one.part_number < next.part_number) {
         return Err(s3_error!(InvalidPartOrder).into());
     }
+    if listed.iter().any(has_other_checksum) {
+        return Err(unsupported("this kind of checksum of a part").into());
+    }
     let entry = if let Some(entry) = locker.view(|index| completed(index, &upload, &listed))? {
         verify_whole(&entry, &headers)?;
         entry
@@ -191,6 +195,18 @@ pub async fn complete(
         checksum_type: Checksums::of(&entry).kind(),
         ..with_checksums!(CompleteMultipartUploadOutput, &entry)
     })
+}
+
+/// Whether a part states a checksum that `s3s` reads, and that we could not verify.
+fn has_other_checksum(part: &dto::CompletedPart) -> bool {
+    let others = [
+        &part.checksum_md5,
+        &part.checksum_sha512,
+        &part.checksum_xxhash3,
+        &part.checksum_xxhash64,
+        &part.checksum_xxhash128,
+    ];
+    others.iter().any(|it| it.is_some())
 }
 
 /// The object that this upload has made of these parts. A client that missed the answer asks again.

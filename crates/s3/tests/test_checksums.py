@@ -57,7 +57,7 @@ def test_an_upload_completes_only_as_stated_and_may_say_so_twice(s3, at, algorit
         ("BadDigest", other),
         ("InvalidRequest", {"MpuObjectSize": 8}),
         ("InvalidPart", {"MultipartUpload": {"Parts": [parts[0] | other]}}),
-        ("MalformedXML", {"MultipartUpload": {"Parts": [parts[0] | {"ChecksumMD5": "AA=="}]}}),
+        ("NotImplemented", {"MultipartUpload": {"Parts": [parts[0] | {"ChecksumMD5": "AA=="}]}}),
     ]:
         with refused(code):
             s3.complete_multipart_upload(**right | wrong)

@@ -2011,7 +2011,7 @@ class Wallet(TypedDict):
 class WorkerRow(TypedDict):
     accepted: int
     done: int
-    fees: NotRequired[Credits]
+    fees: Credits
     late: int
     note: str | None
     owed: Credits

@@ -15,7 +15,7 @@ def test_no_run_is_lost_in_an_outage(lab: Lab) -> None:
     homes = start_homes(lab, count=3, cheats=0, cores=1)
     requester = phone(lab, settings={"provide.enabled": False}).start()
     requester.address_with("p2p-circuit")
-    job = Job(requester, primes(1_000_000, span=1_000_000))
+    job = Job(requester, primes(1_000_000, span=2_000_000))
 
     def done() -> dict[str, int]:
         return {it["peer"]: it["work"]["done"] for it in workers_in(job)}
@@ -23,12 +23,13 @@ def test_no_run_is_lost_in_an_outage(lab: Lab) -> None:
     def executed() -> dict[str, int]:
         return {it.id: it.status()["work"]["executed"] for it in homes}
 
-    until(lambda: len(done()) == len(homes) and all(done().values()))
+    # Later, all homes may be idle while the phone checks their results.
+    until(lambda: any(it.status()["provide"]["running"] for it in homes))
     with requester.host.router.outage():
         time.sleep(OUTAGE_S)
         before = done()
         assert sum(executed().values()) > sum(before.values())
-    until(lambda: all(count > before[peer] for peer, count in done().items()))
+    until(lambda: all(done().get(it.id, 0) > before.get(it.id, 0) for it in homes))
 
     # A pause lets the runs under way end.
     requester.cli("job", "pause", job.id)

@@ -36,7 +36,7 @@ def test_ordinary_functions_work_and_only_what_they_use_leaves(data_dir):
 def test_they_travel_from_other_versions_of_python(data_dir, version):
     if subprocess.run(["uv", "python", "find", "--no-project", version]).returncode:
         pytest.skip(f"needs Python {version}")
-    packages = [f"--with={name}" for name in ("numpy", "mpmath", PROJECT)]
+    packages = [f"--with={name}" for name in ("numpy>=2.4,<2.6", "mpmath", PROJECT)]
     command = ["uv", "run", "--no-project", "--isolated", "--python", version, *packages]
     assert int(subprocess.check_output([*command, ORDINARY, data_dir])) >= 25
 

@@ -20,6 +20,9 @@ def test_no_run_is_lost_in_an_outage(lab: Lab) -> None:
     def done() -> dict[str, int]:
         return {it["peer"]: it["work"]["done"] for it in workers_in(job)}
 
+    def earned() -> dict[str, int]:
+        return {it["peer"]: int(it["work"]["owed"]) for it in workers_in(job)}
+
     def executed() -> dict[str, int]:
         return {it.id: it.status()["work"]["executed"] for it in homes}
 
@@ -34,5 +37,9 @@ def test_no_run_is_lost_in_an_outage(lab: Lab) -> None:
     # A pause lets the runs under way end.
     requester.cli("job", "pause", job.id)
     until(lambda: done() == executed(), patience=60)
-    assert all(requester.paid(home) > 0 for home in homes)
     assert "no worker answers" in requester.cli("job", "describe", job.id).stdout
+
+    # Results that still await their checks are due only when the job is stopped.
+    requester.cli("job", "stop", job.id)
+    until(lambda: earned() == {it.id: requester.paid(it) for it in homes})
+    assert all(earned().values())

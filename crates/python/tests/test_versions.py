@@ -1,11 +1,13 @@
 """A call raises if the sandbox's version of a library could change its result."""
 
+import importlib
 import re
 
 import numpy as np
 import pytest
 from conftest import PROJECT
 from packaging.specifiers import SpecifierSet
+from test_advice import write
 
 from pocketmesh import CannotTravel, Client, Executor
 
@@ -53,6 +55,22 @@ def test_the_last_numpy_of_python_3_11_is_refused_only_for_changed_functions(alo
         for function in changed:
             with pytest.raises(CannotTravel, match="the results of `(eig|eigvals|binomial)`"):
                 ex.submit(function, np.eye(2))
+        # These are real in numpy 2.4, and complex in 2.5.
+        with pytest.raises(CannotTravel, match="the results of `roots`"):
+            ex.submit(lambda: np.polynomial.Chebyshev([1, 2, 3]).roots())
+
+
+def test_a_changed_function_counts_within_a_package_too(alone, install, tmp_path):
+    install("numpy", "2.4.6")
+    files = {
+        "spectra.py": "import numpy\ndef largest(a): return max(numpy.linalg.eigvals(a))",
+        "spectra-1.dist-info/METADATA": "Name: spectra\nVersion: 1\nRequires-Dist: numpy\n",
+    }
+    files["spectra-1.dist-info/RECORD"] = "".join(f"{name},,\n" for name in files)
+    write(tmp_path / "site-packages", files)
+    largest = importlib.import_module("spectra").largest
+    with Executor(alone) as ex, pytest.raises(CannotTravel, match="the results of `eigvals`"):
+        ex.submit(largest, np.eye(2))
 
 
 def test_readme_installs_the_numpy_of_the_sandbox(alone):

@@ -140,6 +140,7 @@ class Sandbox(Road):
                 needs.libraries.add(self._packages[package.name])
             elif package.is_pure:
                 needs |= Needs(package.files, packages={package.requirement})
+                self._versions.read(package)
             else:
                 which = "" if package is packages[0] else f" needs `{package.name}`, which"
                 raise CannotTravel(

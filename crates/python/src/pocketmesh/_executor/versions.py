@@ -13,10 +13,14 @@ from . import installed
 _MODULES = {"numpy": "numpy", "pandas": "pandas", "scipy": "scipy", "scikit-learn": "sklearn"}
 
 _PIN = re.compile(rf"({'|'.join(_MODULES.values())})==\d+\.\d+")
+_CALL = re.compile(rb"\b\w+(?=\()")
 
 # Python 3.11 cannot install the sandbox's numpy. Between these two versions, numpy's release notes
-# name few functions that return other numbers. So only calls that name one of them are refused.
-_CHANGED_FUNCTIONS = {("numpy", "2.4", "2.5"): {"binomial", "eig", "eigvals", "multinomial"}}
+# name few functions that return other numbers. So only calls that name one of them, or one of
+# numpy's own that passes their results on, are refused.
+_RANDOM = {"binomial", "multinomial"}
+_EIGENVALUES = {"eig", "eigvals", "roots", "chebroots", "hermeroots", "legroots"}
+_CHANGED_FUNCTIONS = {("numpy", "2.4", "2.5"): _RANDOM | _EIGENVALUES}
 
 
 def pins_among(modules: Collection[str]) -> set[str]:
@@ -37,6 +41,14 @@ class Versions:
         self._pins = pins
         self._changed: dict[str, installed.Package] = {}
         """The functions that calls must not name, with their packages."""
+        self._named_by_packages: set[str] = set()
+
+    def read(self, package: installed.Package) -> None:
+        """Takes a package that travels as files, and may call a changed function for the user."""
+        if any(wanted.name == "numpy" and not wanted.marker for wanted in package.requirements):
+            sources = (text for path, text in package.files.items() if path.endswith(".py"))
+            called = {word for text in sources for word in _CALL.findall(text)}
+            self._named_by_packages |= {word.decode() for word in called}
 
     def compare(self, imported: Collection[str]) -> None:
         """Takes the top-level modules that calls import. Their dependencies count too."""
@@ -52,7 +64,7 @@ class Versions:
                 raise self._refusal(package, "results")
 
     def refuse_changed_functions(self, words: set[str]) -> None:
-        for function in sorted(words & self._changed.keys()):
+        for function in sorted((words | self._named_by_packages) & self._changed.keys()):
             raise self._refusal(self._changed[function], f"the results of `{function}`")
 
     def _pin(self, package: installed.Package) -> str:

@@ -12,6 +12,12 @@ from test_state import on_both_roads, road  # noqa: F401
 from pocketmesh import CannotTravel, Executor
 
 PACKAGE = """
+import contextvars, decimal, enum
+
+Mode = enum.Enum("Mode", "NET GROSS")
+MODE = Mode.NET
+STEP = decimal.Decimal("0.1")
+TARE = contextvars.ContextVar("tare", default=0)
 RATE = 1
 OPTIONS = {"unit": "kg", "round": round}
 _digits = 1
@@ -34,6 +40,9 @@ def weigh():
 
 CHANGES = {
     "scales.RATE": lambda scales: setattr(scales, "RATE", 2),
+    "scales.MODE": lambda scales: setattr(scales, "MODE", scales.Mode.GROSS),
+    "scales.STEP": lambda scales: setattr(scales, "STEP", scales.STEP * 5),
+    "scales.TARE": lambda scales: scales.TARE.set(3),
     "scales.OPTIONS.unit": lambda scales: scales.OPTIONS.update(unit="secret"),
     "scales._digits": lambda scales: scales.set_digits(2),
     "scales.Scale.factor": lambda scales: setattr(scales.Scale, "factor", 2),

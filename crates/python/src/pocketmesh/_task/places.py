@@ -11,6 +11,8 @@ import pickle
 import re
 import sys
 from collections.abc import Iterator
+from contextvars import ContextVar
+from enum import Enum
 from types import FunctionType, NoneType
 from typing import Any
 
@@ -19,6 +21,8 @@ Place = tuple[str, ...]
 
 _ABSENT = object()
 _CONTAINERS = (dict, list, set, tuple)
+_VALUES = {"complex", "Decimal", "Fraction", "timedelta"}
+"""By their names, so that no task has to import their modules."""
 _SETTER = re.compile(r"set|use|enable|disable|config|register")
 
 _ITEMS_MAX = 256
@@ -56,6 +60,19 @@ def read(place: Place) -> object:
     value: object = sys.modules
     for name in place:
         value = _members(value).get(name, _ABSENT)
+    return _as_plain(value)
+
+
+def _as_plain(value: Any) -> object:
+    """The content of a context variable, and the text of a value that its text describes whole."""
+    if type(value) is ContextVar:
+        try:
+            value = value.get()
+        except LookupError:
+            return None
+    is_member = issubclass(type(value), Enum)
+    if is_member or type(value).__name__ in _VALUES:
+        return f"{type(value).__name__}: {value.name if is_member else value}"
     return value
 
 
@@ -89,7 +106,7 @@ def _candidates(module: str) -> Iterator[Place]:
         value = namespace[name]
         kind = value if issubclass(type(value), type) else type(value)
         is_its_own = str(kind.__module__).partition(".")[0] == package
-        if is_plain(value):
+        if is_plain(_as_plain(value)):
             yield module, name
         elif (kind is dict or is_its_own) and len(_members(value)) <= _ITEMS_MAX:
             yield from ((module, name, member) for member in filter(counts, _members(value)))

@@ -50,6 +50,15 @@ pub fn is_only_number(cell: &[u8]) -> bool {
     is_number(cell) && cell.iter().all(is_allowed)
 }
 
+/// The number in a cell, with a decimal point or comma.
+pub fn value(cell: &[u8]) -> Option<f64> {
+    let text = str::from_utf8(cell).ok().filter(|_| is_number(cell))?;
+    let text = text.trim().trim_matches('"');
+    text.parse()
+        .or_else(|_| text.replace(',', ".").parse())
+        .ok()
+}
+
 /// A cell without the spaces, quotes and punctuation around it.
 pub fn bare(cell: &[u8]) -> &[u8] {
     let is_kept = |byte: &u8| !byte.is_ascii_punctuation() && !byte.is_ascii_whitespace();

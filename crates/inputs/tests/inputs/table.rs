@@ -114,6 +114,19 @@ fn a_row_of_totals_is_no_data() {
 }
 
 #[test]
+fn totals_need_no_known_label() {
+    for (rows, end) in [
+        ("Graz,1\nLyon,2\n", ",\"€3.00\"\n"),
+        ("Graz,1\nLyon,2\nBern,3\nRiga,4\n", "Yhteensä,10\n"),
+        ("0.1,5\n0.2,0\n0.3,0\n0.7,1\n", "1.3,6\n"),
+        ("1,\"0,5\"\n2,\"1,5\"\n3,1\n4,1\n", "all,4\nSource: we,\n"),
+    ] {
+        let line = 2 + rows.lines().count() as u64;
+        assert_refused(&format!("a,b\n{rows}{end}"), Ambiguity::Totals { line });
+    }
+}
+
+#[test]
 fn data_may_resemble_a_header_or_totals() {
     for table in [
         "town,sum\nGraz,N/A\nLyon,1\nBern,2\nRiga,3\n",
@@ -127,6 +140,10 @@ fn data_may_resemble_a_header_or_totals() {
         "firm,country,staff\nShell,UK,9\nTotal,France,10\n",
         "operation,size\nmean,10\nsum,10\n",
         "word\npart\ntotal\n",
+        "seed\n0\n1\n2\n3\n6\n",
+        "id,size\n1,1\n2,2\n3,3\n4,4\n5,10\n",
+        "shift\n-2\n-1\n1\n2\n0\n",
+        "group,size\na,1\n,2\nb,3\n,4\n",
     ] {
         let rows = table.lines().count();
         assert_eq!(read(table).expect(table).len(), rows);

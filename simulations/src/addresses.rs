@@ -18,6 +18,7 @@ use std::ops::RangeInclusive;
 const BASE: &str = include_str!("../speedup.toml");
 /// The tasks of each job whose wrong results are counted.
 pub const TASKS: u32 = 100;
+const CHEATS_SPEED: f64 = 20.0;
 
 /// A mesh in which wrong results are counted. Cheats have a fifth of its addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -32,7 +33,8 @@ pub enum Threat {
     LyingRelay,
     /// 4 addresses have four cheats and an honest device each, beside 16 homes.
     Housemates,
-    /// The first mesh, whose requester loses its line for 100 s. The cheats are back 20 s early.
+    /// The first mesh, whose requester loses its line for 100 s. The cheats begin to lie then, so
+    /// that none is caught before, and are back 20 s early.
     CheatsReturnFirst,
 }
 
@@ -80,9 +82,15 @@ impl Threat {
         let mut script: Script = |_| {};
         if self == Self::CheatsReturnFirst {
             plan.phases[0].seconds = ALL_RETURN_S;
+            // Fast and honest, they would do most of the job before the outage.
+            for group in plan.peers.iter_mut().filter(|it| it.behaviour.may_lie()) {
+                (group.behaviour, group.speed) = (Behaviour::Clique(0.0), 1.0);
+            }
             script = outage;
         }
         sum(&plan, seeds, script, |report| {
+            let has_lies = report.figure("refutations") > 0.0;
+            assert!(has_lies || self != Self::CheatsReturnFirst, "nobody lied");
             report.figure("accepted_wrong") + report.figure("tasks_corrected")
         })
     }
@@ -97,7 +105,14 @@ const ALL_RETURN_S: u64 = 145;
 /// Takes the requester's line away in the middle of its job.
 fn outage(world: &mut World) {
     match world.core.now / SECOND {
-        25 => world.cut_off(0, |_, _| false),
+        25 => {
+            let peers = world.truth.peers.iter_mut();
+            for who in peers.filter(|it| it.behaviour.may_lie()) {
+                who.behaviour = Behaviour::Clique(1.0);
+                world.plan.peers[usize::from(who.group)].speed = CHEATS_SPEED;
+            }
+            world.cut_off(0, |_, _| false);
+        }
         125 => world.cut_off(0, |world, at| !world.truth.is_honest(at)),
         _ => {}
     }
@@ -198,7 +213,7 @@ fn beside(name: &str, group: PeerGroup) -> PeerGroup {
 fn cheating(group: PeerGroup) -> PeerGroup {
     PeerGroup {
         behaviour: Behaviour::Clique(1.0),
-        speed: 20.0,
+        speed: CHEATS_SPEED,
         whitewash: true,
         ..group
     }

@@ -161,7 +161,7 @@ def test_a_new_name_sends_no_data_and_a_changed_byte_little(lab, tool):
     if tool == "restic":
         restic = f'eval "$({storage} s3)"; RESTIC_PASSWORD=lab restic --no-cache'
         owner.host.sh(f"{restic} init")
-        script = f"{restic} backup {folder}; {storage} sync"
+        script = f"{restic} backup {folder}"
     store = owner.host, "sh", "-ec", script
     assert sent_by(*store) > size
 

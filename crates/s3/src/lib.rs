@@ -8,6 +8,7 @@ mod access;
 mod body;
 mod checksum;
 mod conditions;
+mod confirmation;
 mod document;
 mod guard;
 mod honoured;

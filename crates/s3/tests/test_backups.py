@@ -1,14 +1,17 @@
 """Whole trees through rclone, the AWS CLI, restic and an export, and what survives a loss."""
 
+import io
 import json
 import os
 import shutil
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
 import pytest
-from conftest import BINARY, MIB, content, run, survey
+from boto3.s3.transfer import TransferConfig
+from conftest import BINARY, MIB, content, refused, run, survey
 
 ROOT = Path(__file__).parents[3]
 READER = ROOT / "crates/storage/read_export.py"
@@ -27,7 +30,6 @@ def test_rclone_syncs_and_checks(owner, tree, tmp_path):
     # rclone stores a new time by copying the object onto itself.
     os.utime(tree / "100%", (1, 1))
     rclone("sync", tree, "mesh:rclone")
-    owner.sync()
     rclone("check", tree, "mesh:rclone")
     rclone("sync", "mesh:rclone", tmp_path / "back")
     assert survey(tmp_path / "back", content) == survey(tree, content)
@@ -45,26 +47,42 @@ def test_the_aws_cli_syncs_moves_and_removes(owner, tree, tmp_path):
     assert "aws" not in aws("ls").split()
 
 
-@pytest.mark.parametrize("keepers_down", [0, 3])
-def test_address_keys_and_an_answered_put_survive_a_kill(mesh, keepers_down):
+def test_an_answered_write_survives_the_loss_of_the_device(mesh):
     owner = mesh.owner(keepers=3)
     s3 = owner.boto3()
     s3.create_bucket(Bucket="kept")
-    owner.sync()
-    for keeper in mesh.keepers[:keepers_down]:
-        keeper.kill()
     data = os.urandom(MIB)
-    s3.put_object(Bucket="kept", Key="key", Body=data)
-    owner.kill()
-    owner.start()
-    assert s3.get_object(Bucket="kept", Key="key")["Body"].read() == data
-
-    for keeper in mesh.keepers[:keepers_down]:
-        keeper.start()
-    owner.sync()
+    s3.put_object(Bucket="kept", Key="whole", Body=data)
+    s3.upload_fileobj(io.BytesIO(data), "kept", "parts", Config=TransferConfig(MIB // 2))
     owner.kill()
     s3 = mesh.heir(owner.words, mesh.keepers[0]).boto3()
-    assert s3.get_object(Bucket="kept", Key="key")["Body"].read() == data
+    for key in ("whole", "parts"):
+        assert s3.get_object(Bucket="kept", Key=key)["Body"].read() == data
+
+
+def test_no_answer_confirms_what_the_keepers_lack_even_after_a_kill(mesh):
+    owner = mesh.owner(keepers=3)
+    s3 = owner.boto3()
+    s3.create_bucket(Bucket="kept")
+    s3.put_object(Bucket="kept", Key="old")
+    for keeper in mesh.keepers[:2]:
+        keeper.stop()
+    with refused("ServiceUnavailable"):
+        s3.put_object(Bucket="kept", Key="new", Body=b"data")
+    owner.kill()
+    owner.start()
+    assert s3.list_objects_v2(Bucket="kept", Prefix="old")["KeyCount"] == 1
+    # rclone would skip a file that it finds, and exit with 0.
+    with ThreadPoolExecutor() as pool:
+        head = pool.submit(s3.head_object, Bucket="kept", Key="new")
+        for request in (head, pool.submit(s3.list_objects_v2, Bucket="kept")):
+            with refused("ServiceUnavailable", "503"):
+                request.result()
+
+    for keeper in mesh.keepers[:2]:
+        keeper.start()
+    owner.sync()
+    assert s3.head_object(Bucket="kept", Key="new")["ContentLength"] == 4
 
 
 def test_restic_restores_after_the_loss_of_the_owner_and_four_of_six_keepers(mesh, tmp_path):
@@ -78,8 +96,7 @@ def test_restic_restores_after_the_loss_of_the_owner_and_four_of_six_keepers(mes
     owner = mesh.owner(keepers=9)
     restic(owner, "init")
     print(restic(owner, "backup", "."))
-    owner.sync()
-    # Two of six are only enough when all six have their shards, and `sync` waits for four.
+    # Two of six are only enough when all six have their shards, and S3 waits for four.
     owner.cli("storage", "check")
     holders = [it["peer"] for it in owner.json("storage", "status")["own"]["keepers"]]
     assert len(holders) == 6

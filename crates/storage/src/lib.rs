@@ -50,6 +50,7 @@ pub use locker::{
     uploads::{Layout, PART_BYTES, Upload, ZERO_PART_ETAG},
     usage::{Amount, Usage},
     view::View,
+    waiting::until_safe,
 };
 pub use service::{Access, Storage, saved_words};
 

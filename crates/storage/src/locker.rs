@@ -18,6 +18,7 @@ mod spool;
 pub mod uploads;
 pub mod usage;
 pub mod view;
+pub mod waiting;
 
 use crate::{
     Error, Result, Tenancy,
@@ -79,6 +80,8 @@ pub struct Backlog {
     /// starts at this one's end.
     pub batches: Range<u64>,
     has_closed: bool,
+    /// Somebody waits for the batches below this number.
+    awaited_end: u64,
     /// Why the last attempt has failed.
     pub obstacle: Option<Error>,
 }

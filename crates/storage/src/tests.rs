@@ -5,3 +5,4 @@ mod healing;
 mod passing;
 mod scene;
 mod transfers;
+mod waiting;

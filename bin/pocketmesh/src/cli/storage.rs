@@ -62,7 +62,7 @@ pub enum Storage {
         #[command(flatten)]
         patience: Patience,
     },
-    /// Wait until all pending uploads are complete, including those made through S3
+    /// Wait until all pending uploads are complete, such as those of an interrupted put
     Sync(Patience),
     /// Show the peers that store your data (keepers), how many may fail, and when the data expires
     Status,

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, io, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 /// After a quorum, the other keepers get this long plus twice the quorum's time.
-const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(5);
+pub const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Below this rate no straggler keeps pace. So one keeper cannot hold up the others without an end.
 const STRAGGLER_BYTES_PER_S_MIN: u64 = 8 << 10;
 

@@ -105,7 +105,7 @@ impl Locker {
 
     /// Reads all commits. It adds the files that wait for a snapshot at the keepers, because one in
     /// the spool may have dropped them here.
-    fn committed(&self, paths: Vec<String>) -> Result<Committed> {
+    pub(super) fn committed(&self, paths: Vec<String>) -> Result<Committed> {
         let mut latest: Committed = paths.into_iter().map(|path| (path, None)).collect();
         let mut backups = Index::default();
         let commits = self.tenancy.state().commits.clone();

@@ -3,7 +3,7 @@
 //! The shards go first, and the head is signed only when a quorum has them. So every head that
 //! anybody can show is readable, whenever this device dies.
 
-use super::{Locker, plan::Plan, shipment::Shipment, spool::Batch};
+use super::{Backlog, Locker, plan::Plan, shipment::Shipment, spool::Batch};
 use crate::{
     Error, Result, Tenancy,
     client::{links::Fault, survey},
@@ -19,6 +19,10 @@ use tokio::time::{Instant, sleep, timeout};
 /// A batch is sent once nothing was written for this long, or when it has waited too long.
 const QUIET: Duration = Duration::from_secs(2);
 const GATHER_MAX: Duration = Duration::from_secs(30);
+/// The same if somebody waits for it. The clients that the last head has answered write again within
+/// this time, and so stay one group. *Guess*.
+const AWAITED_QUIET: Duration = Duration::from_millis(10);
+const AWAITED_GATHER_MAX: Duration = Duration::from_millis(200);
 /// An attempt that still sends after this time has got past what stopped the one before.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(40);
 /// The longest pause after a refusal. An attempt may send a shard in vain.
@@ -104,15 +108,23 @@ async fn rest(locker: &Locker, pause: Duration) {
 async fn gather(locker: &Locker) {
     let mut backlog = locker.backlog();
     drop(backlog.wait_for(|it| !it.batches.is_empty()).await);
-    let quiet = async {
-        while !backlog.borrow_and_update().has_closed
-            && timeout(QUIET, backlog.changed()).await.is_ok()
-        {}
+    let awaited = async {
+        drop(backlog.wait_for(Backlog::is_awaited).await);
+        _ = timeout(AWAITED_GATHER_MAX, quiet(locker, AWAITED_QUIET)).await;
     };
     tokio::select! {
         biased;
-        _ = timeout(GATHER_MAX, quiet) => {}
+        _ = timeout(GATHER_MAX, quiet(locker, QUIET)) => {}
         () = locker.hurry.notified() => {}
+        () = awaited => {}
+    }
+}
+
+/// Waits until a batch is closed, or nothing was written for this long.
+async fn quiet(locker: &Locker, span: Duration) {
+    let mut backlog = locker.backlog();
+    while !backlog.borrow_and_update().has_closed && timeout(span, backlog.changed()).await.is_ok()
+    {
     }
 }
 
@@ -121,6 +133,11 @@ async fn flush(locker: &Arc<Locker>) -> Result<()> {
     let papers = tenancy.papers();
     locker.check_writer()?;
     let shipment = Shipment::new(locker, papers.sets())?;
+    // After a failure, one of the silent keepers may be needed.
+    let backlog = locker.backlog.borrow().clone();
+    if backlog.is_awaited() && backlog.obstacle.is_none() {
+        shipment.leave_out_silent();
+    }
     // A quorum knows every safe head, and refuses any earlier writer once it has seen our deed.
     shipment
         .all(|_, keeper| tenancy.synchronise(keeper))

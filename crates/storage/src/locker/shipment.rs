@@ -10,7 +10,7 @@ use crate::{
             Fault, HEADROOM, Outgoing,
             passing::{self, PASSED_BYTES_MIN},
         },
-        quorum::{Faults, able, call_all, check_quorum},
+        quorum::{Faults, STRAGGLER_TIMEOUT, able, call_all, check_quorum},
     },
     format::{
         commit::{Change, Extent},
@@ -26,7 +26,7 @@ use pocketmesh_types::{
     rental::{EXPANSION, Refusal, Set},
 };
 use route::{Party, Route};
-use std::{fs, pin::pin, sync::Arc};
+use std::{fs, io, pin::pin, sync::Arc};
 use tokio::sync::OnceCell;
 
 /// The most runs that are coded and sent at once. They are in memory, with their parity.
@@ -62,6 +62,21 @@ impl<'a> Shipment<'a> {
             faults: Mutex::default(),
             parties: OnceCell::new(),
         })
+    }
+
+    /// Goes on without the keepers that have left a survey unanswered, if the others are a quorum.
+    /// Otherwise each batch would wait for them as for stragglers.
+    pub fn leave_out_silent(&self) {
+        let mut silent = Faults::new();
+        for keeper in self.set.keepers() {
+            let heard = self.locker.tenancy.census.heard(keeper);
+            if heard.unanswered_for > Some(STRAGGLER_TIMEOUT) {
+                silent.insert(keeper, Fault::Silent(io::ErrorKind::TimedOut.into()));
+            }
+        }
+        if able(&self.set, &silent) >= self.set.quorum() {
+            self.faults.lock().extend(silent);
+        }
     }
 
     /// Does something at each place. Fails unless a quorum has done everything so far.

@@ -16,7 +16,7 @@ use pocketmesh_wire::cbor;
 use std::{
     collections::{BTreeSet, VecDeque},
     fs::{self, File},
-    io,
+    io, iter,
     os::unix::fs::FileExt,
     path::PathBuf,
     sync::Arc,
@@ -110,6 +110,12 @@ impl Spool {
     /// The numbers of its batches.
     pub fn numbers(&self) -> std::ops::Range<u64> {
         self.batches.front().map_or(self.next, |batch| batch.number)..self.next
+    }
+
+    /// For each of its changes in turn, the number of the batch.
+    pub fn batch_of_each(&self) -> impl Iterator<Item = u64> {
+        let batches = self.batches.iter();
+        batches.flat_map(|batch| iter::repeat_n(batch.number, batch.changes))
     }
 
     /// Whether a batch is closed, and so has no reason to wait.

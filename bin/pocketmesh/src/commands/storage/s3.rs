@@ -25,7 +25,6 @@ pub async fn run(context: &Context, port: Option<u16>, off: bool) -> Outcome {
     } = settings;
     output::text(format!(
         "# For a shell: eval \"$(pocketmesh storage s3)\"\n\
-         # End a backup with `pocketmesh storage sync`: only then do the keepers have it.\n\
          \n\
          # boto3 and the AWS CLI, as in `aws s3 ls`\n\
          export AWS_ENDPOINT_URL_S3={endpoint}\n\

@@ -105,7 +105,10 @@ def test_the_words_bring_a_site_back_and_an_old_head_changes_nothing(lab):
     site.owner = lab.peer(lab.home())
     site.owner.cli("site", "restore", "other", input=words, code=1)
     assert site.owner.json("site", "restore", "blog", input=words)["name"] == site.name
-    site.publish({"index.html": "2"})
+    write(site.folder, {"draft": "the former device may have excluded it"})
+    refused = site.owner.cli("site", "publish", site.folder, "--as", "blog", code=2)
+    assert "such as draft" in refused.stderr
+    site.publish({"index.html": "2"}, "--exclude=draft")
     verified = site.through(reader)
     old.start()
     until(lambda: old.json("site", "status", "blog")["findings"][0]["code"] == "moved")

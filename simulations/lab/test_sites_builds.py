@@ -50,7 +50,8 @@ def update(site, files, *flags):
     """Replaces all files but the front page. Returns what the owner is told."""
     shutil.rmtree(site.folder)
     write(site.folder, {"index.html": "front"} | files)
-    said = site.owner.cli("site", "publish", site.folder, "--as", site.label, *flags).stderr
+    publish = ["site", "publish", site.folder, "--as", site.label, "--yes"]
+    said = site.owner.cli(*publish, *flags).stderr
     return " ".join(said.split())
 
 
@@ -78,6 +79,7 @@ def test_hashed_files_are_cached_and_outlive_updates_by_a_week(site):
         assert ("immutable" in get(top + path).headers["cache-control"]) == (path in hashed), path
 
     assert "looks hashed" in update(site, {hashed[0]: "changed"})
+    assert {get(top + it).status for it in named} == {404}
     assert get(top + hashed[0]).headers["cache-control"] == "no-cache"
     assert "--fresh" in update(site, {"assets/index-Cq7xT2mZ.js": "newest"})
     site.owner.cli("site", "rollback", site.label)
@@ -95,6 +97,32 @@ def test_hashed_files_are_cached_and_outlive_updates_by_a_week(site):
         clock = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+{days}d"]
         site.owner.start(wrapper=[*clock, "DONT_FAKE_MONOTONIC=1"]).cli("edge", "list")
         assert get(top + hashed[2]).status == status
+
+
+def test_an_exclusion_holds_in_each_spelling_and_for_each_update(site):
+    top = site.own(site.owner)
+    draft = "drafts/plan.html"
+    source = "assets/index-BUKvEFiA.map"
+    files = dict.fromkeys([draft, source, "a", "b"], "x")
+    update(site, files, "--exclude=drafts/")
+    publish = ["site", "publish", site.folder, "--as", site.label]
+    for spelling in ("./drafts", "/drafts", f"{site.folder}/drafts"):
+        listed = site.owner.json(*publish, "--dry-run", "--exclude=", "--exclude", spelling)
+        assert draft not in listed["files"]
+    for slip in (f"--exclude={site.folder.name}/drafts", "--exclude=*.mpa", "--include=.env"):
+        assert "matches nothing" in site.owner.cli(*publish, slip, code=2).stderr
+
+    site.owner.kill()
+    site.owner.start().cli("edge", "list")
+    assert get(top + source).status == 200
+    update(site, files, "--exclude=*.map")
+    assert {get(top + it).status for it in (draft, source)} == {404}
+    # A pattern that has matched once outlasts its files.
+    update(site, {}, "--exclude=drafts/")
+    update(site, files)
+    assert get(top + draft).status == 404
+    update(site, files, "--exclude=")
+    assert get(top + draft).status == 200
 
 
 def test_redirects_are_followed_or_named(site):
@@ -163,16 +191,16 @@ def test_a_denied_file_is_withheld_in_its_compressed_form_too(site):
     assert get(packed, Range="bytes=0-").status == 410
 
 
-def test_an_update_from_the_wrong_folder_asks_on_a_terminal(lab, site):
+def test_an_update_from_the_wrong_folder_needs_consent(lab, site):
     wrong = write(lab.folder / "office", {"customers.csv": "ana"})
     command = site.owner.command("site", "publish", wrong, "--as", site.label)
     assert "wrong folder" in lab.middle.run(*command, "--dry-run").stderr
     on_terminal = ["script", "-qec", shlex.join(map(str, command)), "/dev/null"]
     assert "wrong folder" in lab.middle.run(*on_terminal, input="n\n", code=1).stdout
+    assert "--yes" in lab.middle.run(*command, code=2).stderr
     assert get(site.own(site.owner)).body == b"front"
     lab.middle.run(*on_terminal, input="y\n")
     assert "wrong folder" not in lab.middle.run(*command).stderr
-    # Without a terminal it only warns.
     assert "such as customers.csv" in update(site, {})
 
 

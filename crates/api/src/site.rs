@@ -8,7 +8,7 @@ use crate::{
 use pocketmesh_types::{
     Output, PeerId, UnixTime,
     factors::Requirements,
-    site::{Domain, EdgePrices, SiteName},
+    site::{Domain, EdgePrices, SiteName, SitePatterns},
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -140,6 +140,9 @@ pub struct PublishSite {
     /// Drops the hashed files of earlier versions at once. It holds for this publication only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fresh: Option<bool>,
+    /// What has chosen the files. The daemon only saves it, for the next `site publish`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patterns: Option<SitePatterns>,
 }
 
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]

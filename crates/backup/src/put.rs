@@ -17,6 +17,7 @@ mod tree;
 mod walk;
 
 pub use options::{Folders, Mode, Options};
+pub use patterns::Patterns;
 pub(crate) use tree::Root;
 
 use crate::{
@@ -25,7 +26,6 @@ use crate::{
     paths::{self, is_file},
     series,
 };
-use patterns::Patterns;
 use plan::Plan;
 use pocketmesh_api::{
     ClientError,

@@ -69,7 +69,9 @@ pub use pocketmesh_device as sensing;
 pub use pocketmesh_exit as exit;
 pub use pocketmesh_native as native;
 pub use pocketmesh_sandbox::{sabotage, sealed::executor_main};
-pub use pocketmesh_sites::{hashed as site_hashed, rules as site_rules};
+pub use pocketmesh_sites::{
+    hashed as site_hashed, rules as site_rules, saved_patterns as site_patterns,
+};
 pub use pocketmesh_storage::saved_words;
 pub use pocketmesh_store::{FolderLock, LockError, LogFile};
 pub use pocketmesh_study as study;

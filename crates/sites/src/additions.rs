@@ -68,6 +68,12 @@ impl Additions {
         Some(())
     }
 
+    /// Whether edges serve the owner's files and domains rightly without the addition at this path.
+    pub fn is_optional(path: &str) -> bool {
+        let rest = path.trim_prefix(FOLDER);
+        rest.starts_with("gzip/") || rest.starts_with("kept/")
+    }
+
     /// The most important first. Those whose path says everything have the content `empty`.
     pub fn files(&self, empty: Output) -> Vec<File> {
         let mut files = Vec::new();

@@ -1,7 +1,7 @@
 //! Recognises the names into which a bundler has written a hash of the contents.
 //!
-//! The two mistakes differ in cost. A script that is not kept breaks an open tab, so [`may_be`] is
-//! generous. A file that is cached wrongly stays old in browsers, so [`is`] is strict.
+//! A file that is taken for hashed stays in browsers for a year, and online for a week after its
+//! removal, so [`is`] is strict. [`may_be`] only tells which names a new build may have changed.
 
 const CODE: [&str; 5] = ["js", "mjs", "css", "wasm", "map"];
 const MEDIA: [&str; 11] = [

@@ -105,11 +105,12 @@ impl Preparation {
     fn keep_hashed(&mut self, draft: &Version, former: &Version) {
         let now = now();
         let until = now + Duration::from_hours(24 * KEPT_DAYS);
-        let fresh = former.own_files().filter(|(path, _)| hashed::may_be(path));
+        let fresh = former.own_files();
         let mut candidates = Vec::from_iter(former.additions.kept.clone());
         candidates.extend(fresh.map(|(path, &content)| (path.clone(), Kept { content, until })));
         candidates.retain(|(path, kept)| {
-            kept.until > now && !draft.files.contains_key(path) && self.shelf.has(kept.content)
+            let is_removed = !draft.files.contains_key(path);
+            is_removed && hashed::is(path) && kept.until > now && self.shelf.has(kept.content)
         });
         candidates.sort_by_key(|(_, kept)| Reverse(kept.until));
         let mut bytes = 0;
@@ -213,8 +214,13 @@ impl Preparation {
         for file in self.additions.files(self.put(b"")?) {
             if files.len() < limits::SITE_FILES_MAX && tree::is_path(&file.path) {
                 files.push(file);
-            } else {
+            } else if Additions::is_optional(&file.path) {
                 left_out.push(file.path);
+            } else {
+                return Err(Error::Invalid(format!(
+                    "the site has no room for {}: publish fewer files, or shorter paths",
+                    file.path
+                )));
             }
         }
         self.note(

@@ -19,7 +19,7 @@ use pocketmesh_types::{
     Hash, Output, PeerId,
     factors::Requirements,
     limits,
-    site::{Domain, Edge, Offer, SiteName, is_label},
+    site::{Domain, Edge, Offer, SiteName, SitePatterns, is_label},
 };
 use pocketmesh_wire::{Key, Signed, Signer};
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,7 @@ pub struct Draft {
     pub domains: Option<Vec<Domain>>,
     /// Whether the hashed files of earlier versions go at once.
     pub is_fresh: bool,
+    pub patterns: Option<SitePatterns>,
 }
 
 /// The record of an own site on disk.
@@ -58,6 +59,12 @@ pub struct Saved {
     seed: Hash,
     head: Signed<Head>,
     versions: Vec<Content>,
+    /// They may name what is private, so no edge gets them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    patterns: Option<SitePatterns>,
+    /// Whether another device has published it last, with patterns that this one does not know.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_restored: bool,
 }
 
 impl Saved {
@@ -82,6 +89,8 @@ pub struct Own {
     pub origins: Arc<Mutex<BTreeMap<PeerId, Origins>>>,
     /// What the owner should know about the last publication or rollback since the start.
     pub notes: Vec<String>,
+    patterns: Option<SitePatterns>,
+    is_restored: bool,
 }
 
 impl Own {
@@ -194,6 +203,35 @@ pub fn saved_words(data_folder: &Path) -> io::Result<Option<Words>> {
         .load(WORDS)
 }
 
+/// What a device knows of the patterns of a site.
+#[derive(Default)]
+pub struct SavedPatterns {
+    pub patterns: SitePatterns,
+    /// Whether the site may have had others, on a former device or in a damaged record.
+    pub may_lack_some: bool,
+}
+
+/// Those of the site with this label in a data folder.
+pub fn saved_patterns(data_folder: &Path, label: &str) -> io::Result<SavedPatterns> {
+    let folder = Folder::new(data_folder.join(crate::FOLDER)).child(FOLDER);
+    let Some(words) = folder.load(WORDS)? else {
+        return Ok(SavedPatterns::default());
+    };
+    match Saved::load(&folder, name_of(seed_of(&words, label))) {
+        Ok(Some(saved)) => Ok(SavedPatterns {
+            patterns: saved.patterns.unwrap_or_default(),
+            may_lack_some: saved.is_restored,
+        }),
+        Ok(None) => Ok(SavedPatterns::default()),
+        // The remedy for a damaged record is to publish again.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(SavedPatterns {
+            may_lack_some: true,
+            ..SavedPatterns::default()
+        }),
+        Err(error) => Err(error),
+    }
+}
+
 impl Publisher {
     pub(crate) async fn open(
         host: Arc<dyn Host>,
@@ -231,6 +269,8 @@ impl Publisher {
                     upload: Arc::default(),
                     origins: Arc::default(),
                     notes: Vec::new(),
+                    patterns: saved.patterns,
+                    is_restored: saved.is_restored,
                 })
                 .await;
         }
@@ -282,6 +322,8 @@ impl Publisher {
                 seed,
                 head,
                 versions,
+                patterns,
+                is_restored,
                 ..
             } = own.clone();
             let saved = Saved {
@@ -289,6 +331,8 @@ impl Publisher {
                 seed,
                 head,
                 versions: versions.iter().map(|it| it.content.clone()).collect(),
+                patterns,
+                is_restored,
             };
             let folder = this.folder.clone();
             blocking(move || folder.save(name_of(seed), &saved)).await?;
@@ -357,6 +401,8 @@ impl Publisher {
                     upload: Arc::default(),
                     origins: Arc::default(),
                     notes: Vec::new(),
+                    patterns: None,
+                    is_restored: false,
                 }
             }))
     }
@@ -415,6 +461,10 @@ impl Publisher {
             ..old.clone()
         };
         own.push(prepared);
+        if draft.patterns.is_some() {
+            own.patterns = draft.patterns;
+            own.is_restored = false;
+        }
         if head != old {
             own.head.body = head;
             own.advance(self.host.me());
@@ -523,6 +573,7 @@ impl Publisher {
         }
         self.settle_words(words)?;
         own.head = head;
+        own.is_restored = true;
         own.versions.retain(|it| it.content != version.content);
         own.versions.push(version);
         own.advance(self.host.me());

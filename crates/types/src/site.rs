@@ -40,6 +40,13 @@ impl fmt::Display for SiteName {
     }
 }
 
+/// Which files of its folder a site has. Each list is as the lines of a `.gitignore`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SitePatterns {
+    pub include: Vec<String>,
+    pub exclude: Vec<String>,
+}
+
 /// A lower-case host name that needs no escaping in a link, a header or a page.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]

@@ -15,9 +15,9 @@ use std::{net::SocketAddr, path::PathBuf};
 pub enum Site {
     /// Publish a folder, or update its site; sends only what has changed
     ///
-    /// --spa, --domain, --edges, --with and --require hold for later updates too. The exit code is
-    /// 3 if the site has no edge yet, if one does not serve this version, or if a domain has no
-    /// HTTPS; the daemon goes on.
+    /// --spa, --domain, --edges, --with, --require, --include and --exclude hold for later updates
+    /// too. The exit code is 3 if the site has no edge yet, if one does not serve this version, or if
+    /// a domain has no HTTPS; the daemon goes on.
     Publish(Box<Publish>),
     /// List your sites, and those that you have opened
     List,
@@ -94,12 +94,14 @@ pub struct Publish {
     /// Use strangers only if their measurements match, e.g. 'country=DE'; '' removes the filter
     #[arg(long, value_name = "LIST")]
     pub require: Option<Requirements>,
-    /// Publish files that are excluded by default, such as .nojekyll or '*.pem'; can be repeated
+    /// Publish files that are excluded by default, such as .nojekyll or '*.pem'; adds to the site's
+    /// list, and '' clears it
     #[arg(long, value_name = "PATTERN")]
-    pub include: Vec<glob::Pattern>,
-    /// Leave out files or folders, such as .htaccess or 'drafts/*'; can be repeated
+    pub include: Vec<String>,
+    /// Leave out paths by a .gitignore pattern, such as .htaccess or /drafts/; adds to the site's
+    /// list, and '' clears it
     #[arg(long, value_name = "PATTERN")]
-    pub exclude: Vec<glob::Pattern>,
+    pub exclude: Vec<String>,
     /// Only list the files that would be published
     #[arg(long)]
     pub dry_run: bool,

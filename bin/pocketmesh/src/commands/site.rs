@@ -1,6 +1,7 @@
 //! `site`: publishing folders, and reading sites through the own daemon.
 
 mod doubts;
+mod filter;
 mod folder;
 mod follow;
 mod publish;

@@ -76,6 +76,18 @@ impl Patterns {
     pub fn excludes(&self, path: &Path, is_folder: bool) -> bool {
         self.matcher.matched(path, is_folder).is_ignore()
     }
+
+    /// Whether a pattern or an exception matches.
+    pub fn mentions(&self, path: &Path, is_folder: bool) -> bool {
+        !self.matcher.matched(path, is_folder).is_none()
+    }
+
+    /// The form of a pattern that still holds when `root` has moved.
+    pub fn portable(pattern: &str, root: &Path) -> String {
+        let line = Line::new(pattern, String::new(), root);
+        let (sign, rest) = line.split();
+        format!("{sign}{}", line.inside.as_deref().unwrap_or(rest))
+    }
 }
 
 impl Line {

@@ -829,6 +829,11 @@ class SiteFiles(TypedDict):
 SiteName: TypeAlias = str
 
 
+class SitePatterns(TypedDict):
+    exclude: list[str]
+    include: list[str]
+
+
 SnapshotChange: TypeAlias = (
     Literal["added", "removed"] | Literal["changed"] | Literal["metadata"] | Literal["unread"]
 )
@@ -1662,6 +1667,7 @@ class PublishSite(TypedDict):
     edges: NotRequired[int | None]
     fresh: NotRequired[bool | None]
     label: str
+    patterns: NotRequired[SitePatterns | None]
     require: NotRequired[Requirements | None]
     spa: NotRequired[bool | None]
     trees: list[Output]

@@ -91,8 +91,7 @@ impl Review {
         let (folder, name) = split(path);
         if name == NETLIFY && lines(&text).any(|(line, _)| begins_netlify_rule(line)) {
             self.notes.push(format!(
-                "the rules of {path} are ignored, even those that protect pages: move them to \
-                 {HEADERS} and {REDIRECTS}"
+                "the rules of {path} are ignored: move them to {HEADERS} and {REDIRECTS}"
             ));
         }
         let everything = format!("/{}*", folder.trim_start_matches("../"));
@@ -117,6 +116,9 @@ impl Review {
                         && !is_preview(scope) =>
                 {
                     Some("protects pages, but would be ignored".into())
+                }
+                _ if name == NETLIFY && protects_at_netlify(&lower) => {
+                    Some("may protect pages, but would be ignored".into())
                 }
                 _ => None,
             };
@@ -231,6 +233,16 @@ fn begins_netlify_rule(line: &str) -> bool {
     ["headers", "redirects", "edge_functions"]
         .iter()
         .any(|it| key.starts_with(it))
+}
+
+/// Whether a line of `netlify.toml` sets a protective header, turns readers away, or runs code that
+/// may do so.
+fn protects_at_netlify(line: &str) -> bool {
+    let dense = String::from_iter(words(line));
+    let status = dense.strip_prefix("status=");
+    dense.starts_with("[[edge_functions")
+        || status.is_some_and(|it| it.starts_with("401") || it.starts_with("403"))
+        || is_protective(line)
 }
 
 /// Whether a line of `_redirects` turns readers away even where a file exists.

@@ -32,6 +32,19 @@ fn a_rule_that_restricts_access_stops_the_publication_and_names_the_file() {
 }
 
 #[test]
+fn a_rule_of_netlify_stops_it_only_if_it_may_protect_a_page() {
+    for (rule, stops) in [
+        ("[[redirects]]\nstatus = 403", true),
+        ("[[headers]]\nvalues.X-Frame-Options = 'DENY'", true),
+        ("[[edge_functions]]\nfunction = 'login'", true),
+        ("[[redirects]]\nstatus = 301", false),
+    ] {
+        let refusal = review("netlify.toml", rule).refusal();
+        assert_eq!(refusal.is_some(), stops, "{rule}");
+    }
+}
+
+#[test]
 fn any_file_for_another_servers_protection_stops_it_unread() {
     for (path, name) in [
         ("in/.htaccess", ".htaccess"),

@@ -1,16 +1,11 @@
 //! What an owner should hear before a folder is published.
 
 use super::folder::{Folder, INDEX, LISTING_START, Source};
-use crate::{
-    context::Context,
-    format::terminal::one_line,
-    outcome::Error,
-    output,
-    ui::question::{confirm, terminal},
-};
+use crate::{context::Context, format::terminal::one_line, outcome::Error, output};
 use pocketmesh_api::site::{LIST_SITE_FILES, Site, SiteFiles};
 use pocketmesh_node::{site_hashed, site_rules};
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::Read,
     path::{Path, PathBuf},
@@ -71,31 +66,32 @@ fn netlify_folder(top: &Path) -> Option<PathBuf> {
     base.join(setting("publish")?).canonicalize().ok()
 }
 
-/// Warns of an update that looks like the wrong folder, and returns whether it has.
-pub async fn warn_of_update(context: &Context, site: &Site, folder: &Folder) -> bool {
-    // The upload reports a failure.
-    let before = context.client().call(LIST_SITE_FILES, &site.name).await;
-    let Some(doubt) = before.ok().and_then(|before| doubt(&before, folder)) else {
-        return false;
-    };
-    output::note(format!(
-        "This may be the wrong folder: {doubt}.\n`{} site rollback {}` undoes an update.",
-        context.program, site.label
-    ));
-    true
-}
-
-/// The same, but on a terminal it asks.
-pub async fn confirm_update(
+/// Warns of an update that may publish more or less than was meant, and returns whether it has.
+pub async fn warn_of_update(
     context: &Context,
     site: &Site,
     folder: &Folder,
-    yes: bool,
-) -> Result<(), Error> {
-    if warn_of_update(context, site, folder).await && terminal().is_some() {
-        confirm("replace the site with it, in PUBLIC?", yes)?;
+    may_lack_patterns: bool,
+) -> Result<bool, Error> {
+    let before = context.client().call(LIST_SITE_FILES, &site.name).await?;
+    if let Some(doubt) = doubt(&before, folder) {
+        output::note(format!(
+            "This may be the wrong folder: {doubt}.\n`{} site rollback {}` undoes an update.",
+            context.program, site.label
+        ));
+        return Ok(true);
     }
-    Ok(())
+    if may_lack_patterns {
+        let public = BTreeSet::from_iter(&before.paths);
+        if let Some(new) = folder.files.keys().find(|path| !public.contains(path)) {
+            output::note(format!(
+                "The site was restored, without its --exclude. The folder has more files, such as {}.",
+                one_line(new)
+            ));
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn doubt(before: &SiteFiles, folder: &Folder) -> Option<String> {

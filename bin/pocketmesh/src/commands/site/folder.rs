@@ -1,12 +1,12 @@
 //! Which files of a folder become public, and the pages for a folder that has none.
 
+use super::filter::{Choice, Filter};
 use crate::{format::terminal::one_line, outcome::Error};
-use glob::Pattern;
 use pocketmesh_node::{
     Home,
     site_rules::{NETLIFY, is_rule_file},
 };
-use pocketmesh_types::{limits, size::Size, tree};
+use pocketmesh_types::{limits, site::SitePatterns, size::Size, tree};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -54,6 +54,8 @@ pub struct Folder {
     pub files: BTreeMap<String, Source>,
     /// Without those that the owner has excluded.
     pub left_out: Vec<String>,
+    /// Those that have chosen the files.
+    pub patterns: SitePatterns,
 }
 
 fn is_private(name: &str) -> bool {
@@ -86,7 +88,7 @@ fn is_peers_data(place: &Path) -> bool {
 }
 
 /// It fails if anything cannot be read: an update without that file would delete it.
-pub fn read(dir: &Path, include: &[Pattern], exclude: &[Pattern]) -> Result<Folder, Error> {
+pub fn read(dir: &Path, saved: &SitePatterns, given: &SitePatterns) -> Result<Folder, Error> {
     let root = dir
         .canonicalize()
         .map_err(|error| Error::unreadable("the folder", dir, &error))?;
@@ -102,6 +104,7 @@ pub fn read(dir: &Path, include: &[Pattern], exclude: &[Pattern]) -> Result<Fold
         )));
     }
     let relative = |place: &Path| place.trim_prefix(&root).to_owned();
+    let mut filter = Filter::new(saved, given, &root)?;
     let mut folder = Folder::default();
     let mut entries = WalkDir::new(&root)
         .min_depth(1)
@@ -112,30 +115,27 @@ pub fn read(dir: &Path, include: &[Pattern], exclude: &[Pattern]) -> Result<Fold
         let (about, entry) = match entry.and_then(|it| Ok((it.metadata()?, it))) {
             Ok(found) => found,
             // A link that leads nowhere, or in a circle.
-            Err(error) if error.path().is_some_and(Path::is_symlink) => {
-                folder.left_out.extend(
-                    error
-                        .path()
-                        .map(|it| one_line(&relative(it).to_string_lossy())),
-                );
+            Err(ref error) if let Some(link) = error.path().filter(|it| it.is_symlink()) => {
+                let path = relative(link);
+                if filter.choose(&path, false) != Choice::Excluded {
+                    folder.left_out.push(one_line(&path.to_string_lossy()));
+                }
                 continue;
             }
             Err(error) => return Err(Error::usage(format!("{error}: check its permissions"))),
         };
         let path = relative(entry.path());
-        let matches =
-            |it: &Pattern| it.matches_path(&path) || it.matches_path(entry.file_name().as_ref());
-        if exclude.iter().any(matches) {
+        let choice = filter.choose(&path, about.is_dir());
+        if choice == Choice::Excluded {
             if about.is_dir() {
                 entries.skip_current_dir();
             }
             continue;
         }
-        let is_named = include.iter().any(matches);
         let is_forbidden =
             (about.is_dir() || entry.path_is_symlink()) && is_peers_data(entry.path());
         if is_forbidden
-            || !(is_named || is_public(&entry, &root))
+            || !(choice == Choice::Included || is_public(&entry, &root))
             || !(about.is_dir() || about.is_file())
         {
             folder.left_out.push(one_line(&path.to_string_lossy()));
@@ -152,6 +152,8 @@ pub fn read(dir: &Path, include: &[Pattern], exclude: &[Pattern]) -> Result<Fold
             )?;
         }
     }
+    filter.check_all_matched(dir)?;
+    folder.patterns = filter.all;
     if folder.files.is_empty() {
         return Err(Error::usage(format!(
             "{} has no file to publish: build the site first",

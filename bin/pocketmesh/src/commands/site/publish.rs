@@ -21,8 +21,8 @@ use indicatif::ProgressBar;
 use pocketmesh_api::site::{self as api, PublishSite};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::{
-    BlobId, Hash, Output, limits,
-    site::{self, Domain, SiteName},
+    BlobId, Hash, Output, PeerId, limits,
+    site::{self, Domain, SiteName, SitePatterns},
     size::Size,
     tree::File,
 };
@@ -37,35 +37,29 @@ const LEFT_OUT_SHOWN: usize = 8;
 
 pub async fn run(context: &Context, args: Publish) -> Outcome {
     let domains = domains(args.domain)?;
-    let mut folder = folder::read(&args.dir, &args.include, &args.exclude)?;
-    if !folder.files.contains_key(INDEX) {
-        if args.spa == Some(true) {
-            return Err(Error::usage(
-                "--spa needs an index.html: name the folder that the build has written",
-            ));
-        }
-        context.note("there is no index.html, so readers get a list of the files");
-        folder.add_listings()?;
-    }
+    let saved = pocketmesh_node::site_patterns(&context.dir, &args.label).map_err(Error::failed)?;
+    let given = SitePatterns {
+        include: args.include,
+        exclude: args.exclude,
+    };
+    let mut folder = folder::read(&args.dir, &saved.patterns, &given)?;
+    let patterns = folder.patterns.clone();
+    note_patterns(context, &patterns);
+    // An excluded file goes offline at once, even if its name has a hash.
+    let is_new = |it: &String| !it.starts_with('!') && !saved.patterns.exclude.contains(it);
+    let hides_more = patterns.exclude.iter().any(is_new);
+    ensure_index(context, &mut folder, args.spa == Some(true))?;
     doubts::review_rules(&args.dir, &folder)?;
     let before = published(context, &args.label).await;
     if args.dry_run {
         // A dry run needs no daemon.
         if let Ok(Some(site)) = &before {
-            doubts::warn_of_update(context, site, &folder).await;
+            doubts::warn_of_update(context, site, &folder, saved.may_lack_some).await?;
         }
         return list(context, &folder);
     }
     let before = before?;
-    let mut chosen = match &args.with[..] {
-        [] => None,
-        [any] if any == "any" => Some(Vec::new()),
-        peers => Some(which_peer::named(context, peers).await?),
-    };
-    if let Some(peers) = &mut chosen {
-        peers.sort();
-        peers.dedup();
-    }
+    let chosen = chosen(context, &args.with).await?;
     let edges = args.edges.or_else(|| {
         u8::try_from(chosen.as_ref()?.len())
             .ok()
@@ -74,7 +68,11 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
     note_left_out(context, &folder, LEFT_OUT_SHOWN);
     match &before {
         None => ask(&folder, args.yes)?,
-        Some(site) => doubts::confirm_update(context, site, &folder, args.yes).await?,
+        Some(site) => {
+            if doubts::warn_of_update(context, site, &folder, saved.may_lack_some).await? {
+                confirm("replace the site with it, in PUBLIC?", args.yes)?;
+            }
+        }
     }
 
     let had_words = twelve_words::of_sites(context)?.is_some();
@@ -86,7 +84,8 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         edges,
         chosen,
         domains,
-        fresh: args.fresh.then_some(true),
+        fresh: Some(args.fresh || hides_more),
+        patterns: Some(patterns),
     };
     let name = submit(context, &request).await?;
     // Standard error may go to the log of a build, so the words themselves are not shown.
@@ -103,6 +102,31 @@ pub async fn run(context: &Context, args: Publish) -> Outcome {
         is_settled(site) && !(site.is_searching && (hires || site.edges.is_empty()))
     })
     .await
+}
+
+fn ensure_index(context: &Context, folder: &mut Folder, is_spa: bool) -> Result<(), Error> {
+    if folder.files.contains_key(INDEX) {
+        return Ok(());
+    }
+    if is_spa {
+        return Err(Error::usage(
+            "--spa needs an index.html: name the folder that the build has written",
+        ));
+    }
+    context.note("there is no index.html, so readers get a list of the files");
+    folder.add_listings()
+}
+
+/// `None` leaves the chosen edges as they are.
+async fn chosen(context: &Context, with: &[String]) -> Result<Option<Vec<PeerId>>, Error> {
+    let mut peers = match with {
+        [] => return Ok(None),
+        [any] if any == "any" => Vec::new(),
+        names => which_peer::named(context, names).await?,
+    };
+    peers.sort();
+    peers.dedup();
+    Ok(Some(peers))
 }
 
 /// The owner's site with this label, unless it is removed.
@@ -147,6 +171,15 @@ fn list(context: &Context, folder: &Folder) -> Outcome {
         note_left_out(context, folder, usize::MAX);
     }
     Ok(Exit::Complete)
+}
+
+fn note_patterns(context: &Context, patterns: &SitePatterns) {
+    let include = patterns.include.iter().map(|it| format!("--include={it}"));
+    let exclude = patterns.exclude.iter().map(|it| format!("--exclude={it}"));
+    let flags = Vec::from_iter(include.chain(exclude));
+    if !flags.is_empty() {
+        context.note(one_line(&format!("the site has {}", flags.join(" "))));
+    }
 }
 
 fn note_left_out(context: &Context, folder: &Folder, most: usize) {

@@ -97,6 +97,7 @@ async fn publish(host: &Host, request: PublishSite) -> Answer<SiteName> {
         require,
         domains,
         fresh,
+        patterns,
     } = request;
     let draft = Draft {
         label,
@@ -107,6 +108,7 @@ async fn publish(host: &Host, request: PublishSite) -> Answer<SiteName> {
         require,
         wanted: edges.map(usize::from),
         chosen,
+        patterns,
     };
     let words = host
         .context

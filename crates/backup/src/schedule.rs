@@ -41,6 +41,17 @@ impl Settings {
         self.before = more.before.or(self.before.take());
     }
 
+    /// Replaces the options that are given, and keeps the others.
+    pub fn change(&mut self, given: Self) {
+        if !given.exclude.is_empty() {
+            self.exclude.clear();
+        }
+        if !given.exclude_from.is_empty() {
+            self.exclude_from.clear();
+        }
+        self.extend(given);
+    }
+
     /// As a person would type them.
     pub fn flags(&self) -> Vec<String> {
         let mut flags = Vec::from_iter(self.exclude.iter().map(|it| format!("--exclude={it}")));

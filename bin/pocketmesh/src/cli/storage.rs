@@ -40,6 +40,8 @@ pub enum Storage {
     /// Discard all changes that are not uploaded yet, such as those of an interrupted put
     Cancel,
     /// Back up a folder at regular intervals; without arguments, list the schedules
+    ///
+    /// If the folder has a schedule, omitted options keep their values. To drop one, `unschedule` first.
     Schedule(ScheduleArgs),
     /// End a scheduled backup; its stored files and snapshots stay
     Unschedule {

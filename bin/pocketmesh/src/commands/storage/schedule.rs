@@ -23,7 +23,7 @@ use pocketmesh_api::{
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
     reason,
 };
-use pocketmesh_backup::{Schedule, paths, put::Mode};
+use pocketmesh_backup::{Schedule, Settings, paths, put::Mode};
 use pocketmesh_node::Schedules;
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::{Value, json};
@@ -83,28 +83,34 @@ async fn draft(
     every: Duration,
     on_alert: Option<String>,
 ) -> Result<Draft, Error> {
-    if !put.source.exists() {
-        backup::before(context, policy.before.as_deref(), &put.source).await?;
+    let mut put = put.clone();
+    let mut settings = Settings::default();
+    let former = of(context, &put)?;
+    if let Some(former) = &former {
+        put.path = Some(format!("storage:/{}", former.path));
+        settings = former.run_settings();
     }
-    let settings = sources::settings(&put.selection, Some(policy))?;
+    settings.change(sources::settings(&put.selection, Some(policy))?);
+    if !put.source.exists() {
+        backup::before(context, settings.before.as_deref(), &put.source).await?;
+    }
     let request = Request {
-        args: put,
+        args: &put,
         mode: Mode::Backup,
         settings,
     };
     let run = put::vet(context, &request).await?;
     let mut others = Schedules::read(&context.dir).valid.into_iter();
     let replaced = others.find(|it| it.path == run.top());
-    let former = replaced.as_ref().map(Schedule::keep);
     let mut schedule = Schedule {
         path: run.top().into(),
         source: absolute(&put.source)?,
         settings: request.settings,
         every,
-        on_alert,
+        on_alert: on_alert.or_else(|| former?.on_alert),
         created: UnixTime(wait::since(UnixTime(0)).as_millis() as u64),
     };
-    schedule.settings.keep = policy.keep.or(former).or(Some(run.keep()));
+    schedule.settings.keep.get_or_insert(run.keep());
     for file in &schedule.settings.exclude_from {
         absolute(file)?;
     }
@@ -194,20 +200,21 @@ pub async fn remove(context: &Context, name: &Path) -> Outcome {
     )
 }
 
-/// The schedule of a run's source, if it has one for the run's path.
+/// The schedule of a run's source, if it has one for the run's path. Of several, that under the
+/// source's own name comes first.
 pub fn of(context: &Context, put: &Put) -> Result<Option<Schedule>, Error> {
     let source = sources::normal(&put.source)?;
-    let path = put
-        .path
-        .as_deref()
-        .map(|it| paths::folder(paths::typed(it)));
-    let mut all = Schedules::read(&context.dir).valid.into_iter();
-    Ok(all.find(|it| {
-        has_source(it, &source)
-            && path
-                .as_ref()
-                .is_none_or(|path| *path == paths::folder(&it.path))
-    }))
+    let name = paths::stored(source.file_name().unwrap_or_default());
+    let mut meant = Schedules::read(&context.dir).valid;
+    meant.retain(|it| has_source(it, &source));
+    if let Some(path) = &put.path {
+        let folder = paths::folder(paths::typed(path));
+        // A file that is sent to a folder is stored inside it.
+        let inside = format!("{folder}{name}");
+        meant.retain(|it| paths::folder(&it.path) == folder || it.path == inside);
+    }
+    let has_other_name = |it: &Schedule| it.path.trim_suffix('/') != name;
+    Ok(meant.into_iter().min_by_key(has_other_name))
 }
 
 /// All that a person has chosen for a schedule, but for its interval.
@@ -226,13 +233,8 @@ fn name_changes(context: &Context, old: &Schedule, new: &Schedule) {
             "--keep {keep} applies for another week, so you can go back to it"
         ));
     }
-    let mut dropped = all_options(old);
-    dropped.retain(|it| !it.starts_with("--keep=") && !all_options(new).contains(it));
-    super::tally::warn(
-        dropped
-            .iter()
-            .map(|it| format!("the schedule no longer has {it}")),
-    );
+    let options = all_options(new).join(" ");
+    context.note(one_line(&format!("the schedule has {options}")));
 }
 
 fn absolute(path: &Path) -> Result<String, Error> {

@@ -144,12 +144,24 @@ fn a_run_by_hand_obeys_the_schedule(scene: &Scene) {
     scene.ok(OWNER, "storage schedule p --every 1h --exclude private");
     scene.fails(OWNER, "storage backup p", 0, "has 0 files");
     scene.fails(OWNER, "storage backup p/../p/.", 0, "has 0 files");
-    scene.fails(
+    let options = || scene.json(OWNER, "storage schedule")[0]["options"].to_string();
+    scene.ok(
         OWNER,
-        "storage schedule p --every 1h",
-        0,
-        "no longer has --exclude",
+        "storage schedule p --every 1h --before true --on-alert true -x",
     );
+    let all = options();
+    for option in [
+        "--exclude=private",
+        "--before=true",
+        "--on-alert=true",
+        "--one-file-system",
+    ] {
+        assert_contains(&all, option);
+    }
+    scene.ok(OWNER, "storage schedule p --every 2h");
+    assert_eq!(options(), all);
+    scene.ok(OWNER, "storage schedule p --every 2h --exclude priv*");
+    assert_eq!(options(), all.replace("private", "priv*"));
     scene.ok(OWNER, "storage unschedule p");
 }
 

@@ -34,12 +34,11 @@ pub async fn run(context: &Context, args: Backup) -> Outcome {
     if args.scheduled {
         return run_scheduled(context, args.put).await;
     }
-    let mut runs = Runs::new(context, args.put, args.sources)?;
+    let mut runs = Runs::new(args.put, args.sources)?;
     if runs.is_list {
         return run_each(context, runs.each, &args.policy).await;
     }
-    let (mut report, line) = run_one(context, runs.each.remove(0), &args.policy).await?;
-    report.warnings.splice(..0, runs.warnings);
+    let (report, line) = run_one(context, runs.each.remove(0), &args.policy).await?;
     tally::conclude(context, &report, line)
 }
 

@@ -32,6 +32,11 @@ pub struct Request<'a> {
 }
 
 pub async fn run(context: &Context, args: &Put, mode: Mode) -> Outcome {
+    if let Some(second) = sources::second_folder(args) {
+        return Err(Error::usage(format!(
+            "{second} is another folder here: put each by itself, or write storage:{second}"
+        )));
+    }
     let settings = sources::settings(&args.selection, None)?;
     let (report, line) = perform(
         context,

@@ -47,7 +47,7 @@ pub async fn run(context: &Context, args: ScheduleArgs) -> Outcome {
         selection: args.selection,
         ..Put::default()
     };
-    let runs = Runs::new(context, put, args.sources)?;
+    let runs = Runs::new(put, args.sources)?;
     // Nothing is scheduled unless all can be.
     let mut drafts = Vec::new();
     for put in &runs.each {

@@ -1,11 +1,8 @@
 //! Which arguments of `storage backup` and `storage schedule` are sources, and their settings.
 
-use super::tally;
 use crate::{
     cli::storage::{Policy, Put, Selection, Sources},
-    context::Context,
     outcome::Error,
-    ui::question,
 };
 use pocketmesh_backup::{Settings, paths};
 use std::{
@@ -18,33 +15,18 @@ pub struct Runs {
     pub each: Vec<Put>,
     /// Whether the person has used the form for several sources. JSON is a list then.
     pub is_list: bool,
-    /// They are printed already.
-    pub warnings: Vec<String>,
 }
 
 impl Runs {
-    pub fn new(context: &Context, mut first: Put, sources: Sources) -> Result<Self, Error> {
-        let mut warnings = Vec::new();
-        let mut is_list = sources.each || !sources.more.is_empty();
+    pub fn new(mut first: Put, sources: Sources) -> Result<Self, Error> {
+        let is_list = sources.each || !sources.more.is_empty();
         if let Some(second) = second_folder(&first).filter(|_| !is_list) {
-            let one = first.source.display();
-            match question::person(context).filter(|_| !first.selection.yes) {
-                Some(terminal) => {
-                    let question =
-                        format!("{second} is a folder here. Back up both {one} and {second}?");
-                    is_list = question::ask(&terminal, &question).map_err(Error::failed)?;
-                    question::confirm(
-                        &format!("Store only {one}, under the name {second}?"),
-                        is_list,
-                    )?;
-                }
-                None => warnings.push(format!(
-                    "the folder {second} is not read: {one} is stored under that name. For both \
-                     folders add --each; for only the name write --as {second}"
-                )),
-            }
+            return Err(Error::usage(format!(
+                "{second} is another folder here: add --each for both, or write --as {second} to \
+                 store {} under that name",
+                first.source.display()
+            )));
         }
-        tally::warn(&warnings);
         let second = first.path.take_if(|_| is_list).map(PathBuf::from);
         first.path = sources
             .name
@@ -57,21 +39,22 @@ impl Runs {
         }));
         let each = [vec![first], further].concat();
         check_names(&each)?;
-        Ok(Self {
-            each,
-            is_list,
-            warnings,
-        })
+        Ok(Self { each, is_list })
     }
 }
 
-/// The second argument, if it names another folder of this machine.
-fn second_folder(put: &Put) -> Option<&str> {
+/// The second argument, if it names a folder of this machine that may be meant as a source too.
+pub fn second_folder(put: &Put) -> Option<&str> {
     let second = put.path.as_deref()?;
+    let place = Path::new(second).canonicalize().ok()?;
+    // Nobody names a source beside a folder that contains it.
+    let has_source = put
+        .source
+        .canonicalize()
+        .is_ok_and(|it| it.starts_with(&place));
     // These are the usual ways to write the top of the storage.
     let is_top = paths::typed(second).is_empty();
-    let place = Path::new(second);
-    (!is_top && place.is_dir() && !paths::is_same_place(place, &put.source)).then_some(second)
+    (place.is_dir() && !has_source && !is_top).then_some(second)
 }
 
 fn check_names(runs: &[Put]) -> Result<(), Error> {

@@ -80,7 +80,7 @@ fn slips_are_named(scene: &Scene) {
     }
     scene.ok(OWNER, "storage put anna");
     scene.write("ben/a.tmp", b"another");
-    let rehearsed = scene.json(OWNER, "storage put ben anna --dry-run");
+    let rehearsed = scene.json(OWNER, "storage put ben storage:anna --dry-run");
     assert_eq!(rehearsed["planned"], json!({ "anna/a.tmp": "replace" }));
     assert_contains(&rehearsed["warnings"].to_string(), "another source");
 

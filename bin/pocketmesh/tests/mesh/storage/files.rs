@@ -86,7 +86,12 @@ fn a_second_put_sends_what_changed_and_earlier_versions_stay() {
 
     scene.fails(OWNER, "storage rm docs", 2, "-r");
     fs::create_dir(scene.path("unmounted")).unwrap();
-    scene.fails(OWNER, "storage put unmounted docs --delete", 2, "empty");
+    scene.fails(
+        OWNER,
+        "storage put unmounted storage:docs --delete",
+        2,
+        "empty",
+    );
     scene.fails(
         OWNER,
         "storage put docs/same docs/edited",

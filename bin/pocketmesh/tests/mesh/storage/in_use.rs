@@ -136,7 +136,7 @@ fn the_view_answers_like_a_stored_folder(scene: &Scene) {
     assert_eq!(shown(scene, "v"), ["v/a", "v/b", "v/d"]);
     assert_eq!(scene.json(OWNER, "storage put v/d v/d")["files"], 1);
     scene.write("note", b"put");
-    scene.ok(OWNER, "storage put note v/");
+    scene.ok(OWNER, "storage put note storage:v/");
     let third = back_up(scene, "v --delete");
     assert_eq!(shown(scene, "v"), ["v/a", "v/c", "v/d", "v/note"]);
     assert_contains(
@@ -154,12 +154,10 @@ fn each_argument_can_be_a_source(scene: &Scene) {
     for name in ["Documents", "Pictures", "Music", "old/Music"] {
         scene.write(&format!("{name}/file"), name.as_bytes());
     }
-    scene.fails(
-        OWNER,
-        "storage backup Documents Pictures -n",
-        0,
-        "the folder Pictures is not read",
-    );
+    for command in ["put", "backup --yes", "schedule --every 1d"] {
+        let line = format!("storage {command} Documents Pictures/");
+        scene.fails(OWNER, &line, 2, "Pictures/ is another folder here");
+    }
     scene.fails(
         OWNER,
         "storage backup --each Music old/Music",

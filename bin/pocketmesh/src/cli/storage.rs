@@ -241,7 +241,7 @@ pub enum SnapshotAction {
     },
     /// Confirm that a large change was intended, so that the snapshot on hold can be pruned
     Accept {
-        /// Held snapshots [default: all]
+        /// Held snapshots [default: the only one]
         #[arg(value_name = "ID")]
         ids: Vec<String>,
     },

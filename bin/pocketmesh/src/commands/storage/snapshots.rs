@@ -326,9 +326,18 @@ async fn accept(context: &Context, all: &[Snapshot], ids: &[String]) -> Outcome 
     } else {
         named(all, ids)?
     };
-    let held = meant.into_iter().filter(|it| it.hold.is_some());
-    let held = held.inspect(|it| context.note(one_line(&title(it))));
-    let ids = Vec::from_iter(held.map(|it| it.id.clone()));
+    let held = Vec::from_iter(meant.into_iter().filter(|it| it.hold.is_some()));
+    for snapshot in &held {
+        context.note(one_line(&title(snapshot)));
+    }
+    let is_unnamed = ids.is_empty();
+    let ids = Vec::from_iter(held.iter().map(|it| it.id.clone()));
+    if is_unnamed && ids.len() > 1 {
+        return Err(Error::usage(format!(
+            "several snapshots are held ({}): name those that you accept",
+            ids.join(", ")
+        )));
+    }
     context.client().call(ACCEPT_SNAPSHOTS, &ids).await?;
     let note = format!("{} no longer held", count(ids.len() as u64, "snapshot"));
     report(context, json!({ "accepted": ids }), note)

@@ -221,7 +221,8 @@ fn an_attack_over_two_runs_holds_the_state_before_both(scene: &Scene) {
         OWNER,
         &format!("storage get r r --force --snapshot {whole}"),
     );
-    scene.ok(OWNER, "storage snapshots accept");
+    let all = ids(scene, "r").join(" ");
+    scene.ok(OWNER, &format!("storage snapshots accept {all}"));
     back_up(scene, "r");
     assert!(!scene.ok(OWNER, "storage status").contains("is held"));
 }

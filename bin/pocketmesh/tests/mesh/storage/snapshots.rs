@@ -111,6 +111,14 @@ fn the_state_before_ransomware_is_held(scene: &Scene) {
     assert_eq!(ids(scene, "h"), [good, last]);
     assert_contains(&scene.ok(OWNER, "storage status"), "is held");
     scene.fails(OWNER, "storage get h/0 - --snapshot latest", 0, "is held");
+    (0..3).for_each(|it| scene.write(&format!("g/{it}"), b"soon gone"));
+    let other = back_up(scene, "g");
+    (0..3).for_each(|it| fs::remove_file(scene.path(&format!("g/{it}"))).expect("removed"));
+    scene.write("g/rest", b"");
+    back_up(scene, "g");
+    scene.fails(OWNER, "storage snapshots accept", 2, &other);
+    scene.ok(OWNER, &format!("storage snapshots accept {other}"));
+    assert_contains(&scene.ok(OWNER, "storage status"), "is held");
     scene.ok(OWNER, "storage snapshots accept");
     let last = back_up(scene, "h");
     assert_eq!(ids(scene, "h"), [&*last]);

@@ -75,7 +75,9 @@ fn status_and_grants_show_every_service_in_use() -> Checked {
         pair.client.ok("storage status")?;
         let status = pair.client.ok("status")?;
         require(
-            status.contains("without an end") && status.contains("relayed for this"),
+            ["safe at the keepers", "without an end", "relayed for this"]
+                .iter()
+                .all(|words| status.contains(words)),
             "the status has not settled",
         )
     })?;

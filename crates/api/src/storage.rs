@@ -22,6 +22,9 @@ pub const BATCH_BYTES_MAX: u64 = 8 << 20;
 
 pub const GET_STORAGE: Endpoint<(), Lockers> =
     Endpoint::get("/v1/storage", "Show the health of the storage").within(LONG);
+/// It first finds out which keepers are there now, which takes up to 7 s if one has gone.
+pub const GET_SAFETY: Endpoint<(), Vec<Safety>> =
+    Endpoint::get("/v1/storage/safety", "Judge whether the files are safe").within(LONG);
 pub const INIT_STORAGE: Endpoint<Json<InitStorage>, NewStorage> = Endpoint::post(
     "/v1/storage/init",
     "Create a storage, and get its recovery phrase",
@@ -155,6 +158,30 @@ pub struct Locker {
     pub keepers: Vec<Keeper>,
     /// Delays and risks, the most urgent first.
     pub findings: Vec<Finding>,
+}
+
+/// Whether the files of one storage are safe now.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Safety {
+    pub locker: LockerId,
+    pub state: SafetyState,
+    /// The state and its gravest cause, in one sentence.
+    pub text: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SafetyState {
+    /// All keepers are there and have all files, and every backup has finished.
+    Safe,
+    /// The keepers are ready, and nothing is stored.
+    Empty,
+    /// An upload, a backup or a visit to the keepers is under way.
+    Pending,
+    /// A keeper is absent, a backup is unfinished, or something else needs the owner.
+    AtRisk,
+    /// Files are lost or cannot be read, or a backup is overdue.
+    Failing,
 }
 
 /// The weakest set of keepers. Its data survives the loss of `whole` − `needed` more of them.

@@ -80,5 +80,6 @@ pub use services::exit::consent as exit_consent;
 pub use services::sharing::shares::ModelShares;
 pub use services::site_words;
 pub use services::storage::backups::{folders as backup_folders, schedule::Schedules};
+pub use services::storage::unfinished::BackupMark;
 pub use services::{ServiceKind, chain, sites::settings::Edge as EdgeSettings};
 pub use views::{reasons, support, wallet};

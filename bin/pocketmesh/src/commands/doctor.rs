@@ -21,6 +21,7 @@ use finding::{Finding, Verdict};
 use pocketmesh_api::{
     ClientError, Status,
     status::{GET_STATUS, ServiceProblem},
+    storage::SafetyState,
 };
 use pocketmesh_node::grants::{Kind, Table, can_lend};
 use pocketmesh_node::{Home, ServiceKind, home::OpenError, lost_journals, native, reasons};
@@ -191,12 +192,19 @@ async fn daemon(context: &Context) -> Vec<Finding> {
     findings
 }
 
-/// What the keepers have confirmed, if that is everything. Anything less is among the problems.
+/// Whether the stored files are safe. The problems say if a cause is a failure.
 async fn stored_files(context: &Context) -> Option<Finding> {
-    let own = super::storage::status::own(context).await.ok()?;
-    let health = own.health?;
-    (health.whole == health.places && own.lost_files == 0)
-        .then(|| Finding::ok("keepers", super::storage::status::line(&own)))
+    let (safety, own) = super::storage::status::judged(context).await?;
+    Some(match safety.state {
+        SafetyState::Safe | SafetyState::Empty => {
+            let keepers = super::storage::status::line(&own);
+            Finding::ok("keepers", format!("{}: {keepers}", safety.text))
+        }
+        SafetyState::Pending | SafetyState::AtRisk | SafetyState::Failing => {
+            let remedy = format!("see `{} storage status`", context.program);
+            Finding::lacks("keepers", safety.text).remedy(remedy)
+        }
+    })
 }
 
 /// The status after the services have asked their peers. A daemon that is stuck is asked only once.

@@ -19,9 +19,10 @@ pub async fn show(context: &Context) -> Outcome {
     if context.json {
         output::json(&status)?;
     } else {
-        output::page(
-            text(context, &status) + &services::lines(context).await + &warnings(&status) + "\n",
-        )?;
+        let services = services::lines(context).await;
+        // For those lines, the daemon may have found that a keeper has gone.
+        let status = context.client().call(GET_STATUS, ()).await?;
+        output::page(text(context, &status) + &services + &warnings(&status) + "\n")?;
         if let Some(warning) = crate::device::unsealed::warning(context) {
             output::note(format!("warning: {warning}"));
         }

@@ -9,6 +9,7 @@ mod in_use;
 mod keepers;
 mod kills;
 mod released;
+mod safety;
 mod sharing;
 mod snapshots;
 

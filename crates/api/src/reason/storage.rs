@@ -100,9 +100,12 @@ declare! {
         "the last run of a scheduled backup has failed, for the cause that the message names",
         "mend that, and the daemon tries again";
     BACKUP_INCOMPLETE = "backup_incomplete":
-        "the last run of a scheduled backup has left files out, has found none, or has met \
+        "the last run of a backup has left files out, has found none, or has met \
          stored files that are not its own",
         "run `pocketmesh storage backup` for its folder, which names all";
+    BACKUP_UNFINISHED = "backup_unfinished":
+        "a backup was interrupted or has failed before it had its snapshot",
+        "run it again, or give it up with `pocketmesh storage cancel`";
     SNAPSHOT_HELD = "snapshot_held":
         "much of a folder has vanished or was replaced, so the snapshot before is held",
         "see `pocketmesh storage snapshots`; then fetch what you miss, and answer with \

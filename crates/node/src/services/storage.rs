@@ -10,10 +10,13 @@ mod handlers;
 mod history;
 mod host;
 mod retention;
+mod roll_call;
 mod s3;
+mod safety;
 pub mod settings;
 mod snapshots;
 mod sync;
+pub mod unfinished;
 mod views;
 
 use super::{Activity, Context, Declaration, Grants, Health, Rules, Service, StreamLimits};

@@ -14,13 +14,15 @@ use pocketmesh_types::{
     Hash, PeerId,
     rental::{self, Head, Quote, Refusal},
 };
-use std::collections::HashSet;
-use tokio::time::Instant;
+use std::{collections::HashSet, time::Duration};
+use tokio::time::{Instant, timeout};
 
 /// How often a survey begins anew because the writer or the custodian came in between.
 const ATTEMPTS: usize = 4;
 /// Every survey asks about this many shards of dropped packs. About more it asks only with a reason.
 const UNDO_SHARDS_FEW: usize = 64;
+/// How long a keeper may take to show that it is there. *Guess*.
+const ROLL_CALL_WITHIN: Duration = Duration::from_secs(3);
 
 /// A shard that a keeper should have.
 #[derive(Clone, Copy)]
@@ -46,6 +48,16 @@ impl Tenancy {
     /// Asks all keepers now what they hold. It neither challenges nor repairs.
     pub async fn survey(&self) {
         all(self).await;
+    }
+
+    /// Whether a keeper answers now, and still has the locker. Unlike a survey, it names no shard.
+    pub async fn is_there(&self, keeper: PeerId) -> bool {
+        let look = self.links.ask(keeper, Ask::Look { at: None });
+        match timeout(ROLL_CALL_WITHIN, look).await {
+            Ok(answer) => answer.is_ok_and(|status| status.papers.is_some()),
+            // The answer may be waiting behind other bytes.
+            Err(_) => self.links.link(keeper).activity.idle() < ROLL_CALL_WITHIN / 2,
+        }
     }
 
     /// The packs of which a quorum of keepers has said that too little is left.

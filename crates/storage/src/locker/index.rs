@@ -204,6 +204,18 @@ impl Index {
         })
     }
 
+    /// The stored paths of the backups that have sent files, and no snapshot of them.
+    pub fn awaiting_snapshot(&self) -> Vec<String> {
+        let has_files = |top: &&str| {
+            let prefix = staging::prefix(top);
+            self.paths_from(&prefix)
+                .take_while(|(path, _)| path.starts_with(&prefix))
+                .any(|(_, versions)| present(versions).is_some())
+        };
+        let folders = self.staged_folders().filter(has_files);
+        folders.map(String::from).collect()
+    }
+
     /// Lists files and common prefixes, sorted by the bytes of their names.
     pub fn list<'a>(&'a self, query: Query<'a>) -> impl Iterator<Item = Listed> {
         View::new(self, query.prefix, query.at).list(query)

@@ -1,7 +1,11 @@
 //! The services in `status` and `doctor`. The daemon says what is wrong with them.
 
 use crate::commands::{edge, keep, storage};
-use crate::{context::Context, format::quantity::count, outcome::Error};
+use crate::{
+    context::Context,
+    format::{quantity::count, terminal::one_line},
+    outcome::Error,
+};
 use pocketmesh_api::{
     Status,
     backup::LIST_BACKUPS,
@@ -39,8 +43,12 @@ pub async fn lines(context: &Context) -> String {
 // Each of these is `None` for a failure too, which `problems` names.
 
 async fn files(context: &Context) -> Option<String> {
-    let own = storage::status::own(context).await.ok()?;
-    let mut lines = format!("\nfiles      {}", storage::status::line(&own));
+    let (safety, own) = storage::status::judged(context).await?;
+    let mut lines = format!(
+        "\nfiles      {}\n           {}",
+        one_line(&safety.text),
+        storage::status::line(&own)
+    );
     let backups = context.client().call(LIST_BACKUPS, ()).await;
     for backup in backups.iter().flatten() {
         lines += &format!("\nbackup     {}", storage::schedule::line(backup));

@@ -17,7 +17,7 @@ use pocketmesh_backup::{
     Report, Settings,
     put::{Folders, Mode, Options, Run},
 };
-use pocketmesh_node::Home;
+use pocketmesh_node::{BackupMark, Home};
 use pocketmesh_types::size::Size;
 use std::sync::{
     Arc,
@@ -80,9 +80,18 @@ pub async fn store(context: &Context, request: &Request<'_>) -> Result<(String, 
     let run = vet(context, request).await?;
     let top = top_of(&run);
     let forecast = run.forecast();
+    // A backup that cannot leave its mark is still better than none.
+    let mark = match request.mode {
+        Mode::Put => None,
+        _ => BackupMark::set(&context.dir, run.top()).ok(),
+    };
     let report = cancellations
         .guard(execute(context, run, forecast.bytes))
         .await?;
+    if let Some(mark) = mark {
+        // If it stays, `status` errs on the safe side.
+        let _ = mark.finish();
+    }
     tally::warn(
         report
             .warnings

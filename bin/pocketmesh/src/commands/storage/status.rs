@@ -15,8 +15,8 @@ use crate::{
     ui::{activity::Activity, report::findings},
 };
 use pocketmesh_api::storage::{
-    CHECK_STORAGE, CheckStorage, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState, Locker,
-    LockerHealth, Lockers,
+    CHECK_STORAGE, CheckStorage, GET_SAFETY, GET_STORAGE, GET_STORAGE_TRANSFERS, KeeperState,
+    Locker, LockerHealth, Lockers, Safety,
 };
 use pocketmesh_types::{UnixTime, size::Size};
 use serde_json::json;
@@ -43,6 +43,14 @@ pub async fn own(context: &Context) -> Result<Locker, Error> {
         .await?
         .own
         .ok_or_else(|| none(context))
+}
+
+/// The daemon's judgement of the own files, and the keepers as it has just found them.
+pub async fn judged(context: &Context) -> Option<(Safety, Locker)> {
+    let all = context.client().call(GET_SAFETY, ()).await.ok()?;
+    let own = own(context).await.ok()?;
+    let safety = all.into_iter().find(|safety| safety.locker == own.id)?;
+    Some((safety, own))
 }
 
 fn all(lockers: &Lockers) -> impl Iterator<Item = &Locker> {
@@ -75,16 +83,21 @@ pub async fn refresh(context: &Context) -> Result<(), Error> {
 
 pub async fn show(context: &Context) -> Outcome {
     refresh(context).await?;
+    let safety = context.client().call(GET_SAFETY, ()).await?;
     let lockers = lockers(context).await?;
     if context.json {
-        output::json(&lockers)?;
+        output::json(
+            &json!({ "own": lockers.own, "in_custody": lockers.in_custody, "safety": safety }),
+        )?;
     } else {
         let sending = sending(context).await.unwrap_or_default();
         let has_snapshots = super::snapshots::all(context)
             .await
             .is_ok_and(|it| !it.is_empty());
         output::page(
-            page(&lockers, has_snapshots) + &sending + &super::schedule::page(context).await,
+            page(&lockers, &safety, has_snapshots)
+                + &sending
+                + &super::schedule::page(context).await,
         )?;
     }
     Ok(Exit::Complete)
@@ -169,7 +182,7 @@ pub async fn check(context: &Context, every_byte: bool, replace: bool) -> Outcom
             let pay = if_priced(", and is not paid for it");
             format!("{} had lost data{pay}\n", table::peer(it))
         });
-        output::page(String::from_iter(lines) + &page(&lockers, false))?;
+        output::page(String::from_iter(lines) + &page(&lockers, &[], false))?;
     }
     let is_whole = all(&lockers).all(|it| it.health.is_some_and(|it| it.whole == it.places));
     let has_lost = all(&lockers).any(|it| it.lost_files > 0);
@@ -225,7 +238,7 @@ pub fn summary(locker: &Locker) -> String {
     format!("{}\n{}", line(locker), findings(&locker.findings))
 }
 
-fn page(lockers: &Lockers, has_snapshots: bool) -> String {
+fn page(lockers: &Lockers, safety: &[Safety], has_snapshots: bool) -> String {
     let own = lockers.own.iter().map(|own| {
         let mut about = format!(
             "{}, {}",
@@ -249,16 +262,18 @@ fn page(lockers: &Lockers, has_snapshots: bool) -> String {
         if own.custodian != own.writer {
             about += &format!("; the custodian is {}", own.custodian.short());
         }
-        section(own, &about)
+        section(own, safety, &about)
     });
     let others = lockers
         .in_custody
         .iter()
-        .map(|it| section(it, &format!("in custody for {}", it.writer.short())));
+        .map(|it| section(it, safety, &format!("in custody for {}", it.writer.short())));
     Vec::from_iter(own.chain(others)).join("\n")
 }
 
-fn section(locker: &Locker, about: &str) -> String {
+fn section(locker: &Locker, safety: &[Safety], about: &str) -> String {
+    let safety = safety.iter().find(|safety| safety.locker == locker.id);
+    let verdict = safety.map_or_else(String::new, |safety| one_line(&safety.text) + "\n");
     let mut table = Table::new(&["keeper", "state", ">holds", ">room", ">price", ""]);
     for keeper in &locker.keepers {
         let mut row = vec![
@@ -293,7 +308,7 @@ fn section(locker: &Locker, about: &str) -> String {
         format!("{}{unit}", table.with_prices_in(&[">price"]))
     };
     let parts = [
-        format!("{}\n{about}\n", line(locker)),
+        format!("{verdict}{}\n{about}\n", line(locker)),
         table,
         findings(&locker.findings),
     ];

@@ -5,7 +5,12 @@ mod process;
 mod record;
 pub mod schedule;
 
-use super::{Host, entries, snapshots, views};
+use super::{
+    Host, entries,
+    roll_call::RollCall,
+    safety::{Runs, judge},
+    snapshots, unfinished, views,
+};
 use crate::{answers::on_disk, clock::wall, services::Health};
 use alarm::{Alarm, is_risk};
 use parking_lot::Mutex;
@@ -14,6 +19,7 @@ use pocketmesh_api::{
     backup::{Backup, LIST_BACKUPS, RELOAD_BACKUPS},
     reason,
     snapshot::Snapshot,
+    storage::{GET_SAFETY, Safety},
 };
 use pocketmesh_backup::{Schedule, put::Folders, serve};
 use pocketmesh_device::Reason;
@@ -46,25 +52,27 @@ pub(super) struct Backups {
     file: StateFile<Records>,
     records: Mutex<Records>,
     reload: Notify,
+    roll_call: RollCall,
 }
 
 impl Backups {
     pub fn new(host: Arc<Host>) -> Arc<Self> {
         let file = StateFile::new(host.context.path(entries::BACKUP_RUNS), OnDamage::Reset);
-        let mut data_folder = host.context.path(entries::FOLDER);
-        data_folder.pop();
+        let data_folder = host.data_folder();
         Arc::new(Self {
             host,
             data_folder,
             records: Mutex::new(file.load().unwrap_or_default()),
             file,
             reload: Notify::new(),
+            roll_call: RollCall::default(),
         })
     }
 
     pub fn register(self: &Arc<Self>, api: &mut Api) {
         api.on(LIST_BACKUPS, self, list);
         api.on(RELOAD_BACKUPS, self, reload);
+        api.on(GET_SAFETY, self, safety);
     }
 
     /// Keeps the tasks of each schedule running. It never returns.
@@ -91,18 +99,29 @@ impl Backups {
     /// The health of the storage, with that of the schedules.
     pub async fn health(self: Arc<Self>) -> Answer<Health> {
         let mut health = views::health(Arc::clone(&self.host)).await?;
+        let runs = self.runs().await;
+        health.failures.extend(runs.failures);
+        health.warnings.extend(runs.warnings);
+        Ok(health)
+    }
+
+    /// How the runs of all schedules stand.
+    async fn runs(&self) -> Runs {
+        let mut runs = Runs::default();
         let Schedules { valid, void } = self.schedules().await;
         for schedule in &valid {
             let record = self.record(schedule);
             let overdue = record.overdue(schedule, wall(), self.pause().await);
-            health.failures.extend(overdue);
-            health.warnings.extend(record.trouble());
+            runs.failures.extend(overdue);
+            runs.warnings.extend(record.trouble());
+            runs.is_running |= record.is_running();
+            runs.awaits_first |= record.stored().is_none();
         }
-        health.failures.extend(void.iter().map(|file| {
+        runs.failures.extend(void.iter().map(|file| {
             let text = format!("{} is a copy or damaged, and does not run", file.display());
             Finding::new(reason::storage::BACKUP_VOID, text, entries::SCHEDULE_AGAIN)
         }));
-        Ok(health)
+        runs
     }
 
     async fn schedules(&self) -> Schedules {
@@ -252,6 +271,21 @@ async fn list(backups: &Backups, (): ()) -> Answer<Vec<Backup>> {
         rows.push(backups.view(schedule, has_risks).await);
     }
     Ok(rows)
+}
+
+async fn safety(backups: &Backups, (): ()) -> Answer<Vec<Safety>> {
+    let host = &backups.host;
+    // In this order, a run that ends meanwhile shows by the bytes that it has left to send.
+    let mut runs = backups.runs().await;
+    let data_folder = host.data_folder();
+    runs.is_running |= on_disk(move || unfinished::is_any_running(&data_folder)).await?;
+    let mut lockers = views::status(host, ()).await?;
+    if backups.roll_call.hold(host, &lockers).await {
+        lockers = views::status(host, ()).await?;
+    }
+    let own = lockers.own.iter().map(|own| judge(own, Some(&runs)));
+    let others = lockers.in_custody.iter().map(|other| judge(other, None));
+    Ok(own.chain(others).collect())
 }
 
 async fn reload(backups: &Backups, (): ()) -> Answer<()> {

@@ -15,6 +15,7 @@ pub const ALL: &[Entry] = &[
     S3,
     SCHEDULES,
     BACKUP_RUNS,
+    BEGUN_BACKUPS,
     SEEN_FILES,
     HELD_REMOVALS,
 ];
@@ -104,6 +105,17 @@ pub const BACKUP_RUNS: Entry = Entry {
         read: read_json::<Records>,
         remedy: "remove it, and each schedule runs after the next start",
     }],
+};
+
+/// The command line writes it.
+pub const BEGUN_BACKUPS: Entry = Entry {
+    name: "storage/begun/",
+    contents: "the backups that are running or were interrupted",
+    bound: "each goes with its snapshot, or with `storage cancel`",
+    quota: Quota::Own,
+    backup: Backup::Needless,
+    restore: Restore::Kept,
+    checks: &[],
 };
 
 /// The command line writes it.

@@ -3,11 +3,12 @@
 use super::{
     Host,
     handlers::{failure, locker},
+    unfinished,
 };
-use crate::answers::in_pieces;
+use crate::answers::{in_pieces, on_disk};
 use futures::{StreamExt, stream};
 use pocketmesh_api::{
-    Answer, Api, Chunks,
+    Answer, Api, Chunks, Failure,
     endpoint::{Endpoint, Input, Items, Output},
     snapshot,
     storage::{self as api, Exported, ExportedBlock},
@@ -62,6 +63,9 @@ fn on_locker<I: Input, O: Output, F: Future<Output = Answer<O::Served>> + Send +
 }
 
 async fn cancel(host: &Host, (): ()) -> Answer<u64> {
+    let data_folder = host.data_folder();
+    let given_up = on_disk(move || unfinished::give_up(&data_folder)).await?;
+    given_up.map_err(Failure::internal)?;
     let paths = locker(host).await?.cancel().await.map_err(failure)?;
     Ok(paths as u64)
 }

@@ -97,7 +97,7 @@ async fn any_client(host: &Host, holds: impl Fn(&Client) -> bool + Send + 'stati
         .await
 }
 
-async fn check(host: &Host, request: CheckStorage) -> Answer<Vec<PeerId>> {
+pub(super) async fn check(host: &Host, request: CheckStorage) -> Answer<Vec<PeerId>> {
     storage(host).await?;
     let me = host.context.me();
     if request.replace && !any_client(host, move |client| client.outline().custodian == me).await? {

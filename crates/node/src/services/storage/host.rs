@@ -12,6 +12,7 @@ use pocketmesh_wire::Key;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -88,6 +89,12 @@ impl Host {
     pub async fn tell(&self, input: Input) {
         let input = pocketmesh_protocol::Input::Storage(input);
         self.context.event_loop.tell(input).await;
+    }
+
+    pub(super) fn data_folder(&self) -> PathBuf {
+        let mut folder = self.context.path(entries::FOLDER);
+        folder.pop();
+        folder
     }
 
     pub(super) fn set_disk_full(&self, is_full: bool) {

@@ -1,6 +1,6 @@
 //! How lockers and rentals stand, and why. specs/guides/storage.md lists the findings.
 
-use super::{Host, handlers::failure, sync};
+use super::{Host, handlers::failure, sync, unfinished};
 use crate::{
     answers::on_disk,
     clock::wall,
@@ -20,7 +20,7 @@ use pocketmesh_types::{
     rental::{GRACE_MIN, Outline, Set},
     text::count,
 };
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 /// A keeper that leaves a question unanswered for this long no longer counts as whole. It is less
 /// than `storage status` waits.
@@ -28,8 +28,14 @@ const DOUBT_AFTER: Duration = Duration::from_secs(3);
 /// A keeper may sleep through nights and weekends.
 const AWAY_AFTER: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 
+/// The findings about a locker with which the service fails.
+pub const FAILURES: [Reason; 3] = [
+    reason::storage::UNREADABLE,
+    reason::storage::LOST,
+    reason::storage::DISK_FAILED,
+];
 /// Advice, and the owner's own choices. They do not count against the service's health.
-const HARMLESS: [Reason; 9] = [
+pub const HARMLESS: [Reason; 9] = [
     reason::storage::KEEPING_OFF,
     reason::storage::KEEPING_RESTRICTED,
     reason::storage::LEAVING,
@@ -105,7 +111,8 @@ pub async fn status(host: &Host, (): ()) -> Answer<Lockers> {
         locker => {
             let locker = locker.map_err(failure)?;
             let limit = relay_limit(host, &locker);
-            let mut own = on_disk(move || own(&locker)).await?;
+            let data_folder = host.data_folder();
+            let mut own = on_disk(move || own(&data_folder, &locker)).await?;
             own.findings.splice(..0, limit);
             Some(own)
         }
@@ -120,7 +127,7 @@ fn relay_limit(host: &Host, locker: &pocketmesh_storage::Locker) -> Option<Findi
 }
 
 /// The own locker with the findings about its files, which do not need the whole index.
-fn with_findings(locker: &pocketmesh_storage::Locker) -> Locker {
+fn with_findings(data_folder: &Path, locker: &pocketmesh_storage::Locker) -> Locker {
     let mut shown = blank(locker.tenancy().id(), locker.tenancy().outline());
     shown.lost_files = locker.lost_files().len() as u64;
     if shown.lost_files > 0 {
@@ -134,11 +141,14 @@ fn with_findings(locker: &pocketmesh_storage::Locker) -> Locker {
     shown.findings.extend(super::snapshots::damaged(&snapshots));
     shown.findings.extend(super::snapshots::held(&snapshots));
     shown
+        .findings
+        .extend(unfinished::findings(data_folder, locker, &snapshots));
+    shown
 }
 
 /// What only the device with the words knows. It reads the whole index.
-fn own(locker: &pocketmesh_storage::Locker) -> Locker {
-    let mut shown = with_findings(locker);
+fn own(data_folder: &Path, locker: &pocketmesh_storage::Locker) -> Locker {
+    let mut shown = with_findings(data_folder, locker);
     shown.room = locker.room();
     // An index that cannot be read is the obstacle below.
     let _ = locker.view(|index| {
@@ -174,7 +184,8 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
         Some(Err(error)) => health.failures.push(finding(&error)),
         Some(Ok(locker)) => {
             health.warnings.extend(relay_limit(&host, &locker));
-            let look = move || (with_findings(&locker), obstacle(&locker));
+            let data_folder = host.data_folder();
+            let look = move || (with_findings(&data_folder, &locker), obstacle(&locker));
             let (locker, obstacle) = on_disk(look).await?;
             own = Some(locker);
             match obstacle {
@@ -201,7 +212,7 @@ pub async fn health(host: Arc<Host>) -> Answer<services::Health> {
         if finding.is_any(&HARMLESS) || (is_offline && finding.is_any(&UNKNOWN_OFFLINE)) {
             continue;
         }
-        if finding.is_any(&[reason::storage::UNREADABLE, reason::storage::LOST]) {
+        if finding.is_any(&FAILURES) {
             health.failures.push(finding);
         } else {
             health.warnings.push(finding);

@@ -10,9 +10,11 @@ use tokio::time::Instant;
 const ALERT_AFTER_MAX: Duration = Duration::from_secs(10 * 60);
 const ALERT_AGAIN: Duration = HOUR.saturating_mul(24);
 
-/// The owner's own rules, a repair under way, other uses of the storage, and keepers that may only
-/// be asleep. If too many are away, runs fail.
-const NO_RISKS: [Reason; 6] = [
+/// The owner's own rules, a repair under way, other uses of the storage, other backups, and keepers
+/// that may only be asleep. If too many are away, runs fail.
+const NO_RISKS: [Reason; 8] = [
+    reason::BACKUP_UNFINISHED,
+    reason::BACKUP_INCOMPLETE,
     reason::OFFLINE,
     reason::KEEPER_BEHIND,
     reason::SPACE_USED,

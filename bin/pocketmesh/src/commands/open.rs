@@ -4,9 +4,12 @@ use crate::context::Context;
 use crate::outcome::{Exit, Outcome};
 use crate::output;
 use pocketmesh_api::login::CREATE_LOGIN_LINK;
-use std::env;
-use std::ffi::OsString;
+use pocketmesh_io::atomic_file::{self, Access};
+use pocketmesh_node::home::layout::LOGIN_PAGE;
+use std::ffi::{OsStr, OsString};
+use std::path::{self, Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::{env, io};
 
 /// Prints a login link, and opens the dashboard unless `no_browser` is set.
 pub async fn run(context: &Context, no_browser: bool) -> Outcome {
@@ -16,12 +19,15 @@ pub async fn run(context: &Context, no_browser: bool) -> Outcome {
         output::json(&link)?;
         return Ok(Exit::Complete);
     }
-    let launched = match browser() {
-        // The browser gets a link of its own, so that the printed one still works.
-        Some(browser) if !no_browser => {
-            launch(browser, &client.call(CREATE_LOGIN_LINK, ()).await?.url)
+    // The browser of Android cannot read the files of Termux.
+    let can_launch = !no_browser && variable("TERMUX_VERSION").is_none();
+    let launched = match browser().filter(|_| can_launch) {
+        Some(browser) => {
+            // The browser gets a link of its own, so that the printed one still works.
+            let second = client.call(CREATE_LOGIN_LINK, ()).await?;
+            write_redirect(&context.dir, &second.url).is_ok_and(|page| launch(browser, page))
         }
-        _ => false,
+        None => false,
     };
     let advice = if launched {
         "if no browser opens, use this link"
@@ -34,6 +40,18 @@ pub async fn run(context: &Context, no_browser: bool) -> Outcome {
     ));
     output::text(link.url)?;
     Ok(Exit::Complete)
+}
+
+/// Writes a page that leads to `url`, and returns its path. Other users can read a browser's
+/// command line, but not this file.
+fn write_redirect(data_folder: &Path, url: &str) -> io::Result<PathBuf> {
+    let page = path::absolute(LOGIN_PAGE.path(data_folder))?;
+    let text = format!(
+        "<!doctype html>\n<title>pocketmesh</title>\n\
+         <meta http-equiv=\"refresh\" content=\"0; url={url}\">\n"
+    );
+    atomic_file::replace(&page, text.as_bytes(), Access::Owner)?;
+    Ok(page)
 }
 
 /// The program that opens links. `None` without a screen, where it would start a text browser.
@@ -56,9 +74,9 @@ fn variable(name: &str) -> Option<OsString> {
 }
 
 /// Starts the browser without waiting for it: it may run until its last window is closed.
-pub fn launch(browser: OsString, url: &str) -> bool {
+pub fn launch(browser: OsString, target: impl AsRef<OsStr>) -> bool {
     Command::new(browser)
-        .arg(url)
+        .arg(target)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())

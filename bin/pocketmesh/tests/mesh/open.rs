@@ -9,6 +9,32 @@ fn read(net: &Testnet, name: &str) -> String {
 }
 
 #[test]
+fn the_browser_gets_its_link_in_a_private_file() {
+    let net = Testnet::start(2);
+    let page = net.home(0).join("login.html");
+    let browser = net.dir().join("browser");
+    fs::write(
+        &browser,
+        "#!/bin/sh\necho \"$@\" > \"$0.new\"; mv \"$0.new\" \"$0.args\"\n",
+    )
+    .unwrap();
+    fs::set_permissions(&browser, fs::Permissions::from_mode(0o700)).unwrap();
+    let output = net.command(0, &["open"]).env("BROWSER", &browser).output();
+    assert!(output.unwrap().status.success());
+    let args = browser.with_extension("args");
+    net.wait_until("the browser has started", || args.exists());
+    assert_eq!(
+        fs::read_to_string(args).unwrap().trim(),
+        page.to_str().unwrap()
+    );
+    assert_eq!(
+        fs::metadata(page).unwrap().permissions().mode() & 0o777,
+        0o600
+    );
+    assert!(read(&net, "login.html").contains("/#login="));
+}
+
+#[test]
 fn a_link_leads_to_the_port_and_a_restart_changes_the_token() {
     let net = Testnet::start(2);
     let link = String::from_utf8(net.ok(0, &["open", "--no-browser"]).stdout).unwrap();

@@ -1,7 +1,7 @@
 //! Logs browsers in: a link holds a code, which the page exchanges for a token once.
 //!
-//! The link is no token itself, because it stays in the browser's history and command line. The
-//! token is no cookie, because a browser sends cookies to every port of a host.
+//! The link is no token itself, because it stays in the browser's history. The token is no cookie,
+//! because a browser sends cookies to every port of a host.
 
 use super::Api;
 use crate::endpoint::{Endpoint, Json};

@@ -58,6 +58,7 @@ pub const ALL: &[Entry] = &[
     SOCKET_PATH,
     API_URL,
     API_TOKEN,
+    LOGIN_PAGE,
     METRICS_TOKEN,
     MODELS_TOKEN,
     MODELS_PORT,
@@ -415,6 +416,8 @@ pub const SOCKET_PATH: Entry = local("api.path", "the path of the socket, if it 
 pub const API_URL: Entry = local("api.url", "the address of the API over HTTP");
 
 pub const API_TOKEN: Entry = local("api.token", "the token for every request");
+
+pub const LOGIN_PAGE: Entry = local("login.html", "the last link that `open` gave a browser");
 
 pub const METRICS_TOKEN: Entry = published("metrics.token", "the token for metrics");
 

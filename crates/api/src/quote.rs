@@ -1,7 +1,7 @@
 //! The price and the promise of a job that is not submitted yet.
 
 use crate::endpoint::{Endpoint, Json, SUBMIT};
-use crate::{Promise, SubmitJob};
+use crate::{FailedTask, Promise, SubmitJob};
 use pocketmesh_types::{Credits, Price};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ pub const QUOTE_JOB: Endpoint<Json<SubmitJob>, Quote> = Endpoint::post(
 )
 .within(SUBMIT);
 
-/// `None` unless the task succeeds within a few seconds.
+/// `None` unless the task ends within a few seconds.
 pub const TRY_JOB: Endpoint<Json<SubmitJob>, Option<Trial>> = Endpoint::post(
     "/v1/quote/trial",
     "Estimate the cost of a job by running one task here",
@@ -54,10 +54,14 @@ impl Quote {
 }
 
 /// What a job would cost, judged by one of its tasks that has run on this device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trial {
     /// The processor time of that task, in milliseconds.
     pub task_ms: u64,
-    /// Like the ceiling of a quote, but for tasks that use as much as that one.
+    /// Like the ceiling of a quote, but for tasks that use as much as that one. If it has failed,
+    /// this is the ceiling.
     pub cost: Credits,
+    /// How that task has ended, if it has not succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<FailedTask>,
 }

@@ -1,19 +1,23 @@
 //! Says what a job may cost before it is submitted. Nothing is offered, or written to the journal.
 
 use super::submit::{self, PreparedJob};
-use super::{ControlServer, audience};
+use super::{ControlServer, audience, budget};
 use crate::{
     blobs::trees,
     compute::{input_paths, parts::InputReader, runner::task_of},
     views::promise,
 };
-use pocketmesh_api::{Answer, CheckedBy, Promise, Quote, SubmitJob, Trial};
+use pocketmesh_api::{Answer, CheckedBy, FailedTask, Promise, Quote, SubmitJob, Trial};
 use pocketmesh_blobs::Store;
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_protocol::{Inputs, Run, RunId};
-use pocketmesh_sandbox::{Priority, Submission};
+use pocketmesh_sandbox::{OutputData, Priority, Submission};
 use pocketmesh_types::{Credits, JobId, JobSpec, TaskIndex, TaskInput, Work, limits};
-use std::{io::Read, sync::Arc, time::Duration};
+use std::{
+    io::{Read, Seek, SeekFrom},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{sync::oneshot, time::timeout};
 
 /// How long a person waits for a trial. *Guess*.
@@ -23,7 +27,10 @@ const TRIAL_INPUT_BYTES_MAX: u64 = 16 << 20;
 
 /// Checks a job as a submission does, and returns its price and promise.
 pub async fn quote(server: &ControlServer, request: SubmitJob) -> Answer<Quote> {
-    of(server, &submit::assemble(server, request).await?).await
+    let prepared = submit::assemble(server, request).await?;
+    let quote = of(server, &prepared).await?;
+    budget::check_new(server, &prepared).await?;
+    Ok(quote)
 }
 
 /// The same for a job that is assembled already.
@@ -82,19 +89,25 @@ fn ceiling(prepared: &PreparedJob, executions: f64) -> Credits {
 pub async fn trial(server: &ControlServer, request: SubmitJob) -> Answer<Option<Trial>> {
     let prepared = submit::assemble(server, request).await?;
     let promise = assess(server, &prepared).await?;
-    let PreparedJob { job, inputs, .. } = prepared;
-    if job.is_native() || longest(inputs) > TRIAL_INPUT_BYTES_MAX {
+    let job = &prepared.job;
+    if job.is_native() || longest(prepared.inputs) > TRIAL_INPUT_BYTES_MAX {
         return Ok(None);
     }
     let workers = server
         .with_driver(|driver| driver.peer().compatible_peers().count())
         .await?;
-    Ok(measure(server, job.clone())
-        .await
-        .map(|(work, took)| Trial {
-            task_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-            cost: cost(&job, promise.executions, work, workers.max(1)),
-        }))
+    let Some(ran) = measure(server, job.clone()).await else {
+        return Ok(None);
+    };
+    Ok(Some(Trial {
+        task_ms: u64::try_from(ran.took.as_millis()).unwrap_or(u64::MAX),
+        // A task that fails says nothing about those that succeed.
+        cost: match ran.failed {
+            Some(_) => ceiling(&prepared, promise.executions),
+            None => cost(job, promise.executions, ran.work, workers.max(1)),
+        },
+        failed: ran.failed,
+    }))
 }
 
 async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promise> {
@@ -113,9 +126,15 @@ async fn assess(server: &ControlServer, prepared: &PreparedJob) -> Answer<Promis
     promise.await
 }
 
-/// Runs the task in the middle, because tasks often grow with their index. `None` if that fails in
-/// any way: the job itself will say why.
-async fn measure(server: &ControlServer, mut job: JobSpec) -> Option<(Work, Duration)> {
+struct Measured {
+    work: Work,
+    took: Duration,
+    failed: Option<FailedTask>,
+}
+
+/// Runs the task in the middle, because tasks often grow with their index. `None` if it has no
+/// outcome in time.
+async fn measure(server: &ControlServer, mut job: JobSpec) -> Option<Measured> {
     // This ends the task even if the client disconnects, and nobody is left to stop it.
     job.limits.wall_ms = job.limits.wall_ms.min(TRIAL_MS_MAX);
     let index = (job.tasks - 1) / 2;
@@ -144,7 +163,39 @@ async fn measure(server: &ControlServer, mut job: JobSpec) -> Option<(Work, Dura
         fuel: ran.outcome.fuel,
         bytes: ran.outcome.bytes().saturating_add(input_len),
     };
-    job.is_success(ran.outcome.exit).then_some((work, ran.took))
+    let mut failed = None;
+    if !job.is_success(ran.outcome.exit) {
+        let store = server.store.clone();
+        let stderr = ran.written.stderr;
+        let end = spawn_blocking(move || end_of(&stderr, &store)).await.ok()?;
+        failed = Some(FailedTask {
+            index: job.index_of(index),
+            exit: ran.outcome.exit.to_string(),
+            stderr: String::from_utf8_lossy(&end.unwrap_or_default()).into_owned(),
+            input: None,
+            device: None,
+        });
+    }
+    Some(Measured {
+        work,
+        took: ran.took,
+        failed,
+    })
+}
+
+/// As much of a task's standard error as a report has.
+fn end_of(stderr: &OutputData, store: &Store) -> Option<Vec<u8>> {
+    let max = FailedTask::STDERR_BYTES_MAX;
+    match stderr {
+        OutputData::Inline(bytes) => Some(bytes[bytes.len().saturating_sub(max as usize)..].into()),
+        OutputData::Stored(output) => {
+            let (mut file, len) = store.open_file(output.id).ok()?;
+            file.seek(SeekFrom::Start(len.saturating_sub(max))).ok()?;
+            let mut end = Vec::new();
+            file.read_to_end(&mut end).ok()?;
+            Some(end)
+        }
+    }
 }
 
 fn input_of(store: &Store, job: &JobSpec, task: TaskIndex) -> Option<Vec<u8>> {

@@ -4,12 +4,12 @@
 use super::row;
 use crate::context::Context;
 use crate::format::quantity::{count, grouped, millis, nano_roughly, percent};
-use crate::format::spending;
+use crate::format::{spending, terminal::one_line};
 use crate::outcome::Error;
 use crate::ui::activity::Activity;
 use crate::ui::question::{ask, terminal};
 use crate::{job::summary::trust, output};
-use pocketmesh_api::{CheckedBy, Quote, SubmitJob, quote::TRY_JOB};
+use pocketmesh_api::{CheckedBy, Quote, SubmitJob, Trial, quote::TRY_JOB};
 use pocketmesh_io::spawn_blocking;
 use pocketmesh_types::Auditors;
 
@@ -64,12 +64,22 @@ async fn try_one_task(context: &Context, job: &SubmitJob) -> Result<(), Error> {
     let trial = context.client().call(TRY_JOB, job).await?;
     drop(activity);
     let text = match trial {
+        Some(Trial {
+            failed: Some(task), ..
+        }) => {
+            let said = task.stderr.trim().lines().last();
+            let said = said.map_or_else(String::new, |line| format!(": {}", one_line(line)));
+            format!(
+                "no estimate: task {} failed ({}){said}",
+                task.index, task.exit
+            )
+        }
         Some(trial) => format!(
             "a task took {}; if all are like it, at most {} nano-credits",
             millis(trial.task_ms as f64),
             nano_roughly(trial.cost)
         ),
-        None => "no estimate: the task failed, or is too large to try here".into(),
+        None => "no estimate: the task is too large to try here".into(),
     };
     output::note(row("trial", text));
     Ok(())

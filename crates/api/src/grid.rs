@@ -72,6 +72,12 @@ pub struct Grid {
     /// For each cell, the first letter of a stage. A cell shows the most frequent stage of its
     /// tasks under way. If it has none, it is waiting until all of its tasks are final.
     pub cells: String,
+    /// How many of the final tasks have not succeeded.
+    #[serde(default)]
+    pub failed: u32,
+    /// The positions in `cells` of those with such a task.
+    #[serde(default)]
+    pub failed_cells: Vec<u32>,
 }
 
 /// Everybody who has run a task, or runs it now.

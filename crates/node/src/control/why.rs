@@ -49,7 +49,31 @@ async fn market(server: &ControlServer, (): ()) -> Answer<Market> {
 }
 
 async fn job_grid(server: &ControlServer, (id, range): (JobId, GridRange)) -> Answer<Grid> {
-    with_job(server, id, move |_, job| grid::grid(job, range)).await
+    let (mut grid, to_search) = with_job(server, id, move |_, job| {
+        let counts = job.progress().counts;
+        let to_search = (counts.unsuccessful + counts.unresolved > 0)
+            .then(|| (job.spec().clone(), ResultFilter::finals(job.finals())));
+        (grid::grid(job, range), to_search)
+    })
+    .await?;
+    let Some((spec, finals)) = to_search else {
+        return Ok(grid);
+    };
+    // The protocol only counts failures. The results say which tasks they are.
+    let results = server.results.filtered(finals);
+    let search = move || {
+        for result in results.of_job(&id) {
+            let result = result.map_err(Failure::internal)?;
+            if !result
+                .outcome
+                .is_some_and(|outcome| spec.is_success(outcome.exit))
+            {
+                grid::add_failure(&mut grid, result.task);
+            }
+        }
+        Ok(grid)
+    };
+    spawn_blocking(search).await.map_err(Failure::internal)?
 }
 
 async fn job_seats(server: &ControlServer, (id, index): (JobId, u64)) -> Answer<TaskSeats> {

@@ -26,6 +26,17 @@ pub fn grid(job: JobView<'_>, range: GridRange) -> Grid {
     cells.into_grid(job.spec().first_index)
 }
 
+/// Notes a final task that has not succeeded, if it is shown. Tasks must come in their order.
+pub fn add_failure(grid: &mut Grid, task: TaskIndex) {
+    if (grid.from..grid.from + grid.count).contains(&task) {
+        let cell = (task - grid.from) / grid.tasks_per_cell;
+        grid.failed += 1;
+        if grid.failed_cells.last() != Some(&cell) {
+            grid.failed_cells.push(cell);
+        }
+    }
+}
+
 /// The stage of one task.
 pub fn stage(job: JobView<'_>, task: TaskIndex) -> TaskStage {
     match under_way(job, task..task + 1).next() {
@@ -136,6 +147,8 @@ impl Cells {
             counts: counts.into(),
             tasks_per_cell: self.tasks_per_cell,
             cells: cells.map(|cell| shown(cell).letter()).collect(),
+            failed: 0,
+            failed_cells: Vec::new(),
         }
     }
 }

@@ -19,7 +19,7 @@ ROUNDS = sized(6, 20)
 TERMS = f"""holders = {HOLDERS}
 columns.label = {list(range(10))}
 columns."pixel{{1..784}}" = {{ min = 0, max = 255 }}
-model = {{ target = "label", hidden = [64], test = "test.csv" }}
+model = {{ target = "label", hidden = [{sized(2, 64)}], test = "test.csv" }}
 {sized(f"rounds = {ROUNDS}", "")}
 """
 
@@ -92,6 +92,4 @@ def test_rounds_with_and_without_noise(lab, data):
             (it for it in run.stdout if b"rows or" in it),
             state(researcher, name)["rounds"],
         )
-        # A slow machine may miss the short rounds of the tiny size.
-        if IS_LONG or name == "bare":
-            assert [state(it, name)["trouble"] for it in holders] == [None] * HOLDERS
+        assert [state(it, name)["trouble"] for it in holders] == [None] * HOLDERS

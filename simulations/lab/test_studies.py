@@ -25,7 +25,7 @@ def test_holders_behind_routers_come_and_go_and_each_answer_is_paid_once(lab):
         researcher,
         holders,
         "heart",
-        MODEL + 'holders = 4\nepsilon = 2\nrounds = 14\nround_time = "500ms"',
+        MODEL + 'holders = 4\nepsilon = 2\nrounds = 14\nround_time = "1s"',
     )
     lab.spawn(researcher.host, *researcher.command("study", "run", "heart"))
     until(lambda: state(phone, "heart")["answers"] >= 2)
@@ -55,7 +55,7 @@ def test_holders_behind_routers_come_and_go_and_each_answer_is_paid_once(lab):
 def test_a_budget_belongs_to_the_data_and_ends_its_part(lab):
     researcher = lab.peer()
     clinic = holder(lab, ROWS, "--epsilon", 1.25)
-    terms = 'holders = 1\nepsilon = 1\nround_time = "200ms"\n'
+    terms = 'holders = 1\nepsilon = 1\nround_time = "1s"\n'
     invite(researcher, [clinic], "first", MEAN + terms)
     assert researcher.json("study", "run", "first")["table"][0]["value"] == pytest.approx(
         400, abs=40
@@ -111,7 +111,7 @@ def test_a_consent_is_for_these_terms_on_this_device_and_ends_at_once(lab):
 @pytest.mark.parametrize("denier", ["holder", "researcher"])
 def test_nothing_is_spent_while_one_side_denies_the_other(lab, denier):
     researcher, clinic = lab.peer(), holder(lab, ROWS)
-    invite(researcher, [clinic], "ages", MEAN + 'holders = 1\nepsilon = 1\nround_time = "200ms"')
+    invite(researcher, [clinic], "ages", MEAN + 'holders = 1\nepsilon = 1\nround_time = "1s"')
     until(lambda: state(researcher, "ages")["holders"])
     owner, denied = (clinic, researcher) if denier == "holder" else (researcher, clinic)
     owner.cli("deny", "add", denied.id)
@@ -135,7 +135,7 @@ def test_denial_ends_a_round_that_is_under_way(lab):
     code = invite(denied, [], "next", terms + '"1h"')
     assert "deny list" in clinic.cli("study", "join", code, "--yes", code=None).stderr
     # A device answers one round at a time, so this one would wait for an hour.
-    invite(other, [clinic], "short", terms + '"200ms"')
+    invite(other, [clinic], "short", terms + '"1s"')
     assert other.json("study", "run", "short")["table"]
 
 

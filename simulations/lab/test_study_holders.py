@@ -30,7 +30,7 @@ def test_neither_a_copy_nor_a_backup_brings_a_fresh_budget(lab):
     researcher, clinic = lab.peer(), holder(lab, ROWS, "--person", "id", "--epsilon", 1)
     clinic.cli("backup", lab.folder / "backup")
     clinic.file.write_text(ROWS + "100,3000\n")
-    terms = TERMS + 'epsilon = 1\nround_time = "200ms"'
+    terms = TERMS + 'epsilon = 1\nround_time = "1s"'
     invite(researcher, [clinic], "first", terms)
     researcher.cli("study", "run", "first")
     join = ["study", "join", invite(researcher, [], "second", terms), "--yes", "--data"]
@@ -69,3 +69,22 @@ def test_a_round_shows_its_bytes_and_outlasts_a_kill_of_its_holder(lab):
     until(lambda: "transfer" in state(clinic, "births"))
     assert state(researcher, "births")["transfer"]["bytes_done"] > before
     assert state(clinic, "births")["answers"] == 1
+
+
+def test_a_holder_that_is_too_slow_cannot_join_and_fails_a_round(lab):
+    terms = """holders = 2
+    epsilon = 1
+    round_time = "1s"
+    columns.grams = { min = 0, max = 6000 }
+    statistics = [{ quantiles = "grams", by = "grams", bins = 200 }]
+    """
+    researcher, small, large = lab.peer(), holder(lab, ROWS), holder(lab, ROWS)
+    invite(researcher, [small, large], "first", terms)
+    # Each row adds 10,000 numbers.
+    large.file.write_text("id,grams\n" + "1,3000\n" * 300_000)
+    report = researcher.json("study", "run", "first", code=3)
+    assert report["table"] == []
+    assert "a holder has not finished" in report["rounds"][0]["failure"]
+    assert "too slow" in state(large, "first")["trouble"]
+    code = invite(researcher, [], "second", terms)
+    assert "longer round_time" in large.cli("study", "join", code, "--yes", code=2).stderr

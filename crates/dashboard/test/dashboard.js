@@ -346,7 +346,7 @@ step("studies show their table or plot, and data what has left it", async () => 
     ["census", neighbour, me, 'statistics = ["count"]'],
   ]) {
     const file = join(testnet.dir, `${name}.toml`);
-    await writeFile(file, `holders = 1\nepsilon = 1\nround_time = "200ms"\n${columns}\n${work}`);
+    await writeFile(file, `holders = 1\nepsilon = 1\nround_time = "1s"\n${columns}\n${work}`);
     await holder.cli("study", "join", await researcher.cli("study", "new", file), "--yes");
     await researcher.cli("study", "run", name);
   }
@@ -355,7 +355,7 @@ step("studies show their table or plot, and data what has left it", async () => 
   await card("Study heart")
     .getByRole("img", { name: /accuracy went from/ })
     .waitFor();
-  await see(/1\ssum of 6\snumbers/, card("Data visits"));
+  await see(/1\ssum of 7\snumbers/, card("Data visits"));
   await inspect(page, "studies");
 });
 

@@ -2,6 +2,7 @@
 
 use crate::{
     cells,
+    learner::{Learner, Optimizer},
     network::{self, BATCH, Network},
     noise::Csprng,
     program::{self, Fault, Sandbox, SandboxError, StartError, Warm},
@@ -11,9 +12,11 @@ use crate::{
     table::{CELLS_MAX, ReadError, Table},
     terms::{Model, Terms, Work},
 };
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const EMBED_TIMEOUT: Duration = Duration::from_secs(120);
+/// A rehearsal that has taken this long shows the time of all units well enough. *Guess*.
+const REHEARSAL: Duration = Duration::from_millis(500);
 
 /// Why a holder cannot do its work. It may quote private data, so it never leaves this device.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +35,13 @@ pub enum WorkError {
     Embedding(Fault),
     #[error("this device is too slow for the time of a round")]
     TimedOut,
+    #[error(
+        "this device needs about {:.1} s for a round, and the study allows {:.1} s: ask the \
+         researcher for a longer round_time",
+        needed.as_secs_f64(),
+        allowed.as_secs_f64()
+    )]
+    TooSlow { needed: Duration, allowed: Duration },
     #[error(transparent)]
     Thread(#[from] tokio::task::JoinError),
 }
@@ -88,6 +98,46 @@ pub fn check_units(terms: &Terms, units: usize) -> Result<(), WorkError> {
         }
         _ => Ok(()),
     }
+}
+
+/// Rehearses a round, and fails if this device would not finish it in time.
+pub fn check_speed(terms: &Terms, table: &Table, sandbox: &dyn Sandbox) -> Result<(), WorkError> {
+    // A program's round has room for every unit to hang, and texts take minutes to embed.
+    if let Work::Program(_)
+    | Work::Model(Model {
+        embedding: Some(_), ..
+    }) = terms.work
+    {
+        return Ok(());
+    }
+    let mut rng = Csprng::from_os();
+    let model = Learner::new(terms, Optimizer::FedAvg, 1.0, &mut rng).request(terms);
+    let began = Instant::now();
+    terms.mechanism().noise(&mut rng);
+    let noise_time = began.elapsed();
+
+    let began = Instant::now();
+    let mut done = 0;
+    while done < table.units.len() && began.elapsed() < REHEARSAL {
+        // Ever longer parts, so that the fixed costs of a task count little.
+        let end = table.units.len().min(2 * done + BATCH);
+        let task = Task {
+            terms,
+            table,
+            units: &table.units[done..end],
+            model: &model,
+            is_wanted: &|| true,
+        };
+        task.run(sandbox, &mut rng)?;
+        done = end;
+    }
+    let parts = table.units.len() as f64 / done.max(1) as f64;
+    let needed = noise_time + began.elapsed().mul_f64(parts);
+    let allowed = terms.round_time();
+    if needed > allowed {
+        return Err(WorkError::TooSlow { needed, allowed });
+    }
+    Ok(())
 }
 
 /// One round over some units of a table.

@@ -8,7 +8,7 @@ use crate::{
     Host, Invitation,
     answer::{self, WorkError},
     folder::save,
-    learner::Learner,
+    learner::{Learner, RoundError},
     link::Traffic,
     message::{Call, Channel, Hello, Purpose, SHORT_BYTES_MAX, STEP_TIMEOUT},
     network,
@@ -44,6 +44,9 @@ const STARTED: &str = "started";
 /// long for as many as have just delivered.
 const FIRST_GATHERING: Duration = Duration::from_secs(60);
 const GATHERING: Duration = Duration::from_secs(3);
+/// After so many rounds in a row whose work has failed, further ones would only spend budgets.
+/// *Guess*.
+const FAILED_ROUNDS_MAX: u32 = 3;
 
 /// The part of a study's folder that never changes.
 #[derive(Serialize, Deserialize)]
@@ -115,6 +118,8 @@ pub struct Progress {
 enum RunError {
     #[error("it cannot be saved ({0}): free some space")]
     Save(io::Error),
+    #[error("it has stopped after {FAILED_ROUNDS_MAX} rounds without a sum, because {0}")]
+    Repeated(RoundError),
     #[error(transparent)]
     Outdated(#[from] report::Outdated),
     #[error(transparent)]
@@ -304,6 +309,7 @@ impl Study {
         });
         let test = started.await??.map(Arc::new);
         let mut last = None;
+        let mut failed_rounds = 0;
         while let Some(holders) = self.gather(host, last.as_ref()).await {
             self.progress.lock().working = holders.keys().copied().collect();
             let holders = holders
@@ -318,10 +324,17 @@ impl Study {
                 let number = self.begun();
                 tracing::info!(study = %self.terms.name, number, holders, "a round has ended");
                 let test = test.clone();
-                self.change(move |learner, terms| {
+                let ended = self.change(move |learner, terms| {
                     learner.end(terms, holders, sums, test.as_deref())
-                })
-                .await?;
+                });
+                let failure = ended.await?.filter(RoundError::is_of_work);
+                failed_rounds = failure.as_ref().map_or(0, |_| failed_rounds + 1);
+                if let Some(failure) = failure
+                    && failed_rounds == FAILED_ROUNDS_MAX
+                    && !self.is_over()
+                {
+                    return Err(RunError::Repeated(failure));
+                }
             } else {
                 sleep(GATHERING).await;
             }
@@ -332,17 +345,17 @@ impl Study {
 
     /// Changes the learner durably. It waits out a full disk, because the sums of a round cannot be
     /// asked for again.
-    async fn change(
+    async fn change<T: Send + 'static>(
         self: &Arc<Self>,
-        change: impl FnOnce(&mut Learner, &Terms) + Send + 'static,
-    ) -> Result<(), RunError> {
+        change: impl FnOnce(&mut Learner, &Terms) -> T + Send + 'static,
+    ) -> Result<T, RunError> {
         let this = Arc::clone(self);
         let mut learner = self.learner();
         let changed = spawn_blocking(move || {
-            change(&mut learner, &this.terms);
-            serde_json::to_vec(&learner).map(|bytes| (learner, Arc::new(bytes)))
+            let outcome = change(&mut learner, &this.terms);
+            serde_json::to_vec(&learner).map(|bytes| (learner, Arc::new(bytes), outcome))
         });
-        let (learner, bytes) = changed.await??;
+        let (learner, bytes, outcome) = changed.await??;
         loop {
             let folder = self.folder.clone();
             let bytes = Arc::clone(&bytes);
@@ -350,7 +363,7 @@ impl Study {
             let Err(error) = saved else {
                 self.progress.lock().trouble = None;
                 *self.learner.lock() = learner;
-                return Ok(());
+                return Ok(outcome);
             };
             let trouble = RunError::Save(error).to_string();
             if self

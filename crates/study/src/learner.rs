@@ -60,8 +60,17 @@ pub enum RoundError {
     Breach(#[from] Breach),
     #[error("the sum is longer than clipped vectors can be: a holder has cheated")]
     Impossible,
+    #[error("a holder has not finished its work: the study may need a longer round_time")]
+    Unfinished,
     #[error(transparent)]
     Thread(#[from] tokio::task::JoinError),
+}
+
+impl RoundError {
+    /// Whether the cause lies in the holders' work, which the next round asks for again.
+    pub fn is_of_work(&self) -> bool {
+        matches!(self, Self::Unfinished)
+    }
 }
 
 /// All that a study needs to go on after a restart.
@@ -135,35 +144,40 @@ impl Learner {
             .saturating_mul(self.report.rounds.len() as u64)));
     }
 
-    /// Ends the round that has begun, in which this many holders have delivered.
+    /// Ends the round that has begun, in which this many holders have delivered. Returns why it has
+    /// failed, if it has.
     pub fn end(
         &mut self,
         terms: &Terms,
         holders: usize,
         sums: Result<Sums, RoundError>,
         test: Option<&Table>,
-    ) {
-        let round = sums.and_then(|sums| self.learn(terms, sums, test));
-        let round = round.unwrap_or_else(|error| StudyRound {
-            failure: Some(error.to_string()),
-            ..StudyRound::default()
-        });
+    ) -> Option<RoundError> {
+        let learnt = sums.and_then(|sums| self.learn(terms, sums, test));
         self.report.cost += holders as u64 * terms.price;
         self.report.rounds.pop();
-        self.report.rounds.push(StudyRound {
-            holders: holders as u32,
-            ..round
+        self.report.rounds.push(match &learnt {
+            Ok(round) => round.clone(),
+            Err(error) => StudyRound {
+                holders: holders as u32,
+                failure: Some(error.to_string()),
+                ..StudyRound::default()
+            },
         });
         self.report.warnings = report::warnings(terms, self);
+        learnt.err()
     }
 
     fn learn(
         &mut self,
         terms: &Terms,
-        sums: Sums,
+        mut sums: Sums,
         test: Option<&Table>,
     ) -> Result<StudyRound, RoundError> {
         let mechanism = terms.mechanism();
+        if let (Sums::Each(all), Aggregate::Robust) = (&mut sums, terms.aggregate) {
+            keep_whole(terms, all)?;
+        }
         let (sum, holders) = match &sums {
             Sums::Together(sum, holders) => (sum.clone(), *holders),
             Sums::Each(all) => {
@@ -180,9 +194,13 @@ impl Learner {
             _ if !is_possible(&total, terms) => {
                 return Err(RoundError::Impossible);
             }
-            _ => mean(&total),
+            _ => {
+                require_whole(terms, &sum)?;
+                mean(&total)
+            }
         };
         let mut round = StudyRound {
+            holders: holders as u32,
             units: total.units.round(),
             ..StudyRound::default()
         };
@@ -253,6 +271,25 @@ impl Learner {
 
 fn length(vector: &[f64]) -> f64 {
     vector.iter().map(|value| value * value).sum::<f64>().sqrt()
+}
+
+/// Fails if a sum lacks rows of its holders. Its intervals would not show that.
+fn require_whole(terms: &Terms, sum: &Sum) -> Result<(), RoundError> {
+    if !terms.mechanism().is_finished(sum) {
+        return Err(RoundError::Unfinished);
+    }
+    Ok(())
+}
+
+/// Under the robust rule, one cheat must not fail a round. So a holder whose sum lacks rows has
+/// dropped out.
+fn keep_whole(terms: &Terms, all: &mut Vec<Sum>) -> Result<(), RoundError> {
+    let flaw = all.iter().try_for_each(|sum| require_whole(terms, sum));
+    all.retain(|sum| require_whole(terms, sum).is_ok());
+    if all.len() < terms.min_holders {
+        return flaw;
+    }
+    Ok(())
 }
 
 /// Whether clipped vectors can have this total, with eight standard deviations to spare. Wrong

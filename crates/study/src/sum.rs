@@ -8,7 +8,7 @@ use std::ops::Range;
 
 /// No unit moves the integers further than this.
 pub const SENSITIVITY: f64 = (1 << 20) as f64;
-/// Of that length, these are the parts of its vector, and of the last integer, which counts units.
+/// Of that length, these are the parts of its vector, and of the integer that counts units.
 /// Their squares leave room for the rounding of floats.
 const VECTOR: f64 = 0.99 * SENSITIVITY;
 const COUNT: i64 = 1 << 17;
@@ -32,7 +32,8 @@ pub struct Mechanism {
     pub cost: Rho,
 }
 
-/// The sum of one holder, or of several.
+/// The sum of one holder, or of several: the vector, the counts of cells, the count of units, and
+/// the count of holders that have not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sum(pub Vec<i64>);
 
@@ -168,7 +169,28 @@ fn add_clipped(sums: &mut [i64], vector: &[f32], clip: f64, scale: f64) -> bool 
 
 impl Mechanism {
     pub fn zeros(&self) -> Sum {
-        Sum(vec![0; self.units_at() + 1])
+        Sum(vec![0; self.sum_len()])
+    }
+
+    /// The integers of a [`Sum`].
+    pub fn sum_len(&self) -> usize {
+        self.unfinished_at() + 1
+    }
+
+    /// What a holder sends in place of a sum that it has not finished.
+    pub fn unfinished(&self) -> Sum {
+        let mut sum = self.zeros();
+        sum.0[self.unfinished_at()] = 1;
+        sum
+    }
+
+    /// Whether a sum has the rows of all its holders.
+    pub fn is_finished(&self, sum: &Sum) -> bool {
+        sum.0[self.unfinished_at()] == 0
+    }
+
+    fn unfinished_at(&self) -> usize {
+        self.units_at() + 1
     }
 
     fn units_at(&self) -> usize {
@@ -231,10 +253,12 @@ impl Mechanism {
 
     /// The discrete Gaussian noise for one holder's answer. Zeros in a study without noise.
     pub fn noise(&self, rng: &mut Csprng) -> Sum {
-        match self.sigma() {
-            0 => self.zeros(),
-            sigma => Sum((0..=self.units_at()).map(|_| rng.gaussian(sigma)).collect()),
+        let mut noise = self.zeros();
+        if let sigma @ 1.. = self.sigma() {
+            // The last count is of holders, and noise would hide a single one.
+            noise.0[..self.unfinished_at()].fill_with(|| rng.gaussian(sigma));
         }
+        noise
     }
 
     /// Scales a sum back. Each of the `holders` has added all of the noise.

@@ -10,7 +10,7 @@ use std::{fs, os::unix::fs::symlink};
 const STUDY: &str = r#"
 holders = 1
 epsilon = 1
-round_time = "200ms"
+round_time = "1s"
 statistics = [{ mean = "age" }]
 columns.age = { min = 0, max = 100 }
 "#;

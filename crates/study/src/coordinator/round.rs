@@ -174,7 +174,7 @@ impl<'a> Round<'a> {
         host: &dyn Host,
     ) -> (BTreeSet<PeerId>, Result<Sums, RoundError>) {
         let terms = &self.study.terms;
-        let bytes = 8 * (terms.vector_len() + 1);
+        let bytes = 8 * terms.mechanism().sum_len();
         let envelopes = std::mem::take(&mut self.envelopes);
         let silence_max = terms.round_time() + timeout_for(terms.vector_len());
         let answers = self

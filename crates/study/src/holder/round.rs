@@ -205,7 +205,8 @@ async fn answer(
     Ok(answer)
 }
 
-/// It cannot fail, because silence would be an answer too. Without a result it is zeros.
+/// It cannot fail, because silence would be an answer too. Without a result it has no
+/// rows, and says so under its mask.
 async fn sum(
     participant: &Participant,
     terms: &Arc<Terms>,
@@ -239,8 +240,8 @@ async fn sum(
             summed.sum
         }
         Err(why) => {
-            participant.note(Some(format!("its last answer had none of the data: {why}")));
-            terms.mechanism().zeros()
+            participant.note(Some(format!("its last round has failed: {why}")));
+            terms.mechanism().unfinished()
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Statistics and regressions on tables whose results are known. specs/protocol/regression.md.
 
-use crate::sample::{NoSandbox, draft, table};
+use crate::sample::{NoSandbox, draft, draft_for, table};
 use pocketmesh_study::{
     learner::{Learner, Sums},
     noise::Csprng,
@@ -182,4 +182,42 @@ fn no_poisoned_sum_makes_a_regression_unreadable() {
             assert_eq!(learner.report.sums(), round + 1);
         }
     }
+}
+
+/// The report after a round in which so many of the holders have not finished.
+fn with_unfinished(keys: &str, holders: u8, unfinished: u8) -> StudyReport {
+    let draft = draft_for(holders, &[NOISY, keys, COLUMNS].concat());
+    let mechanism = draft.terms.mechanism();
+    let mut rng = Csprng::from_seed([4; 32]);
+    let sums = (0..holders).map(|holder| {
+        let mut sum = mechanism.noise(&mut rng);
+        if holder < unfinished {
+            sum.add(&mechanism.unfinished());
+        }
+        sum
+    });
+    let mut learner = draft.learner;
+    learner.begin(&draft.terms);
+    let sums = Sums::Each(sums.collect());
+    learner.end(&draft.terms, holders.into(), Ok(sums), None);
+    learner.report
+}
+
+#[test]
+fn a_round_in_which_a_holder_has_not_finished_gives_no_figure() {
+    for work in [STATISTICS, LOGISTIC] {
+        assert_eq!(with_unfinished(work, 3, 0).sums(), 1);
+        let report = with_unfinished(work, 3, 1);
+        assert_eq!((report.sums(), report.table.len()), (0, 0));
+        let failure = report.rounds[0].failure.as_deref();
+        assert!(failure.unwrap().contains("has not finished"));
+    }
+}
+
+#[test]
+fn under_the_robust_rule_a_holder_that_has_not_finished_drops_out() {
+    let keys = "aggregate = 'robust'\nmin_holders = 4\nmodel.target = 'ill'\n";
+    let report = with_unfinished(keys, 5, 1);
+    assert_eq!((report.sums(), report.rounds[0].holders), (1, 4));
+    assert_eq!(with_unfinished(keys, 5, 2).sums(), 0);
 }

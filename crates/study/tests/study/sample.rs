@@ -22,6 +22,10 @@ impl Sandbox for NoSandbox {
 
 /// For three holders.
 pub fn draft(keys: &str) -> Draft {
+    draft_for(3, keys)
+}
+
+pub fn draft_for(holders: u8, keys: &str) -> Draft {
     let inputs = Inputs {
         default_name: "sample".into(),
         researcher: PeerId([1; 32]),
@@ -30,7 +34,7 @@ pub fn draft(keys: &str) -> Draft {
         executable: None,
         test: None,
     };
-    StudyFile::parse(&format!("holders = 3\n{keys}"))
+    StudyFile::parse(&format!("holders = {holders}\n{keys}"))
         .and_then(|file| file.draft(inputs))
         .expect("the file is valid")
 }

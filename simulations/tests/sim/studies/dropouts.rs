@@ -43,7 +43,7 @@ async fn carry(holder: DuplexStream, coordinator: DuplexStream, fault: Fault) ->
                 (Fault::FallsSilent(at), _) if at == step => pending().await,
                 (Fault::Poisons(factor), Ok(answer)) => {
                     let mut sum = Sum::from_bytes(&answer);
-                    sum.0.iter_mut().rev().skip(1).for_each(|it| *it *= -factor);
+                    sum.0.iter_mut().rev().skip(2).for_each(|it| *it *= -factor);
                     message = cbor::encode(&Bytes(sum.to_bytes()));
                 }
                 _ => {}

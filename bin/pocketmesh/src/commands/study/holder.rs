@@ -104,7 +104,7 @@ fn save_consent(
         invitation.study,
         Joined {
             name: terms.name.clone(),
-            numbers: terms.vector_len() + 1,
+            numbers: terms.mechanism().sum_len(),
         },
     );
     let (_, entry) = register
@@ -180,7 +180,9 @@ fn check(
         data.person.as_deref(),
         mapping,
     )?;
-    answer::check_units(terms, table.units.len()).map(|()| table)
+    answer::check_units(terms, table.units.len())?;
+    answer::check_speed(terms, &table, sandbox)?;
+    Ok(table)
 }
 
 pub fn misfits(table: &Table) -> impl Iterator<Item = String> {
@@ -309,8 +311,8 @@ fn offer(terms: &Terms, data: &DataSet, table: &Table) -> String {
         (
             "can leave",
             format!(
-                "{} a round, each a sum over all your rows",
-                count(terms.vector_len() as u64 + 1, "number")
+                "{} a round: sums over all your rows, and whether these took too long",
+                count(terms.mechanism().sum_len() as u64, "number")
             ),
         ),
     ];

@@ -29,6 +29,11 @@ pub enum WorkError {
     Program(#[from] StartError),
     #[error("a holder has {units} rows or persons, and the study's max_units is {max_units}")]
     TooManyUnits { units: usize, max_units: u64 },
+    #[error(
+        "the rows of a person add up to more than the bounds of `{column:.100}`, and the noise \
+         hides no more: the study needs bounds that hold a person's total"
+    )]
+    Total { column: String },
     #[error("the embeddings would have more than 100 million numbers: use fewer texts")]
     TooManyTexts,
     #[error("a text cannot be embedded: {0}")]
@@ -87,14 +92,22 @@ pub fn prepare(
     }
 }
 
-/// Fails if a round has no time for so many units.
-pub fn check_units(terms: &Terms, units: usize) -> Result<(), WorkError> {
+/// Fails if a round has no time for so many units, or would have to clip one's part of a sum.
+pub fn check_units(terms: &Terms, table: &Table, units: &[Vec<usize>]) -> Result<(), WorkError> {
     match &terms.work {
-        Work::Program(program) if units as u64 > program.max_units => {
+        Work::Program(program) if units.len() as u64 > program.max_units => {
             Err(WorkError::TooManyUnits {
-                units,
+                units: units.len(),
                 max_units: program.max_units,
             })
+        }
+        Work::Statistics(all) if terms.epsilon.is_some() => {
+            match Layout::new(&terms.columns, all).exceeded(table, units) {
+                Some(column) => Err(WorkError::Total {
+                    column: column.name.clone(),
+                }),
+                None => Ok(()),
+            }
         }
         _ => Ok(()),
     }
@@ -171,7 +184,7 @@ impl From<Sum> for Summed {
 
 impl Task<'_> {
     /// Adds the clipped vectors of all units. A person has the mean of its rows' vectors, except
-    /// that a program sees these rows together.
+    /// that a sum adds these rows, and a program sees them together.
     pub fn run(&self, sandbox: &dyn Sandbox, rng: &mut Csprng) -> Result<Summed, WorkError> {
         let mechanism = self.terms.mechanism();
         let mut summed = self.work(&self.model[..mechanism.len], sandbox, rng)?;

@@ -281,7 +281,7 @@ impl Participant {
             if table::stamp(&data.path)? != stamp {
                 return Err(ReadError::Changing.into());
             }
-            answer::check_units(&terms, table.units.len())?;
+            answer::check_units(&terms, &table, &table.units)?;
             answer::prepare(&terms, &mut table, &*sandbox, is_wanted)?;
             Ok((Arc::new(table), stamp))
         })

@@ -295,7 +295,11 @@ fn keep_whole(terms: &Terms, all: &mut Vec<Sum>) -> Result<(), RoundError> {
 /// Whether clipped vectors can have this total, with eight standard deviations to spare. Wrong
 /// masks fail this too.
 fn is_possible(total: &Total, terms: &Terms) -> bool {
-    let is_clipped = terms.epsilon.is_some() || terms.regression().is_none();
+    let is_bounded = match &terms.work {
+        Work::Statistics(all) => !Layout::new(&terms.columns, all).has_sums(),
+        _ => terms.regression().is_none(),
+    };
+    let is_clipped = terms.epsilon.is_some() || is_bounded;
     let most = terms.mechanism().clip * (total.units + 8.0 * total.units_noise)
         + total.noise * ((total.values.len() as f64).sqrt() + 8.0);
     total.units.abs() < 1e9 && (!is_clipped || length(&total.values) <= 1.001 * most)

@@ -12,6 +12,7 @@ use crate::{
 };
 use pocketmesh_types::study::Figure;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 const BINS_MAX: usize = 1000;
 
@@ -210,6 +211,24 @@ impl Part {
             .all(|at| !row[at].is_nan())
     }
 
+    fn group_of(&self, row: &[f64]) -> usize {
+        self.axes
+            .iter()
+            .fold(0, |group, axis| group * axis.groups() + axis.group_of(row))
+    }
+
+    /// Whether the totals of a unit's rows in this column are no longer than one cell can be.
+    fn bounds_total(&self, table: &Table, rows: &[usize], at: usize, kind: &Kind) -> bool {
+        let mut totals = BTreeMap::<usize, f64>::new();
+        for row in rows.iter().map(|&row| table.row(row)) {
+            if self.is_filled(row) {
+                *totals.entry(self.group_of(row)).or_default() += row[at];
+            }
+        }
+        let length = totals.into_values().fold(0.0, f64::hypot);
+        length <= kind.magnitude() + rows.len() as f64 * kind.rounding()
+    }
+
     fn labels(&self, columns: &[Column], mut group: usize) -> Vec<String> {
         let mut labels = Vec::new();
         for axis in self.axes.iter().rev() {
@@ -249,20 +268,39 @@ impl<'a> Layout<'a> {
             .fold(0, usize::saturating_add)
     }
 
-    /// Adds a unit. Each statistic gets the mean over those of its rows that have the cells for it.
+    /// Whether the vector of a unit with several rows can be longer than that of one row.
+    pub fn has_sums(&self) -> bool {
+        self.parts.iter().any(|part| part.measure.is_sum())
+    }
+
+    /// A summed column in which the total of one of these units is beyond the bounds.
+    pub fn exceeded(&self, table: &Table, units: &[Vec<usize>]) -> Option<&'a Column> {
+        self.parts.iter().find_map(|part| {
+            let Measure::Sum(at) = part.measure else {
+                return None;
+            };
+            let column = &self.columns[at];
+            let fits = |rows: &Vec<usize>| part.bounds_total(table, rows, at, &column.kind);
+            (!units.iter().all(fits)).then_some(column)
+        })
+    }
+
+    /// Adds a unit, with those of its rows that have the cells for a statistic. A sum gets their
+    /// total, and any other statistic their mean.
     pub fn add(&self, table: &Table, rows: &[usize], mut vector: &mut [f64]) {
         for part in &self.parts {
             let filled = rows
                 .iter()
                 .map(|&row| table.row(row))
                 .filter(|row| part.is_filled(row));
-            let weight = 1.0 / filled.clone().count() as f64;
+            let weight = if part.measure.is_sum() {
+                1.0
+            } else {
+                1.0 / filled.clone().count() as f64
+            };
             let len = part.measure.len();
             for row in filled {
-                let group = part
-                    .axes
-                    .iter()
-                    .fold(0, |group, axis| group * axis.groups() + axis.group_of(row));
+                let group = part.group_of(row);
                 part.measure
                     .add(self.columns, row, weight, &mut vector[group * len..][..len]);
             }

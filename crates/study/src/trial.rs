@@ -110,7 +110,7 @@ impl<'a> Trial<'a> {
         let mut sums = Vec::new();
         let mut failed = None;
         for units in &self.shares {
-            answer::check_units(terms, units.len())?;
+            answer::check_units(terms, self.sample, units)?;
             let began = Instant::now();
             let task = Task {
                 terms,

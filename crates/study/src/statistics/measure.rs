@@ -25,6 +25,10 @@ impl Measure {
         }
     }
 
+    pub(super) fn is_sum(self) -> bool {
+        matches!(self, Self::Sum(_))
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Count => "count",

@@ -2,6 +2,7 @@
 
 use crate::sample::{NoSandbox, draft, draft_for, table};
 use pocketmesh_study::{
+    answer::WorkError,
     learner::{Learner, Sums},
     noise::Csprng,
     report::UNBOUNDED,
@@ -220,4 +221,32 @@ fn under_the_robust_rule_a_holder_that_has_not_finished_drops_out() {
     let report = with_unfinished(keys, 5, 1);
     assert_eq!((report.sums(), report.rounds[0].holders), (1, 4));
     assert_eq!(with_unfinished(keys, 5, 2).sums(), 0);
+}
+
+/// Each of 300 persons has ten rows with this age, of which half are ill.
+fn ten_rows_each(age: u32) -> String {
+    let rows = (0..3000).map(|row| format!("{},{age},{}\n", row / 10, ["no", "yes"][row % 2]));
+    "id,age,ill\n".to_owned() + &String::from_iter(rows)
+}
+
+#[test]
+fn a_sum_over_persons_has_all_their_rows_or_is_refused() {
+    let work = "statistics = [{ sum = 'age' }, { sum = 'age', by = 'ill' }, { mean = 'age' }]\n";
+    assert_values(
+        &run(&[EXACT, work], &ten_rows_each(100)).table,
+        &[
+            ("sum of age", "", 300_000.0),
+            ("sum of age by ill", "yes", 150_000.0),
+            ("mean of age", "", 100.0),
+        ],
+    );
+
+    let table_with_noise = run(&[NOISY, work], &ten_rows_each(10)).table;
+    let sum = find(&table_with_noise, "sum of age", "");
+    assert!((sum.value - 30_000.0).abs() < sum.high - sum.low, "{sum:?}");
+
+    let draft = draft(&[NOISY, work, COLUMNS].concat());
+    let beyond = table(&draft.terms, &(ten_rows_each(10) + "7,1,no\n"));
+    let refused = Trial::new(&draft.terms, &beyond, None, None).run(&draft.learner, &NoSandbox);
+    assert!(matches!(refused, Err(WorkError::Total { .. })));
 }

@@ -180,7 +180,7 @@ fn check(
         data.person.as_deref(),
         mapping,
     )?;
-    answer::check_units(terms, table.units.len())?;
+    answer::check_units(terms, &table, &table.units)?;
     answer::check_speed(terms, &table, sandbox)?;
     Ok(table)
 }

@@ -29,7 +29,8 @@ TRICKS = {
     "h": "(call $write (i32.const 2) (i32.const 1000) (i32.const 40)) (call $exit (i32.const 42))",
     "i": "(call $file (i32.const 3)) (call $file (i32.const 4)) (call $file (i32.const 5))",
     # If memory lasted, the next row would print `1 9`.
-    "j": "(i32.store8 (i32.const 102) (i32.const 57))",
+    "j": """(call $write (i32.const 1) (i32.const 100) (i32.const 3))
+        (i32.store8 (i32.const 102) (i32.const 57))""",
 }
 CASES = "".join(
     f"(if (i32.eq (i32.load8_u (i32.const 1005)) (i32.const {ord(letter)})) (then {trick} return))"
@@ -110,13 +111,24 @@ def test_a_marked_row_changes_nothing_but_its_clipped_part_of_the_sum(lab):
     before = children(marked)
 
     invite(researcher, [marked], "exact", TERMS + '"none"')
-    sums = [it["value"] for it in researcher.json("study", "run", "exact")["table"]]
-    assert sums == pytest.approx([1, 1], abs=1e-5)
-    assert "failed for 9 rows" in state(marked, "exact")["trouble"]
+    report = researcher.json("study", "run", "exact", code=3)
+    assert report["table"] == []
+    assert "failed for about 8 rows" in report["rounds"][0]["failure"]
+    assert "failed for 8 rows" in state(marked, "exact")["trouble"]
+
+    tame = holder(lab, f"note\nb{SECRET}\nj{SECRET}\nz\n", "--epsilon", "none")
+    invite(researcher, [tame], "tame", TERMS + '"none"')
+    sums = [it["value"] for it in researcher.json("study", "run", "tame")["table"]]
+    assert sums == pytest.approx([2, 1], abs=1e-5)
+    tame.file.write_text("note\ne\n")
+    invite(researcher, [tame], "futile", TERMS + '"none"\nrounds = 5')
+    assert "stopped after 3 rounds" in researcher.cli("study", "run", "futile", code=1).stderr
+    assert state(tame, "futile")["answers"] == 3
+    tame.cli("provide", "never")
 
     reports = []
     for name, peer in {"marked": marked, "plain": plain}.items():
-        invite(researcher, [peer], name, TERMS + "1")
+        invite(researcher, [peer], name, TERMS + "0.1")
         began = time.monotonic()
         report = researcher.json("study", "run", name)
         assert time.monotonic() - began > 2 * 0.3 * 12 + 2

@@ -83,9 +83,13 @@ def test_a_script_runs_for_each_row(ages):
     change("old.toml", "epsilon = 1", 'epsilon = "none"')
     sums = [it["value"] for it in study.trial("old.toml", "few.csv", holders=1)["table"]]
     assert sums == pytest.approx([sum(ages[:12] >= 65), sum(ages[:12] < 65)], abs=0.001)
-    with pytest.raises(Error, match="KeyError"):
-        change("old.py", '"age"', '"name"')
-        study.trial("old.toml", "few.csv", holders=1)
+    Path("gap.csv").write_text("age,sex\n70,f\n,m\n")
+    with pytest.raises(Error, match=r"failed for 1 of 2 rows.*ValueError"):
+        study.trial("old.toml", "gap.csv", holders=1)
+    Path("one.csv").write_text("age\n70\n")
+    change("old.py", r"int\(age >= 65\)", "age")
+    with pytest.raises(Error, match="scaled down"):
+        study.trial("old.toml", "one.csv", holders=1)
 
 
 def test_a_classifier_of_texts_is_trained_on_a_mesh(tmp_path, monkeypatch):

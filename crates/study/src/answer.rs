@@ -168,7 +168,7 @@ pub struct Summed {
     pub sum: Sum,
     /// The units whose vectors were scaled down.
     pub clipped: usize,
-    /// The units that count as zeros, and the fault of the first. This stays on the device.
+    /// The units for which a program has failed, and the fault of the first. This stays on the device.
     pub failed: Option<(usize, Fault)>,
 }
 
@@ -226,10 +226,14 @@ impl Task<'_> {
                 })
             }
             Work::Program(program) => {
-                let mut warm = Warm::start(sandbox, program, model)?;
+                let mut warm = Warm::start(sandbox, program, &model[..program.length])?;
                 self.each_unit(|rows, vector| {
+                    // A failure takes the place of the unit's numbers, so the same noise hides it.
+                    let (numbers, failures) = vector.split_at_mut(program.length);
+                    failures[0] = terms.clip as f32;
                     let input = table.to_csv(columns, rows)?;
-                    vector.copy_from_slice(&warm.vector(input)?);
+                    numbers.copy_from_slice(&warm.vector(input)?);
+                    failures[0] = 0.0;
                     Ok(())
                 })
             }

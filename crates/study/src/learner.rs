@@ -62,6 +62,8 @@ pub enum RoundError {
     Impossible,
     #[error("a holder has not finished its work: the study may need a longer round_time")]
     Unfinished,
+    #[error("the program has failed for about {0} rows or persons: find out why with `study try`")]
+    Program(u64),
     #[error(transparent)]
     Thread(#[from] tokio::task::JoinError),
 }
@@ -69,7 +71,7 @@ pub enum RoundError {
 impl RoundError {
     /// Whether the cause lies in the holders' work, which the next round asks for again.
     pub fn is_of_work(&self) -> bool {
-        matches!(self, Self::Unfinished)
+        matches!(self, Self::Unfinished | Self::Program(_))
     }
 }
 
@@ -186,8 +188,8 @@ impl Learner {
                 (sum, all.len())
             }
         };
-        let total = mechanism.total(&sum, holders);
-        let update = match &sums {
+        let mut total = mechanism.total(&sum, holders);
+        let mut update = match &sums {
             Sums::Each(all) if terms.aggregate == Aggregate::Robust => {
                 trimmed_mean(&mechanism, all)
             }
@@ -195,10 +197,14 @@ impl Learner {
                 return Err(RoundError::Impossible);
             }
             _ => {
-                require_whole(terms, &sum)?;
+                require_whole(terms, &sum, holders)?;
                 mean(&total)
             }
         };
+        if let Work::Program(program) = &terms.work {
+            total.values.truncate(program.length);
+            update.truncate(program.length);
+        }
         let mut round = StudyRound {
             holders: holders as u32,
             units: total.units.round(),
@@ -274,9 +280,18 @@ fn length(vector: &[f64]) -> f64 {
 }
 
 /// Fails if a sum lacks rows of its holders. Its intervals would not show that.
-fn require_whole(terms: &Terms, sum: &Sum) -> Result<(), RoundError> {
-    if !terms.mechanism().is_finished(sum) {
+fn require_whole(terms: &Terms, sum: &Sum, holders: usize) -> Result<(), RoundError> {
+    let mechanism = terms.mechanism();
+    if !mechanism.is_finished(sum) {
         return Err(RoundError::Unfinished);
+    }
+    if let Work::Program(program) = &terms.work {
+        let total = mechanism.total(sum, holders);
+        let failed = total.values[program.length] / terms.clip;
+        // Five standard deviations, so that noise alone fails no round.
+        if failed > 0.5 + 5.0 * total.noise / terms.clip {
+            return Err(RoundError::Program(failed.round() as u64));
+        }
     }
     Ok(())
 }
@@ -284,8 +299,8 @@ fn require_whole(terms: &Terms, sum: &Sum) -> Result<(), RoundError> {
 /// Under the robust rule, one cheat must not fail a round. So a holder whose sum lacks rows has
 /// dropped out.
 fn keep_whole(terms: &Terms, all: &mut Vec<Sum>) -> Result<(), RoundError> {
-    let flaw = all.iter().try_for_each(|sum| require_whole(terms, sum));
-    all.retain(|sum| require_whole(terms, sum).is_ok());
+    let flaw = all.iter().try_for_each(|sum| require_whole(terms, sum, 1));
+    all.retain(|sum| require_whole(terms, sum, 1).is_ok());
     if all.len() < terms.min_holders {
         return flaw;
     }

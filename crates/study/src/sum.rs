@@ -155,7 +155,8 @@ fn towards_zero(number: f64) -> i64 {
         .wrapping_sub(WHOLE.to_bits()) as i64
 }
 
-/// Adds `scale` times a vector, after clipping it. Returns whether it was longer than `clip`.
+/// Adds `scale` times a vector, after clipping it. Returns whether it was longer than `clip`, by
+/// more than the rounding of its floats.
 fn add_clipped(sums: &mut [i64], vector: &[f32], clip: f64, scale: f64) -> bool {
     let norm = norm(vector);
     if vector.len() == sums.len() && norm.is_finite() {
@@ -164,7 +165,7 @@ fn add_clipped(sums: &mut [i64], vector: &[f32], clip: f64, scale: f64) -> bool 
             *sum = sum.wrapping_add(towards_zero(f64::from(value) * scale));
         }
     }
-    norm > clip
+    norm > 1.000_01 * clip
 }
 
 impl Mechanism {

@@ -319,7 +319,10 @@ impl Terms {
                     program.unit_ms >= 100 && self.round_ms >= program.round_ms(),
                     "unit_time: use at least 100ms",
                 )?;
-                require(program.length <= 100_000, "length: use at most 100000")?;
+                require(
+                    (1..=100_000).contains(&program.length),
+                    "length: use 1 to 100000",
+                )?;
                 require(
                     self.rounds > 1 || self.aggregate != Aggregate::Robust,
                     "a single sum has no robust rule",
@@ -383,8 +386,12 @@ impl Terms {
     }
 
     fn work_len(&self) -> usize {
-        self.regression()
-            .map_or_else(|| self.model_len(), |design| design.vector_len())
+        match (&self.work, self.regression()) {
+            (_, Some(design)) => design.vector_len(),
+            // The last number counts the units for which it has failed.
+            (Work::Program(program), None) => program.length + 1,
+            (_, None) => self.model_len(),
+        }
     }
 
     /// The numbers in the vector of one row or person, with the counts of its cells.

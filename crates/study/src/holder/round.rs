@@ -232,10 +232,7 @@ async fn sum(
     {
         Ok(summed) => {
             participant.note(summed.failed.map(|(units, why)| {
-                format!(
-                    "the program failed for {units} rows or persons, \
-                         which count as zeros: {why}"
-                )
+                format!("the program failed for {units} rows or persons: {why}")
             }));
             summed.sum
         }

@@ -13,9 +13,8 @@ use pocketmesh_node::{
     study::{
         answer,
         file::Draft,
-        program::Fault,
         table::{Mapping, Table},
-        terms::Work,
+        terms::{Terms, Work},
         trial::{Trial, spread},
     },
 };
@@ -57,7 +56,12 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     let mut learner = first.clone();
     for round in 1..=terms.rounds as usize {
         let failed = work(context, "answering", || trial.round(&mut learner, &sandbox))?;
-        report(context, failed, table.units.len())?;
+        if let Some((failed, why)) = failed {
+            return Err(Error::failed(one_line(&format!(
+                "the program failed for {failed} of {} rows or persons: {why}",
+                table.units.len()
+            ))));
+        }
         context.note(result::round(&learner.report, round));
     }
     context.note(format!(
@@ -65,12 +69,7 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
         trial.slowest().as_secs_f64(),
         quantity::about(terms.round_time())
     ));
-    let clipped = trial.clipped;
-    if clipped > 0 && matches!(terms.work, Work::Program(_)) {
-        context.note(format!(
-            "{clipped} outputs were scaled down, which changes the sums: raise `clip`"
-        ));
-    }
+    check_clipping(context, &terms, trial.clipped)?;
     let is_noisy_regression = terms.epsilon.is_some() && terms.regression().is_some();
     let count = args.runs.unwrap_or(if is_noisy_regression {
         REGRESSION_RUNS
@@ -98,16 +97,15 @@ pub async fn run(context: &Context, args: TryStudy) -> Outcome {
     result::deliver(context, &terms, &learner, args.output.as_deref())
 }
 
-/// Fails if the program has failed for all `units`.
-fn report(context: &Context, failed: Option<(usize, Fault)>, units: usize) -> Result<(), Error> {
-    if let Some((failed, why)) = failed {
-        let text = one_line(&format!(
-            "the program failed for {failed} of {units} rows or persons, which count as zeros: {why}"
-        ));
-        if failed == units {
-            return Err(Error::failed(text));
-        }
-        context.note(text);
+/// A model learns from clipped updates too, but a single round's sums are the result.
+fn check_clipping(context: &Context, terms: &Terms, clipped: usize) -> Result<(), Error> {
+    if clipped == 0 || !matches!(terms.work, Work::Program(_)) {
+        return Ok(());
     }
+    let text = format!("{clipped} outputs were scaled down, which changes the sums: raise `clip`");
+    if !terms.learns() {
+        return Err(Error::failed(text));
+    }
+    context.note(text);
     Ok(())
 }

@@ -177,5 +177,7 @@ def test_studies_and_budgets_of_each_version_go_on(lab, version):
     clinic.cli("study", "join", state(researcher, "heart")["invitation"], "--yes")
     # Until the clinic has called, the researcher still knows its budget as spent.
     until(lambda: state(researcher, "heart")["state"] != "spent")
-    assert len(researcher.json("study", "run", "heart")["rounds"]) == 2
+    # A noisy fit of two rows does not converge. Version 1 has gradient descent.
+    report = researcher.json("study", "run", "heart", code=0 if version == "1" else 3)
+    assert [it["failure"] for it in report["rounds"]] == [None, None]
     assert clinic.json("data", "list")[0]["spent"] == pytest.approx(2, abs=0.001)

@@ -340,9 +340,10 @@ step("studies show their table or plot, and data what has left it", async () => 
   await writeFile(rows, `age,ill\n${"20,no\n70,<b>yes\n".repeat(200)}`);
   for (const peer of [me, neighbour]) await peer.cli("data", "add", "visits", rows);
   const columns = 'columns = { age = { min = 0, max = 100 }, ill = ["no", "<b>yes"] }';
+  const model = 'target = "ill", test = "visits.csv", method = "descent"';
   for (const [name, researcher, holder, work] of [
     ["ages", me, neighbour, 'statistics = [{ mean = "age" }, { histogram = "ill" }]'],
-    ["heart", me, neighbour, 'rounds = 8\nmodel = { target = "ill", test = "visits.csv" }'],
+    ["heart", me, neighbour, `rounds = 4\nmodel = { ${model} }`],
     ["census", neighbour, me, 'statistics = ["count"]'],
   ]) {
     const file = join(testnet.dir, `${name}.toml`);

@@ -21,7 +21,7 @@ _PARTIAL, _NO_DAEMON = 3, 4
 
 
 class Incomplete(Error):
-    """Not every round has given a sum. `report` and the output folder have the others."""
+    """A round has no sum, or a fit has not converged. `report` and the folder have the rest."""
 
     def __init__(self, message: str, report: StudyReport) -> None:
         super().__init__(message)
@@ -100,7 +100,8 @@ def _call(verb: str, *args: _Path, **options: _Path | int | None) -> object:
                 raise
         result.seek(0)
         if process.returncode == _PARTIAL:
-            raise Incomplete("not every round has given a sum", json.load(result))
+            why = "a round has given no sum, or the fit has not converged"
+            raise Incomplete(why, json.load(result))
         if process.returncode:
             raise (DaemonUnavailable if process.returncode == _NO_DAEMON else Error)(line.strip())
         return json.load(result)

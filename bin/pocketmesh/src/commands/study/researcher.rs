@@ -6,7 +6,7 @@ use crate::{
     context::Context,
     device::private_data::{unwritable, work},
     format::{quantity, terminal::one_line},
-    outcome::{Error, Outcome},
+    outcome::{Error, Exit, Outcome},
     output,
     system::wait,
     ui::{activity::Activity, question::confirm},
@@ -108,7 +108,14 @@ pub async fn run(context: &Context, name: &str, dir: Option<&Path>, is_partial: 
     }
     let study = open()?;
     context.note("nobody can verify this result: it is as honest as the holders are");
-    result::deliver(context, &study.terms, &study.learner(), dir)
+    let learner = study.learner();
+    let exit = result::deliver(context, &study.terms, &learner, dir)?;
+    if learner.report.converged == Some(false) {
+        // Also with --quiet: it explains the exit code.
+        output::note("partial: the fit has not converged");
+        return Ok(Exit::Partial);
+    }
+    Ok(exit)
 }
 
 async fn follow(context: &Context, name: &str) -> Result<(), Error> {

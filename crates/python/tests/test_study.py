@@ -114,3 +114,6 @@ def test_a_classifier_of_texts_is_trained_on_a_mesh(tmp_path, monkeypatch):
         cli(holder, "data", "add", "notes", "notes", "--epsilon", "none")
         cli(holder, "study", "join", study.new("notes.toml")["invitation"], "--yes")
         assert study.run("notes")["rounds"][-1]["score"] == 1
+        Path("notes/no/long.txt").write_text("the cat " * 2000)
+        with pytest.raises(Error, match="longer than the model's context"):
+            study.trial("notes.toml", "notes")

@@ -3,15 +3,17 @@
 use crate::{
     cells,
     learner::{Learner, Optimizer},
-    network::{self, BATCH, Network},
+    network::{BATCH, Network},
     noise::Csprng,
-    program::{self, Fault, Sandbox, SandboxError, StartError, Warm},
+    program::{self, Fault, Runner, Sandbox, SandboxError, StartError, Warm},
     regression::Query,
     statistics::Layout,
     sum::Sum,
     table::{CELLS_MAX, ReadError, Table},
     terms::{Model, Terms, Work},
 };
+use serde::Deserialize;
+use serde_json::json;
 use std::time::{Duration, Instant};
 
 const EMBED_TIMEOUT: Duration = Duration::from_secs(120);
@@ -38,6 +40,8 @@ pub enum WorkError {
     TooManyTexts,
     #[error("a text cannot be embedded: {0}")]
     Embedding(Fault),
+    #[error("the text that begins with {0:?} is longer than the model's context: divide it")]
+    LongText(String),
     #[error("this device is too slow for the time of a round")]
     TimedOut,
     #[error(
@@ -75,11 +79,7 @@ pub fn prepare(
                 if !is_wanted() {
                     return Err(WorkError::TimedOut);
                 }
-                let line = format!("{:.16384}\n", text.replace('\n', " "));
-                let output = runner
-                    .run(line.into(), EMBED_TIMEOUT)
-                    .map_err(WorkError::Embedding)?;
-                let vector = network::from_bytes(&output).into_iter();
+                let vector = embed(&mut *runner, &text)?.into_iter();
                 table.vectors.extend(
                     vector
                         .chain(std::iter::repeat(0.0))
@@ -90,6 +90,24 @@ pub fn prepare(
         }
         _ => Ok(()),
     }
+}
+
+fn embed(runner: &mut dyn Runner, text: &str) -> Result<Vec<f32>, WorkError> {
+    #[derive(Deserialize)]
+    struct Embedded {
+        embedding: Vec<f32>,
+        truncated: bool,
+    }
+    let line = format!("{}\n", json!(text.replace('\n', " ")));
+    let output = runner
+        .run(line.into(), EMBED_TIMEOUT)
+        .map_err(WorkError::Embedding)?;
+    let embedded: Embedded = serde_json::from_slice(&output)
+        .map_err(|error| WorkError::Embedding(Fault::Failed(error.to_string())))?;
+    if embedded.truncated {
+        return Err(WorkError::LongText(format!("{text:.40}")));
+    }
+    Ok(embedded.embedding)
 }
 
 /// Fails if a round has no time for so many units, or would have to clip one's part of a sum.

@@ -20,7 +20,7 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 pub trait Sandbox: Send + Sync {
     /// Returns when the program is compiled.
     fn program(&self, program: &Program, files: Files) -> Result<Box<dyn Runner>, SandboxError>;
-    /// A runner that turns a line of text into a vector of little-endian floats.
+    /// A runner that embeds a text, as `embed.wasm --json` does.
     fn embedder(&self, embedding: &Embedding) -> Result<Box<dyn Runner>, SandboxError>;
 }
 

@@ -161,6 +161,7 @@ impl Sandbox for PrivateSandbox {
         self.start(
             LocalTask {
                 program: Module::Builtin(Builtin::Embed),
+                args: vec!["--json".into()],
                 ..LocalTask::default()
             },
             [(MODEL_PATH.into(), weights)].into(),

@@ -43,6 +43,8 @@ struct Form {
     wraps: bool,
     /// Whether the answers are rows of floats.
     is_binary: bool,
+    /// Whether a text beyond the context is refused. Only the program's own flag asks to cut it.
+    needs_whole: bool,
 }
 
 impl Form {
@@ -75,6 +77,7 @@ impl Form {
             wraps: query.is_some() || adds_flag || is_typed && !is_binary,
             query,
             is_binary,
+            needs_whole: is_binary || adds_flag,
         }
     }
 
@@ -123,7 +126,7 @@ pub async fn run(
         client: &client,
         model: &model,
         args: &args.args,
-        measures: form.is_binary,
+        measures: form.needs_whole,
         is_dry,
         wrap: form.wraps.then_some(&wrap),
     };

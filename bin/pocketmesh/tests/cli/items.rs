@@ -59,6 +59,8 @@ fn texts_give_the_same_vectors_in_every_form_and_cut_ones_are_counted() {
         refused.fails(2, &["in:3 is longer than the model's 512 tokens"]);
     }
     place.refuses("embed in", &["names a file"]);
+    let typed = place.command(&["embed", &"a ".repeat(511)]).output();
+    Ended::from(typed.expect("run")).fails(2, &["text 1 is longer than"]);
     let body = json!({"model": "bert", "input": ["a", "a ".repeat(511)]}).to_string();
     let refused = post(
         &place,
@@ -197,11 +199,16 @@ fn texts_may_be_typed_and_vectors_saved_for_numpy() {
         run(&place, "rerank why -i in -- --pairs", "\"a\"\nb").stdout,
         typed.as_bytes()
     );
-    assert_partial(
-        &run(&place, "rerank why -i in", "a ".repeat(600)),
-        "in:1",
-        "1 text cut",
+    // The query and three further tokens share the context.
+    assert!(
+        run(&place, "rerank a -i in", "a ".repeat(508))
+            .status
+            .success()
     );
+    let long = "a ".repeat(509);
+    Ended::from(run(&place, "rerank a -i in", &long)).fails(2, &["in:1 is longer than"]);
+    let cut = run(&place, "rerank a -i in -- --pairs", &long);
+    assert_partial(&cut, "in:1", "1 text cut");
 }
 
 #[test]

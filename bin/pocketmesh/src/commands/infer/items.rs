@@ -46,7 +46,7 @@ pub struct Reading<'a> {
     pub model: &'a Model,
     /// The arguments of its program.
     pub args: &'a [String],
-    /// Whether to refuse the texts that the model would cut. A row of floats cannot say so.
+    /// Whether to refuse the texts that the model would cut.
     pub measures: bool,
     /// If so, pipes stay unread and nothing is uploaded.
     pub is_dry: bool,
@@ -192,7 +192,7 @@ impl Items {
     /// Runs the tokenizer of the tasks, but fetches it only if a text may be too long.
     async fn require_whole(&self, piece: &str, reading: Reading<'_>) -> Result<(), Error> {
         // A token has at least one byte, and two more enclose the text. The model's own prompt
-        // takes at most half of the context.
+        // takes at most half of the context. JSON has more bytes than it has such tokens.
         let may_be_cut =
             |text: &str| text.len() + 2 > reading.model.description.context as usize / 2;
         if !piece.lines().any(may_be_cut) {
@@ -207,7 +207,7 @@ impl Items {
         let model = Bert::load(&file).map_err(Error::failed)?;
         let first = self.count - piece.lines().count() as u64;
         for (item, text) in (first..).zip(piece.lines()) {
-            if may_be_cut(text) && embed::tokenize(&model, text).is_truncated {
+            if may_be_cut(text) && is_cut(&model, text, reading.wrap.is_some()) {
                 let place = self
                     .place(item)
                     .unwrap_or_else(|| format!("text {}", item + 1));
@@ -219,4 +219,16 @@ impl Items {
         }
         Ok(())
     }
+}
+
+/// Whether the model would read only a part of a line: of a text, or of a query and a text.
+fn is_cut(model: &Bert, line: &str, is_json: bool) -> bool {
+    if !is_json {
+        return embed::tokenize(model, line).is_truncated;
+    }
+    if let Ok(pair) = serde_json::from_str::<[String; 2]>(line) {
+        let [query, text] = pair.map(|text| embed::tokenize(model, &text).ids.len());
+        return query + text - usize::from(!model.separates_twice) > model.context();
+    }
+    serde_json::from_str::<String>(line).is_ok_and(|text| is_cut(model, &text, false))
 }

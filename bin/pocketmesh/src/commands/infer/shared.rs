@@ -49,6 +49,7 @@ struct Input {
 struct Answers {
     file: Option<NewFile>,
     is_binary: bool,
+    needs_whole: bool,
     count: usize,
     /// The length of the vectors.
     width: Option<usize>,
@@ -79,6 +80,7 @@ pub async fn run(
     let mut answers = Answers {
         file: folder.as_ref().map(|it| it.create("", file)).transpose()?,
         is_binary,
+        needs_whole: form.needs_whole,
         ..Answers::default()
     };
     let interrupted = wait::interrupted().map_err(Error::failed)?;
@@ -253,6 +255,11 @@ impl Input {
 impl Answers {
     async fn add(&mut self, line: &str, place: &str) -> Result<(), Error> {
         let answer: Value = serde_json::from_str(line).map_err(Error::failed)?;
+        if self.needs_whole && answer["truncated"] == true {
+            let error =
+                Error::usage("it is longer than the model's context: divide it into several lines");
+            return Err(error.at(place));
+        }
         self.flaws.add(&answer, Some(place.into()));
         let bytes = if self.is_binary {
             // A row cannot say that it has failed, and leaving it out would shift all later ones.
